@@ -22,17 +22,18 @@ pub(crate) fn now_us() -> u64 {
 }
 
 /// Processes events until the supervisor exits.
-pub(crate) fn run(tell: &str) -> Result<(), String> {
-    let said = |error: std::io::Error| error.to_string();
+pub(crate) fn run(report_address: &str) -> Result<(), String> {
+    let to_message = |error: std::io::Error| error.to_string();
     let api = std::env::var("AWS_LAMBDA_RUNTIME_API").map_err(|error| error.to_string())?;
-    let socket = UdpSocket::bind("127.0.0.1:0").map_err(said)?;
-    socket.connect(tell).map_err(said)?;
-    let mut stream = TcpStream::connect(&api).map_err(said)?;
-    stream.set_nodelay(true).map_err(said)?;
+    let socket = UdpSocket::bind("127.0.0.1:0").map_err(to_message)?;
+    socket.connect(report_address).map_err(to_message)?;
+    let mut stream = TcpStream::connect(&api).map_err(to_message)?;
+    stream.set_nodelay(true).map_err(to_message)?;
     let next = format!("GET {API}/next HTTP/1.1\r\nHost: {api}\r\n\r\n");
     let mut buffer = vec![0; 1 << 16];
     loop {
-        let (head, end) = exchange(&mut stream, next.as_bytes(), &mut buffer).map_err(said)?;
+        let (head, end) =
+            exchange(&mut stream, next.as_bytes(), &mut buffer).map_err(to_message)?;
         let text = String::from_utf8_lossy(&buffer[..head]).to_ascii_lowercase();
         let id = text.split_once("lambda-runtime-aws-request-id: ");
         let id = id
@@ -56,7 +57,7 @@ pub(crate) fn run(tell: &str) -> Result<(), String> {
         let response = format!(
             "POST {API}/{id}/response HTTP/1.1\r\nHost: {api}\r\nContent-Length: 4\r\n\r\nnull"
         );
-        exchange(&mut stream, response.as_bytes(), &mut buffer).map_err(said)?;
+        exchange(&mut stream, response.as_bytes(), &mut buffer).map_err(to_message)?;
     }
 }
 

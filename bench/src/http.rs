@@ -309,14 +309,14 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
         headers: &signed_headers,
         body,
     };
-    let made = sign::headers(&unsigned, "us-east-1", service, key)
+    let created = sign::headers(&unsigned, "us-east-1", service, key)
         .expect("the benchmark's keys are ASCII");
     let length = body.len().to_string();
-    let made = made.iter().map(|(name, value)| (*name, value.as_str()));
+    let created = created.iter().map(|(name, value)| (*name, value.as_str()));
     let mut signed = format!("POST {path} HTTP/1.1\r\n").into_bytes();
     for (name, value) in signed_headers
         .into_iter()
-        .chain(made)
+        .chain(created)
         .chain([("content-length", length.as_str())])
     {
         signed.extend_from_slice(format!("{name}: {value}\r\n").as_bytes());

@@ -44,7 +44,7 @@ enum Role {
     Function {
         /// UDP address to report events to
         #[arg(long = "tell", value_name = "TELL")]
-        tell: String,
+        report_address: String,
     },
     /// Run one workload and print the results as a line of JSON
     Load(LoadArguments),
@@ -147,7 +147,7 @@ struct LoadArguments {
 fn main() -> ExitCode {
     let result = match Arguments::parse().role {
         Role::Reference { listen } => reference(&listen),
-        Role::Function { tell } => function::run(&tell),
+        Role::Function { report_address } => function::run(&report_address),
         Role::Load(arguments) => load(&arguments),
         Role::Suite(arguments) => suite(arguments),
     };

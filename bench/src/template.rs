@@ -22,10 +22,10 @@ pub(crate) struct Template {
 
 impl Template {
     fn new(host: &str, api: Api, action: &str, body: &str) -> Self {
-        Self::of(http::request(host, api, action, body))
+        Self::from_bytes(http::request(host, api, action, body))
     }
 
-    fn of(bytes: Vec<u8>) -> Self {
+    fn from_bytes(bytes: Vec<u8>) -> Self {
         let fields = memchr::memmem::find_iter(&bytes, BLANK).collect();
         Self { bytes, fields }
     }
@@ -73,7 +73,7 @@ impl Template {
         let (arn, body) = (topic_arn(topic), body(bytes));
         let mut fields = vec![("TopicArn", arn.as_str()), ("Message", body.as_str())];
         fields.extend_from_slice(more);
-        Self::of(http::form(host, "Publish", &fields))
+        Self::from_bytes(http::form(host, "Publish", &fields))
     }
 
     /// PutEvents with one event, whose detail has a text of `bytes` that begins with a field.
@@ -111,7 +111,7 @@ impl Template {
     }
 
     /// Adds the headers with which SDKs identify each invocation. The result has no fields.
-    pub(crate) fn of_invocation(&self, id: u64) -> Self {
+    pub(crate) fn with_invocation_id(&self, id: u64) -> Self {
         let id = id % (1 << 48);
         let headers = format!(
             "amz-sdk-invocation-id: 00000000-0000-4000-8000-{id:012x}\r\namz-sdk-request: attempt=1; max=3\r\n"

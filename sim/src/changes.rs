@@ -19,27 +19,27 @@ use crate::workload::Shared;
 use crate::world::{FIRST_MEMBERS, World};
 
 /// The delay between two operations, in milliseconds.
-const PAUSE_MS: RangeInclusive<u64> = 500..=8_000;
+const DELAY_MS: RangeInclusive<u64> = 500..=8_000;
 /// The delay between two attempts of an operation.
-const AGAIN: Duration = Duration::from_millis(300);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// How often to check whether a membership change has finished, in milliseconds.
 const POLL_INTERVAL_MS: u64 = 50;
 
 /// The progress of the current operation.
 enum State {
     /// No operation runs until this time.
-    Rest(u64),
+    Idle(u64),
     /// A request is in flight. The mutex receives whether it succeeded.
     Requested(Arc<Mutex<Option<bool>>>, Step),
     /// A machine was started and is joining the cluster.
-    Joins,
+    Joining,
     /// A machine has yet to learn that it was removed.
-    Leaves,
+    Leaving,
 }
 
 #[derive(Clone, Copy)]
 enum Step {
-    Lead,
+    MoveLeaders,
     Add(MachineId),
     Remove,
 }
@@ -49,42 +49,42 @@ pub(crate) struct Changes {
     random: Random,
     state: State,
     /// The most recently removed machine, until it has left the cluster.
-    leaves: Option<MachineId>,
+    leaving: Option<MachineId>,
     /// No further operation is started.
-    ends: bool,
+    is_stopped: bool,
 }
 
 impl Changes {
     /// Creates the operator. For some seeds it does nothing, so that static membership is tested too.
     pub(crate) fn new(seed: u64) -> Self {
-        let mut random = Random::of(seed, "operator");
-        let works = random.per_mille(600);
-        let first = random.within(PAUSE_MS);
+        let mut random = Random::new(seed, "operator");
+        let is_active = random.per_mille(600);
+        let first = random.within(DELAY_MS);
         Self {
             random,
-            state: State::Rest(first),
-            leaves: None,
-            ends: !works,
+            state: State::Idle(first),
+            leaving: None,
+            is_stopped: !is_active,
         }
     }
 
     /// Stops starting new operations.
-    pub(crate) fn end(&mut self) {
-        self.ends = true;
+    pub(crate) fn stop(&mut self) {
+        self.is_stopped = true;
     }
 
     /// Whether no operation is in progress.
-    pub(crate) fn rests(&self) -> bool {
-        matches!(self.state, State::Rest(_))
+    pub(crate) fn is_idle(&self) -> bool {
+        matches!(self.state, State::Idle(_))
     }
 
     /// Advances the current operation, or starts a new one.
     pub(crate) fn act(&mut self, world: &mut World) -> std::io::Result<()> {
         let now_ms = world.now_ms;
-        self.bid_farewell(world)?;
+        self.retire_removed_machine(world)?;
         match &self.state {
-            State::Rest(until) => {
-                if now_ms >= *until && !self.ends {
+            State::Idle(until) => {
+                if now_ms >= *until && !self.is_stopped {
                     self.start_operation(world);
                 }
             }
@@ -95,40 +95,40 @@ impl Changes {
                     (Some(true), Step::Add(machine)) => {
                         world.members.insert(machine);
                         world.start(machine)?;
-                        self.state = State::Joins;
+                        self.state = State::Joining;
                     }
-                    (Some(true), Step::Remove) => self.state = State::Leaves,
-                    (Some(_), _) => self.rest(now_ms),
+                    (Some(true), Step::Remove) => self.state = State::Leaving,
+                    (Some(_), _) => self.set_idle(now_ms),
                 }
             }
-            State::Joins => {
+            State::Joining => {
                 if now_ms.is_multiple_of(POLL_INTERVAL_MS) && world.ready().is_ok() {
                     event!(world.trace, "the operator sees that the newcomer is ready");
-                    self.rest(now_ms);
+                    self.set_idle(now_ms);
                 }
             }
             // The machine has left, or was wiped in the meantime and has rejoined.
-            State::Leaves => {
+            State::Leaving => {
                 let is_over = now_ms.is_multiple_of(POLL_INTERVAL_MS)
                     && world.ready().is_ok()
                     && !world.is_changing();
                 if is_over {
                     event!(world.trace, "the operator sees that nobody leaves any more");
-                    self.rest(now_ms);
+                    self.set_idle(now_ms);
                 }
             }
         }
         Ok(())
     }
 
-    fn rest(&mut self, now_ms: u64) {
-        self.state = State::Rest(now_ms + self.random.within(PAUSE_MS));
+    fn set_idle(&mut self, now_ms: u64) {
+        self.state = State::Idle(now_ms + self.random.within(DELAY_MS));
     }
 
     fn start_operation(&mut self, world: &World) {
         let members: Vec<MachineId> = world.members.iter().copied().collect();
-        let who = members[self.random.index(members.len())];
-        let name = address(who).to_string();
+        let target = members[self.random.index(members.len())];
+        let name = address(target).to_string();
         let spare = (0..world.machines.len()).find(|machine| !members.contains(machine));
         let done = Arc::default();
         let step = match self.random.within(0..=5) {
@@ -149,7 +149,7 @@ impl Changes {
                     }
                 };
                 self.submit(world, 1, &done, lead);
-                Step::Lead
+                Step::MoveLeaders
             }
             _ => match spare {
                 Some(machine) if members.len() == FIRST_MEMBERS => {
@@ -157,16 +157,18 @@ impl Changes {
                     let name = address(machine).to_string();
                     self.submit(world, 20, &done, move |operator: Operator, tries| {
                         let name = name.clone();
-                        async move { done_before(operator.add(&name).await, tries) }
+                        async move { accept_if_in_progress(operator.add(&name).await, tries) }
                     });
                     Step::Add(machine)
                 }
                 _ => {
-                    event!(world.trace, "the operator takes machine {who} out");
-                    self.leaves = Some(who);
+                    event!(world.trace, "the operator takes machine {target} out");
+                    self.leaving = Some(target);
                     self.submit(world, 20, &done, move |operator: Operator, tries| {
                         let name = name.clone();
-                        async move { done_before(operator.remove(&name).await.map(|_| ()), tries) }
+                        async move {
+                            accept_if_in_progress(operator.remove(&name).await.map(|_| ()), tries)
+                        }
                     });
                     Step::Remove
                 }
@@ -177,16 +179,17 @@ impl Changes {
 
     /// Shuts down and wipes a removed machine, once it has learned of its removal or can no longer learn of it because
     /// it lost its disk.
-    fn bid_farewell(&mut self, world: &mut World) -> std::io::Result<()> {
-        let gone = |machine: &MachineId| {
-            let is_rejoining = Some(*machine) == self.leaves && is_stranger(world, *machine);
+    fn retire_removed_machine(&mut self, world: &mut World) -> std::io::Result<()> {
+        let is_removed = |machine: &MachineId| {
+            let is_rejoining =
+                Some(*machine) == self.leaving && is_unknown_to_cluster(world, *machine);
             world.machines[*machine].was_removed() || is_rejoining
         };
-        let Some(machine) = world.members.iter().copied().find(gone) else {
+        let Some(machine) = world.members.iter().copied().find(is_removed) else {
             return Ok(());
         };
         event!(world.trace, "machine {machine} is no member any more");
-        self.leaves = None;
+        self.leaving = None;
         world.crash(machine, Crash::Kill)?;
         world.machines[machine].wipe()?;
         world.leave(machine);
@@ -208,11 +211,11 @@ impl Changes {
         let machines: Vec<MachineId> = world.members.iter().copied().collect();
         let first = self.random.index(machines.len());
         world.clients.spawn(async move {
-            let mut unsure = 0;
+            let mut unknown_outcomes = 0;
             for attempt in 0..tries_max as usize {
                 let machine = machines[(first + attempt) % machines.len()];
                 let what = what.clone();
-                let tried = unsure;
+                let tried = unknown_outcomes;
                 let response = shared
                     .access
                     .operate(machine, move |operator| what(operator, tried))
@@ -226,10 +229,10 @@ impl Changes {
                         *done.lock().unwrap_or_else(PoisonError::into_inner) = Some(true);
                         return;
                     }
-                    None | Some(Err(OperationError::Unavailable(_))) => unsure += 1,
+                    None | Some(Err(OperationError::Unavailable(_))) => unknown_outcomes += 1,
                     Some(Err(_)) => {}
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             *done.lock().unwrap_or_else(PoisonError::into_inner) = Some(false);
         });
@@ -237,7 +240,7 @@ impl Changes {
 }
 
 /// Whether the machine is still waiting to join, while all other members are running and have no member at its address.
-fn is_stranger(world: &World, machine: MachineId) -> bool {
+fn is_unknown_to_cluster(world: &World, machine: MachineId) -> bool {
     let node = |machine: MachineId| world.machines[machine].slot().and_then(Slot::node);
     let slot = world.machines[machine].slot();
     if !slot.is_some_and(|slot| slot.node().is_none() && slot.failure().is_none()) {
@@ -256,7 +259,10 @@ fn is_stranger(world: &World, machine: MachineId) -> bool {
 
 /// Treats an "already in progress" error as success on a retry, because an earlier attempt without a response may have
 /// been applied.
-fn done_before(response: Result<(), OperationError>, tries: u32) -> Result<(), OperationError> {
+fn accept_if_in_progress(
+    response: Result<(), OperationError>,
+    tries: u32,
+) -> Result<(), OperationError> {
     match response {
         Err(OperationError::Rejected(why)) if tries > 0 && why.contains("expected at") => Ok(()),
         Err(OperationError::Rejected(why)) if tries > 0 && why.contains("still being removed") => {

@@ -7,15 +7,15 @@ use std::ops::RangeInclusive;
 use levada_engine::FORMAT;
 use levada_identity::{AuthMode, ModeSetting};
 
+use crate::cluster_dump::ClusterDump;
 use crate::machine::{Crash, DiskLatency};
 use crate::net::MachineId;
 use crate::random::Random;
-use crate::standstill::Standstill;
 use crate::world::{FIRST_MEMBERS, Failure, World};
 
 /// The default setting of a node that other machines can reach.
 pub(crate) const REACHABLE: ModeSetting = ModeSetting {
-    said: None,
+    configured: None,
     is_reachable: true,
 };
 const INVARIANT: &str = "a new cluster enforces authentication and has the newest format";
@@ -29,7 +29,7 @@ const READY_MS_MAX: u64 = 120_000;
 
 /// Returns the number of faults.
 pub(crate) fn run(world: &mut World, seed: u64) -> Result<u64, Failure> {
-    let mut random = Random::of(seed, "creation");
+    let mut random = Random::new(seed, "creation");
     for machine in 0..FIRST_MEMBERS {
         let max_ms = random.within(1..=30);
         world.machines[machine].set_disk_latency(DiskLatency { min_ms: 1, max_ms });
@@ -89,7 +89,7 @@ fn until_ready(world: &mut World) -> Result<(), Failure> {
     }
     Err(Failure::Stuck(format!(
         "the new cluster is not ready after {READY_MS_MAX} ms without faults\n{}",
-        Standstill(world)
+        ClusterDump(world)
     )))
 }
 
@@ -101,12 +101,12 @@ fn tick(world: &mut World) -> Result<usize, Failure> {
         let Some((node, identity)) = machine.slot().and_then(|s| s.node().zip(s.identity())) else {
             continue;
         };
-        let (mode, stored) = (identity.mode(), identity.mode_of_cluster());
+        let (mode, stored) = (identity.mode(), identity.stored_mode());
         let format = node.broker().format();
         let is_complete = format == FORMAT && stored.is_some();
         if mode != AuthMode::Enforce || (identity.is_settled() && !is_complete) {
-            return Err(Failure::Broken {
-                promise: INVARIANT,
+            return Err(Failure::Violation {
+                invariant: INVARIANT,
                 what: format!(
                     "machine {id} has mode {mode} (stored: {stored:?}) and format {format}"
                 ),

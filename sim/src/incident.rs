@@ -46,7 +46,7 @@ pub(crate) struct Incident {
 }
 
 impl Incident {
-    fn of(steps: impl IntoIterator<Item = Step>) -> Self {
+    fn new(steps: impl IntoIterator<Item = Step>) -> Self {
         Self {
             steps: steps.into_iter().collect(),
             resumes_at_ms: 0,
@@ -56,7 +56,7 @@ impl Incident {
 
     /// A node returns from a snapshot.
     pub(crate) fn revert(node: MachineId, random: &mut Random) -> Self {
-        Self::of([
+        Self::new([
             Step::Snapshot(node),
             Step::Wait(random.within(SNAPSHOT_AGE_MS)),
             Step::Kill(node),
@@ -70,7 +70,7 @@ impl Incident {
         [node, lagging, current]: [MachineId; 3],
         random: &mut Random,
     ) -> Self {
-        Self::of([
+        Self::new([
             Step::Snapshot(node),
             Step::Wait(random.within(SNAPSHOT_AGE_MS)),
             Step::Kill(lagging),
@@ -86,7 +86,7 @@ impl Incident {
     }
 
     pub(crate) fn damage(node: MachineId, damage: LogDamage, random: &mut Random) -> Self {
-        Self::of([
+        Self::new([
             Step::Kill(node),
             Step::Damage(node, damage),
             Step::Wait(random.within(DOWNTIME_MS)),
@@ -98,7 +98,7 @@ impl Incident {
     pub(crate) fn duplicate(node: MachineId, spare: MachineId, random: &mut Random) -> Self {
         let claims = if random.per_mille(750) { node } else { spare };
         let kill = random.per_mille(600).then_some(Step::Kill(node));
-        Self::of(kill.into_iter().chain([
+        Self::new(kill.into_iter().chain([
             Step::Snapshot(node),
             Step::StartClone(spare, claims),
             Step::Wait(random.within(ELECTION_MS)),
@@ -111,7 +111,7 @@ impl Incident {
     /// One link is cut, in one direction or both.
     pub(crate) fn cut(from: MachineId, to: MachineId, random: &mut Random) -> Self {
         let back = random.per_mille(500).then_some(Step::Cut(to, from));
-        Self::of((back.into_iter()).chain([Step::Cut(from, to), Step::Wait(HEAL_MS), Step::Heal]))
+        Self::new((back.into_iter()).chain([Step::Cut(from, to), Step::Wait(HEAL_MS), Step::Heal]))
     }
 
     /// Runs the steps that are due. Returns whether any remain.
@@ -186,8 +186,8 @@ fn check_service(world: &World) -> Result<(), Failure> {
             (Ok(()), Some(partition)) => format!("{} is unavailable", partition.partition),
             (Ok(()), None) => continue,
         };
-        return Err(Failure::Broken {
-            promise: "every node serves every partition while one link is cut",
+        return Err(Failure::Violation {
+            invariant: "every node serves every partition while one link is cut",
             what: format!("machine {machine}: {what}"),
         });
     }

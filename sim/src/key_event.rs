@@ -6,19 +6,19 @@ use crate::net::MachineId;
 #[derive(Clone, Debug)]
 pub(crate) enum KeyEvent {
     /// The key's creation was acknowledged.
-    Made {
+    Created {
         /// The access key ID.
         key: String,
     },
     /// The key's deletion was acknowledged.
-    Ended {
+    Revoked {
         /// The access key ID.
         key: String,
         /// When the response arrived.
         at_ms: u64,
     },
     /// A client checked whether a machine accepts the key.
-    Tried {
+    Probed {
         /// The access key ID.
         key: String,
         /// The machine.
@@ -26,8 +26,8 @@ pub(crate) enum KeyEvent {
         /// When the request was sent.
         at_ms: u64,
         /// Whether the key was accepted. `None` if the node cannot decide, and so rejects all keys.
-        is_let_in: Option<bool>,
+        is_accepted: Option<bool>,
         /// The machine is a member, and the faults ended before the last key change started.
-        is_whole: bool,
+        is_healthy: bool,
     },
 }

@@ -62,7 +62,7 @@ pub(crate) enum Call {
     /// A scan of the table.
     Scan,
     /// An index query for the leases of an owner.
-    OfOwner(u64),
+    QueryByOwner(u64),
 }
 
 /// A conditional write.
@@ -102,9 +102,9 @@ pub(crate) enum Write {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Response {
     /// The write succeeded. Contains the previous item.
-    DoneOn(Option<Lease>),
+    WrittenOver(Option<Lease>),
     /// The write succeeded. Contains the resulting item.
-    DoneTo(Lease),
+    Written(Lease),
     /// The write's condition failed. Contains the current item.
     ConditionFailed(Option<Lease>),
     /// The result of a read, scan or query, sorted by lease number.
@@ -127,7 +127,7 @@ pub(crate) struct Lease {
 
 impl Write {
     /// Whether the write's condition holds for a lease.
-    pub(crate) fn may_be_done_on(&self, lease: Option<&Lease>) -> bool {
+    pub(crate) fn condition_holds(&self, lease: Option<&Lease>) -> bool {
         match (self, lease) {
             (Self::Create { .. }, lease) => lease.is_none(),
             (_, None) => false,
@@ -142,7 +142,7 @@ impl Write {
     }
 
     /// The result of applying the write to a lease that satisfies its condition.
-    pub(crate) fn done_on(&self, number: u64, lease: Option<&Lease>) -> Lease {
+    pub(crate) fn apply(&self, number: u64, lease: Option<&Lease>) -> Lease {
         let lease = lease.copied().unwrap_or(Lease {
             number,
             owner: 0,
@@ -179,13 +179,13 @@ impl Write {
 impl Call {
     /// The lease states that a response reveals, each valid at some time during the call. `None` is a missing lease. A
     /// successful write reveals the resulting state, and the previous one if the response contains it.
-    pub(crate) fn shown(&self, response: &Response) -> Vec<(u64, Option<Lease>)> {
+    pub(crate) fn observed_states(&self, response: &Response) -> Vec<(u64, Option<Lease>)> {
         match (self, response) {
-            (Self::Write(number, write), Response::DoneOn(before)) => vec![
+            (Self::Write(number, write), Response::WrittenOver(before)) => vec![
                 (*number, *before),
-                (*number, Some(write.done_on(*number, before.as_ref()))),
+                (*number, Some(write.apply(*number, before.as_ref()))),
             ],
-            (Self::Write(number, _), Response::DoneTo(after)) => vec![(*number, Some(*after))],
+            (Self::Write(number, _), Response::Written(after)) => vec![(*number, Some(*after))],
             (Self::Write(number, _), Response::ConditionFailed(lease)) => vec![(*number, *lease)],
             (Self::Read(number), Response::Found(found)) => {
                 vec![(*number, found.first().copied())]

@@ -27,7 +27,7 @@ use crate::net::{MachineId, MachineTransport, Network, address};
 use crate::random::Random;
 use crate::services::destinations::Destinations;
 use crate::services::node::Services;
-use crate::stepped::Stepped;
+use crate::stepped::SteppedRuntime;
 use crate::trace::{self, Trace, event};
 
 /// The true wall-clock time at the start of the simulation.
@@ -86,7 +86,7 @@ type OpenStores = Arc<Mutex<Option<(Arc<LogStore>, Arc<BlockStore>)>>>;
 
 struct Process {
     /// Dropped first, because its tasks use the other fields.
-    runtime: Stepped,
+    runtime: SteppedRuntime,
     slot: Arc<Slot>,
     stores: OpenStores,
     /// Set when the process exits, for example after a disk failure.
@@ -164,7 +164,7 @@ impl Machine {
         trace: Arc<Trace>,
         seed: u64,
     ) -> Self {
-        let mut random = Random::of(seed, &format!("disk of machine {id}"));
+        let mut random = Random::new(seed, &format!("disk of machine {id}"));
         let disk = FaultDisk::new(random.within(0..=u64::MAX));
         Self {
             id,
@@ -208,7 +208,7 @@ impl Machine {
         event!(self.trace, "machine {} starts", self.id);
         self.network.power_on(self.id);
         self.boots += 1;
-        let runtime = Stepped::new(now_ms)?;
+        let runtime = SteppedRuntime::new(now_ms)?;
         let process = Process {
             runtime,
             slot: Arc::default(),
@@ -235,7 +235,7 @@ impl Machine {
                         let identity = slot.identity.get_or_init(|| Arc::new(identity)).clone();
                         tokio::spawn(async move {
                             let settle = identity.settle(true_time().as_millis());
-                            tokio::join!(settle, identity.stay_current())
+                            tokio::join!(settle, identity.run_catch_up_loop())
                         });
                     }
                     let set = slot.node.set(node).is_ok();
@@ -404,7 +404,7 @@ impl Machine {
             && let Some(process) = &self.process
         {
             event!(self.trace, "machine {} goes on", self.id);
-            process.runtime.leap(now_ms - 1);
+            process.runtime.jump_to(now_ms - 1);
         }
     }
 
@@ -446,15 +446,15 @@ impl Machine {
     }
 
     /// Makes syncs effective again.
-    pub(crate) fn heed_syncs(&self) {
-        self.disk.heed_syncs();
+    pub(crate) fn honor_syncs(&self) {
+        self.disk.honor_syncs();
     }
 
     /// Empties the disk of a machine whose process has ended.
     pub(crate) fn wipe(&mut self) -> io::Result<()> {
         event!(self.trace, "machine {} is wiped", self.id);
         *lock(&self.checkpoints) = None;
-        self.disk.let_go();
+        self.disk.untrack_files();
         match std::fs::remove_dir_all(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other,
@@ -529,7 +529,7 @@ impl Machine {
     }
 
     /// Whether a process is running.
-    pub(crate) fn runs(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
@@ -539,7 +539,7 @@ impl Machine {
     }
 
     /// The runtime and the slot of the running process, through which clients call it.
-    pub(crate) fn door(&self) -> Option<(tokio::runtime::Handle, Arc<Slot>)> {
+    pub(crate) fn process_handle(&self) -> Option<(tokio::runtime::Handle, Arc<Slot>)> {
         let process = self.process.as_ref()?;
         Some((process.runtime.handle().clone(), process.slot.clone()))
     }

@@ -12,6 +12,7 @@
 
 mod backups;
 mod changes;
+mod cluster_dump;
 mod creation;
 mod event;
 mod incident;
@@ -28,7 +29,6 @@ mod run;
 mod scrub;
 mod seeds;
 mod services;
-mod standstill;
 mod stepped;
 mod stream_event;
 mod tiering;
@@ -150,16 +150,16 @@ fn one(args: &Args, seed: u64) -> ExitCode {
     };
     // Run on a new thread: each thread has its own random sequence, so numbers that were drawn for argument parsing and
     // logging do not affect the simulation.
-    let ran = std::thread::scope(|scope| scope.spawn(|| run::run(options, dir)).join());
-    let ran = ran.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-    match ran {
+    let result = std::thread::scope(|scope| scope.spawn(|| run::run(options, dir)).join());
+    let result = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    match result {
         Ok(report) => {
             println!("{}", seeds::line(&report));
             ExitCode::SUCCESS
         }
         Err(failure) => {
             println!("at {} ms: {failure}", trace::now_ms());
-            ExitCode::from(seeds::BROKEN)
+            ExitCode::from(seeds::VIOLATION_EXIT_CODE)
         }
     }
 }

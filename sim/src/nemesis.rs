@@ -15,17 +15,17 @@ use crate::trace::event;
 use crate::world::{Failure, World};
 
 /// The delay between two faults, in milliseconds.
-const PAUSE_MS: RangeInclusive<u64> = 300..=4_000;
+const DELAY_MS: RangeInclusive<u64> = 300..=4_000;
 /// The duration of a hung sync: long enough for the node to transfer its leaderships.
 const STALL_MS: u64 = 9_000;
 /// The duration of a fault, in milliseconds.
-const LASTS_MS: RangeInclusive<u64> = 50..=6_000;
+const DURATION_MS: RangeInclusive<u64> = 50..=6_000;
 /// The delay before a process that exited is restarted.
 const RESTART_MS: RangeInclusive<u64> = 10..=2_000;
 /// Restarted nodes are connected after this time, which is far below an election timeout.
 const CONNECT_TIME: Duration = Duration::from_millis(40);
 /// The maximum number of concurrent faults.
-const AT_ONCE_MAX: usize = 2;
+const CONCURRENT_FAULTS_MAX: usize = 2;
 /// The sizes of clock jumps: beyond a visibility timeout, a deduplication interval, and every retention period.
 const SKEWS_MS: [RangeInclusive<u64>; 3] = [
     15_000..=90_000,
@@ -129,7 +129,7 @@ const KINDS: [Kind; 24] = [
 
 /// The action that ends a fault.
 #[derive(Clone, Copy, Debug)]
-enum Remedy {
+enum Recovery {
     Start(MachineId),
     Resume(MachineId),
     Heal,
@@ -138,7 +138,7 @@ enum Remedy {
     SetClock(MachineId),
     Upgrade(MachineId),
     /// Cuts the power of all machines, and restarts them.
-    Reckon,
+    PowerCycleAll,
     /// Like `PowerCycleAll`, after which this machine starts an election in the catalog.
     RestartAndElect(MachineId),
 }
@@ -147,7 +147,7 @@ enum Remedy {
 pub(crate) struct Nemesis {
     random: Random,
     next_ms: u64,
-    remedies: Vec<(u64, Remedy)>,
+    recoveries: Vec<(u64, Recovery)>,
     kinds: Vec<Kind>,
     /// A destructive fault that is pending. It is injected as soon as every node reports ready.
     waiting: Option<(Kind, MachineId)>,
@@ -161,7 +161,7 @@ impl Nemesis {
     /// Uses the fault kinds in `of`, or a random subset of all kinds if `of` is empty. Some seeds get few kinds, so
     /// that each kind is also tested with little interference.
     pub(crate) fn new(seed: u64, of: &[Kind]) -> Self {
-        let mut random = Random::of(seed, "nemesis");
+        let mut random = Random::new(seed, "nemesis");
         let share = random.within(200..=1_000);
         let chosen = KINDS
             .into_iter()
@@ -171,11 +171,11 @@ impl Nemesis {
         if kinds.is_empty() {
             kinds.push(Kind::Kill);
         }
-        let next_ms = random.within(PAUSE_MS);
+        let next_ms = random.within(DELAY_MS);
         Self {
             random,
             next_ms,
-            remedies: Vec::new(),
+            recoveries: Vec::new(),
             kinds,
             waiting: None,
             incident: None,
@@ -191,7 +191,7 @@ impl Nemesis {
     }
 
     /// Creates a nemesis with the fault that exposes a canary's bug.
-    pub(crate) fn of_canary(seed: u64, canary: Canary) -> Self {
+    pub(crate) fn for_canary(seed: u64, canary: Canary) -> Self {
         let kinds: &[Kind] = match canary {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
             Canary::EarlyAnswers => &[Kind::EarlyAnswers],
@@ -216,35 +216,35 @@ impl Nemesis {
         };
         world.crash(machine, how)?;
         let at = world.now_ms + self.random.within(RESTART_MS);
-        self.remedies.push((at, Remedy::Start(machine)));
+        self.recoveries.push((at, Recovery::Start(machine)));
         Ok(())
     }
 
     /// Ends the faults that have expired, and restarts nodes that failed to start. Injects no new faults.
-    pub(crate) fn mend(&mut self, world: &mut World) -> io::Result<()> {
+    pub(crate) fn recover(&mut self, world: &mut World) -> io::Result<()> {
         let now_ms = world.now_ms;
-        let (due, later) = std::mem::take(&mut self.remedies)
+        let (due, later) = std::mem::take(&mut self.recoveries)
             .into_iter()
             .partition(|(at, _)| *at <= now_ms);
-        self.remedies = later;
-        for (_, remedy) in due {
-            apply(world, remedy)?;
+        self.recoveries = later;
+        for (_, recovery) in due {
+            apply(world, recovery)?;
         }
-        self.restart_the_failed(world)
+        self.restart_failed_nodes(world)
     }
 
     /// Ends the faults that have expired, and injects those that are due.
     pub(crate) fn act(&mut self, world: &mut World) -> Result<(), Failure> {
-        self.mend(world)?;
+        self.recover(world)?;
         self.continue_incident(world)?;
-        self.destroy(world)?;
+        self.inject_pending_fault(world)?;
         let now_ms = world.now_ms;
         if now_ms < self.next_ms || self.has_incident() {
             return Ok(());
         }
-        self.next_ms = now_ms + self.random.within(PAUSE_MS);
-        if self.remedies.len() < AT_ONCE_MAX {
-            self.strike(world)?;
+        self.next_ms = now_ms + self.random.within(DELAY_MS);
+        if self.recoveries.len() < CONCURRENT_FAULTS_MAX {
+            self.inject_fault(world)?;
         }
         Ok(())
     }
@@ -265,7 +265,7 @@ impl Nemesis {
     }
 
     /// Restarts nodes that failed to start, as a process supervisor would.
-    fn restart_the_failed(&mut self, world: &mut World) -> io::Result<()> {
+    fn restart_failed_nodes(&mut self, world: &mut World) -> io::Result<()> {
         for machine in 0..world.machines.len() {
             let failed = world.machines[machine]
                 .slot()
@@ -273,34 +273,34 @@ impl Nemesis {
             if failed && !world.machines[machine].was_removed() {
                 world.crash(machine, Crash::Kill)?;
                 let at = world.now_ms + self.random.within(RESTART_MS);
-                self.remedies.push((at, Remedy::Start(machine)));
+                self.recoveries.push((at, Recovery::Start(machine)));
             }
         }
         Ok(())
     }
 
-    fn strike(&mut self, world: &mut World) -> io::Result<()> {
+    fn inject_fault(&mut self, world: &mut World) -> io::Result<()> {
         let kind = self.kinds[self.random.index(self.kinds.len())];
         let members: Vec<MachineId> = world.members.iter().copied().collect();
         let machine = members[self.random.index(members.len())];
-        let until = world.now_ms + self.random.within(LASTS_MS);
-        if !world.machines[machine].runs() {
+        let until = world.now_ms + self.random.within(DURATION_MS);
+        if !world.machines[machine].is_running() {
             return Ok(());
         }
-        let mut ends_by = |remedy| self.remedies.push((until, remedy));
+        let mut ends_by = |recovery| self.recoveries.push((until, recovery));
         match kind {
             Kind::Kill => {
                 world.crash(machine, Crash::Kill)?;
-                ends_by(Remedy::Start(machine));
+                ends_by(Recovery::Start(machine));
             }
             Kind::PowerLoss => {
                 world.crash(machine, Crash::PowerLoss)?;
-                ends_by(Remedy::Start(machine));
+                ends_by(Recovery::Start(machine));
             }
             Kind::PowerLossOfAll => {
                 for machine in members {
                     world.crash(machine, Crash::PowerLoss)?;
-                    ends_by(Remedy::Start(machine));
+                    ends_by(Recovery::Start(machine));
                 }
             }
             Kind::PowerCutInWrite => {
@@ -312,15 +312,15 @@ impl Nemesis {
             Kind::Checkpoint => world.machines[machine].checkpoint(),
             Kind::CatalogFirst => {
                 world.machines.iter().for_each(|m| m.checkpoint());
-                ends_by(Remedy::RestartAndElect(machine));
+                ends_by(Recovery::RestartAndElect(machine));
             }
             Kind::Stop => {
                 world.machines[machine].stop();
-                ends_by(Remedy::Resume(machine));
+                ends_by(Recovery::Resume(machine));
             }
             Kind::Isolate | Kind::OneWay | Kind::SlowLink | Kind::LossyLink => {
-                self.harm_links(world, kind, machine);
-                self.remedies.push((until, Remedy::Heal));
+                self.degrade_links(world, kind, machine);
+                self.recoveries.push((until, Recovery::Heal));
             }
             Kind::SlowDisk => {
                 let (min_ms, max_ms) = if self.random.per_mille(250) {
@@ -329,12 +329,12 @@ impl Nemesis {
                     (10, self.random.within(20..=300))
                 };
                 world.machines[machine].set_disk_latency(DiskLatency { min_ms, max_ms });
-                self.remedies
-                    .push((until, Remedy::ResetDiskLatency(machine)));
+                self.recoveries
+                    .push((until, Recovery::ResetDiskLatency(machine)));
             }
             Kind::NoSpace => {
                 world.machines[machine].set_free(Some(0));
-                ends_by(Remedy::FreeSpace(machine));
+                ends_by(Recovery::FreeSpace(machine));
             }
             // That version would not notice a revert that has just happened.
             Kind::OldVersion if world.ready().is_err() => return Ok(()),
@@ -342,7 +342,7 @@ impl Nemesis {
                 world.crash(machine, Crash::Kill)?;
                 world.machines[machine].is_old_version = true;
                 world.start(machine)?;
-                ends_by(Remedy::Upgrade(machine));
+                ends_by(Recovery::Upgrade(machine));
             }
             Kind::Wipe
             | Kind::FlippedBit
@@ -353,14 +353,14 @@ impl Nemesis {
             | Kind::Duplicate
             | Kind::CutLink => {
                 self.waiting = Some((kind, machine));
-                return self.destroy(world);
+                return self.inject_pending_fault(world);
             }
             Kind::EarlyAnswers => {
                 // Only without other faults, so that the lost log tail is the only damage that the invariants can find.
-                if self.remedies.is_empty() && world.ready().is_ok() {
+                if self.recoveries.is_empty() && world.ready().is_ok() {
                     event!(world.trace, "every node answers before it syncs");
                     world.machines.iter().for_each(|m| m.ignore_syncs());
-                    self.remedies.push((until, Remedy::Reckon));
+                    self.recoveries.push((until, Recovery::PowerCycleAll));
                 }
             }
             Kind::Clock | Kind::StartWithWrongClock => {
@@ -370,12 +370,12 @@ impl Nemesis {
                 world.machines[machine].set_skew(sign * self.random.within(sizes).cast_signed());
                 if kind == Kind::StartWithWrongClock
                     && members.contains(&machine)
-                    && world.machines[machine].runs()
+                    && world.machines[machine].is_running()
                 {
                     world.crash(machine, Crash::Kill)?;
                     world.start(machine)?;
                 }
-                self.remedies.push((until, Remedy::SetClock(machine)));
+                self.recoveries.push((until, Recovery::SetClock(machine)));
             }
         }
         self.faults += 1;
@@ -383,9 +383,9 @@ impl Nemesis {
     }
 
     /// Injects the pending destructive fault, if there is one and every node reports ready.
-    fn destroy(&mut self, world: &mut World) -> io::Result<()> {
+    fn inject_pending_fault(&mut self, world: &mut World) -> io::Result<()> {
         let is_time = self.waiting.is_some()
-            && self.remedies.is_empty()
+            && self.recoveries.is_empty()
             && !self.has_incident()
             && world.ready().is_ok();
         let Some((kind, machine)) = self.waiting.take_if(|_| is_time) else {
@@ -405,8 +405,8 @@ impl Nemesis {
         } else {
             world.machines[machine].flip_bit(&mut self.random)?;
         }
-        let until = world.now_ms + self.random.within(LASTS_MS);
-        self.remedies.push((until, Remedy::Start(machine)));
+        let until = world.now_ms + self.random.within(DURATION_MS);
+        self.recoveries.push((until, Recovery::Start(machine)));
         self.faults += 1;
         Ok(())
     }
@@ -438,12 +438,12 @@ impl Nemesis {
         })
     }
 
-    fn harm_links(&mut self, world: &World, kind: Kind, machine: MachineId) {
+    fn degrade_links(&mut self, world: &World, kind: Kind, machine: MachineId) {
         let to_all = self.random.per_mille(500);
         let machines = world.machines.len();
         let one = (machine + 1 + self.random.index(machines - 1)) % machines;
         let outwards = self.random.per_mille(500);
-        let harm = match kind {
+        let degraded = match kind {
             Kind::SlowLink => Link {
                 delay_ms_min: 5,
                 delay_ms_max: self.random.within(20..=400),
@@ -462,26 +462,30 @@ impl Nemesis {
         for other in others.filter(|other| to_all || *other == one) {
             let both = kind != Kind::OneWay;
             if both || outwards {
-                world.network.set_link(machine, other, |link| *link = harm);
+                world
+                    .network
+                    .set_link(machine, other, |link| *link = degraded);
             }
             if both || !outwards {
-                world.network.set_link(other, machine, |link| *link = harm);
+                world
+                    .network
+                    .set_link(other, machine, |link| *link = degraded);
             }
             event!(
                 world.trace,
-                "links of {machine} and {other}: {kind:?} {harm:?}, outwards {outwards}"
+                "links of {machine} and {other}: {kind:?} {degraded:?}, outwards {outwards}"
             );
         }
     }
 
     /// Ends every fault.
-    pub(crate) fn relent(&mut self, world: &mut World) -> io::Result<()> {
+    pub(crate) fn end_all_faults(&mut self, world: &mut World) -> io::Result<()> {
         event!(world.trace, "no more faults");
         if let Some(incident) = self.incident.take() {
             incident.abort(world)?;
         }
-        for (_, remedy) in std::mem::take(&mut self.remedies) {
-            apply(world, remedy)?;
+        for (_, recovery) in std::mem::take(&mut self.recoveries) {
+            apply(world, recovery)?;
         }
         world.machines.iter().for_each(|m| m.disarm());
         for machine in world.members.clone() {
@@ -492,33 +496,33 @@ impl Nemesis {
     }
 }
 
-fn apply(world: &mut World, remedy: Remedy) -> io::Result<()> {
+fn apply(world: &mut World, recovery: Recovery) -> io::Result<()> {
     let now_ms = world.now_ms;
-    match remedy {
+    match recovery {
         // The machine may have left the cluster in the meantime.
-        Remedy::Start(machine) => {
+        Recovery::Start(machine) => {
             if world.members.contains(&machine) {
                 world.start(machine)?;
             }
         }
-        Remedy::Resume(machine) => world.machines[machine].resume(now_ms),
-        Remedy::Heal => {
+        Recovery::Resume(machine) => world.machines[machine].resume(now_ms),
+        Recovery::Heal => {
             event!(world.trace, "every link is whole");
             world.network.heal();
         }
-        Remedy::ResetDiskLatency(machine) => {
+        Recovery::ResetDiskLatency(machine) => {
             world.machines[machine].set_disk_latency(DiskLatency::default())
         }
-        Remedy::FreeSpace(machine) => world.machines[machine].set_free(None),
-        Remedy::SetClock(machine) => world.machines[machine].set_skew(0),
-        Remedy::Upgrade(machine) => {
+        Recovery::FreeSpace(machine) => world.machines[machine].set_free(None),
+        Recovery::SetClock(machine) => world.machines[machine].set_skew(0),
+        Recovery::Upgrade(machine) => {
             world.machines[machine].is_old_version = false;
             world.crash(machine, Crash::Kill)?;
-            apply(world, Remedy::Start(machine))?;
+            apply(world, Recovery::Start(machine))?;
         }
-        Remedy::RestartAndElect(machine) => {
-            apply(world, Remedy::Reckon)?;
-            if let Some((runtime, slot)) = world.machines[machine].door() {
+        Recovery::RestartAndElect(machine) => {
+            apply(world, Recovery::PowerCycleAll)?;
+            if let Some((runtime, slot)) = world.machines[machine].process_handle() {
                 runtime.spawn(async move {
                     tokio::time::sleep(CONNECT_TIME).await;
                     let groups = slot.node().map(|node| node.replicas().groups());
@@ -529,10 +533,10 @@ fn apply(world: &mut World, remedy: Remedy) -> io::Result<()> {
                 });
             }
         }
-        Remedy::Reckon => {
+        Recovery::PowerCycleAll => {
             for machine in world.members.clone() {
                 world.crash(machine, Crash::PowerLoss)?;
-                world.machines[machine].heed_syncs();
+                world.machines[machine].honor_syncs();
                 world.start(machine)?;
             }
         }

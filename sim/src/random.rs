@@ -12,7 +12,7 @@ pub(crate) struct Random(StdRng);
 
 impl Random {
     /// Derives the generator for a purpose from the seed.
-    pub(crate) fn of(seed: u64, purpose: &str) -> Self {
+    pub(crate) fn new(seed: u64, purpose: &str) -> Self {
         let mut hasher = DefaultHasher::new();
         (seed, purpose).hash(&mut hasher);
         Self(StdRng::seed_from_u64(hasher.finish()))

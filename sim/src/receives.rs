@@ -19,7 +19,7 @@ use crate::trace::event;
 use crate::workload::{Shared, create_queue, message};
 use crate::world::{FIRST_MEMBERS, Failure, World};
 
-const PROMISE: &str = "only a delivered message counts as received";
+const INVARIANT: &str = "only a delivered message counts as received";
 /// Consumers use the machines below this one.
 const SPARE_MACHINE: usize = FIRST_MEMBERS - 1;
 const CONSUMERS: u64 = 3;
@@ -86,7 +86,7 @@ impl Client {
     async fn start(self) {
         for (name, has_redrive) in QUEUES {
             let queue = self.create(name, has_redrive).await;
-            let random = |role: &str| Random::of(self.shared.seed, &format!("{role} of {name}"));
+            let random = |role: &str| Random::new(self.shared.seed, &format!("{role} of {name}"));
             tokio::spawn(self.clone().produce(queue.clone(), random("producer")));
             for number in 0..CONSUMERS {
                 let random = random(&format!("consumer {number}"));
@@ -146,7 +146,7 @@ impl Client {
     }
 
     async fn produce(self, queue: Arc<Queue>, mut random: Random) {
-        while self.shared.sends() {
+        while self.shared.is_sending() {
             let number = self.shared.take_number();
             let group = queue.settings.fifo.then(|| random.within(1..=GROUPS));
             let new = message(&mut random, number, group, size_of_val(&number));
@@ -183,7 +183,7 @@ impl Client {
                 attempt,
                 wait_ms: random.within(0..=1) * random.within(0..=400),
             };
-            let patience_ms = [random.within(1..=12), 500, 11_000, 11_000][random.index(4)];
+            let timeout_ms = [random.within(1..=12), 500, 11_000, 11_000][random.index(4)];
             let discards = random.per_mille(50);
             let (client, source) = (self.clone(), queue.clone());
             let receiving =
@@ -191,7 +191,7 @@ impl Client {
                     .access
                     .call(random.index(SPARE_MACHINE), move |broker| async move {
                         let receiving = broker.receive_guarded(&source, options);
-                        let guarded = timeout(Duration::from_millis(patience_ms), receiving)
+                        let guarded = timeout(Duration::from_millis(timeout_ms), receiving)
                             .await
                             .ok()?;
                         let guarded = guarded.ok().filter(|_| !discards)?;
@@ -201,7 +201,7 @@ impl Client {
                             .for_each(|message| client.history().deliver(message));
                         let receipts: Vec<_> =
                             messages.iter().map(|message| message.receipt).collect();
-                        guarded.hand_over().await;
+                        guarded.confirm().await;
                         while broker.delete(&source, &receipts).await.is_err() {}
                         Some(())
                     });
@@ -217,7 +217,7 @@ impl Client {
 
 /// Injects faults for `fault_ms`, and then waits until every message has been delivered.
 pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Result<(), Failure> {
-    let mut random = Random::of(world.shared.seed, "receives");
+    let mut random = Random::new(world.shared.seed, "receives");
     let client = Client {
         shared: world.shared.clone(),
         history: Arc::default(),
@@ -257,8 +257,8 @@ pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Re
                 format!("messages {missing:?} are hidden or dead letters, but were never delivered")
             }
         };
-        return Err(Failure::Broken {
-            promise: PROMISE,
+        return Err(Failure::Violation {
+            invariant: INVARIANT,
             what,
         });
     }

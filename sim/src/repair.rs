@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_types::{NodeId, PartitionId};
 
+use crate::cluster_dump::ClusterDump;
 use crate::machine::Crash;
 use crate::nemesis::{Kind, Nemesis};
 use crate::net::MachineId;
 use crate::random::Random;
-use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{Failure, World};
 
@@ -57,7 +57,7 @@ pub(crate) fn run(
     seed: u64,
     fault_ms: u64,
 ) -> Result<(), Failure> {
-    let mut random = Random::of(seed, "repair");
+    let mut random = Random::new(seed, "repair");
     let before = settle(world, nemesis)?;
     for machine in 0..MEMBERS {
         world.crash(machine, Crash::Kill)?;
@@ -65,8 +65,8 @@ pub(crate) fn run(
         world.start(machine)?;
         let after = settle(world, nemesis)?;
         if after != before {
-            return Err(Failure::Broken {
-                promise: "a rolling restart moves no replica",
+            return Err(Failure::Violation {
+                invariant: "a rolling restart moves no replica",
                 what: format!("the sets changed from {before:?} to {after:?}"),
             });
         }
@@ -101,7 +101,7 @@ fn inject_faults(world: &mut World, nemesis: &mut Nemesis, ms: u64) -> Result<()
         advance(world, nemesis, 1)?;
         nemesis.act(world)?;
     }
-    nemesis.relent(world)?;
+    nemesis.end_all_faults(world)?;
     settle(world, nemesis).map(drop)
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn advance(world: &mut World, nemesis: &mut Nemesis, ms: u64) -> Resu
         for machine in world.tick()? {
             nemesis.ended(world, machine)?;
         }
-        nemesis.mend(world)?;
+        nemesis.recover(world)?;
     }
     Ok(())
 }
@@ -123,9 +123,9 @@ fn settle(world: &mut World, nemesis: &mut Nemesis) -> Result<Sets, Failure> {
         }
         advance(world, nemesis, CHECK_INTERVAL_MS)?;
     }
-    settled_sets(world).map_err(|reason| Failure::Broken {
-        promise: "every partition regains three live replicas",
-        what: format!("{reason}\n{}", Standstill(world)),
+    settled_sets(world).map_err(|reason| Failure::Violation {
+        invariant: "every partition regains three live replicas",
+        what: format!("{reason}\n{}", ClusterDump(world)),
     })
 }
 
@@ -149,7 +149,7 @@ fn settled_sets(world: &World) -> Result<Sets, String> {
         }
     }
     for partition in statuses.iter().flat_map(|s| s.partitions.iter().skip(1)) {
-        let (id, set) = (partition.partition, &partition.set);
+        let (id, set) = (partition.partition, &partition.replica_set);
         let stored = sets.entry(id).or_default();
         let voters = partition
             .replica

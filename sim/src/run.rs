@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use crate::changes::Changes;
+use crate::cluster_dump::ClusterDump;
 use crate::nemesis::{Canary, Kind, Nemesis};
 use crate::services::scenario::Scenario;
 use crate::services::{scale, space, stacks};
-use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
 use crate::{backups, creation, receives, repair, scrub, tiering, workload};
@@ -130,7 +130,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         machine.has_small_volume = fills;
     }
     let mut nemesis = match options.canary {
-        Some(canary) if options.faults.is_empty() => Nemesis::of_canary(options.seed, canary),
+        Some(canary) if options.faults.is_empty() => Nemesis::for_canary(options.seed, canary),
         None if has_stacks && options.faults.is_empty() => {
             Nemesis::new(options.seed, &stacks::FAULTS)
         }
@@ -143,7 +143,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         }
         _ => Nemesis::new(options.seed, options.faults),
     };
-    world.gathers = options.canary.is_some();
+    world.collects_violations = options.canary.is_some();
     // Timelines would stop the nodes before the other invariants see the loss.
     let loses_writes = [
         Canary::LyingDisks,
@@ -176,16 +176,16 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
     }
     let mut changes = Changes::new(options.seed);
     if options.canary.is_some() || repairs || scrubs || has_stacks || scales || fills {
-        changes.end();
+        changes.stop();
     }
-    let ran = live(&mut world, &mut nemesis, &mut changes, options);
-    match (ran, world.broken.is_empty()) {
+    let result = run_workload(&mut world, &mut nemesis, &mut changes, options);
+    match (result, world.violations.is_empty()) {
         (Ok(()), true) => {}
         (Err(failure), true) => return Err(failure),
-        (ran, false) => {
-            let broken = std::mem::take(&mut world.broken);
-            let ended = ran.err().map_or_else(String::new, |e| e.to_string());
-            return Err(Failure::Gathered { broken, ended });
+        (result, false) => {
+            let violations = std::mem::take(&mut world.violations);
+            let ended = result.err().map_or_else(String::new, |e| e.to_string());
+            return Err(Failure::Collected { violations, ended });
         }
     }
     Ok(Report {
@@ -197,7 +197,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
 }
 
 /// Starts the cluster, runs the workload under faults, and performs the final checks.
-fn live(
+fn run_workload(
     world: &mut World,
     nemesis: &mut Nemesis,
     changes: &mut Changes,
@@ -251,8 +251,8 @@ fn live(
             }
         }
     }
-    nemesis.relent(world)?;
-    changes.end();
+    nemesis.end_all_faults(world)?;
+    changes.stop();
     until_ready(world, nemesis, changes)?;
     event!(world.trace, "the cluster is whole again");
     tiering::scenario::heal(world, nemesis)?;
@@ -275,12 +275,12 @@ fn live(
         Some(scenario) => until_ok(world, nemesis, Some(changes), |world| {
             scenario.check_drained(world)?;
             let lagging =
-                || Failure::Stuck(format!("a replica keeps lagging\n{}", Standstill(world)));
-            world.is_level().then_some(()).ok_or_else(lagging)
+                || Failure::Stuck(format!("a replica keeps lagging\n{}", ClusterDump(world)));
+            world.replicas_converged().then_some(()).ok_or_else(lagging)
         })?,
         None => drain(world, nemesis, changes)?,
     }
-    world.end()?;
+    world.check_final_state()?;
     tiering::scenario::expire(world, nemesis)?;
     if takes_backups {
         backups::verify(world, scenario.as_ref())?;
@@ -300,7 +300,7 @@ fn until_ok(
             return Ok(());
         }
         tick(world, nemesis)?;
-        nemesis.mend(world)?;
+        nemesis.recover(world)?;
         if let Some(changes) = &mut changes {
             changes.act(world)?;
         }
@@ -323,8 +323,8 @@ fn until_ready(
     let deadline = world.now_ms + READY_MS_MAX;
     let is_ready = |world: &World, changes: &Changes| {
         world.ready()?;
-        let rests = changes.rests() && !world.is_changing();
-        rests
+        let is_idle = changes.is_idle() && !world.is_changing();
+        is_idle
             .then_some(())
             .ok_or("the members are changing".to_owned())
     };
@@ -332,11 +332,11 @@ fn until_ready(
         if world.now_ms >= deadline {
             return Err(Failure::Stuck(format!(
                 "not ready after {READY_MS_MAX} ms without faults: {why}\n{}",
-                Standstill(world)
+                ClusterDump(world)
             )));
         }
         tick(world, nemesis)?;
-        nemesis.mend(world)?;
+        nemesis.recover(world)?;
         changes.act(world)?;
     }
     Ok(())
@@ -353,7 +353,7 @@ fn drain(world: &mut World, nemesis: &mut Nemesis, changes: &mut Changes) -> Res
         let is_swept =
             shared.stream.is_swept() && shared.leases.is_swept() && shared.keys.has_ended();
         let is_over = is_swept && shared.topics.has_ended();
-        if is_quiet && is_over && world.is_level() && world.is_shipped() {
+        if is_quiet && is_over && world.replicas_converged() && world.outboxes_empty() {
             return Ok(());
         }
         if world.now_ms >= deadline {
@@ -361,16 +361,16 @@ fn drain(world: &mut World, nemesis: &mut Nemesis, changes: &mut Changes) -> Res
                 "the queues are not empty, the replicas not level, the outboxes not empty (they are: {}), the stream not \
                  read (it is: {}), the leases not (they are: {}), the last key not tried (it is: {}) or the topics still worked on (they are not: {}) \
                  {DRAINED_MS_MAX} ms after the last send; the last event was at {quiet_since} ms\n{}",
-                world.is_shipped(),
+                world.outboxes_empty(),
                 world.shared.stream.is_swept(),
                 world.shared.leases.is_swept(),
                 world.shared.keys.has_ended(),
                 world.shared.topics.has_ended(),
-                Standstill(world)
+                ClusterDump(world)
             )));
         }
         tick(world, nemesis)?;
-        nemesis.mend(world)?;
+        nemesis.recover(world)?;
         // A removed machine may learn of its removal only now.
         changes.act(world)?;
     }

@@ -13,7 +13,7 @@ use crate::run::Report;
 use crate::{Args, SEED_VARIABLE};
 
 /// A child's exit status when an invariant was violated.
-pub(crate) const BROKEN: u8 = 2;
+pub(crate) const VIOLATION_EXIT_CODE: u8 = 2;
 /// The directory for simulated disks, if it exists, so that they cause no real disk I/O.
 const MEMORY_DIR: &str = "/dev/shm";
 
@@ -160,11 +160,11 @@ fn run_child(args: &Args, seed: u64) -> Result<Report, String> {
     let dir = scratch().map_err(|error| format!("no directory for the disks: {error}"))?;
     let child = spawn(args, seed, dir.path()).map_err(|error| format!("no child: {error}"))?;
     let output = String::from_utf8_lossy(&child.stdout);
-    let said = output.trim_end();
+    let stdout = output.trim_end();
     match child.status.code() {
-        Some(0) => parse(said).ok_or_else(|| format!("its report can't be read: {said:?}")),
-        Some(code) if code == i32::from(BROKEN) => Err(said.to_owned()),
-        _ => Err(format!("it ended with {}: {said}", child.status)),
+        Some(0) => parse(stdout).ok_or_else(|| format!("its report can't be read: {stdout:?}")),
+        Some(code) if code == i32::from(VIOLATION_EXIT_CODE) => Err(stdout.to_owned()),
+        _ => Err(format!("it ended with {}: {stdout}", child.status)),
     }
 }
 

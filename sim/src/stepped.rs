@@ -8,13 +8,13 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::Instant;
 
 /// A single-threaded tokio runtime with a stopped clock.
-pub(crate) struct Stepped {
+pub(crate) struct SteppedRuntime {
     runtime: Runtime,
     started: Instant,
     started_ms: u64,
 }
 
-impl Stepped {
+impl SteppedRuntime {
     /// Creates a runtime whose clock starts at the simulated time `now_ms`.
     pub(crate) fn new(now_ms: u64) -> io::Result<Self> {
         let runtime = Builder::new_current_thread()
@@ -41,7 +41,7 @@ impl Stepped {
     }
 
     /// Advances the clock without running tasks, as for a paused process. All timers in between fire late.
-    pub(crate) fn leap(&self, now_ms: u64) {
+    pub(crate) fn jump_to(&self, now_ms: u64) {
         let at = self.at(now_ms);
         self.runtime.block_on(async {
             tokio::time::advance(at.saturating_duration_since(Instant::now())).await;

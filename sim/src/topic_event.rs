@@ -115,7 +115,7 @@ impl Filter {
     pub(crate) const COUNT: u64 = 4;
 
     /// Whether the filter matches the message with this number.
-    pub(crate) fn lets_through(self, number: u64) -> bool {
+    pub(crate) fn matches(self, number: u64) -> bool {
         (number >> (self.0 % Self::COUNT)) & 1 == 0
     }
 }

@@ -19,7 +19,7 @@ use crate::machine::{Crash, Machine};
 use crate::net::{MachineId, Network, tls};
 use crate::random::Random;
 use crate::services::destinations::Destinations;
-use crate::stepped::Stepped;
+use crate::stepped::SteppedRuntime;
 use crate::tiering::references::{self, References};
 use crate::trace::{self, Trace, event};
 use crate::workload::{Access, Shared, held_by};
@@ -36,24 +36,24 @@ const SERVICE_PARTITIONS: u32 = 2;
 const POLL_INTERVAL_MS: u64 = 20;
 const SERVICE_POLL_INTERVAL_MS: u64 = 200;
 /// A replica's state is hashed only at applied indexes that are multiples of this.
-const HASH_EVERY: u64 = 4;
+const HASH_INTERVAL: u64 = 4;
 
 /// Why a run failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// An invariant does not hold.
-    #[error("broken: {promise}: {what}")]
-    Broken {
+    #[error("broken: {invariant}: {what}")]
+    Violation {
         /// The violated invariant.
-        promise: &'static str,
+        invariant: &'static str,
         /// What was observed.
         what: String,
     },
     /// The violations that a canary caused, and the error that ended the run.
-    #[error("{list}{ended}", list = list(.broken))]
-    Gathered {
+    #[error("{list}{ended}", list = list(.violations))]
+    Collected {
         /// Each violated invariant, with what was observed.
-        broken: Vec<(&'static str, String)>,
+        violations: Vec<(&'static str, String)>,
         /// The error that ended the run early, or an empty string.
         ended: String,
     },
@@ -65,10 +65,10 @@ pub(crate) enum Failure {
     Io(#[from] io::Error),
 }
 
-fn list(broken: &[(&'static str, String)]) -> String {
-    let lines = broken.iter();
+fn list(violations: &[(&'static str, String)]) -> String {
+    let lines = violations.iter();
     lines
-        .map(|(promise, what)| format!("broken: {promise}: {what}\n"))
+        .map(|(invariant, what)| format!("broken: {invariant}: {what}\n"))
         .collect()
 }
 
@@ -76,7 +76,7 @@ fn list(broken: &[(&'static str, String)]) -> String {
 #[derive(Default)]
 struct ReplicaTracker {
     last: BTreeMap<(MachineId, PartitionId), (Weak<Group>, u64)>,
-    here: BTreeMap<MachineId, BTreeSet<PartitionId>>,
+    present: BTreeMap<MachineId, BTreeSet<PartitionId>>,
 }
 
 impl ReplicaTracker {
@@ -91,12 +91,12 @@ impl ReplicaTracker {
     }
 
     /// The partitions whose replicas have been removed from the machine since the last call.
-    fn gone(&mut self, machine: MachineId, groups: &[Arc<Group>]) -> Vec<PartitionId> {
+    fn removed(&mut self, machine: MachineId, groups: &[Arc<Group>]) -> Vec<PartitionId> {
         let now: BTreeSet<PartitionId> = groups.iter().map(|group| group.id()).collect();
-        let here = self.here.entry(machine).or_default();
-        let gone = here.difference(&now).copied().collect();
+        let here = self.present.entry(machine).or_default();
+        let removed = here.difference(&now).copied().collect();
         *here = now;
-        gone
+        removed
     }
 }
 
@@ -111,7 +111,7 @@ pub(crate) struct World {
     pub(crate) machines: Vec<Machine>,
     /// The machines that are members of the cluster, or are joining or leaving it.
     pub(crate) members: BTreeSet<MachineId>,
-    pub(crate) clients: Stepped,
+    pub(crate) clients: SteppedRuntime,
     pub(crate) shared: Arc<Shared>,
     /// Present if the nodes run services.
     pub(crate) destinations: Option<Destinations>,
@@ -125,8 +125,8 @@ pub(crate) struct World {
     left: Vec<MachineId>,
     pub(crate) events: u64,
     /// If set, each violated invariant is recorded once and the run continues.
-    pub(crate) gathers: bool,
-    pub(crate) broken: Vec<(&'static str, String)>,
+    pub(crate) collects_violations: bool,
+    pub(crate) violations: Vec<(&'static str, String)>,
 }
 
 impl World {
@@ -140,9 +140,9 @@ impl World {
     ) -> io::Result<Self> {
         let machine_count = MACHINES.max(first_members);
         let trace = Arc::new(Trace::new(prints));
-        let network = Network::new(machine_count, Random::of(seed, "network"), trace.clone());
+        let network = Network::new(machine_count, Random::new(seed, "network"), trace.clone());
         // Half of the clusters without services speak TLS and encrypt their disks.
-        let tls = !has_services && Random::of(seed, "security").per_mille(500);
+        let tls = !has_services && Random::new(seed, "security").per_mille(500);
         let tls = tls.then(tls::certificate).transpose()?;
         let partitions = if has_services && first_members > FIRST_MEMBERS {
             first_members as u32
@@ -176,7 +176,7 @@ impl World {
             partitions,
             machines: machines.collect(),
             members: (0..first_members).collect(),
-            clients: Stepped::new(0)?,
+            clients: SteppedRuntime::new(0)?,
             shared: Shared::new(access, trace.clone(), seed),
             tiering: None,
             replica_tracker: ReplicaTracker::default(),
@@ -187,8 +187,8 @@ impl World {
             network,
             left: Vec::new(),
             events: 0,
-            gathers: false,
-            broken: Vec::new(),
+            collects_violations: false,
+            violations: Vec::new(),
         })
     }
 
@@ -197,7 +197,7 @@ impl World {
         self.machines[machine].start(self.now_ms, self.destinations.clone())?;
         self.shared
             .access
-            .set(machine, self.machines[machine].door());
+            .set(machine, self.machines[machine].process_handle());
         Ok(())
     }
 
@@ -213,7 +213,7 @@ impl World {
         self.skipped_ms += duration_ms;
         trace::set_now(self.now_ms);
         self.network.deliver(self.now_ms);
-        self.clients.leap(self.now_ms);
+        self.clients.jump_to(self.now_ms);
         for machine in &mut self.machines {
             machine.stop();
             machine.resume(self.now_ms);
@@ -234,7 +234,7 @@ impl World {
 
     /// Stops the clients, erases every disk, and drops the invariants, which describe one cluster.
     pub(crate) fn destroy_cluster(&mut self) -> io::Result<()> {
-        self.clients = Stepped::new(self.now_ms)?;
+        self.clients = SteppedRuntime::new(self.now_ms)?;
         for machine in 0..self.machines.len() {
             self.crash(machine, Crash::Kill)?;
             self.machines[machine].wipe()?;
@@ -264,10 +264,10 @@ impl World {
         }
         self.clients.step(self.now_ms);
         for event in self.shared.take_events() {
-            self.see(&event)?;
+            self.observe(&event)?;
         }
         for machine in std::mem::take(&mut self.left) {
-            self.see(&Event::Left { machine })?;
+            self.observe(&Event::Left { machine })?;
         }
         let interval_ms = if self.destinations.is_some() {
             SERVICE_POLL_INTERVAL_MS
@@ -275,7 +275,7 @@ impl World {
             POLL_INTERVAL_MS
         };
         if self.now_ms.is_multiple_of(interval_ms) {
-            self.inspect_replicas(HASH_EVERY)?;
+            self.inspect_replicas(HASH_INTERVAL)?;
             self.step_tiering()?;
             let fences = self.machines.iter().try_for_each(Machine::check_fence);
             self.require("only a node that has lost writes is fenced", fences)?;
@@ -296,13 +296,20 @@ impl World {
     /// Fails if an invariant is violated, or records that for a canary.
     fn require(
         &mut self,
-        promise: &'static str,
+        invariant: &'static str,
         verdict: invariants::Verdict,
     ) -> Result<(), Failure> {
         match verdict {
-            Err(what) if !self.gathers => return Err(Failure::Broken { promise, what }),
-            Err(what) if self.broken.iter().all(|(broken, _)| *broken != promise) => {
-                self.broken.push((promise, what))
+            Err(what) if !self.collects_violations => {
+                return Err(Failure::Violation { invariant, what });
+            }
+            Err(what)
+                if self
+                    .violations
+                    .iter()
+                    .all(|(violated, _)| *violated != invariant) =>
+            {
+                self.violations.push((invariant, what))
             }
             _ => {}
         }
@@ -310,21 +317,22 @@ impl World {
     }
 
     /// Samples every replica. Its state is hashed if its applied index is a multiple of `hash_interval`.
-    fn inspect_replicas(&mut self, hash_every: u64) -> Result<(), Failure> {
+    fn inspect_replicas(&mut self, hash_interval: u64) -> Result<(), Failure> {
         let mut seen = Vec::new();
         for (id, machine) in self.machines.iter().enumerate() {
             let Some(node) = machine.slot().and_then(|slot| slot.node()) else {
                 continue;
             };
             let groups = node.replicas().groups();
-            for partition in self.replica_tracker.gone(id, &groups) {
+            for partition in self.replica_tracker.removed(id, &groups) {
                 let machine = id;
                 seen.push(Event::ReplicaRemoved { machine, partition });
             }
             for group in groups {
                 let applied_index = group.applied_index();
                 let last_hashed = &mut self.hashed[id][group.id().0 as usize];
-                let due = applied_index != *last_hashed && applied_index.is_multiple_of(hash_every);
+                let due =
+                    applied_index != *last_hashed && applied_index.is_multiple_of(hash_interval);
                 let state = due.then(|| {
                     *last_hashed = applied_index;
                     let mut hasher = DefaultHasher::new();
@@ -357,7 +365,7 @@ impl World {
             {
                 self.trace.bytes(*applied_index, &state.to_be_bytes());
             }
-            self.see(&event)?;
+            self.observe(&event)?;
         }
         Ok(())
     }
@@ -383,41 +391,48 @@ impl World {
         let mut seen = seen.into_iter();
         seen.try_for_each(|event| {
             event!(self.trace, "{event:?}");
-            self.see(&Event::Lease(event))
+            self.observe(&Event::Lease(event))
         })
     }
 
-    fn see(&mut self, event: &Event) -> Result<(), Failure> {
+    fn observe(&mut self, event: &Event) -> Result<(), Failure> {
         self.events += 1;
-        self.judge(|invariant| invariant.see(event))
+        self.check_invariants(|invariant| invariant.observe(event))
     }
 
     /// Runs the final check of every invariant.
-    pub(crate) fn end(&mut self) -> Result<(), Failure> {
+    pub(crate) fn check_final_state(&mut self) -> Result<(), Failure> {
         self.inspect_replicas(1)?;
         self.inspect_leases()?;
-        self.judge(|invariant| invariant.end())?;
+        self.check_invariants(|invariant| invariant.check_final_state())?;
         event!(self.trace, "the end");
         Ok(())
     }
 
     /// Runs a check on every invariant that has not been violated yet.
-    fn judge(
+    fn check_invariants(
         &mut self,
         check: impl Fn(&mut dyn Invariant) -> invariants::Verdict,
     ) -> Result<(), Failure> {
         for invariant in &mut self.invariants {
-            let promise = invariant.promise();
-            if self.broken.iter().any(|(broken, _)| *broken == promise) {
+            let description = invariant.description();
+            if self
+                .violations
+                .iter()
+                .any(|(violated, _)| *violated == description)
+            {
                 continue;
             }
             let Err(what) = check(&mut **invariant) else {
                 continue;
             };
-            if !self.gathers {
-                return Err(Failure::Broken { promise, what });
+            if !self.collects_violations {
+                return Err(Failure::Violation {
+                    invariant: description,
+                    what,
+                });
             }
-            self.broken.push((promise, what));
+            self.violations.push((description, what));
         }
         Ok(())
     }
@@ -440,7 +455,7 @@ impl World {
     }
 
     /// Whether every partition has a replica, and all of its replicas have applied the same entry.
-    pub(crate) fn is_level(&self) -> bool {
+    pub(crate) fn replicas_converged(&self) -> bool {
         let mut indexes: BTreeMap<PartitionId, BTreeSet<u64>> = BTreeMap::new();
         for machine in &self.members {
             let slot = self.machines[*machine].slot();
@@ -457,7 +472,7 @@ impl World {
     }
 
     /// Whether every replica's outbox is empty, so that no message is in transit between partitions.
-    pub(crate) fn is_shipped(&self) -> bool {
+    pub(crate) fn outboxes_empty(&self) -> bool {
         self.members.iter().all(|machine| {
             let slot = self.machines[*machine].slot();
             let node = slot.and_then(|slot| slot.node());

@@ -299,13 +299,13 @@ fn a_mapping_is_disabled_after_the_last_record_of_a_closed_stream() {
             };
             tables(node, action, table, input).await?;
         }
-        let gone = Stream::create(node, "gone").await?;
+        let deleted_stream = Stream::create(node, "gone").await?;
         let deleted = format!(
             "Enabled, User action, PROBLEM: the stream {} was deleted",
-            gone.arn
+            deleted_stream.arn
         );
-        mappings.push((map(node, &gone.arn, &json!({})).await?, &deleted));
-        gone.call("DeleteStream", json!({})).await?;
+        mappings.push((map(node, &deleted_stream.arn, &json!({})).await?, &deleted));
+        deleted_stream.call("DeleteStream", json!({})).await?;
         let first = &mappings[0].0;
         sleep_secs(65.0).await;
         assert_eq!(

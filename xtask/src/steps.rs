@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use crate::tidy;
 
 /// The separate workspaces: the Rust client library and the fuzz targets.
-const OTHERS: [&str; 2] = ["clients/rust", "fuzz"];
+const OTHER_WORKSPACES: [&str; 2] = ["clients/rust", "fuzz"];
 
 /// Reuses the macros and build scripts of `cargo quick`, and omits the C code of jemalloc.
 const QUICK_BUILD: [&str; 3] = [
@@ -21,7 +21,7 @@ const QUICK_BUILD: [&str; 3] = [
 pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
     let mut tally = Tally::default();
     tally.cargo(root, "formatting", &["fmt", "--all", "--check"]);
-    for other in OTHERS {
+    for other in OTHER_WORKSPACES {
         let (name, root) = (format!("formatting of {other}"), root.join(other));
         tally.cargo(&root, &name, &["fmt", "--check"]);
         // A new dependency of a crate here also changes the lock files of the workspaces that depend on that crate.
@@ -82,7 +82,7 @@ pub(crate) fn fix(root: &Path) -> bool {
     );
     tally.cargo(root, "clippy --fix", &clippy);
     tally.cargo(root, "formatting", &["fmt", "--all"]);
-    for other in OTHERS {
+    for other in OTHER_WORKSPACES {
         let (name, root) = (format!("formatting of {other}"), root.join(other));
         tally.cargo(&root, &name, &["fmt"]);
         let name = format!("lock file of {other}");

@@ -37,7 +37,7 @@ pub(crate) async fn run_interleaved<const N: usize>(
     plans: [&Plan; N],
 ) -> Result<[CycleReport; N], CallError> {
     let mut connection = Connection::open(&plans[0].endpoints[0]).await?;
-    let mut cycles = plans.map(Cycle::of);
+    let mut cycles = plans.map(Cycle::new);
     let from = Instant::now() + plans[0].warmup;
     while Instant::now() < from + plans[0].duration {
         for cycle in &mut cycles {
@@ -45,7 +45,7 @@ pub(crate) async fn run_interleaved<const N: usize>(
         }
     }
     Ok(cycles.map(|cycle| {
-        let [send, receive, delete] = cycle.histograms.each_ref().map(Latency::of);
+        let [send, receive, delete] = cycle.histograms.each_ref().map(Latency::from_histogram);
         CycleReport {
             send,
             receive,
@@ -64,7 +64,7 @@ struct Cycle<'a> {
 }
 
 impl<'a> Cycle<'a> {
-    fn of(plan: &'a Plan) -> Self {
+    fn new(plan: &'a Plan) -> Self {
         let endpoint = &plan.endpoints[0];
         Self {
             plan,

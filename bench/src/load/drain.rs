@@ -103,7 +103,7 @@ pub(super) fn get_records(host: &str, iterator: &str) -> Vec<u8> {
 
 /// Whether the response reports that no records follow.
 fn is_at_end(end: &[u8], encoding: Encoding) -> Result<bool, CallError> {
-    let value = behind(end, b"MillisBehindLatest").ok_or(CallError::Malformed(
+    let value = after_last(end, b"MillisBehindLatest").ok_or(CallError::Malformed(
         "GetRecords returned no MillisBehindLatest",
     ))?;
     Ok(match encoding {
@@ -114,7 +114,7 @@ fn is_at_end(end: &[u8], encoding: Encoding) -> Result<bool, CallError> {
 
 /// The response's `NextShardIterator`.
 fn next_iterator(end: &[u8], encoding: Encoding) -> Result<&[u8], CallError> {
-    let value = behind(end, b"NextShardIterator");
+    let value = after_last(end, b"NextShardIterator");
     let iterator = value.and_then(|value| match encoding {
         Encoding::Json => {
             let text = value.strip_prefix(b"\":\"")?;
@@ -135,7 +135,7 @@ fn next_iterator(end: &[u8], encoding: Encoding) -> Result<&[u8], CallError> {
 }
 
 /// The bytes after the last occurrence of `name`.
-fn behind<'a>(end: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+fn after_last<'a>(end: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let at = memchr::memmem::rfind(end, name)?;
     end.get(at + name.len()..)
 }

@@ -28,7 +28,7 @@ use crate::http::{Api, CallError, Connection};
 use crate::usage;
 
 /// The delay after an error, so that a server that is down is not called in a tight loop.
-const ERROR_PAUSE: Duration = Duration::from_millis(10);
+const ERROR_DELAY: Duration = Duration::from_millis(10);
 
 /// How long requests in flight at the end may take before they are dropped.
 const GRACE: Duration = Duration::from_secs(5);
@@ -127,7 +127,7 @@ pub(crate) struct Latency {
 
 impl Latency {
     /// Reads the percentiles from a histogram of microseconds.
-    pub(crate) fn of(histogram: &Histogram<u64>) -> Self {
+    pub(crate) fn from_histogram(histogram: &Histogram<u64>) -> Self {
         Self {
             p50_us: histogram.value_at_quantile(0.5),
             p99_us: histogram.value_at_quantile(0.99),
@@ -230,7 +230,7 @@ impl Recorder {
             name: plan.name.clone(),
             messages,
             messages_per_s: messages as f64 / counted.as_secs_f64().max(f64::EPSILON),
-            latency: Latency::of(&lock(&self.latency)),
+            latency: Latency::from_histogram(&lock(&self.latency)),
             errors: self.errors.load(Ordering::Relaxed),
             first_error: lock(&self.first_error).clone(),
             cpu_s_per_100k: (!plan.pids.is_empty()).then(per_100k),
@@ -239,12 +239,12 @@ impl Recorder {
 }
 
 /// A connection that reconnects after an error, with a delay.
-pub(crate) struct Line<'a> {
+pub(crate) struct ReconnectingClient<'a> {
     endpoint: &'a str,
     connection: Option<Connection>,
 }
 
-impl<'a> Line<'a> {
+impl<'a> ReconnectingClient<'a> {
     /// Connects at the first call.
     pub(crate) fn to(endpoint: &'a str) -> Self {
         Self {
@@ -262,7 +262,7 @@ impl<'a> Line<'a> {
                 if !matches!(error, CallError::ErrorStatus { .. }) {
                     self.connection = None;
                 }
-                tokio::time::sleep(ERROR_PAUSE).await;
+                tokio::time::sleep(ERROR_DELAY).await;
                 None
             }
         }

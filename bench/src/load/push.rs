@@ -24,14 +24,14 @@ pub(crate) async fn run(
     plan: &Plan,
     consumer_arn: &str,
     shards: &[String],
-    every: Duration,
+    interval: Duration,
 ) -> Result<Report, CallError> {
     let mut subscriptions = Vec::new();
     for (index, shard) in shards.iter().enumerate() {
         subscriptions.push(Subscription::open(plan.endpoint(index), consumer_arn, shard).await?);
     }
     let recorder = Arc::new(Recorder::start(plan));
-    let mut tasks = writers(plan, &recorder, every);
+    let mut tasks = writers(plan, &recorder, interval);
     for mut subscription in subscriptions {
         let recorder = Arc::clone(&recorder);
         tasks.spawn(async move {

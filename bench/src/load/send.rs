@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use super::{Line, Plan, Recorder, Report, now_ns, pause_for, unique};
+use super::{Plan, ReconnectingClient, Recorder, Report, now_ns, pause_for, unique};
 use crate::http::{Api, CallError, has_failed_entry};
 use crate::template::Template;
 
@@ -70,7 +70,7 @@ pub(crate) async fn run_in_step(plans: [&Plan; 2]) -> [Report; 2] {
 struct Sender<'a> {
     plan: &'a Plan,
     recorder: &'a Recorder,
-    line: Line<'a>,
+    line: ReconnectingClient<'a>,
     template: Template,
     /// A second template that alternates with the first, if consecutive requests must differ.
     other: Option<Template>,
@@ -82,7 +82,7 @@ impl<'a> Sender<'a> {
         Self {
             plan,
             recorder,
-            line: Line::to(endpoint),
+            line: ReconnectingClient::to(endpoint),
             template: template(plan, endpoint),
             other: plan.has_invocation_ids.then(|| template(plan, endpoint)),
         }
@@ -127,7 +127,7 @@ pub(crate) fn template(plan: &Plan, endpoint: &str) -> Template {
     };
     match &plan.key {
         Some(key) if plan.has_invocation_ids => {
-            template.of_invocation(unique()).signed(plan.api, key)
+            template.with_invocation_id(unique()).signed(plan.api, key)
         }
         Some(key) => template.signed(plan.api, key),
         None => template,

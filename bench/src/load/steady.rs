@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::{Line, Plan, Recorder, Report, now_ns, pause_for, send};
+use super::{Plan, ReconnectingClient, Recorder, Report, now_ns, pause_for, send};
 use crate::http::{self, Api, CallError, has_failed_entry};
 use crate::template::{FIELD_DIGITS, Template, queue_url};
 
@@ -85,7 +85,7 @@ async fn sender(
     pause: Duration,
 ) {
     let endpoint = plan.endpoint(index);
-    let mut line = Line::to(endpoint);
+    let mut line = ReconnectingClient::to(endpoint);
     let mut template = send::template(plan, endpoint);
     let receipts = u32::try_from(receipts).unwrap_or(u32::MAX);
     while recorder.take(plan.batch) {
@@ -108,7 +108,7 @@ async fn receiver(
     messages_max: u64,
 ) {
     let endpoint = plan.endpoint(index);
-    let mut line = Line::to(endpoint);
+    let mut line = ReconnectingClient::to(endpoint);
     let receive = Template::receive(endpoint, &plan.queue, RECEIVE_MAX, WAIT_S);
     let url = queue_url(endpoint, &plan.queue);
     while recorder.running() && recorder.messages() < messages_max {

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use super::drain::get_records;
-use super::{Line, Plan, Recorder, Report, now_ns, send};
+use super::{Plan, ReconnectingClient, Recorder, Report, now_ns, send};
 use crate::http::{self, Api, CallError};
 use crate::template::FIELD_DIGITS;
 
@@ -18,14 +18,14 @@ use crate::template::FIELD_DIGITS;
 pub(crate) async fn run(
     plan: &Plan,
     shards: &[String],
-    every: Duration,
+    interval: Duration,
 ) -> Result<Report, CallError> {
     let mut first = Vec::new();
     for (index, shard) in shards.iter().enumerate() {
         first.push(iterator(plan.endpoint(index), &plan.queue, shard, "LATEST").await?);
     }
     let recorder = Arc::new(Recorder::start(plan));
-    let mut tasks = writers(plan, &recorder, every);
+    let mut tasks = writers(plan, &recorder, interval);
     for (index, iterator) in first.into_iter().enumerate() {
         let (plan, recorder) = (plan.clone(), Arc::clone(&recorder));
         tasks.spawn(async move { reader(plan.endpoint(index), iterator, &recorder).await });
@@ -34,16 +34,16 @@ pub(crate) async fn run(
 }
 
 /// Starts the plan's writers, staggered evenly across the interval.
-pub(super) fn writers(plan: &Plan, recorder: &Arc<Recorder>, every: Duration) -> JoinSet<()> {
+pub(super) fn writers(plan: &Plan, recorder: &Arc<Recorder>, interval: Duration) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for index in 0..plan.connections {
         let (plan, recorder) = (plan.clone(), Arc::clone(recorder));
         tasks.spawn(async move {
             let endpoint = plan.endpoint(index);
-            let mut line = Line::to(endpoint);
+            let mut line = ReconnectingClient::to(endpoint);
             let mut template = send::template(&plan, endpoint);
-            let share = every.mul_f64(index as f64 / plan.connections as f64);
-            let mut ticks = tokio::time::interval_at((Instant::now() + share).into(), every);
+            let share = interval.mul_f64(index as f64 / plan.connections as f64);
+            let mut ticks = tokio::time::interval_at((Instant::now() + share).into(), interval);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while recorder.take(plan.batch) {
                 ticks.tick().await;
@@ -56,7 +56,7 @@ pub(super) fn writers(plan: &Plan, recorder: &Arc<Recorder>, every: Duration) ->
 }
 
 async fn reader(endpoint: &str, mut iterator: String, recorder: &Recorder) {
-    let mut line = Line::to(endpoint);
+    let mut line = ReconnectingClient::to(endpoint);
     while recorder.running() {
         let request = get_records(endpoint, &iterator);
         let Some(response) = line.call(&request, recorder).await else {

@@ -98,7 +98,7 @@ impl Queue {
 struct Shard(Arc<Mutex<Vec<Value>>>);
 
 /// The page size of GetRecords, small enough that reading takes several calls.
-const GIVEN_MAX: usize = 70;
+const PAGE_RECORDS_MAX: usize = 70;
 
 impl Handler for Shard {
     fn handle(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
@@ -124,7 +124,7 @@ impl Handler for Shard {
             }
             "GetRecords" => {
                 let from: usize = input["ShardIterator"].as_str().unwrap().parse().unwrap();
-                let next = (from + GIVEN_MAX).min(records.len());
+                let next = (from + PAGE_RECORDS_MAX).min(records.len());
                 // Serialized by hand in the broker's member order, because the generator parses only what follows the
                 // records.
                 let (given, behind) = (json!(records[from..next]), next < records.len());

@@ -24,21 +24,21 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
     let old = bench.old_binary.clone();
     let old = old.ok_or("LEVADA_BIN_OLD must be the path of the build to compare with")?;
     let binaries = [old, bench.binary.clone()];
-    for (who, is_cluster) in [("one node", false), ("three nodes", true)] {
+    for (subject_name, is_cluster) in [("one node", false), ("three nodes", true)] {
         let mut rounds = [Vec::new(), Vec::new()];
         for pair in 0..(if bench.quick { PAIRS_QUICK } else { PAIRS }) {
             // Alternate which build runs first, because a round also pays for the disk writes left by the previous one.
             for side in [pair % 2, 1 - pair % 2] {
                 rounds[side].push(round(bench, &binaries[side], is_cluster).await?);
             }
-            eprintln!("   {who}: pair {} finished", pair + 1);
+            eprintln!("   {subject_name}: pair {} finished", pair + 1);
         }
         for (nth, load) in LOADS.iter().enumerate() {
             let of_load =
                 |rounds: &Vec<[Report; 3]>| rounds.iter().map(|round| round[nth].clone()).collect();
             report(
                 bench,
-                &format!("{who}, {load}"),
+                &format!("{subject_name}, {load}"),
                 rounds.each_ref().map(of_load),
             );
         }

@@ -36,7 +36,7 @@ const IDLE_STREAMS: usize = 1_000;
 const IDLE_PERCENT_MAX: f64 = 2.0;
 
 /// The allowed memory growth while the store is down. The backlog must stay on disk.
-const AWAY_MIB_MAX: f64 = 64.0;
+const OUTAGE_MIB_MAX: f64 = 64.0;
 
 /// An object store that discards what it receives.
 #[derive(Clone, Default)]
@@ -44,7 +44,7 @@ pub(super) struct Store {
     /// The total size of the received objects.
     bytes: Arc<AtomicU64>,
     /// While this is set, all requests fail.
-    is_away: Arc<AtomicBool>,
+    is_down: Arc<AtomicBool>,
     /// If set, tracks the records of each object.
     objects: Option<Objects>,
 }
@@ -58,8 +58,8 @@ impl Store {
         }
     }
 
-    pub(super) fn set_away(&self, is_away: bool) {
-        self.is_away.store(is_away, Ordering::Relaxed);
+    pub(super) fn set_down(&self, is_down: bool) {
+        self.is_down.store(is_down, Ordering::Relaxed);
     }
 
     /// Starts serving until the runtime is dropped. Returns the address.
@@ -101,7 +101,7 @@ impl Store {
             } else {
                 tokio::io::copy_buf(&mut body, &mut tokio::io::sink()).await?;
             }
-            if self.is_away.load(Ordering::Relaxed) {
+            if self.is_down.load(Ordering::Relaxed) {
                 stream.write_all(ERROR_RESPONSE).await?;
                 continue;
             }
@@ -116,7 +116,7 @@ impl Store {
 }
 
 /// Waits until the store has received `bytes` bytes.
-async fn arrive(store: &Store, bytes: u64) -> Result<(), String> {
+async fn wait_for_arrival(store: &Store, bytes: u64) -> Result<(), String> {
     let started = Instant::now();
     while store.bytes.load(Ordering::Relaxed) < bytes {
         if started.elapsed() > ARRIVAL_MAX {
@@ -165,7 +165,7 @@ pub(super) fn mb(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-pub(super) async fn make_streams(
+pub(super) async fn create_streams(
     node: &Server,
     names: impl Iterator<Item = String>,
 ) -> Result<(), String> {
@@ -183,8 +183,8 @@ pub(super) async fn make_streams(
             &format!("{FIREHOSE}.CreateDeliveryStream"),
             &body,
         );
-        let made = connection.call(&request).await;
-        made.map_err(|error| format!("CreateDeliveryStream {name}: {error}"))?;
+        let created = connection.call(&request).await;
+        created.map_err(|error| format!("CreateDeliveryStream {name}: {error}"))?;
     }
     Ok(())
 }
@@ -213,14 +213,14 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
         .collect();
     let body = json!({ "StreamName": "bench", "Records": records });
     let (_, taken_mb_s) = put(&node.http, &format!("{KINESIS}.PutRecords"), &body, time).await?;
-    make_streams(&node, ["bench".to_owned()].into_iter()).await?;
+    create_streams(&node, ["bench".to_owned()].into_iter()).await?;
     let records = vec![json!({ "Data": data }); BATCH];
     let body = json!({ "DeliveryStreamName": "bench", "Records": records });
     let before_mib = usage::resident_mib(node.pid());
     let started = Instant::now();
     let target = format!("{FIREHOSE}.PutRecordBatch");
     let (bytes, put_mb_s) = put(&node.http, &target, &body, time).await?;
-    arrive(&store, bytes).await?;
+    wait_for_arrival(&store, bytes).await?;
     let arrived_mb_s = mb(bytes) / started.elapsed().as_secs_f64();
     let more_mib = usage::resident_max_mib(node.pid()) - before_mib;
     bench.table.measurement(Measurement {
@@ -240,12 +240,12 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
         met: Some(ratio >= RATIO_MIN),
         ratio: None,
     });
-    away(bench, &node, &store, (&target, &body)).await?;
+    measure_outage(bench, &node, &store, (&target, &body)).await?;
     idle(bench, &settings).await
 }
 
 /// Measures the node while the store is down, and as it catches up afterwards.
-async fn away(
+async fn measure_outage(
     bench: &mut Bench,
     node: &Server,
     store: &Store,
@@ -254,24 +254,23 @@ async fn away(
     let time = bench.seconds(30, 3);
     let there = store.bytes.load(Ordering::Relaxed);
     let before_mib = usage::resident_mib(node.pid());
-    store.set_away(true);
+    store.set_down(true);
     let (bytes, _) = put(&node.http, target, body, time).await?;
     let more_mib = usage::resident_mib(node.pid()) - before_mib;
-    store.set_away(false);
+    store.set_down(false);
     let started = Instant::now();
     // Otherwise the next attempt could be two minutes away.
-    let question =
-        json!({ "access_key": "any", "region": "us-east-1", "name": "bench" }).to_string();
+    let query = json!({ "access_key": "any", "region": "us-east-1", "name": "bench" }).to_string();
     let flush = format!(
-        "POST /_levada/firehose/flush HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{question}",
+        "POST /_levada/firehose/flush HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{query}",
         node.http,
-        question.len()
+        query.len()
     );
     let connection = Connection::open(&node.http).await;
     let mut connection = connection.map_err(|error| error.to_string())?;
     let flushed = connection.call(flush.as_bytes()).await.map(drop);
     flushed.map_err(|error| format!("flush: {error}"))?;
-    arrive(store, there + bytes).await?;
+    wait_for_arrival(store, there + bytes).await?;
     let caught_up_mb_s = mb(bytes) / started.elapsed().as_secs_f64();
     bench.table.measurement(Measurement {
         name: format!("recovery from an object store outage of {} s", time.as_secs()),
@@ -279,8 +278,8 @@ async fn away(
             "{:.0} MB backlog, {more_mib:.0} MiB more memory; delivered at {caught_up_mb_s:.0} MB/s",
             mb(bytes)
         ),
-        target: format!("≤ {AWAY_MIB_MAX:.0} MiB, ≥ {RATE_MIN_MB:.0} MB/s"),
-        met: Some(more_mib <= AWAY_MIB_MAX && caught_up_mb_s >= RATE_MIN_MB),
+        target: format!("≤ {OUTAGE_MIB_MAX:.0} MiB, ≥ {RATE_MIN_MB:.0} MB/s"),
+        met: Some(more_mib <= OUTAGE_MIB_MAX && caught_up_mb_s >= RATE_MIN_MB),
         ratio: None,
     });
     Ok(())
@@ -293,7 +292,7 @@ async fn idle(bench: &mut Bench, settings: &[(&str, &str)]) -> Result<(), String
     } else {
         IDLE_STREAMS
     };
-    make_streams(&node, (0..count).map(|number| format!("idle-{number}"))).await?;
+    create_streams(&node, (0..count).map(|number| format!("idle-{number}"))).await?;
     tokio::time::sleep(Duration::from_secs(3)).await;
     let percent = sample(&[node], bench.seconds(20, 5)).await;
     bench.table.measurement(Measurement {

@@ -25,7 +25,7 @@ const CLIENTS: usize = 6;
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The delay after a call has failed on every node.
-const RETRY_PAUSE: Duration = Duration::from_millis(5);
+const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 const KILLED_STANDARD: Duration = Duration::from_millis(300);
 const KILLED_FIFO: Duration = Duration::from_secs(1);
@@ -160,7 +160,7 @@ async fn client(plan: &Plan, index: usize, watch: &Watch) {
             node = (node + 1) % templates.len();
             attempts += 1;
             if attempts % templates.len() == 0 {
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

@@ -44,7 +44,7 @@ pub(super) async fn functions(bench: &mut Bench) -> Result<(), String> {
     };
     throughput(bench, &node, 1, invocations, PER_S_MIN).await?;
     throughput(bench, &node, 100, messages, MESSAGES_PER_S_MIN).await?;
-    mappings_at_rest(bench, &node).await?;
+    idle_mappings(bench, &node).await?;
     node[0].stop()?;
     let cluster = bench.cluster("functions/three").await?;
     latency(bench, &cluster, "three nodes", THREE_US_MAX).await
@@ -53,15 +53,18 @@ pub(super) async fn functions(bench: &mut Bench) -> Result<(), String> {
 /// A running function, and the socket that receives its reports.
 struct Running {
     supervisor: Server,
-    told: UdpSocket,
+    reports: UdpSocket,
 }
 
 impl Running {
     async fn start(bench: &Bench, nodes: &[Server], name: &str) -> Result<Self, String> {
-        let said = |error: std::io::Error| error.to_string();
-        let told = UdpSocket::bind("127.0.0.1:0").await.map_err(said)?;
-        let address = told.local_addr().map_err(said)?.to_string();
-        let function = std::env::current_exe().map_err(said)?.display().to_string();
+        let to_message = |error: std::io::Error| error.to_string();
+        let reports = UdpSocket::bind("127.0.0.1:0").await.map_err(to_message)?;
+        let address = reports.local_addr().map_err(to_message)?.to_string();
+        let function = std::env::current_exe()
+            .map_err(to_message)?
+            .display()
+            .to_string();
         let mut arguments = vec!["functions", "run", name, "--concurrency", WORKERS];
         let endpoints: Vec<String> = nodes
             .iter()
@@ -73,15 +76,18 @@ impl Running {
         arguments.extend(["--", &function, "function", "--tell", &address]);
         let arguments = arguments.into_iter().map(str::to_owned).collect();
         let base_dir = bench.scenario_dir("functions").join(name);
-        std::fs::create_dir_all(&base_dir).map_err(said)?;
+        std::fs::create_dir_all(&base_dir).map_err(to_message)?;
         let supervisor = Server::foreign("", &bench.binary, arguments, &[], &base_dir)?;
-        Ok(Self { supervisor, told })
+        Ok(Self {
+            supervisor,
+            reports,
+        })
     }
 
     /// Returns the next event's record count, and its latency in microseconds.
     async fn next(&self) -> Result<(u64, u64), String> {
-        let mut told = [0; 16];
-        let received = tokio::time::timeout(ARRIVAL_MAX, self.told.recv(&mut told)).await;
+        let mut report = [0; 16];
+        let received = tokio::time::timeout(ARRIVAL_MAX, self.reports.recv(&mut report)).await;
         received
             .map_err(|_| "a function received no event".to_owned())?
             .map_err(|error| error.to_string())?;
@@ -91,7 +97,7 @@ impl Running {
                 .rev()
                 .fold(0, |number, byte| number << 8 | u64::from(*byte))
         };
-        Ok((number(&told[..8]), number(&told[8..])))
+        Ok((number(&report[..8]), number(&report[8..])))
     }
 }
 
@@ -114,7 +120,12 @@ pub(super) async fn call(node: &Server, path: &str, body: &Value) -> Result<Valu
 }
 
 /// Creates an event source mapping from a queue, retrying until the function exists.
-async fn give(node: &Server, function: &str, queue: &str, batch: u32) -> Result<(), String> {
+async fn create_mapping(
+    node: &Server,
+    function: &str,
+    queue: &str,
+    batch: u32,
+) -> Result<(), String> {
     let mapping = json!({
         "FunctionName": function,
         "EventSourceArn": format!("arn:aws:sqs:us-east-1:000000000000:{queue}"),
@@ -139,7 +150,7 @@ async fn latency(
 ) -> Result<(), String> {
     create(&nodes[0], "soon").await?;
     let running = Running::start(bench, nodes, "soon").await?;
-    give(&nodes[0], "soon", "soon", 1).await?;
+    create_mapping(&nodes[0], "soon", "soon", 1).await?;
     let mut took = Histogram::<u64>::new(3).map_err(|error| error.to_string())?;
     let count = if bench.quick { 200 } else { 2_000 };
     for number in 0..count + 20 {
@@ -180,7 +191,7 @@ async fn throughput(
     create(&node[0], &name).await?;
     fill(bench, node, &name, messages, None).await?;
     let running = Running::start(bench, node, &name).await?;
-    give(&node[0], &name, &name, batch).await?;
+    create_mapping(&node[0], &name, &name, batch).await?;
     let mut done = running.next().await?.0;
     let pids = [node[0].pid(), running.supervisor.pid()];
     let (since, cpu_s, first) = (Instant::now(), pids.map(|pid| usage::cpu_s(&[pid])), done);
@@ -212,14 +223,14 @@ async fn throughput(
     Ok(())
 }
 
-async fn mappings_at_rest(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
+async fn idle_mappings(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     let _running = Running::start(bench, node, "rest").await?;
     let before = usage::resident_mib(node[0].pid());
     let without = sample(node, bench.seconds(20, 5)).await;
     for number in 0..MAPPINGS {
         let queue = format!("rest-{number}");
         create(&node[0], &queue).await?;
-        give(&node[0], "rest", &queue, 1).await?;
+        create_mapping(&node[0], "rest", &queue, 1).await?;
     }
     let percent = sample(node, bench.seconds(20, 5)).await;
     let memory = usage::resident_mib(node[0].pid()) - before;

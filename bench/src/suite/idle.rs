@@ -92,12 +92,12 @@ pub(super) async fn start(bench: &mut Bench) -> Result<(), String> {
         }
         three = three.max(started.elapsed());
     }
-    for (who, measured, target) in [
+    for (subject_name, measured, target) in [
         ("one node", one, READY_ONE),
         ("three nodes", three, READY_THREE),
     ] {
         bench.table.measurement(Measurement {
-            name: format!("{who}, from start to ready, slowest of {tries}"),
+            name: format!("{subject_name}, from start to ready, slowest of {tries}"),
             measured: format!("{:.2} s", measured.as_secs_f64()),
             target: format!("< {} s", target.as_secs()),
             met: Some(measured < target),

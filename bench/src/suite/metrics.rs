@@ -29,8 +29,8 @@ const CALLERS: usize = 4;
 const HOUR: u64 = 60;
 const DAY: u64 = 24 * HOUR;
 /// The number of queues with a whole day of values: as many as are stored together on disk.
-const DAILY: u64 = 11;
-const QUESTIONS: u32 = 200;
+const FULL_DAY_QUEUES: u64 = 11;
+const QUERIES: u32 = 200;
 
 const MEMORY_MORE_MIB_MAX: f64 = 200.0;
 const DAY_US_MAX: u64 = 20_000;
@@ -41,7 +41,12 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
     let before = usage::resident_mib(node.pid());
     let now = minute();
     // Values older than an hour are flushed to disk at the end of the node's first minute.
-    fill(&node, DAILY, now - now % HOUR - DAY..now - now % HOUR).await?;
+    fill(
+        &node,
+        FULL_DAY_QUEUES,
+        now - now % HOUR - DAY..now - now % HOUR,
+    )
+    .await?;
     let started = Instant::now();
     fill(&node, queues, now - HOUR..now).await?;
     let values = queues * HOUR * NAMES.len() as u64;
@@ -115,8 +120,8 @@ async fn read_a_day(node: &Server, end: u64) -> Result<(u64, u64), String> {
     let opened = Connection::open(&node.http).await;
     let mut connection = opened.map_err(|error| error.to_string())?;
     let mut taken = histogram();
-    for question in 0..QUESTIONS {
-        let queue = u64::from(question) % DAILY;
+    for query in 0..QUERIES {
+        let queue = u64::from(query) % FULL_DAY_QUEUES;
         let body = json!({
             "StartTime": (end - DAY) * 60,
             "EndTime": end * 60,

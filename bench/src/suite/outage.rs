@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::delivery::{
-    BATCH, FIREHOSE, RATE_MIN_MB, Store, make_streams, mb, request, settings_of,
+    BATCH, FIREHOSE, RATE_MIN_MB, Store, create_streams, mb, request, settings_of,
 };
 use super::server::Server;
 use super::table::Measurement;
@@ -30,7 +30,7 @@ const NUMBER_LEN: usize = 15;
 const FILLER: [u8; MESSAGE_BYTES - NUMBER_LEN] = [b'x'; MESSAGE_BYTES - NUMBER_LEN];
 /// The time limit for catching up. The node retries the store at least every two minutes, and then uploads its backlog.
 const CAUGHT_UP_MAX: Duration = Duration::from_secs(600);
-const SAMPLE_EVERY: Duration = Duration::from_secs(60);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 /// The allowed memory growth after the first minute of the outage.
 const MORE_MIB_MAX: f64 = 64.0;
 
@@ -61,7 +61,7 @@ impl Objects {
     }
 
     /// Of the first `count` records, returns how many are missing and how many are duplicated.
-    fn judge(&self, count: usize) -> (usize, usize) {
+    fn count_lost_and_duplicated(&self, count: usize) -> (usize, usize) {
         let objects = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut times = vec![0_u8; count];
         for number in objects.values().flatten() {
@@ -103,7 +103,7 @@ impl Samples {
     fn start(node: &Server) -> Self {
         Self {
             started: Instant::now(),
-            due: SAMPLE_EVERY,
+            due: SAMPLE_INTERVAL,
             mib: Vec::new(),
             cpu_s: usage::cpu_s(&[node.pid()]),
         }
@@ -123,7 +123,7 @@ impl Samples {
             "   {minutes} min: {waiting:.0} MB backlog, {mib:.0} MiB, {percent:.1} % of a core"
         );
         self.mib.push(mib);
-        self.due += SAMPLE_EVERY;
+        self.due += SAMPLE_INTERVAL;
     }
 
     /// The CPU usage since the start, in percent of a core.
@@ -149,7 +149,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         "OUTAGE_MINUTES",
         if bench.quick { 2 } else { MINUTES_DEFAULT },
     )?;
-    let time = SAMPLE_EVERY * minutes;
+    let time = SAMPLE_INTERVAL * minutes;
     let batch_mb = mb((BATCH * MESSAGE_BYTES) as u64);
     let every_s = batch_mb / f64::from(set("OUTAGE_MB_S", MB_S_DEFAULT)?);
     let objects = Objects::default();
@@ -157,7 +157,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     let address = format!("http://{}", store.open().await?);
     let settings = settings_of(&address);
     let node = bench.node_with("delivery-outage/node", &settings).await?;
-    make_streams(&node, ["outage".to_owned()].into_iter()).await?;
+    create_streams(&node, ["outage".to_owned()].into_iter()).await?;
     let connection = Connection::open(&node.http).await;
     let mut connection = connection.map_err(|error| error.to_string())?;
     let mut ticks = interval(Duration::from_secs_f64(every_s));
@@ -168,7 +168,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         ticks.tick().await;
         count = put(&mut connection, &node.http, count).await?;
     }
-    store.set_away(true);
+    store.set_down(true);
     let mut samples = Samples::start(&node);
     while samples.started.elapsed() < time {
         ticks.tick().await;
@@ -178,7 +178,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     let percent = samples.percent(&node);
     let waited = count - objects.count();
     let back = Instant::now();
-    store.set_away(false);
+    store.set_down(false);
     let started = loop {
         if count - objects.count() < waited {
             break Instant::now();
@@ -192,7 +192,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let rate_mb_s = mb((first * MESSAGE_BYTES) as u64) / started.elapsed().as_secs_f64();
-    let (lost, doubled) = objects.judge(count);
+    let (lost, doubled) = objects.count_lost_and_duplicated(count);
     let first_mib = samples.mib.first().copied().unwrap_or(f64::NAN);
     let most_mib = samples.mib.iter().copied().fold(f64::NAN, f64::max);
     bench.table.measurement(Measurement {
@@ -248,9 +248,12 @@ mod tests {
         objects.take("b".into(), &body(&[2])).unwrap();
         // The same object again, as after a lost response.
         objects.take("b".into(), &body(&[2])).unwrap();
-        assert_eq!((objects.count(), objects.judge(3)), (3, (0, 0)));
+        assert_eq!(
+            (objects.count(), objects.count_lost_and_duplicated(3)),
+            (3, (0, 0))
+        );
         objects.take("c".into(), &body(&[1, 4])).unwrap();
-        assert_eq!(objects.judge(5), (1, 1));
+        assert_eq!(objects.count_lost_and_duplicated(5), (1, 1));
         let wrong = body(&[5])[1..].to_vec();
         assert!(objects.take("d".into(), &wrong).is_err());
         let other = [&wrong[..], b"y"].concat();

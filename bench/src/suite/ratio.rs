@@ -23,10 +23,10 @@ impl Ratio {
 
     fn of_pairs(rounds: &[Report], base: &[Report], value: fn(&Report) -> f64) -> Self {
         let ratios = rounds.iter().zip(base).map(|(a, b)| value(a) / value(b));
-        Self::of(&ratios.collect::<Vec<_>>())
+        Self::from_ratios(&ratios.collect::<Vec<_>>())
     }
 
-    fn of(ratios: &[f64]) -> Self {
+    fn from_ratios(ratios: &[f64]) -> Self {
         let count = ratios.len() as f64;
         let logarithms = || ratios.iter().map(|ratio| ratio.ln());
         let middle = logarithms().sum::<f64>() / count;
@@ -51,8 +51,11 @@ mod tests {
 
     #[test]
     fn ratio_is_the_geometric_mean_with_its_standard_error() {
-        assert_eq!(Ratio::of(&[2.0, 0.5]).to_string(), "100 ± 69 %");
-        assert_eq!(Ratio::of(&[2.0, 0.5, 2.0, 0.5]).to_string(), "100 ± 40 %");
-        assert_eq!(Ratio::of(&[1.2; 8]).to_string(), "120 ± 0 %");
+        assert_eq!(Ratio::from_ratios(&[2.0, 0.5]).to_string(), "100 ± 69 %");
+        assert_eq!(
+            Ratio::from_ratios(&[2.0, 0.5, 2.0, 0.5]).to_string(),
+            "100 ± 40 %"
+        );
+        assert_eq!(Ratio::from_ratios(&[1.2; 8]).to_string(), "120 ± 0 %");
     }
 }

@@ -52,8 +52,8 @@ const MODE_PATH: &str = "/_levada/auth/mode";
 const POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sqs:SendMessage","Resource":"*"}]}"#;
 
 pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
-    let first = Keyed::start(bench, "keys/first").await?;
-    let second = Keyed::start(bench, "keys/second").await?;
+    let first = AuthenticatedNode::start(bench, "keys/first").await?;
+    let second = AuthenticatedNode::start(bench, "keys/second").await?;
     let without = first.plan(bench, Mode::Open, "bench").await?;
     let with = second.plan(bench, Mode::Enforce, "bench").await?;
     compare_interleaved(bench, Mode::Open.words(), [without, with]).await;
@@ -84,7 +84,7 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
 /// differ by as much as authentication costs, so the caller also swaps their roles.
 async fn more_cpu_us(
     bench: &Bench,
-    nodes: [&Keyed; 2],
+    nodes: [&AuthenticatedNode; 2],
     queue: &str,
     has_invocation_ids: bool,
 ) -> Result<f64, String> {
@@ -132,15 +132,15 @@ impl Mode {
 }
 
 /// A node with an IAM user, and that user's access key.
-struct Keyed {
+struct AuthenticatedNode {
     server: Server,
     key: Credentials,
 }
 
-impl Keyed {
+impl AuthenticatedNode {
     async fn start(bench: &Bench, name: &str) -> Result<Self, String> {
         let server = bench.node_with(name, &ROOT_SETTINGS).await?;
-        let key = make_user(&server, &root()).await?;
+        let key = create_user(&server, &root()).await?;
         Ok(Self { server, key })
     }
 
@@ -182,7 +182,7 @@ pub(super) async fn encryption(bench: &mut Bench) -> Result<(), String> {
 
 async fn on_disks(
     bench: &mut Bench,
-    who: &str,
+    subject_name: &str,
     clear: &[Server],
     encrypted: &[Server],
 ) -> Result<(), String> {
@@ -190,7 +190,7 @@ async fn on_disks(
     create(&encrypted[0], "bench").await?;
     let without = "unencrypted disks";
     let plans = [(without, clear), ("encrypted disks", encrypted)].map(|(what, servers)| {
-        let name = format!("{who}, SendMessage, {what}");
+        let name = format!("{subject_name}, SendMessage, {what}");
         round(bench, &name, servers, "bench")
     });
     compare_interleaved(bench, without, plans).await;
@@ -255,13 +255,13 @@ fn quartiles(mut values: Vec<f64>) -> [f64; 3] {
 }
 
 /// Creates a user with a policy, and returns its access key.
-async fn make_user(server: &Server, root: &Credentials) -> Result<Credentials, String> {
+async fn create_user(server: &Server, root: &Credentials) -> Result<Credentials, String> {
     iam(server, root, "CreateUser", "").await?;
     let policy = format!("&PolicyName=bench&PolicyDocument={}", http::encoded(POLICY));
     iam(server, root, "PutUserPolicy", &policy).await?;
-    let made = iam(server, root, "CreateAccessKey", "").await?;
+    let created = iam(server, root, "CreateAccessKey", "").await?;
     let of = |name: &str| {
-        let (_, rest) = made.split_once(&format!("<{name}>"))?;
+        let (_, rest) = created.split_once(&format!("<{name}>"))?;
         let (value, _) = rest.split_once('<')?;
         Some(value.to_owned())
     };

@@ -51,7 +51,7 @@ pub(super) async fn three(bench: &mut Bench) -> Result<(), String> {
 async fn compare(
     bench: &mut Bench,
     subject: &[Server],
-    who: &str,
+    subject_name: &str,
     batch: usize,
     target: Option<f64>,
 ) -> Result<(), String> {
@@ -73,7 +73,7 @@ async fn compare(
         create(&subject[0], &queue).await?;
         let plan = Plan {
             batch,
-            ..bench.plan(&format!("{who}, {what}"), subject, &queue)
+            ..bench.plan(&format!("{subject_name}, {what}"), subject, &queue)
         };
         ours.push(send::run(&plan).await);
         delete(&subject[0], &queue).await?;
@@ -81,7 +81,7 @@ async fn compare(
     let (theirs, ours) = (median(theirs), median(ours));
     let ratio = ours.messages_per_s / theirs.messages_per_s;
     bench.table.measurement(Measurement {
-        name: format!("{who}, {what}, 64 connections"),
+        name: format!("{subject_name}, {what}, 64 connections"),
         measured: format!("{:.0} messages/s", ours.messages_per_s),
         target: target.map_or_else(String::new, |target| {
             format!("{:.0} % of the reference", 100.0 * target)
@@ -148,7 +148,7 @@ fn bare_sync(directory: &Path) -> std::io::Result<Latency> {
         histogram
             .saturating_record(u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX));
     }
-    Ok(Latency::of(&histogram))
+    Ok(Latency::from_histogram(&histogram))
 }
 
 pub(super) async fn steady(bench: &mut Bench) -> Result<(), String> {

@@ -30,11 +30,11 @@ const WATCHED_US_MAX: u64 = 1_000_000;
 const ARCHIVE_BYTES: usize = 10_000_000_000;
 const ARCHIVE_QUICK_BYTES: usize = 1_000_000_000;
 /// The number of fragments that may be sent before the first is acknowledged as persisted.
-const AHEAD: usize = 4;
+const UNACKNOWLEDGED_FRAGMENTS_MAX: usize = 4;
 const SEEKS: usize = 200;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The tag that follows each fragment in a GetMedia response.
-const BEHIND: &[u8] = b"AWS_KINESISVIDEO_CONTINUATION_TOKEN";
+const FRAGMENT_TRAILER: &[u8] = b"AWS_KINESISVIDEO_CONTINUATION_TOKEN";
 
 pub(super) async fn video(bench: &mut Bench) -> Result<(), String> {
     let mut node = bench.node("video").await?;
@@ -84,7 +84,7 @@ fn fragment(timecode_ms: usize) -> Vec<Vec<u8>> {
     pieces
 }
 
-fn said(error: impl std::fmt::Display) -> String {
+fn to_message(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
@@ -96,14 +96,14 @@ struct Camera {
 
 impl Camera {
     async fn open(node: &Server, stream: &str, start_s: u64) -> Result<Self, String> {
-        let connection = TcpStream::connect(&node.http).await.map_err(said)?;
-        connection.set_nodelay(true).map_err(said)?;
+        let connection = TcpStream::connect(&node.http).await.map_err(to_message)?;
+        connection.set_nodelay(true).map_err(to_message)?;
         let (hears, mut sends) = connection.into_split();
         let head = format!(
             "POST /putMedia HTTP/1.1\r\nHost: {}\r\nTransfer-Encoding: chunked\r\nx-amzn-stream-name: {stream}\r\nx-amzn-producer-start-timestamp: {start_s}\r\n\r\n",
             node.http
         );
-        sends.write_all(head.as_bytes()).await.map_err(said)?;
+        sends.write_all(head.as_bytes()).await.map_err(to_message)?;
         let mut camera = Self {
             sends,
             hears: BufReader::new(hears),
@@ -115,7 +115,7 @@ impl Camera {
     async fn send(&mut self, piece: &[u8]) -> Result<(), String> {
         let head = format!("{:x}\r\n", piece.len());
         let chunk = [head.as_bytes(), piece, b"\r\n"].concat();
-        self.sends.write_all(&chunk).await.map_err(said)
+        self.sends.write_all(&chunk).await.map_err(to_message)
     }
 
     /// Waits until a fragment is acknowledged as persisted.
@@ -125,7 +125,7 @@ impl Camera {
             line.clear();
             let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.hears.read_line(&mut line));
             let read = read.await.map_err(|_| "a fragment was not persisted")?;
-            if read.map_err(said)? == 0 || line.contains("ERROR") {
+            if read.map_err(to_message)? == 0 || line.contains("ERROR") {
                 return Err(format!("a camera was refused: {line}"));
             }
         }
@@ -140,7 +140,7 @@ async fn create(node: &Server, name: &str) -> Result<(), String> {
 
 /// Sends at a camera's rate. Records when each fragment's last byte was sent, and the time from then until it was
 /// persisted.
-async fn film(
+async fn stream_video(
     mut camera: Camera,
     until: Instant,
     took: Arc<Mutex<Histogram<u64>>>,
@@ -159,7 +159,7 @@ async fn film(
         left.lock().await.push(sent);
         camera.wait_for_persisted().await?;
         let us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
-        took.lock().await.record(us).map_err(said)?;
+        took.lock().await.record(us).map_err(to_message)?;
         timecode_ms += FRAGMENT_SECS * 1_000;
     }
     Ok(())
@@ -167,14 +167,17 @@ async fn film(
 
 /// Sends a GetMedia request with the given start selector.
 async fn watch(node: &Server, stream: &str, selector: &str) -> Result<TcpStream, String> {
-    let mut connection = TcpStream::connect(&node.http).await.map_err(said)?;
+    let mut connection = TcpStream::connect(&node.http).await.map_err(to_message)?;
     let body = format!("{{\"StreamName\":\"{stream}\",\"StartSelector\":{selector}}}");
     let head = format!(
         "POST /getMedia HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n{body}",
         node.http,
         body.len()
     );
-    connection.write_all(head.as_bytes()).await.map_err(said)?;
+    connection
+        .write_all(head.as_bytes())
+        .await
+        .map_err(to_message)?;
     Ok(connection)
 }
 
@@ -187,7 +190,7 @@ async fn read_until(connection: &mut TcpStream, expected: &[u8]) -> Result<(), S
         let read = read
             .await
             .map_err(|_| "no media was received")?
-            .map_err(said)?;
+            .map_err(to_message)?;
         if read == 0 {
             return Err("media ended".to_owned());
         }
@@ -203,7 +206,7 @@ async fn read_until(connection: &mut TcpStream, expected: &[u8]) -> Result<(), S
 }
 
 async fn cameras(bench: &mut Bench, node: &Server) -> Result<(), String> {
-    let took = Histogram::<u64>::new(3).map_err(said)?;
+    let took = Histogram::<u64>::new(3).map_err(to_message)?;
     let took = Arc::new(Mutex::new(took));
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH);
     let now_s = now_s.map_or(0, |now| now.as_secs());
@@ -222,25 +225,30 @@ async fn cameras(bench: &mut Bench, node: &Server) -> Result<(), String> {
         } else {
             Arc::default()
         };
-        films.push(tokio::spawn(film(camera, until, Arc::clone(&took), left)));
+        films.push(tokio::spawn(stream_video(
+            camera,
+            until,
+            Arc::clone(&took),
+            left,
+        )));
         // Staggers the cameras' starts.
         sleep(Duration::from_millis(20)).await;
     }
-    let mut seen = Histogram::<u64>::new(3).map_err(said)?;
+    let mut seen = Histogram::<u64>::new(3).map_err(to_message)?;
     let now = "{\"StartSelectorType\":\"NOW\"}";
     let mut reader = watch(node, "camera-0", now).await?;
     let watched_until = until - Duration::from_secs(2 * FRAGMENT_SECS as u64);
     while Instant::now() < watched_until {
-        read_until(&mut reader, BEHIND).await?;
+        read_until(&mut reader, FRAGMENT_TRAILER).await?;
         let left = first.lock().await.last().copied();
         if let Some(left) = left {
             let us = u64::try_from(left.elapsed().as_micros()).unwrap_or(u64::MAX);
-            seen.record(us).map_err(said)?;
+            seen.record(us).map_err(to_message)?;
         }
     }
     drop(reader);
     for film in films {
-        film.await.map_err(said)??;
+        film.await.map_err(to_message)??;
     }
     let cpu = (usage::cpu_s(&[node.pid()]) - cpu_s) / lasts.as_secs_f64() * 100.0;
     let memory = usage::resident_max_mib(node.pid());
@@ -282,16 +290,16 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
     for index in 0..fragments {
         let pieces = fragment(index * FRAGMENT_SECS * 1_000);
         camera.send(&pieces.concat()).await?;
-        if index >= AHEAD {
+        if index >= UNACKNOWLEDGED_FRAGMENTS_MAX {
             camera.wait_for_persisted().await?;
         }
     }
-    for _ in 0..AHEAD.min(fragments) {
+    for _ in 0..UNACKNOWLEDGED_FRAGMENTS_MAX.min(fragments) {
         camera.wait_for_persisted().await?;
     }
     let mb_per_s = bytes as f64 / 1e6 / since.elapsed().as_secs_f64();
     drop(camera);
-    let mut took = Histogram::<u64>::new(3).map_err(said)?;
+    let mut took = Histogram::<u64>::new(3).map_err(to_message)?;
     for number in 0..SEEKS {
         // A prime stride scatters the seeks across the archive.
         let index = number * 7_919 % fragments;
@@ -303,7 +311,7 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
         let expected = format!("{at_s}.000");
         read_until(&mut reader, expected.as_bytes()).await?;
         let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        took.record(us).map_err(said)?;
+        took.record(us).map_err(to_message)?;
     }
     let (p50, p99) = (took.value_at_quantile(0.5), took.value_at_quantile(0.99));
     bench.table.measurement(Measurement {

@@ -16,14 +16,14 @@ pub(crate) struct Options {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    file: Option<At>,
+    file: Option<ConfigArgs>,
     #[command(flatten)]
     aws: ProfileArgs,
 }
 
 /// Whose configuration, and where its state is.
 #[derive(Args)]
-pub(crate) struct At {
+pub(crate) struct ConfigArgs {
     /// Agent configuration: a TOML file, or an Amazon Kinesis Agent agent.json file.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
@@ -39,7 +39,7 @@ enum Command {
     /// anything.
     Check {
         #[command(flatten)]
-        at: At,
+        common: ConfigArgs,
         #[command(flatten)]
         aws: ProfileArgs,
     },
@@ -63,10 +63,11 @@ pub(crate) enum Error {
 /// Runs the command.
 pub(crate) async fn run(options: Options) -> Result<(), Error> {
     let variable = |name: &str| std::env::var(name).ok();
-    let load =
-        |at: At, aws: ProfileArgs| Config::load(&at.config, at.state_dir, aws.options(), variable);
-    if let Some(Command::Check { at, aws }) = options.command {
-        let said = load(at, aws)?.describe();
+    let load = |common: ConfigArgs, aws: ProfileArgs| {
+        Config::load(&common.config, common.state_dir, aws.options(), variable)
+    };
+    if let Some(Command::Check { common, aws }) = options.command {
+        let said = load(common, aws)?.describe();
         return Ok(std::io::stdout().write_all(said.as_bytes())?);
     }
     let config = load(options.file.ok_or(Error::NoConfig)?, options.aws)?;

@@ -4,10 +4,10 @@ use clap::Subcommand;
 use levada_admin_model::auth::{Mode, RootKey};
 use serde_json::{Value, json};
 
-use crate::cluster::At;
+use crate::cluster::CommonArgs;
+use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::print;
 
 /// What can be said of keys.
 #[derive(Subcommand)]
@@ -22,7 +22,7 @@ pub(crate) enum Command {
         /// denied) or `enforce`. Omit it to show the current mode.
         mode: Option<String>,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Create an access key for an account's root user. The secret key is shown only once.
     #[command(after_help = "Examples:
@@ -33,19 +33,19 @@ pub(crate) enum Command {
         #[arg(long, value_name = "ACCOUNT")]
         account: Option<String>,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
 }
 
 /// Runs the command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Mode { mode, at } => {
-            let client = at.node.client().await?;
+        Command::Mode { mode, common } => {
+            let client = common.node.client().await?;
             let response = client
                 .admin::<Value>("auth/mode", &json!({ "mode": mode }))
                 .await?;
-            if at.json {
+            if common.json {
                 return Ok(print(&format!("{response}\n"))?);
             }
             Ok(print(&match parse::<Mode>(&response)?.mode {
@@ -55,12 +55,12 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                     .to_owned(),
             })?)
         }
-        Command::RootKey { account, at } => {
-            let client = at.node.client().await?;
+        Command::RootKey { account, common } => {
+            let client = common.node.client().await?;
             let response = client
                 .admin::<Value>("auth/root-key", &json!({ "account": account }))
                 .await?;
-            if at.json {
+            if common.json {
                 return Ok(print(&format!("{response}\n"))?);
             }
             let key: RootKey = parse(&response)?;

@@ -15,8 +15,8 @@ use levada_client::Client;
 use levada_server::BACKUP_TOKEN;
 
 use levada_server::backup::{
-    BackupError, Captures, Cipher, Completion, FileSummary, Kind, Manifest, NO_CUT_WARNING, Seen,
-    WrappedKey,
+    BackupError, Captures, Cipher, Completion, FileSummary, Kind, Manifest, NO_CUT_WARNING,
+    TransferWatermarks, WrappedKey,
 };
 use levada_server::config::member_address;
 use levada_server::master::MasterKeys;
@@ -26,9 +26,9 @@ use serde_json::{Value, json};
 
 use crate::backup_location::{BackupLocation, FileWriter};
 use crate::connection::{NodeArgs, variable};
+use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::print;
 
 pub(crate) use restore::{RestoreOptions, restore_backup};
 
@@ -99,7 +99,7 @@ pub(crate) struct BackupOptions {
     #[arg(long, conflicts_with_all = ["place", "to", "keep", "incremental_mode"])]
     forget: bool,
     #[command(flatten)]
-    at: crate::cluster::At,
+    common: crate::cluster::CommonArgs,
 }
 
 /// Validates the address at which other nodes will reach this one. An empty address means none.
@@ -119,10 +119,10 @@ impl From<BackupError> for Error {
 /// Takes a backup.
 pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     if options.forget {
-        let client = connect(&options.at.node).await?;
+        let client = connect(&options.common.node).await?;
         client.admin::<Value>("backup/forget", &json!({})).await?;
         let text = "cleared the cluster's record of its last backups\n";
-        return Ok(print(if options.at.json { "{}\n" } else { text })?);
+        return Ok(print(if options.common.json { "{}\n" } else { text })?);
     }
     let named = options
         .place
@@ -134,10 +134,10 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     }
     let name = options
         .keep
-        .map(|_| BasicTime::of(Timestamp::from_millis(now_ms())).to_string());
+        .map(|_| BasicTime::from_timestamp(Timestamp::from_millis(now_ms())).to_string());
     let destination = match &name {
-        Some(name) => BackupLocation::new(&named.join(name), &options.at.node.aws).await?,
-        None => BackupLocation::new(&named, &options.at.node.aws).await?,
+        Some(name) => BackupLocation::new(&named.join(name), &options.common.node.aws).await?,
+        None => BackupLocation::new(&named, &options.common.node.aws).await?,
     };
     destination.expect_empty().await.map_err(|error| match error {
         Error::Io(error) => Error::Message(format!(
@@ -146,7 +146,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         )),
         other => other,
     })?;
-    let client = connect(&options.at.node).await?;
+    let client = connect(&options.common.node).await?;
     let (started, started_ms) = (Instant::now(), now_ms());
     let begin_response: Begin = parse(&match client
         .admin("backup/begin", &json!({ "with_cut": true }))
@@ -192,7 +192,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         completeness(gaps)
     );
     let document = json!({ "partitions": manifest.partitions.len(), "bytes": bytes, "began_ms": started_ms, "gaps": gaps });
-    let said = if options.at.json {
+    let said = if options.common.json {
         format!("{document:#}\n")
     } else {
         words
@@ -203,7 +203,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
             "older backups were not deleted, because they may contain the data that this one lacks",
         );
     } else if let Some(keep) = options.keep {
-        let all = BackupLocation::new(&named, &options.at.node.aws).await?;
+        let all = BackupLocation::new(&named, &options.common.node.aws).await?;
         delete_old(&all, keep).await.map_err(|error| {
             Error::Message(format!(
                 "the backup succeeded, but older backups could not be deleted: {error}"
@@ -282,14 +282,14 @@ async fn fetch_all(
                 let (summary, seen) =
                     fetch(client, destination, *number, cut, cipher.cloned()).await?;
                 summary.gaps.warnings().for_each(|warning| warn(&warning));
-                captures.take(*number, seen);
+                captures.record(*number, seen);
                 files.insert(*number, summary);
             }
         }
         log("copying the catalog (cluster metadata)");
         let (summary, seen) = fetch(client, destination, CATALOG, cut, cipher.cloned()).await?;
         files.insert(CATALOG, summary);
-        if captures.take_catalog(seen, &warn) {
+        if captures.record_catalog(seen, &warn) {
             return Ok(files);
         }
     }
@@ -303,7 +303,7 @@ async fn hold_acks(client: &Client, hold: bool) {
 }
 
 /// Whether a name has the form that `--keep` gives to a full backup.
-fn is_time(name: &str) -> bool {
+fn is_timestamp_name(name: &str) -> bool {
     let is_fit = |(index, b): (usize, u8)| match index {
         8 => b == b'T',
         15 => b == b'Z',
@@ -314,7 +314,7 @@ fn is_time(name: &str) -> bool {
 
 /// Deletes the backups that are older than the last `keep` complete ones. Names that are not timestamps are ignored.
 async fn delete_old(all: &BackupLocation, keep: u32) -> Result<(), Error> {
-    for name in too_old(&all.backups().await?, keep) {
+    for name in expired_backups(&all.backups().await?, keep) {
         all.delete(name).await?;
         log(&format!("deleted old backup {name}"));
     }
@@ -323,9 +323,12 @@ async fn delete_old(all: &BackupLocation, keep: u32) -> Result<(), Error> {
 
 /// The backups that are older than the last `keep` complete ones. Incomplete ones don't count, but are deleted like
 /// others of their age.
-fn too_old(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
+fn expired_backups(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
     let mut whole = 0;
-    let newest_first = backups.iter().rev().filter(|(name, _)| is_time(name));
+    let newest_first = backups
+        .iter()
+        .rev()
+        .filter(|(name, _)| is_timestamp_name(name));
     let old = newest_first.filter(|(_, is_whole)| {
         let is_old = whole >= keep;
         whole += u32::from(**is_whole);
@@ -354,7 +357,7 @@ async fn fetch(
     partition: u32,
     cut: Option<u64>,
     cipher: Option<Arc<Cipher>>,
-) -> Result<(FileSummary, Seen), Error> {
+) -> Result<(FileSummary, TransferWatermarks), Error> {
     let request = match cut {
         Some(cut) => json!({ "partition": partition, "cut": cut }),
         None => json!({ "partition": partition }),
@@ -383,8 +386,8 @@ async fn copy(client: &Client, session: &Session, writer: &mut FileWriter) -> Re
     Ok(())
 }
 
-fn seen(transfers: Transfers) -> Seen {
-    Seen {
+fn seen(transfers: Transfers) -> TransferWatermarks {
+    TransferWatermarks {
         acknowledged: transfers.acknowledged,
         applied: transfers.applied,
     }
@@ -400,7 +403,7 @@ fn warn(message: &str) {
 }
 
 /// A time in RFC 3339, to the second.
-fn time_of(ms: u64) -> String {
+fn format_time(ms: u64) -> String {
     format!("{:?}", utc((ms - ms % 1_000) as i64))
 }
 
@@ -429,8 +432,8 @@ mod tests {
             .map(|(name, is_whole)| (name.to_owned(), is_whole))
             .into();
         let first_two = ["20261202T000000Z", "20261201T000000Z"];
-        assert_eq!(too_old(&backups, 2), first_two);
-        assert!(too_old(&backups, 3).is_empty());
+        assert_eq!(expired_backups(&backups, 2), first_two);
+        assert!(expired_backups(&backups, 3).is_empty());
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl BackupLocation {
                 // Only the owner may read a backup.
                 DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
                 if std::fs::read_dir(dir)?.next().is_some() {
-                    return Err(BackupError::Occupied(dir.clone()).into());
+                    return Err(BackupError::NotEmpty(dir.clone()).into());
                 }
                 Ok(())
             }

@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 
 use crate::cluster::align;
 use crate::connection::{NodeArgs, ScopeArgs};
+use crate::display::print;
 use crate::error::Error;
-use crate::words::print;
 
 /// Entries of a batch.
 const BATCH_MAX: u64 = 10;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
+use crate::display::print;
 use crate::error::Error;
-use crate::words::print;
 
 /// What can be done with certificates.
 #[derive(Subcommand)]

@@ -6,10 +6,10 @@ use clap::{Args, Subcommand};
 use levada_admin_model::auth::{self, Explanation};
 use serde_json::{Value, json};
 
-use crate::cluster::{At, align};
+use crate::cluster::{CommonArgs, align};
+use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::print;
 
 /// What can be asked about permissions.
 #[derive(Subcommand)]
@@ -45,7 +45,7 @@ pub(crate) struct Issuer {
     #[arg(long, value_name = "NAME", default_value = "sts.amazonaws.com")]
     audience: Vec<String>,
     #[command(flatten)]
-    at: At,
+    common: CommonArgs,
 }
 
 /// Who wants to do what, and to what.
@@ -60,7 +60,7 @@ pub(crate) struct Explain {
     #[arg(default_value = "*")]
     resource: String,
     #[command(flatten)]
-    at: At,
+    common: CommonArgs,
 }
 
 /// Runs the command.
@@ -74,10 +74,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 async fn trust(issuer: Issuer) -> Result<(), Error> {
     let keys = std::fs::read_to_string(&issuer.keys);
     let keys = keys.map_err(|e| Error::Message(format!("{}: {e}", issuer.keys.display())))?;
-    let client = issuer.at.node.client().await?;
-    let told = json!({ "url": issuer.url, "keys": keys, "audiences": issuer.audience });
-    let response = client.admin::<Value>("auth/issuer", &told).await?;
-    if issuer.at.json {
+    let client = issuer.common.node.client().await?;
+    let input = json!({ "url": issuer.url, "keys": keys, "audiences": issuer.audience });
+    let response = client.admin::<Value>("auth/issuer", &input).await?;
+    if issuer.common.json {
         return Ok(print(&format!("{response}\n"))?);
     }
     let auth::Issuer { arn } = parse(&response)?;
@@ -91,12 +91,12 @@ async fn explain(explain_args: Explain) -> Result<(), Error> {
         who,
         action,
         resource,
-        at,
+        common,
     } = explain_args;
-    let client = at.node.client().await?;
+    let client = common.node.client().await?;
     let question = json!({ "who": who, "action": action, "resource": resource });
     let response = client.admin::<Value>("iam/explain", &question).await?;
-    if at.json {
+    if common.json {
         return Ok(print(&format!("{response}\n"))?);
     }
     let explanation: Explanation = parse(&response)?;

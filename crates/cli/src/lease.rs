@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::cluster::align;
 use crate::connection::PAGES_MAX;
+use crate::display::{format_duration, one_line, print};
 use crate::document::{list, or_dash, parse};
 use crate::error::Error;
-use crate::view::{Of, VALUE_CHARS_MAX};
-use crate::words::{in_words, one_line, print};
+use crate::view::{AccountArgs, VALUE_CHARS_MAX};
 
 const NO_STREAM: &str = "The leases match no stream, or several. Specify --stream NAME.";
 
@@ -31,7 +31,7 @@ Examples:
   AWS_REGION=eu-west-1 levada lease list --json")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show the owner, checkpoint and lag of each shard lease of a KCL application.
     #[command(after_help = "Columns:
@@ -51,7 +51,7 @@ Examples:
         #[arg(long, value_name = "NAME")]
         stream: Option<String>,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
 }
 
@@ -70,18 +70,18 @@ struct Lease {
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { of } => applications(&of).await?,
+        Command::List { args } => applications(&args).await?,
         Command::Show {
             application,
             stream,
-            of,
-        } => leases(&of, &application, stream.as_deref()).await?,
+            args,
+        } => leases(&args, &application, stream.as_deref()).await?,
     };
     Ok(print(&out)?)
 }
 
-async fn applications(of: &Of) -> Result<String, Error> {
-    let client = of.client().await?;
+async fn applications(args: &AccountArgs) -> Result<String, Error> {
+    let client = args.client().await?;
     let names = pages(
         &client,
         "ListTables",
@@ -123,11 +123,11 @@ async fn applications(of: &Of) -> Result<String, Error> {
         ]);
         documents.push(json!({ "application": name, "leases": leases.len(), "workers": workers, "unowned": unowned }));
     }
-    if of.at.json {
+    if args.common.json {
         return Ok(format!("{}\n", json!({ "applications": documents })));
     }
     if documents.is_empty() {
-        of.print_empty_hint("applications with a lease table")
+        args.print_empty_hint("applications with a lease table")
             .await?;
     }
     let mut out = String::new();
@@ -135,8 +135,12 @@ async fn applications(of: &Of) -> Result<String, Error> {
     Ok(out)
 }
 
-async fn leases(of: &Of, application: &str, stream: Option<&str>) -> Result<String, Error> {
-    let client = of.client().await?;
+async fn leases(
+    args: &AccountArgs,
+    application: &str,
+    stream: Option<&str>,
+) -> Result<String, Error> {
+    let client = args.client().await?;
     let missing = |what: &str, name: &str, list: &str| {
         let region = client.region();
         Error::Message(format!(
@@ -163,17 +167,22 @@ async fn leases(of: &Of, application: &str, stream: Option<&str>) -> Result<Stri
     found.sort_by(|a, b| (&a.stream, &a.shard).cmp(&(&b.stream, &b.shard)));
     let request = json!({ "name": application, "source": stream });
     // The leases are useful without their lag, which needs further permissions.
-    let lags = match of.query("streams/leases", request).await {
+    let lags = match args.query("streams/leases", request).await {
         Ok(lags) => parse(&lags)?,
         Err(error) => {
             writeln!(std::io::stderr(), "failed to measure the lag: {error}")?;
-            return Ok(describe(of, application, found, None));
+            return Ok(describe(args, application, found, None));
         }
     };
-    Ok(describe(of, application, found, Some(lags)))
+    Ok(describe(args, application, found, Some(lags)))
 }
 
-fn describe(of: &Of, application: &str, found: Vec<Lease>, lags: Option<LeaseLags>) -> String {
+fn describe(
+    args: &AccountArgs,
+    application: &str,
+    found: Vec<Lease>,
+    lags: Option<LeaseLags>,
+) -> String {
     let columns = ["shard", "worker", "renewals", "behind", "lag", "checkpoint"];
     let (mut rows, mut documents) = (vec![columns.map(str::to_owned).to_vec()], Vec::new());
     let mut notes = BTreeSet::new();
@@ -201,12 +210,12 @@ fn describe(of: &Of, application: &str, found: Vec<Lease>, lags: Option<LeaseLag
             or_dash(lease.owner),
             lease.counter.to_string(),
             or_dash(lag.records.map(|count| count.to_string())),
-            or_dash(lag.age_ms.map(in_words)),
+            or_dash(lag.age_ms.map(format_duration)),
             lease.checkpoint,
         ];
         rows.push(cells.map(|cell| one_line(&cell, VALUE_CHARS_MAX)).to_vec());
     }
-    if of.at.json {
+    if args.common.json {
         let document = json!({ "application": application, "leases": documents });
         return format!("{document}\n");
     }
@@ -253,11 +262,11 @@ async fn scan(client: &Client, table: &str) -> Result<Vec<Lease>, levada_client:
         "ExclusiveStartKey",
     )
     .await?;
-    Ok(items.iter().filter_map(lease_of).collect())
+    Ok(items.iter().filter_map(parse_lease).collect())
 }
 
 /// Parses an item, if it is a lease.
-fn lease_of(item: &Value) -> Option<Lease> {
+fn parse_lease(item: &Value) -> Option<Lease> {
     let key = item[LEASE_KEY]["S"].as_str()?;
     let checkpoint = item["checkpoint"]["S"].as_str()?;
     let LeaseKey { stream, shard, .. } = LeaseKey::parse(key);
@@ -286,21 +295,21 @@ mod tests {
             "leaseCounter": { "N": "17" },
             "checkpoint": { "S": "TRIM_HORIZON" },
         });
-        let lease = lease_of(&item).unwrap();
+        let lease = parse_lease(&item).unwrap();
         assert_eq!((lease.stream, lease.counter), (None, 17));
         assert_eq!(lease.owner.as_deref(), Some("worker-1"));
         let of_many = json!({
             "leaseKey": { "S": "123456789012:orders:1700000000:shardId-000000000002" },
             "checkpoint": { "S": "SHARD_END" },
         });
-        let lease = lease_of(&of_many).unwrap();
+        let lease = parse_lease(&of_many).unwrap();
         assert_eq!(
             (lease.stream.as_deref(), lease.shard.as_str()),
             (Some("orders"), "shardId-000000000002")
         );
         assert_eq!((lease.owner, lease.counter), (None, 0));
         assert_eq!(
-            lease_of(&json!({ "leaseKey": { "S": "Leader" }, "ownerName": { "S": "w" } })),
+            parse_lease(&json!({ "leaseKey": { "S": "Leader" }, "ownerName": { "S": "w" } })),
             None
         );
     }

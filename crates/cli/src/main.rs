@@ -9,6 +9,7 @@ mod bench;
 mod certs;
 mod cluster;
 mod connection;
+mod display;
 mod doctor;
 mod document;
 mod error;
@@ -32,7 +33,6 @@ mod tilde_expansion;
 mod trace;
 mod video;
 mod view;
-mod words;
 
 use std::io::Write as _;
 use std::process::ExitCode;

@@ -5,11 +5,11 @@ use levada_admin_model::quotas::{AccountQuotas, LimitInput, Quota, QuotaList, Se
 use levada_types::AccountId;
 use serde_json::{Value, json};
 
-use crate::cluster::At;
+use crate::cluster::CommonArgs;
+use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
 use crate::view::table_of;
-use crate::words::print;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -20,7 +20,7 @@ Examples:
   levada quotas list --json")]
     List {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Show the usage and limits of one account.
     #[command(after_help = "\
@@ -32,7 +32,7 @@ Examples:
         #[arg(value_parser = |text: &str| text.trim().replace('-', "").parse::<AccountId>())]
         account: Option<AccountId>,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Set cluster-wide limits for one account, or the default for all accounts.
     #[command(after_help = "\
@@ -48,7 +48,7 @@ Examples:
         #[command(flatten)]
         limits: NewLimits,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Remove an account's overrides, or the default limits.
     #[command(after_help = "\
@@ -62,7 +62,7 @@ Examples:
         #[command(flatten)]
         selection: Selection,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
 }
 
@@ -107,22 +107,22 @@ pub(crate) struct Selection {
 
 /// Runs the command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
-    let (at, operation, request) = match command {
-        Command::List { at } => (at, "quotas/list", json!({})),
-        Command::Show { account, at } => {
+    let (common, operation, request) = match command {
+        Command::List { common } => (common, "quotas/list", json!({})),
+        Command::Show { account, common } => {
             let access_key = match account {
                 Some(account) => account.to_string(),
                 None => {
-                    let credentials = at.node.client().await?.credentials().await?;
+                    let credentials = common.node.client().await?.credentials().await?;
                     credentials.map(|keys| keys.access_key).unwrap_or_default()
                 }
             };
-            (at, "quotas/show", json!({ "access_key": access_key }))
+            (common, "quotas/show", json!({ "access_key": access_key }))
         }
         Command::Set {
             account,
             limits,
-            at,
+            common,
         } => {
             let values = [
                 limits.stored_bytes,
@@ -135,12 +135,12 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             let limits = limits
                 .filter_map(|(quota, text)| Some((quota, Some(LimitInput::Text(text?)))))
                 .collect();
-            (at, "quotas/set", json!(SetQuotas { account, limits }))
+            (common, "quotas/set", json!(SetQuotas { account, limits }))
         }
         Command::Unset {
             account,
             selection,
-            at,
+            common,
         } => {
             let flags = [
                 selection.stored_bytes,
@@ -153,11 +153,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 .into_iter()
                 .filter(|quota| flags[*quota as usize] || !flags.contains(&true));
             let limits = selected.map(|quota| (quota, None)).collect();
-            (at, "quotas/set", json!(SetQuotas { account, limits }))
+            (common, "quotas/set", json!(SetQuotas { account, limits }))
         }
     };
-    let response: Value = at.node.admin(operation, &request).await?;
-    Ok(print(&if at.json {
+    let response: Value = common.node.admin(operation, &request).await?;
+    Ok(print(&if common.json {
         format!("{response}\n")
     } else {
         render(&parse(&response)?)

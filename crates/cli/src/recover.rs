@@ -9,10 +9,10 @@ use levada_server::backup::{Origin, Recovered, RecoveredPartition, recover};
 use levada_types::calendar::utc;
 
 use crate::backup::peers_address;
+use crate::display::print;
 use crate::error::Error;
 use crate::master_keys::{encryption, master_keys};
 use crate::view::table_of;
-use crate::words::print;
 
 /// Options of `levada recover`.
 #[derive(Args)]

@@ -8,8 +8,8 @@ use levada_client::Request;
 use serde_json::json;
 
 use crate::connection::NodeArgs;
+use crate::display::print;
 use crate::error::Error;
-use crate::words::print;
 
 /// Includes the node's init scripts.
 const READY_TIMEOUT: Duration = Duration::from_secs(600);

@@ -34,14 +34,14 @@ const PART_BYTES: usize = 32 * 1024 * 1024;
 /// The most parts of one file in S3: 312 GiB for a partition.
 const PARTS_MAX: u64 = 10_000;
 /// Parts that are uploaded concurrently, besides the one being filled.
-const PARTS_AT_ONCE: usize = 2;
+const CONCURRENT_PARTS: usize = 2;
 /// Bytes that a restore reads per request.
 const READ_BYTES: u64 = 8 * 1024 * 1024;
 /// Timeout of one attempt of a request, including its body.
-const TRY_MAX: Duration = Duration::from_secs(180);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(180);
 /// How often a request is repeated after a failure of the network or the store: for at least a minute.
 const RETRIES_MAX: usize = 32;
-/// The time of all attempts of a request, in multiples of [`TRY_MAX`]: a request is signed once, and the signature is
+/// The time of all attempts of a request, in multiples of [`ATTEMPT_TIMEOUT`]: a request is signed once, and the signature is
 /// valid for 15 minutes.
 const WHOLE_TRIES_MAX: u32 = 4;
 
@@ -77,7 +77,7 @@ pub(crate) struct Upload {
 impl Bucket {
     /// From `s3://bucket/prefix`. `set` looks up environment variables.
     pub(crate) fn new(url: &str, set: impl Fn(&str) -> Option<String>) -> Result<Self, Error> {
-        Self::with_tries(url, set, TRY_MAX, AmazonS3Builder::new())
+        Self::with_tries(url, set, ATTEMPT_TIMEOUT, AmazonS3Builder::new())
     }
 
     /// Like `new`, with the settings of the environment or the profile.
@@ -87,7 +87,7 @@ impl Bucket {
         if let Some(client) = profile {
             builder = builder.with_credentials(Arc::new(transport::ProfileCredentials(client)));
         }
-        Self::with_tries(url, variables, TRY_MAX, builder)
+        Self::with_tries(url, variables, ATTEMPT_TIMEOUT, builder)
     }
 
     /// Like `new`, with a custom timeout for each attempt.
@@ -163,7 +163,7 @@ impl Bucket {
         Upload {
             framer: Framer::new(file, partition, applied_index, cipher),
             writer: BufWriter::with_capacity(self.store.clone(), key, PART_BYTES)
-                .with_max_concurrency(PARTS_AT_ONCE),
+                .with_max_concurrency(CONCURRENT_PARTS),
             location: self.location.clone(),
         }
     }

@@ -8,11 +8,11 @@ use levada_admin_model::scrub::{NodeScrub, Scrub, Scrubber, StartScrub};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::At;
+use crate::cluster::CommonArgs;
+use crate::display::{format_bytes, format_duration, one_line, print};
 use crate::document::parse;
 use crate::error::Error;
-use crate::view::{shown, table_of};
-use crate::words::{bytes_in_words, in_words, one_line, print};
+use crate::view::{format_document, table_of};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ pub(crate) struct Options {
     #[arg(long)]
     skip_tiered: bool,
     #[command(flatten)]
-    at: At,
+    common: CommonArgs,
 }
 
 #[derive(Subcommand)]
@@ -47,23 +47,23 @@ enum Command {
     /// Show the progress or age of each node's pass, and any damaged data.
     Status {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
 }
 
 pub(crate) async fn run(options: Options) -> Result<(), Error> {
-    if let Some(Command::Status { at }) = &options.command {
-        let document: Value = at.node.admin("scrub/status", &json!({})).await?;
-        return Ok(print(&shown(at, &document, render)?)?);
+    if let Some(Command::Status { common }) = &options.command {
+        let document: Value = common.node.admin("scrub/status", &json!({})).await?;
+        return Ok(print(&format_document(common, &document, render)?)?);
     }
-    let (at, skip_tiered) = (&options.at, options.skip_tiered);
+    let (common, skip_tiered) = (&options.common, options.skip_tiered);
     let request = json!(StartScrub { skip_tiered });
-    let mut document: Value = at.node.admin("scrub/start", &request).await?;
+    let mut document: Value = common.node.admin("scrub/start", &request).await?;
     let started = parse_selected(&document, skip_tiered)?;
     if !options.no_wait {
         document = wait(&options, &started).await?;
     }
-    print(&shown(at, &document, render)?)?;
+    print(&format_document(common, &document, render)?)?;
     if started.nodes.iter().any(|node| node.error.is_some()) || started.lacks_tiered_scrubber() {
         return Err(Error::Message(
             "failed to start the pass on some nodes; run `levada doctor`, and then this command again".to_owned(),
@@ -114,7 +114,7 @@ fn is_complete(started: &Scrub, now: &Scrub) -> bool {
 
 /// Returns the state when no started pass is running on a node that responds.
 async fn wait(options: &Options, started: &Scrub) -> Result<Value, Error> {
-    let client = options.at.node.client().await?;
+    let client = options.common.node.client().await?;
     let (mut all_seen_at, mut printed_at) = (Instant::now(), None::<Instant>);
     loop {
         sleep(POLL_INTERVAL).await;
@@ -135,7 +135,7 @@ async fn wait(options: &Options, started: &Scrub) -> Result<Value, Error> {
         if !is_running && (are_all_seen || !may_wait) {
             return Ok(document);
         }
-        if printed_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
+        if printed_at.is_none_or(|common| common.elapsed() >= PROGRESS_INTERVAL) {
             printed_at = Some(Instant::now());
             writeln!(std::io::stderr(), "{}", progress_line(&now))?;
         }
@@ -146,8 +146,8 @@ fn progress_line(scrub: &Scrub) -> String {
     let sum = |value: fn(&Scrubber) -> u64| scrubbers(scrub).map(value).sum::<u64>();
     let mut line = format!(
         "Scanned {} of {}, repaired {}",
-        bytes_in_words(sum(|scrubber| scrubber.scanned_bytes)),
-        bytes_in_words(sum(|scrubber| scrubber
+        format_bytes(sum(|scrubber| scrubber.scanned_bytes)),
+        format_bytes(sum(|scrubber| scrubber
             .total_bytes
             .max(scrubber.scanned_bytes))),
         sum(|scrubber| scrubber.repaired)
@@ -191,9 +191,12 @@ fn render(scrub: &Scrub) -> String {
             match scrubber.passes {
                 0 => "never".to_owned(),
                 _ if scrubber.age_secs < 10 => "just now".to_owned(),
-                _ => format!("{} ago", in_words(scrubber.age_secs.saturating_mul(1_000))),
+                _ => format!(
+                    "{} ago",
+                    format_duration(scrubber.age_secs.saturating_mul(1_000))
+                ),
             },
-            bytes_in_words(scrubber.scanned_bytes),
+            format_bytes(scrubber.scanned_bytes),
             scrubber.repaired.to_string(),
         ]
     });

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use levada_server::doctor::is_this_machine;
-use levada_server::{Config, Ending, Spoken};
+use levada_server::{Config, Ending, OptionOverride};
 use tokio::runtime::Builder;
 
 use crate::master_keys::master_keys;
@@ -77,7 +77,7 @@ pub(crate) struct Options {
 
 impl Options {
     /// The settings that the options give, with the variables that they override.
-    fn spoken(&self) -> Vec<Spoken> {
+    fn overrides(&self) -> Vec<OptionOverride> {
         let port = self.port.map(|port| port.to_string());
         let self_signed = self.tls_self_signed.then(|| "true".to_owned());
         let paused = self.pause_workers.then(|| "true".to_owned());
@@ -109,7 +109,7 @@ impl Options {
             ),
         ];
         let spoken = |(option, variable, value): (&'static str, &'static str, &Option<String>)| {
-            value.clone().map(|value| Spoken {
+            value.clone().map(|value| OptionOverride {
                 option,
                 variable,
                 value,
@@ -127,7 +127,7 @@ pub(crate) fn run(options: Options) -> ExitCode {
     } else {
         Config::load_with
     };
-    let config = load(options.config.as_deref(), variable, &options.spoken());
+    let config = load(options.config.as_deref(), variable, &options.overrides());
     let started = config.and_then(|config| {
         levada_server::start_logs(&config.log)?;
         levada_server::warn_of_unknown_variables();

@@ -10,8 +10,8 @@ use levada_sql::{Access, Engine, FlinkInstallation, Form, From as Beginning, Que
 use thiserror::Error;
 
 use crate::connection::{ProfileArgs, resolve, variable};
+use crate::display::print;
 use crate::functions::launcher;
-use crate::words::print;
 
 /// The placeholder that is sent if no key is set.
 const ANY_KEY: &str = "any";
@@ -192,7 +192,7 @@ async fn run_query(options: Options) -> Result<(), Error> {
             Engine::Cluster,
         ),
         parallelism: options.parallelism.map(usize::from),
-        makes: options.create,
+        creates_streams: options.create,
         savepoint: options.savepoint,
         state: options.state,
         form: match (options.chart, is_for_people) {

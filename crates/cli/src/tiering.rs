@@ -4,11 +4,11 @@ use clap::Subcommand;
 use levada_admin_model::tiering::{NodeTiering, Tiering};
 use serde_json::{Value, json};
 
-use crate::cluster::At;
+use crate::cluster::CommonArgs;
+use crate::display::{format_bytes, one_line, print};
 use crate::document::or_dash;
 use crate::error::Error;
-use crate::view::{shown, table_of};
-use crate::words::{bytes_in_words, one_line, print};
+use crate::view::{format_document, table_of};
 
 /// The length at which a store's error message is cut.
 const ERROR_CHARS_MAX: usize = 600;
@@ -22,18 +22,18 @@ Examples:
   levada tiering status --json | jq .object_bytes")]
     Status {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
 }
 
-pub(crate) async fn run(Command::Status { at }: Command) -> Result<(), Error> {
-    let document: Value = at
+pub(crate) async fn run(Command::Status { common }: Command) -> Result<(), Error> {
+    let document: Value = common
         .node
         .client()
         .await?
         .admin("tiering/status", &json!({}))
         .await?;
-    Ok(print(&shown(&at, &document, render)?)?)
+    Ok(print(&format_document(&common, &document, render)?)?)
 }
 
 fn render(tiering: &Tiering) -> String {
@@ -43,7 +43,7 @@ fn render(tiering: &Tiering) -> String {
     let mut out = format!(
         "Objects: {} ({})\nPending deletes: {}\n",
         tiering.objects,
-        bytes_in_words(tiering.object_bytes),
+        format_bytes(tiering.object_bytes),
         tiering.pending_deletes
     );
     if tiering.inherited_objects > 0 {
@@ -57,8 +57,8 @@ fn render(tiering: &Tiering) -> String {
             [
                 node.label().to_owned(),
                 or_dash(node.url.as_ref()),
-                or_dash(node.url.is_some().then(|| bytes_in_words(node.local_bytes))),
-                or_dash(node.local_bytes_limit.map(bytes_in_words)),
+                or_dash(node.url.is_some().then(|| format_bytes(node.local_bytes))),
+                or_dash(node.local_bytes_limit.map(format_bytes)),
                 one_line(status(tiering, node), ERROR_CHARS_MAX),
             ]
         },

@@ -12,11 +12,11 @@ use levada_admin_model::trace::{
 use levada_types::calendar::utc;
 use serde_json::{Value, json};
 
+use crate::display::{one_line, print};
 use crate::document::parse;
 use crate::error::Error;
 use crate::view::in_flight::release_command;
-use crate::view::{Of, ago, shown, table_of};
-use crate::words::{one_line, print};
+use crate::view::{AccountArgs, ago, format_document, table_of};
 
 const LINE_CHARS_MAX: usize = 2_000;
 /// The characters of an error in a list.
@@ -48,7 +48,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=LISTED_MAX as u64))]
     count: u64,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
     #[command(subcommand)]
     command: Option<Command>,
 }
@@ -68,7 +68,7 @@ enum Command {
     /// Restore the node's default for the whole account, or the account's rate for one resource.
     Reset(Scope),
     /// Show the account's sampling rates.
-    Status(Of),
+    Status(AccountArgs),
 }
 
 #[derive(Args)]
@@ -76,7 +76,7 @@ struct Scope {
     /// The ARN of a queue, topic, event bus, stream, delivery stream, function or bucket [default: the account]
     arn: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 fn percent(text: &str) -> Result<f64, String> {
@@ -86,19 +86,23 @@ fn percent(text: &str) -> Result<f64, String> {
 pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
     let set = |scope: Scope, percent: Option<f64>| {
         (
-            scope.of,
+            scope.args,
             "trace/set",
             json!({ "resource": scope.arn, "percent": percent }),
         )
     };
-    let (of, operation, request) = match options.command {
+    let (args, operation, request) = match options.command {
         Some(Command::Enable { percent, scope }) => set(scope, Some(percent)),
         Some(Command::Disable(scope)) => set(scope, Some(0.0)),
         Some(Command::Reset(scope)) => set(scope, None),
-        Some(Command::Status(of)) => (of, "trace/list", json!({})),
+        Some(Command::Status(args)) => (args, "trace/list", json!({})),
         None => return show(&options).await,
     };
-    print(&shown(&of.at, &of.query(operation, request).await?, rates)?)?;
+    print(&format_document(
+        &args.common,
+        &args.query(operation, request).await?,
+        rates,
+    )?)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -108,27 +112,27 @@ async fn show(options: &Options) -> Result<ExitCode, Error> {
         input,
         failed,
         count,
-        of,
+        args,
         ..
     } = options;
     let request = json!({ "resource": input, "failed_only": failed, "count": count });
     let print_list = |response: &Value| {
-        print(&shown(&of.at, response, list)?)?;
+        print(&format_document(&args.common, response, list)?)?;
         Ok(ExitCode::SUCCESS)
     };
     let Some(id) = input.as_ref().filter(|text| !failed && !is_address(text)) else {
-        return print_list(&of.query("trace/recent", request).await?);
+        return print_list(&args.query("trace/recent", request).await?);
     };
-    let response = of.query("trace/show", json!({ "id": id })).await?;
+    let response = args.query("trace/show", json!({ "id": id })).await?;
     let is_unknown = parse::<Trace>(&response)?.steps.is_empty();
     // An older node cannot list traces.
     if is_unknown
-        && let Ok(response) = of.query("trace/recent", request).await
+        && let Ok(response) = args.query("trace/recent", request).await
         && !parse::<TraceList>(&response)?.traces.is_empty()
     {
         return print_list(&response);
     }
-    print(&shown(&of.at, &response, timeline)?)?;
+    print(&format_document(&args.common, &response, timeline)?)?;
     Ok(u8::from(is_unknown).into())
 }
 

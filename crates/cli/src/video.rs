@@ -9,9 +9,9 @@ use levada_client::Signals;
 use thiserror::Error;
 
 use crate::connection::ProfileArgs;
+use crate::display::print;
 use crate::document::or_dash;
-use crate::view::{Of, age, ago, count_or_unknown, table_of};
-use crate::words::print;
+use crate::view::{AccountArgs, age, ago, count_or_unknown, table_of};
 
 /// What is to be done.
 #[derive(Subcommand)]
@@ -39,7 +39,7 @@ Examples:
   levada video list --json | jq '.video[] | select(.heard_ms < now * 1000 - 60000) | .name'")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
 }
 
@@ -86,8 +86,8 @@ pub(crate) enum Error {
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let options = match command {
         Command::Put(options) => options,
-        Command::List { of } => {
-            let out = of.list(("video/list", "video"), table).await?;
+        Command::List { args } => {
+            let out = args.list(("video/list", "video"), table).await?;
             return Ok(print(&out)?);
         }
     };

@@ -38,7 +38,7 @@ pub fn text(data: &[u8]) -> bool {
         let value = |text: &str| serde_json::from_str::<Value>(text.trim()).ok();
         assert_eq!(value(&indented), value(&text));
     }
-    let compact = json::compact(&text).map_err(|error| error.described(&text));
+    let compact = json::compact(&text).map_err(|error| error.message_with_location(&text));
     if compact.is_ok() {
         attributes(&text);
     }
@@ -117,7 +117,7 @@ fn identifier(text: &str) -> bool {
         | sns::PlatformEndpointArn::parse(text, "EndpointArn").is_ok()
         | sns::paging::decode_token(Some(text)).is_ok()
         | sqs::paging::decode_token(text).is_ok()
-        | sqs::receipt::decode(text, sqs::receipt::Proof::Either(&|_| [0; 8])).is_ok()
+        | sqs::receipt::decode(text, sqs::receipt::Verification::Either(&|_| [0; 8])).is_ok()
         | sqs::traced_receipt::split(text).1.is_some()
         | header::traceparent(text).is_some()
         | header::xray(text).is_some()
@@ -168,10 +168,11 @@ pub fn metric_math(data: &[u8]) -> bool {
     let Ok(queries) = queries.collect::<Result<Vec<_>, _>>() else {
         return false;
     };
-    let spread = Point::of_all([(-3.0, 1.0), (0.0, 2.0), (1e30, 1.0)]).unwrap_or_default();
+    let spread =
+        Point::from_weighted_values([(-3.0, 1.0), (0.0, 2.0), (1e30, 1.0)]).unwrap_or_default();
     let reversed = Point {
         minimum: 9.0,
-        ..Point::of(1.0, 2.0)
+        ..Point::from_samples(1.0, 2.0)
     };
     let periods = vec![(0, spread), (240_000, reversed)];
     let found = vec![vec![("None".to_owned(), periods)]; 2];

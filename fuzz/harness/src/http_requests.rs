@@ -50,7 +50,7 @@ pub fn requests(data: &[u8]) -> bool {
     let Some((head, body)) = http_request(data).map(Request::into_parts) else {
         return false;
     };
-    let mut route = Route::of(&APIS, &head);
+    let mut route = Route::from_head(&APIS, &head);
     route.working_bytes(&head, &body);
     let decoded = route
         .read(&APIS, &head, &body)
@@ -117,7 +117,7 @@ pub fn dynamodb(data: &[u8]) -> bool {
         return false;
     };
     let values = put.item.unwrap_or_default();
-    if values.values().all(|value| value.is_shallow()) {
+    if values.values().all(|value| value.is_within_nesting_limit()) {
         assert_eq!(decode_item(&encode_item(&values)).as_ref(), Ok(&values));
     }
     let names = [("#n".to_owned(), "name".to_owned())].into();
@@ -156,7 +156,7 @@ fn verify(request: &Request<Bytes>) -> Option<()> {
     let (method, uri, headers) = (request.method(), request.uri(), request.headers());
     let now = BasicTime::parse(NOW)?;
     let signature = sigv4::parse(uri, headers).ok()??;
-    let terms = signature.terms(uri, headers, now).ok()?;
+    let terms = signature.check_params(uri, headers, now).ok()?;
     let key = SigningKey::new(
         "secret",
         &signature.date,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use levada_media::matroska::{Header, Piece, Splitter, frames};
 use levada_media::mp4::{Clip, Codecs, init_segment, media_segment};
 use levada_wire::kinesis::aggregated;
-use levada_wire::lambda::exchange::{Given, Reader, Said};
+use levada_wire::lambda::exchange::{Assignment, ProcessReport, Reader};
 use levada_wire::lambda::package;
 use levada_wire::protocol::event_stream;
 use md5::{Digest as _, Md5};
@@ -32,7 +32,7 @@ fn convert_to_mp4(pieces: Vec<Piece>) -> Option<Bytes> {
         panic!("a fragment came before the header");
     };
     let header = Header::parse(header).ok()?;
-    let codecs = Codecs::of(&header).ok()?;
+    let codecs = Codecs::from_header(&header).ok()?;
     init_segment(&codecs);
     let mut clip = Clip::new(codecs.clone());
     let (mut fragment, mut at_ms) = (Vec::new(), 0);
@@ -73,8 +73,8 @@ pub fn events(data: &[u8]) -> bool {
     for chunk in data.chunks(61) {
         from_function.push(chunk);
         from_node.push(chunk);
-        has_frames |= matches!(from_function.message::<Said>(), Ok(Some(_)))
-            | matches!(from_node.message::<Given>(), Ok(Some(_)));
+        has_frames |= matches!(from_function.message::<ProcessReport>(), Ok(Some(_)))
+            | matches!(from_node.message::<Assignment>(), Ok(Some(_)));
     }
     let outcome = |is_error| Outcome {
         is_error,

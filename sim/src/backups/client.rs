@@ -38,10 +38,10 @@ impl Client {
     /// Runs while the producers do, and until a backup has succeeded.
     pub(super) async fn run(self) {
         let (shared, history) = (&self.shared, &self.shared.backups);
-        let mut random = Random::of(shared.seed, "backups");
+        let mut random = Random::new(shared.seed, "backups");
         loop {
             tokio::time::sleep(Duration::from_millis(random.within(INTERVAL_MS))).await;
-            if !shared.sends() && history.has_backup() {
+            if !shared.is_sending() && history.has_backup() {
                 return;
             }
             let backup = self.take(&mut random).await;

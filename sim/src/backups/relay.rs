@@ -22,13 +22,13 @@ pub(super) async fn start(shared: &Arc<Shared>) {
     let queue = create_queue(shared, "relay", &BTreeMap::new()).await;
     shared.backups.lock().relay_queue = Some(queue.clone());
     for number in 0..RELAYS {
-        let random = Random::of(shared.seed, &format!("relay {number}"));
+        let random = Random::new(shared.seed, &format!("relay {number}"));
         tokio::spawn(run(shared.clone(), queue.clone(), random));
     }
 }
 
 async fn run(shared: Arc<Shared>, queue: Arc<Queue>, mut random: Random) {
-    while shared.sends() {
+    while shared.is_sending() {
         tokio::time::sleep(SEND_INTERVAL).await;
         let number = shared.take_number();
         if send(&shared, &queue, &mut random, &[number]).await {

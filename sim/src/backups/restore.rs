@@ -64,8 +64,8 @@ pub(crate) fn verify(world: &mut World, scenario: Option<&Arc<Scenario>>) -> Res
         }
         world.tick()?;
     }
-    check(world).map_err(|what| Failure::Broken {
-        promise: COMPLETE,
+    check(world).map_err(|what| Failure::Violation {
+        invariant: COMPLETE,
         what,
     })
 }

@@ -12,11 +12,11 @@ pub(super) struct AcknowledgedSends {
 }
 
 impl Invariant for AcknowledgedSends {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "an acknowledged send is never lost"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::SendAcknowledged { queue, number, .. } => {
                 self.acknowledged.insert(*number, queue);
@@ -30,7 +30,7 @@ impl Invariant for AcknowledgedSends {
         Ok(())
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         let lost: Vec<_> = self
             .acknowledged
             .iter()

@@ -14,11 +14,11 @@ pub(super) struct Claims {
 }
 
 impl Invariant for Claims {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a claim is held by one consumer"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Received {
             deliveries, at_ms, ..
         } = event

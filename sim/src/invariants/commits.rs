@@ -15,11 +15,11 @@ pub(super) struct Commits {
 }
 
 impl Invariant for Commits {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what was committed stays committed"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Replica {
             machine,
             boot,
@@ -31,13 +31,15 @@ impl Invariant for Commits {
         else {
             return Ok(());
         };
-        let life = (*boot, *replica_number);
-        let now = (life, *committed_index);
+        let incarnation = (*boot, *replica_number);
+        let now = (incarnation, *committed_index);
         match self.seen.insert((*machine, *partition), now) {
-            Some((before, index)) if before == life && index > *committed_index => Err(format!(
-                "the replica of {partition} on machine {machine} went back from commit index {index} to \
+            Some((before, index)) if before == incarnation && index > *committed_index => {
+                Err(format!(
+                    "the replica of {partition} on machine {machine} went back from commit index {index} to \
                  {committed_index}"
-            )),
+                ))
+            }
             _ => Ok(()),
         }
     }

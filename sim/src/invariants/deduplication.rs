@@ -24,11 +24,11 @@ impl Deduplication {
 }
 
 impl Invariant for Deduplication {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a deduplication id is one message"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::SendAcknowledged {
                 number,

@@ -20,11 +20,11 @@ fn location(receipt: &Receipt) -> MessageLocation {
 }
 
 impl Invariant for Deletes {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a deleted message stays deleted"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::DeleteAcknowledged {
                 delivery, at_ms, ..

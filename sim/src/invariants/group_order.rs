@@ -46,7 +46,7 @@ impl GroupOrder {
     }
 
     fn received(&self, queue: &'static str, started_ms: u64, deliveries: &[Delivery]) -> Verdict {
-        let mut came = BTreeSet::new();
+        let mut delivered = BTreeSet::new();
         for delivery in deliveries {
             let Some(group) = delivery.group else {
                 continue;
@@ -55,25 +55,25 @@ impl GroupOrder {
             let earlier = self.waiting.get(&(queue, group)).and_then(|waiting| {
                 waiting
                     .range(..position)
-                    .find(|(_, (number, at))| *at < started_ms && !came.contains(number))
+                    .find(|(_, (number, at))| *at < started_ms && !delivered.contains(number))
             });
             if let Some(earlier) = earlier {
                 return Err(format!(
                     "{delivery:?} of {queue} came before (position, (number, acknowledged at)) {earlier:?}"
                 ));
             }
-            came.insert(delivery.number);
+            delivered.insert(delivery.number);
         }
         Ok(())
     }
 }
 
 impl Invariant for GroupOrder {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a group of a FIFO queue keeps its order"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::SendAcknowledged {
                 queue,

@@ -14,32 +14,32 @@ pub(super) struct Keys {
 }
 
 impl Invariant for Keys {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a key is good everywhere while it is there, and nowhere afterwards"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Key(event) = event else {
             return Ok(());
         };
         match event {
-            KeyEvent::Made { key } => drop(self.ended.insert(key.clone(), None)),
-            KeyEvent::Ended { key, at_ms } => {
+            KeyEvent::Created { key } => drop(self.ended.insert(key.clone(), None)),
+            KeyEvent::Revoked { key, at_ms } => {
                 self.ended.insert(key.clone(), Some(*at_ms));
             }
-            KeyEvent::Tried {
+            KeyEvent::Probed {
                 key,
                 machine,
                 at_ms,
-                is_let_in,
-                is_whole,
-            } => match (self.ended.get(key), is_let_in) {
+                is_accepted,
+                is_healthy,
+            } => match (self.ended.get(key), is_accepted) {
                 (Some(None), Some(false)) => {
                     return Err(format!("machine {machine} refused {key} at {at_ms} ms"));
                 }
                 (Some(Some(ended)), Some(true)) => {
                     return Err(format!(
-                        "machine {machine} let {key} in at {at_ms} ms, which had ended at {ended} ms (healthy cluster: {is_whole})"
+                        "machine {machine} let {key} in at {at_ms} ms, which had ended at {ended} ms (healthy cluster: {is_healthy})"
                     ));
                 }
                 _ => {}

@@ -18,11 +18,11 @@ pub(super) struct Leaders {
 }
 
 impl Invariant for Leaders {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a vote is won once"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Replica {
             machine,
             boot,

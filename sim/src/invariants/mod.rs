@@ -27,13 +27,13 @@ pub(crate) type Verdict = Result<(), String>;
 /// A property that is checked against the event history.
 pub(crate) trait Invariant {
     /// The invariant, as a sentence.
-    fn promise(&self) -> &'static str;
+    fn description(&self) -> &'static str;
 
     /// Checks the next event.
-    fn see(&mut self, event: &Event) -> Verdict;
+    fn observe(&mut self, event: &Event) -> Verdict;
 
     /// Runs the final check, after all faults have ended and every queue is empty.
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         Ok(())
     }
 }

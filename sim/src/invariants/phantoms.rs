@@ -15,15 +15,15 @@ fn may_hold(queue: &str, sent_to: &str) -> bool {
     queue == sent_to
         || PLANS
             .iter()
-            .any(|plan| plan.name == sent_to && plan.dead == Some(queue))
+            .any(|plan| plan.name == sent_to && plan.dead_letter_queue == Some(queue))
 }
 
 impl Invariant for Phantoms {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what is received was sent"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::SendStarted { queue, number } => {
                 self.sent.insert(*number, queue);

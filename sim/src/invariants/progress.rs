@@ -17,11 +17,11 @@ pub(super) struct Progress {
 }
 
 impl Invariant for Progress {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what was applied stays applied"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         if let Event::Left { machine } = event {
             self.seen.retain(|(seen, _), _| seen != machine);
         }
@@ -41,19 +41,21 @@ impl Invariant for Progress {
         };
         let highest = self.highest.entry(*partition).or_default();
         *highest = (*applied_index).max(*highest);
-        let life = (*boot, *replica_number);
+        let incarnation = (*boot, *replica_number);
         let before = self
             .seen
-            .insert((*machine, *partition), (life, *applied_index));
+            .insert((*machine, *partition), (incarnation, *applied_index));
         match before {
-            Some((before, index)) if before == life && index > *applied_index => Err(format!(
-                "the replica of {partition} on machine {machine} went back from entry {index} to {applied_index}"
-            )),
+            Some((before, index)) if before == incarnation && index > *applied_index => {
+                Err(format!(
+                    "the replica of {partition} on machine {machine} went back from entry {index} to {applied_index}"
+                ))
+            }
             _ => Ok(()),
         }
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         for ((machine, partition), (_, applied)) in &self.seen {
             let highest = self.highest.get(partition).copied().unwrap_or(0);
             if *applied < highest {

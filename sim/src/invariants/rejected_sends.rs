@@ -29,11 +29,11 @@ impl RejectedSends {
 }
 
 impl Invariant for RejectedSends {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a rejected send never appears"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::SendStarted { number, .. } => self.update(*number, |m| m.possible_sends += 1),
             Event::SendRejected { number } => self.update(*number, |m| m.possible_sends -= 1),

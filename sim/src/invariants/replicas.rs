@@ -15,11 +15,11 @@ pub(super) struct Replicas {
 }
 
 impl Invariant for Replicas {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "replicas that applied the same entry have the same bytes"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Replica {
             machine,
             partition,

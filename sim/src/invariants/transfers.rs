@@ -18,7 +18,7 @@ pub(super) struct Transfers {
     /// Unacknowledged visibility changes, by message. They may end any later claim on it.
     pending_releases: BTreeMap<u64, BTreeSet<Receipt>>,
     /// When each message was deleted while its claim was certain to hold.
-    gone: BTreeMap<u64, u64>,
+    deleted_at: BTreeMap<u64, u64>,
 }
 
 struct Claim {
@@ -28,15 +28,15 @@ struct Claim {
     /// The holder has started to delete the message.
     deleted: bool,
     /// A consumer may have released the message, so it could have moved before a delete arrived.
-    put_back: bool,
+    is_released: bool,
 }
 
 impl Invariant for Transfers {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a message has one copy, however often it is transferred"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Received {
                 started_ms,
@@ -53,7 +53,7 @@ impl Invariant for Transfers {
                 let of_message = self.pending_releases.entry(delivery.number).or_default();
                 of_message.insert(delivery.receipt);
                 if let Some(claim) = self.claims.get_mut(&delivery.number) {
-                    claim.put_back = true;
+                    claim.is_released = true;
                 }
             }
             Event::ReleaseAcknowledged { delivery } => {
@@ -72,7 +72,7 @@ impl Invariant for Transfers {
                 at_ms,
                 ..
             } if at_ms < claimed_until_ms && self.held_until_deleted(delivery) => {
-                self.gone.entry(delivery.number).or_insert(*at_ms);
+                self.deleted_at.entry(delivery.number).or_insert(*at_ms);
             }
             _ => {}
         }
@@ -84,7 +84,7 @@ impl Transfers {
     /// Whether the delete used the latest claim, and no consumer can have released the message.
     fn held_until_deleted(&self, delivery: &Delivery) -> bool {
         let claim = self.claims.get(&delivery.number);
-        claim.is_some_and(|claim| claim.delivery == *delivery && !claim.put_back)
+        claim.is_some_and(|claim| claim.delivery == *delivery && !claim.is_released)
     }
 
     fn received(
@@ -94,17 +94,17 @@ impl Transfers {
         at_ms: u64,
         visibility_ms: u64,
     ) -> Verdict {
-        if let Some(gone) = self
-            .gone
+        if let Some(deleted_at) = self
+            .deleted_at
             .get(&delivery.number)
-            .filter(|gone| **gone < started_ms)
+            .filter(|deleted_at| **deleted_at < started_ms)
         {
             return Err(format!(
-                "message {} was deleted for good at {gone} ms, and a receive of {started_ms} ms gave {delivery:?}",
+                "message {} was deleted for good at {deleted_at} ms, and a receive of {started_ms} ms gave {delivery:?}",
                 delivery.number
             ));
         }
-        let put_back = self
+        let is_released = self
             .pending_releases
             .get(&delivery.number)
             .is_some_and(|of_message| !of_message.is_empty());
@@ -113,12 +113,12 @@ impl Transfers {
             received_ms: at_ms,
             until_ms: started_ms + visibility_ms,
             deleted: false,
-            put_back,
+            is_released,
         };
         let Some(before) = self.claims.insert(delivery.number, claim) else {
             return Ok(());
         };
-        let is_over = before.deleted || before.put_back;
+        let is_over = before.deleted || before.is_released;
         if !is_over && before.received_ms < started_ms && at_ms < before.until_ms {
             return Err(format!(
                 "{:?} is claimed from {} until {} ms, and at {at_ms} ms {delivery:?} was given out",

@@ -9,11 +9,11 @@ const AHEAD_MS_MAX: u64 = 20;
 pub(super) struct TrueTime;
 
 impl Invariant for TrueTime {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "one wrong clock does not advance a partition's time"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Replica {
                 machine,

@@ -69,7 +69,7 @@ impl Machine {
                 bytes[from..from + SECTOR_BYTES].fill(0);
             }
         }
-        self.disk.let_go();
+        self.disk.untrack_files();
         std::fs::write(path, bytes)
     }
 
@@ -129,7 +129,7 @@ impl Machine {
 
     /// The state of the running node's scrubbers.
     pub(crate) fn scrub(&self) -> Option<NodeScrub> {
-        let (runtime, slot) = self.door()?;
+        let (runtime, slot) = self.process_handle()?;
         let _clock = runtime.enter();
         Some(slot.node()?.broker().scrub(None))
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use levada_node::{StartError, StorePaths, Stores};
 use levada_storage::fault::FaultDisk;
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, FatalHook, LogOptions, LogStore, Work,
+    BlockOptions, BlockStore, CheckpointStore, FatalHook, LogOptions, LogStore, WorkMode,
 };
 
 use super::{BULK_LOG_FILE_BYTES, lock};
@@ -30,7 +30,7 @@ pub(super) fn open_stores(
     // A directory that was set aside or emptied has no checkpoints yet.
     let fresh = !paths.checkpoints.join("db").exists();
     if fresh {
-        disk.let_go();
+        disk.untrack_files();
     }
     let ended = ended.clone();
     let fatal: FatalHook = Arc::new(move |_reason| ended.store(true, Ordering::Relaxed));
@@ -41,7 +41,7 @@ pub(super) fn open_stores(
         cache_bytes: LOG_CACHE_BYTES,
         fatal: fatal.clone(),
         disk: disk.clone(),
-        work: Work::OnCall,
+        work: WorkMode::Manual,
         cipher: paths.cipher.clone(),
     };
     let log = LogStore::open(&paths.log, log).map_err(|e| damaged(&e))?;
@@ -59,7 +59,7 @@ pub(super) fn open_stores(
         open_files_max: OPEN_SEGMENTS,
         fatal,
         disk: disk.clone(),
-        work: Work::OnCall,
+        work: WorkMode::Manual,
         cipher: paths.cipher.clone(),
     };
     let blocks = BlockStore::open(&paths.blocks, blocks).map_err(|e| damaged(&e))?;

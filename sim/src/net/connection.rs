@@ -26,7 +26,7 @@ pub(super) enum Segment {
 /// The data that one side sends.
 #[derive(Default)]
 struct Direction {
-    under_way: VecDeque<(u64, Segment)>,
+    in_flight: VecDeque<(u64, Segment)>,
     arrived: VecDeque<Bytes>,
     bytes: usize,
     ended: bool,
@@ -43,7 +43,7 @@ pub(super) struct Connection {
     /// Indexed by the sending side.
     directions: [Direction; 2],
     /// Whether each side has dropped its end, or its process has exited.
-    gone: [bool; 2],
+    is_dropped: [bool; 2],
 }
 
 impl Connection {
@@ -51,29 +51,29 @@ impl Connection {
         Self {
             machines,
             directions: Default::default(),
-            gone: [false; 2],
+            is_dropped: [false; 2],
         }
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.gone == [true; 2]
+        self.is_dropped == [true; 2]
     }
 
     /// Discards the segments in flight from a machine that has lost power.
-    pub(super) fn lose_what_is_sent_by(&mut self, machine: MachineId) {
+    pub(super) fn drop_unsent_from(&mut self, machine: MachineId) {
         for (direction, sender) in self.directions.iter_mut().zip(self.machines) {
             if sender == machine {
-                direction.under_way.clear();
+                direction.in_flight.clear();
             }
         }
     }
 
     pub(super) fn due_at(&self, side: usize) -> Option<u64> {
-        self.directions[side].under_way.front().map(|(at, _)| *at)
+        self.directions[side].in_flight.front().map(|(at, _)| *at)
     }
 
     pub(super) fn postpone(&mut self, side: usize, until_ms: u64) {
-        if let Some((at, _)) = self.directions[side].under_way.front_mut() {
+        if let Some((at, _)) = self.directions[side].in_flight.front_mut() {
             *at = until_ms;
         }
     }
@@ -83,8 +83,8 @@ impl Connection {
         if let Segment::Bytes(bytes) = &segment {
             direction.bytes += bytes.len();
         }
-        let after = direction.under_way.back().map_or(0, |(at, _)| *at);
-        direction.under_way.push_back((at_ms.max(after), segment));
+        let after = direction.in_flight.back().map_or(0, |(at, _)| *at);
+        direction.in_flight.push_back((at_ms.max(after), segment));
     }
 
     /// Delivers the oldest segment in flight from `side`.
@@ -96,10 +96,10 @@ impl Connection {
         saw: impl FnOnce(&[u8]),
     ) {
         let direction = &mut self.directions[side];
-        let Some((_, segment)) = direction.under_way.pop_front() else {
+        let Some((_, segment)) = direction.in_flight.pop_front() else {
             return;
         };
-        if self.gone[1 - side] {
+        if self.is_dropped[1 - side] {
             // The receiver has dropped its end, so the sender gets a reset.
             if let Segment::Bytes(bytes) = segment {
                 direction.bytes = direction.bytes.saturating_sub(bytes.len());
@@ -231,7 +231,7 @@ impl Drop for End {
         let Some(connection) = state.connections.get_mut(&self.number) else {
             return;
         };
-        connection.gone[self.side] = true;
+        connection.is_dropped[self.side] = true;
         let machine = connection.machines[self.side];
         let closed = std::mem::replace(&mut connection.directions[self.side].closed, true);
         if state.ports[machine].power == Power::On && !closed {

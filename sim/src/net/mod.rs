@@ -162,7 +162,7 @@ impl Network {
         let state = &mut *self.lock();
         state.ports[machine].power = Power::Off;
         for connection in state.connections.values_mut() {
-            connection.lose_what_is_sent_by(machine);
+            connection.drop_unsent_from(machine);
         }
     }
 

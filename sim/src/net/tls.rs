@@ -20,22 +20,23 @@ const NAME: &str = "levada-peers";
 /// The maximum number of concurrent handshakes that a machine accepts.
 const HANDSHAKES_MAX: usize = 64;
 /// The time limit of a handshake.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One certificate for all machines.
 pub(crate) fn certificate() -> io::Result<PeerTls> {
-    let made = rcgen::generate_simple_self_signed([NAME.to_owned()]).map_err(io::Error::other)?;
-    let certificate = made.cert.der().clone();
+    let generated =
+        rcgen::generate_simple_self_signed([NAME.to_owned()]).map_err(io::Error::other)?;
+    let certificate = generated.cert.der().clone();
     let mut authorities = RootCertStore::empty();
     authorities
         .add(certificate.clone())
         .map_err(io::Error::other)?;
     let key =
-        PrivateKeyDer::try_from(made.signing_key.serialize_der()).map_err(io::Error::other)?;
+        PrivateKeyDer::try_from(generated.signing_key.serialize_der()).map_err(io::Error::other)?;
     let key = any_supported_type(&key).map_err(io::Error::other)?;
-    let shown = Arc::new(CertifiedKey::new(vec![certificate], key));
+    let certified = Arc::new(CertifiedKey::new(vec![certificate], key));
     let name = ServerName::try_from(NAME).map_err(io::Error::other)?;
-    PeerTls::new(name, shown, authorities).map_err(io::Error::other)
+    PeerTls::new(name, certified, authorities).map_err(io::Error::other)
 }
 
 /// A machine's transport with TLS.
@@ -57,7 +58,7 @@ impl Transport for TlsTransport {
             let tls = tls.clone();
             async move {
                 let accepted = tls.accept(connected.ok()?);
-                tokio::time::timeout(HANDSHAKE_MAX, accepted)
+                tokio::time::timeout(HANDSHAKE_TIMEOUT, accepted)
                     .await
                     .ok()?
                     .ok()

@@ -16,7 +16,7 @@ pub(crate) const NAME: &str = "cold";
 /// Enough for about six blocks.
 const RECORDS: u64 = 40;
 const RECORD_BYTES: usize = 48 << 10;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 fn payload(number: u64) -> Bytes {
     number.to_be_bytes().repeat(RECORD_BYTES / 8).into()
@@ -38,7 +38,7 @@ pub(super) async fn write(shared: Arc<Shared>) -> u64 {
             .await
         {
             Some(Some(shard_log)) => (number, log) = (number + 1, shard_log),
-            _ => tokio::time::sleep(RETRY_PAUSE).await,
+            _ => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
     log
@@ -71,7 +71,7 @@ async fn put(broker: Broker, number: u64) -> Option<u64> {
 pub(super) async fn read(shared: Arc<Shared>) {
     for machine in 0..FIRST_MEMBERS {
         while shared.access.call(machine, is_complete).await != Some(Some(true)) {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }

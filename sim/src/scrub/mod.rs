@@ -57,7 +57,7 @@ pub(crate) fn run(
     advance(world, nemesis, CHECK_INTERVAL_MS)?;
     inject_faults(world, nemesis, fault_ms / 2, check_no_damage_reported)?;
 
-    let mut random = Random::of(seed, "scrub");
+    let mut random = Random::new(seed, "scrub");
     let intact = random.index(FIRST_MEMBERS);
     for machine in (0..FIRST_MEMBERS).filter(|machine| *machine != intact) {
         damage(&world.machines[machine], log, &mut random)?;
@@ -122,8 +122,8 @@ fn check_no_damage_reported(world: &World) -> Result<(), Failure> {
     for disk in nodes.filter_map(|node| node.disk) {
         let worst = disk.findings.iter().map(|finding| finding.condition).max();
         if disk.repaired_total > 0 || worst > Some(Condition::Unverified) {
-            return Err(Failure::Broken {
-                promise: NO_FALSE_DAMAGE,
+            return Err(Failure::Violation {
+                invariant: NO_FALSE_DAMAGE,
                 what: format!("{disk:?}"),
             });
         }
@@ -145,7 +145,7 @@ fn inject_faults(
             check(world)?;
         }
     }
-    nemesis.relent(world)?;
+    nemesis.end_all_faults(world)?;
     wait(world, nemesis, "the nodes become ready", World::ready)?;
     check(world)
 }
@@ -154,16 +154,16 @@ fn inject_faults(
 fn wait<T>(
     world: &mut World,
     nemesis: &mut Nemesis,
-    promise: &'static str,
+    invariant: &'static str,
     check: impl Fn(&World) -> Result<T, String>,
 ) -> Result<T, Failure> {
-    wait_within(world, nemesis, promise, STEP_MS_MAX, check)
+    wait_within(world, nemesis, invariant, STEP_MS_MAX, check)
 }
 
 fn wait_within<T>(
     world: &mut World,
     nemesis: &mut Nemesis,
-    promise: &'static str,
+    invariant: &'static str,
     timeout_ms: u64,
     check: impl Fn(&World) -> Result<T, String>,
 ) -> Result<T, Failure> {
@@ -171,10 +171,12 @@ fn wait_within<T>(
     loop {
         match check(world) {
             Ok(value) => {
-                event!(world.trace, "scrub: {promise}");
+                event!(world.trace, "scrub: {invariant}");
                 return Ok(value);
             }
-            Err(what) if world.now_ms >= deadline => return Err(Failure::Broken { promise, what }),
+            Err(what) if world.now_ms >= deadline => {
+                return Err(Failure::Violation { invariant, what });
+            }
             Err(_) => advance(world, nemesis, CHECK_INTERVAL_MS)?,
         }
     }
@@ -183,14 +185,14 @@ fn wait_within<T>(
 fn run_client<T: Send + 'static>(
     world: &mut World,
     nemesis: &mut Nemesis,
-    promise: &'static str,
+    invariant: &'static str,
     client: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, Failure> {
     let (finished, result) = mpsc::channel();
     world.clients.spawn(async move {
         finished.send(client.await).ok();
     });
-    wait(world, nemesis, promise, |_| {
+    wait(world, nemesis, invariant, |_| {
         result
             .try_recv()
             .map_err(|_| "the client keeps failing".to_owned())

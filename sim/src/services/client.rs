@@ -78,7 +78,7 @@ impl Client {
     pub(super) fn new(shared: &Arc<Shared>, purpose: &str) -> Self {
         Self {
             shared: shared.clone(),
-            random: Random::of(shared.seed, purpose),
+            random: Random::new(shared.seed, purpose),
         }
     }
 

@@ -57,7 +57,7 @@ type Response = (StatusCode, String);
 
 impl Destinations {
     pub(crate) fn new(seed: u64, trace: Arc<Trace>) -> Self {
-        let random = Random::of(seed, "destinations");
+        let random = Random::new(seed, "destinations");
         Self(Arc::new(Mutex::new(State {
             random,
             trace,
@@ -112,7 +112,7 @@ impl State {
     }
 
     fn handle(&mut self, method: &Method, path: &str, body: &str) -> Response {
-        let flow = Flow::of(path).expect("every destination is named after its flow");
+        let flow = Flow::from_resource(path).expect("every destination is named after its flow");
         let status = if self.fails() {
             StatusCode::SERVICE_UNAVAILABLE
         } else if method == Method::HEAD {

@@ -70,7 +70,7 @@ impl Flow {
     }
 
     /// The flow whose resource a URL or an ARN names.
-    pub(super) fn of(resource: &str) -> Option<Self> {
+    pub(super) fn from_resource(resource: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
             .find(|flow| resource.contains(&flow.name()))
@@ -215,14 +215,14 @@ impl Ledger {
 
     /// Checks a flow whose workers have had time to drain it.
     pub(super) fn check(&self, flow: Flow) -> Result<(), Failure> {
-        let broken = |promise, what: String| {
-            Err(Failure::Broken {
-                promise,
+        let violation = |invariant, what: String| {
+            Err(Failure::Violation {
+                invariant,
                 what: format!("{flow:?}: {what}"),
             })
         };
         if self.has_bypassed_deny {
-            return broken(
+            return violation(
                 "an explicit Deny holds",
                 "the queue has messages".to_owned(),
             );
@@ -230,7 +230,7 @@ impl Ledger {
         if flow.is_ordered()
             && let Some(record) = self.overtaken()
         {
-            return broken(
+            return violation(
                 "a message group is processed in order",
                 format!("{record} is late in {:?}", self.sequence),
             );
@@ -244,14 +244,14 @@ impl Ledger {
                 "{missing:?} are missing; {counted} were counted; retention ended for {:?}",
                 self.expired_through
             );
-            return broken(
+            return violation(
                 "an acknowledged record is delivered, dead-lettered or expired",
                 what,
             );
         }
         for dropped in self.dropped.values() {
             if self.expired_through.is_none() || dropped.reason != DropReason::Expired {
-                return broken("only expired records are dropped", format!("{dropped:?}"));
+                return violation("only expired records are dropped", format!("{dropped:?}"));
             }
         }
         let probes = arrivals
@@ -263,7 +263,7 @@ impl Ledger {
                 .iter()
                 .all(|at| at.contains(&flow.new_target()))
         {
-            return broken(
+            return violation(
                 "an update reaches running work",
                 format!("record {:?} went to {destinations:?}", self.probe),
             );
@@ -274,7 +274,7 @@ impl Ledger {
             for (path, record) in arrivals {
                 if let Some(other) = seen.insert((record, path.contains(&flow.new_target())), path)
                 {
-                    return broken(
+                    return violation(
                         "a record is in one object of a bucket",
                         format!("{record} is in {other} and {path}"),
                     );

@@ -13,7 +13,7 @@ use levada_identity::{AuthMode, Identity, ModeSetting};
 use levada_outbound::{
     Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets, Transports,
 };
-use levada_sns::deliver::ExitSettings;
+use levada_sns::deliver::EgressSettings;
 use levada_sns::transport::{Push, PushAddresses, Senders};
 use levada_sns::{FanOutLimits, MessageSigner, Sns, SnsOptions};
 use levada_types::{AccountId, Region};
@@ -77,14 +77,14 @@ impl Services {
                     page_subscriptions_max: 3,
                 },
                 senders: senders.clone(),
-                exit: ExitSettings {
-                    has_platforms: false,
+                egress: EgressSettings {
+                    has_push_addresses: false,
                     stores_copies: false,
                 },
             })),
         ];
         let mode = ModeSetting {
-            said: Some(AuthMode::Open),
+            configured: Some(AuthMode::Open),
             ..ModeSetting::default()
         };
         let identity = Identity::new(broker.clone(), mode, None, AccountId::DEFAULT);
@@ -146,7 +146,8 @@ impl Services {
     /// Copies the drop counters to the ledgers, as a metrics scraper would.
     pub(super) fn save_drop_counters(&self) {
         for dropped in self.host.broker().dropped() {
-            let flow = Flow::of(&dropped.resource).expect("every resource is named after its flow");
+            let flow = Flow::from_resource(&dropped.resource)
+                .expect("every resource is named after its flow");
             let key = (self.process_id, dropped.resource.clone(), dropped.reason);
             self.destinations
                 .lock()

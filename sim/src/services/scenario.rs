@@ -69,7 +69,7 @@ impl Scenario {
     ) -> Option<Arc<Self>> {
         let flows = self.flows.get().filter(|_| !self.has_outage)?.clone();
         self.destinations.roll_back(ledgers);
-        let copy = Arc::new(Self {
+        let restored = Arc::new(Self {
             shared: self.shared.clone(),
             destinations: self.destinations.clone(),
             phase: watch::Sender::new(Phase::Draining),
@@ -80,18 +80,19 @@ impl Scenario {
         for (flow, id) in flows {
             if flow.has_failure_queue() {
                 for queue in [flow.old_target(), flow.new_target()] {
-                    world.clients.spawn(copy.clone().consume(flow, queue));
+                    world.clients.spawn(restored.clone().consume(flow, queue));
                 }
             }
-            let copy = copy.clone();
+            let restored = restored.clone();
             world.clients.spawn(async move {
-                copy.client("operator", flow)
+                restored
+                    .client("operator", flow)
                     .update(flow, &id, &flow.new_target())
                     .await;
-                copy.finish(flow, &id).await;
+                restored.finish(flow, &id).await;
             });
         }
-        Some(copy)
+        Some(restored)
     }
 
     pub(crate) fn check_created(&self) -> Result<(), Failure> {
@@ -138,7 +139,7 @@ impl Scenario {
         let flows = join_all(Flow::ALL.map(|flow| self.create(flow))).await;
         let flows = self.flows.get_or_init(|| flows);
         self.destinations.lock().failure_rate =
-            Random::of(self.shared.seed, "failure rate").within(0..=250);
+            Random::new(self.shared.seed, "failure rate").within(0..=250);
         self.phase.send_replace(Phase::Running);
         tokio::join!(
             join_all(Flow::ALL.map(|flow| self.produce(flow))),
@@ -178,7 +179,7 @@ impl Scenario {
 
     async fn produce(&self, flow: Flow) {
         let mut client = self.client("producer", flow);
-        while self.shared.sends() {
+        while self.shared.is_sending() {
             client
                 .sleep(if flow.creates_resources() {
                     CREATE_INTERVAL_MS

@@ -127,8 +127,8 @@ impl Clients {
         while self.full_nodes().await != [Some(false); FIRST_MEMBERS]
             || !send(&mut client, DOOMED, 0).await
         {
-            let promise = "deleting half of the data unblocks every node";
-            ensure(now_ms() < deadline_ms, promise, self.full_nodes().await)?;
+            let invariant = "deleting half of the data unblocks every node";
+            ensure(now_ms() < deadline_ms, invariant, self.full_nodes().await)?;
             client.sleep(200..=400).await;
         }
         check_remaining(&mut client, records, retained).await
@@ -224,8 +224,8 @@ async fn check_remaining(
         client.call(kinesis("GetShardIterator", start)).await["ShardIterator"].take();
     let deadline_ms = now_ms() + PHASE_MS_MAX;
     while !(records.is_empty() && messages.is_empty()) {
-        let promise = "all data that was not deleted is read";
-        ensure(now_ms() < deadline_ms, promise, (&records, &messages))?;
+        let invariant = "all data that was not deleted is read";
+        ensure(now_ms() < deadline_ms, invariant, (&records, &messages))?;
         let input = json!({"ShardIterator": iterator, "Limit": 10});
         let mut page = client.call(kinesis("GetRecords", input)).await;
         for record in page["Records"].as_array().into_iter().flatten() {

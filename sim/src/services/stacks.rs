@@ -63,7 +63,7 @@ pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Re
         if world.now_ms < faults_end_ms {
             nemesis.act(world)?;
         } else {
-            nemesis.mend(world)?;
+            nemesis.recover(world)?;
             nemesis.continue_incident(world)?;
         }
         if let Some((machine, _)) = paused.take_if(|(_, until_ms)| *until_ms <= world.now_ms) {
@@ -114,14 +114,14 @@ fn template(stack: &str, version: u32, fails: bool) -> String {
 
 pub(super) fn ensure(
     holds: bool,
-    promise: &'static str,
+    invariant: &'static str,
     seen: impl std::fmt::Debug,
 ) -> Result<(), Failure> {
     if holds {
         Ok(())
     } else {
-        Err(Failure::Broken {
-            promise,
+        Err(Failure::Violation {
+            invariant,
             what: format!("{seen:?}"),
         })
     }

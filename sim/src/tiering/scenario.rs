@@ -10,7 +10,7 @@ use super::store::{Fault, Store};
 use crate::nemesis::{Canary, Nemesis};
 use crate::random::Random;
 use crate::repair::advance;
-use crate::stepped::Stepped;
+use crate::stepped::SteppedRuntime;
 use crate::trace::event;
 use crate::workload::stream;
 use crate::world::{Failure, World};
@@ -30,7 +30,7 @@ const CHECK_INTERVAL_MS: u64 = 100;
 
 /// Gives all machines a store, with limits that depend on the seed.
 pub(crate) fn enable(world: &mut World, canary: Option<Canary>) {
-    let mut random = Random::of(world.shared.seed, "tiering settings");
+    let mut random = Random::new(world.shared.seed, "tiering settings");
     let store = Store::new(world.shared.seed, world.trace.clone());
     store.lock().defeats_verification = canary == Some(Canary::UnverifiedUpload);
     store.lock().ignores_deletes = canary == Some(Canary::IgnoredDelete);
@@ -69,13 +69,13 @@ pub(crate) fn expire(world: &mut World, nemesis: &mut Nemesis) -> Result<(), Fai
     event!(world.trace, "tiering: {objects} objects, {reads} reads");
     if reads == 0 {
         let what = "no record was read from the store".to_owned();
-        return Err(Failure::Broken {
-            promise: USED,
+        return Err(Failure::Violation {
+            invariant: USED,
             what,
         });
     }
     // Stops the clients, whose invariants assume that nothing expires.
-    world.clients = Stepped::new(world.now_ms)?;
+    world.clients = SteppedRuntime::new(world.now_ms)?;
     // Leaves objects in the store whose uploads are still pending.
     store.lock().set_fault(Some(Fault::LostResponse));
     world
@@ -92,7 +92,7 @@ pub(crate) fn expire(world: &mut World, nemesis: &mut Nemesis) -> Result<(), Fai
         advance(world, nemesis, 1)?;
         nemesis.act(world)?;
     }
-    nemesis.relent(world)?;
+    nemesis.end_all_faults(world)?;
     store.lock().set_fault(None);
     world.outage(HOUR_MS)?;
     wait(world, nemesis, DELETED, |tiering| {
@@ -112,13 +112,13 @@ pub(crate) fn expire(world: &mut World, nemesis: &mut Nemesis) -> Result<(), Fai
 fn wait(
     world: &mut World,
     nemesis: &mut Nemesis,
-    promise: &'static str,
+    invariant: &'static str,
     violation: impl Fn(&References) -> Option<String>,
 ) -> Result<(), Failure> {
     let deadline = world.now_ms + STEP_MS_MAX;
     while let Some(what) = world.tiering.as_ref().and_then(&violation) {
         if world.now_ms >= deadline {
-            return Err(Failure::Broken { promise, what });
+            return Err(Failure::Violation { invariant, what });
         }
         advance(world, nemesis, CHECK_INTERVAL_MS)?;
     }

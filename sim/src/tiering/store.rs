@@ -139,7 +139,7 @@ impl Store {
     /// An empty store with random faults.
     pub(crate) fn new(seed: u64, trace: Arc<Trace>) -> Arc<Self> {
         let state = Mutex::new(State {
-            random: Random::of(seed, "object store"),
+            random: Random::new(seed, "object store"),
             objects: BTreeMap::new(),
             late_writes: Vec::new(),
             fault: None,

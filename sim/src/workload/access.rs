@@ -17,42 +17,42 @@ use crate::machine::Slot;
 use crate::net::MachineId;
 
 /// A client abandons a call after this time. The node may still execute it.
-const PATIENCE: Duration = Duration::from_secs(12);
+const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// The delay from a client to a node.
-const WAY: Duration = Duration::from_millis(1);
+const ONE_WAY_DELAY: Duration = Duration::from_millis(1);
 
 /// The runtime and slot of a machine's process, while it runs.
-type Door = Mutex<Option<(Handle, Arc<Slot>)>>;
+type ProcessHandle = Mutex<Option<(Handle, Arc<Slot>)>>;
 
 /// The clients' handles to the processes of all machines.
 pub(crate) struct Access {
-    doors: Vec<Door>,
+    processes: Vec<ProcessHandle>,
 }
 
 impl Access {
     /// Creates the handles for `machines` machines, none of which is running.
     pub(crate) fn new(machines: usize) -> Arc<Self> {
         Arc::new(Self {
-            doors: (0..machines).map(|_| Mutex::default()).collect(),
+            processes: (0..machines).map(|_| Mutex::default()).collect(),
         })
     }
 
     /// The number of machines.
     pub(crate) fn machines(&self) -> usize {
-        self.doors.len()
+        self.processes.len()
     }
 
     /// Registers or removes a machine's process.
-    pub(crate) fn set(&self, machine: MachineId, door: Option<(Handle, Arc<Slot>)>) {
-        *self.doors[machine]
+    pub(crate) fn set(&self, machine: MachineId, process: Option<(Handle, Arc<Slot>)>) {
+        *self.processes[machine]
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) = door;
+            .unwrap_or_else(PoisonError::into_inner) = process;
     }
 
     /// Whether a machine has a running process.
     pub(crate) fn is_open(&self, machine: MachineId) -> bool {
-        let door = self.doors[machine].lock();
-        door.unwrap_or_else(PoisonError::into_inner).is_some()
+        let process = self.processes[machine].lock();
+        process.unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
     /// Calls a machine's broker. Returns `None` if there is no node, it dies during the call, or the call times out.
@@ -100,24 +100,24 @@ impl Access {
     pub(crate) async fn call_node<D: Send + 'static, F, T>(
         &self,
         machine: MachineId,
-        desk: impl FnOnce(&Slot) -> Option<D>,
+        select: impl FnOnce(&Slot) -> Option<D>,
         operation: impl FnOnce(D) -> F + Send + 'static,
     ) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        tokio::time::sleep(WAY).await;
-        let door = self.doors[machine]
+        tokio::time::sleep(ONE_WAY_DELAY).await;
+        let process = self.processes[machine]
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        let (handle, slot) = door?;
-        let desk = desk(&slot)?;
+        let (handle, slot) = process?;
+        let select = select(&slot)?;
         drop(slot);
-        let pending = handle.spawn(async move { operation(desk).await });
+        let pending = handle.spawn(async move { operation(select).await });
         drop(handle);
         // A paused node can outlast the timeout, and still executes the call when it resumes.
-        tokio::time::timeout(PATIENCE, pending).await.ok()?.ok()
+        tokio::time::timeout(CALL_TIMEOUT, pending).await.ok()?.ok()
     }
 }

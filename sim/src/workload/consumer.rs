@@ -14,35 +14,35 @@ use crate::trace;
 /// The visibility timeout of a receive.
 const VISIBILITY_MS: u64 = 2_000;
 const WAIT_MS_MAX: u64 = 400;
-const THINKING_MS_MAX: u64 = 60;
+const PROCESSING_MS_MAX: u64 = 60;
 /// The shares of received batches that are abandoned and that are released, per thousand.
 const ABANDONED_PER_MILLE: u64 = 150;
-const PUT_BACK_PER_MILLE: u64 = 100;
+const RELEASED_PER_MILLE: u64 = 100;
 /// How often to check whether draining has started.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs forever.
 pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut random: Random) {
     loop {
-        if !plan.drunk && !shared.drains() {
+        if !plan.has_consumers && !shared.is_draining() {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
         let deliveries = receive(&shared, plan, &queue, &mut random).await;
         if deliveries.is_empty() {
-            let pause = random.within(1..=THINKING_MS_MAX);
+            let pause = random.within(1..=PROCESSING_MS_MAX);
             tokio::time::sleep(Duration::from_millis(pause)).await;
             continue;
         }
-        let thinking = random.within(0..=THINKING_MS_MAX);
+        let thinking = random.within(0..=PROCESSING_MS_MAX);
         tokio::time::sleep(Duration::from_millis(thinking)).await;
-        let draining = shared.drains();
+        let draining = shared.is_draining();
         let (deliveries, until) = (deliveries.deliveries, deliveries.until_ms);
         if !draining && random.per_mille(ABANDONED_PER_MILLE) {
             continue;
         }
-        if !draining && random.per_mille(PUT_BACK_PER_MILLE) {
-            put_back(&shared, &queue, &mut random, &deliveries).await;
+        if !draining && random.per_mille(RELEASED_PER_MILLE) {
+            release(&shared, &queue, &mut random, &deliveries).await;
         } else {
             delete(&shared, plan, &queue, &mut random, deliveries, until).await;
         }
@@ -149,7 +149,7 @@ async fn delete(
     }
 }
 
-async fn put_back(
+async fn release(
     shared: &Shared,
     queue: &Arc<Queue>,
     random: &mut Random,

@@ -19,10 +19,10 @@ use crate::random::Random;
 use crate::trace::{self, event};
 
 /// The delay between two rotations, in milliseconds.
-const PAUSE_MS_MIN: u64 = 500;
-const PAUSE_MS_MAX: u64 = 4_000;
+const DELAY_MS_MIN: u64 = 500;
+const DELAY_MS_MAX: u64 = 4_000;
 /// The delay before a failed change is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The administrator's progress.
 #[derive(Default)]
@@ -37,27 +37,27 @@ impl Progress {
 
 /// Runs until a rotation has completed in a healthy cluster.
 pub(super) async fn run(shared: Arc<Shared>) {
-    let mut random = Random::of(shared.seed, "administrator");
+    let mut random = Random::new(shared.seed, "administrator");
     let mut last: Option<String> = None;
     let mut is_last = false;
     while !is_last {
-        let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);
+        let pause = random.within(DELAY_MS_MIN..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        let is_whole = shared.drains();
+        let is_healthy = shared.is_draining();
         let (key, is_acknowledged) = replace(&shared, last.clone(), &mut random).await;
-        let made = KeyEvent::Made { key: key.clone() };
-        shared.record(Event::Key(made));
+        let created = KeyEvent::Created { key: key.clone() };
+        shared.record(Event::Key(created));
         if let Some(last) = last.filter(|_| is_acknowledged) {
             let at_ms = trace::now_ms();
-            let ended = KeyEvent::Ended {
+            let ended = KeyEvent::Revoked {
                 key: last.clone(),
                 at_ms,
             };
             shared.record(Event::Key(ended));
-            try_everywhere(&shared, &last, is_whole).await;
-            is_last = is_whole;
+            try_everywhere(&shared, &last, is_healthy).await;
+            is_last = is_healthy;
         }
-        try_everywhere(&shared, &key, is_whole).await;
+        try_everywhere(&shared, &key, is_healthy).await;
         last = Some(key);
     }
     shared.keys.0.store(true, Ordering::Relaxed);
@@ -76,7 +76,7 @@ async fn replace(shared: &Shared, last: Option<String>, random: &mut Random) -> 
             Some(Ok(key)) => return key,
             other => {
                 event!(shared.trace, "no key yet: {other:?}");
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -102,20 +102,20 @@ async fn change(
 }
 
 /// Tests a key on every machine. `was_healthy` is true if the rotation started after all faults had ended.
-async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
+async fn try_everywhere(shared: &Shared, key: &str, was_healthy: bool) {
     for machine in 0..shared.access.machines() {
         let (at_ms, key_id) = (trace::now_ms(), key.to_owned());
-        let is_whole = was_whole && is_member(shared, machine);
+        let is_healthy = was_healthy && is_member(shared, machine);
         let response = shared
             .access
-            .identify(machine, move |identity| is_let_in(identity, key_id))
+            .identify(machine, move |identity| is_accepted(identity, key_id))
             .await;
-        let tried = KeyEvent::Tried {
+        let tried = KeyEvent::Probed {
             key: key.to_owned(),
             machine,
             at_ms,
-            is_let_in: response.flatten(),
-            is_whole,
+            is_accepted: response.flatten(),
+            is_healthy,
         };
         shared.record(Event::Key(tried));
     }
@@ -127,12 +127,12 @@ fn is_member(shared: &Shared, machine: MachineId) -> bool {
 }
 
 /// Looks up a key as the gateway does for a signed request.
-async fn is_let_in(identity: Arc<Identity>, key: String) -> Option<bool> {
+async fn is_accepted(identity: Arc<Identity>, key: String) -> Option<bool> {
     if !identity.confirm_current().await {
         return None;
     }
     let now_ms = trace::now_ms();
-    if identity.known(&key, None, now_ms).is_some() {
+    if identity.lookup_local(&key, None, now_ms).is_some() {
         return Some(true);
     }
     let found = identity.lookup(&key, None, now_ms).await.ok()?;

@@ -25,7 +25,7 @@ use levada_types::{AccountId, Region};
 use crate::event::Event;
 use crate::net::MachineId;
 use crate::random::Random;
-use crate::stepped::Stepped;
+use crate::stepped::SteppedRuntime;
 use crate::trace::{self, Trace, event};
 
 pub(crate) use access::Access;
@@ -46,11 +46,11 @@ pub(crate) struct Plan {
     /// Whether it is a FIFO queue.
     pub(crate) fifo: bool,
     /// Its dead-letter queue.
-    pub(crate) dead: Option<&'static str>,
+    pub(crate) dead_letter_queue: Option<&'static str>,
     /// Whether producers send to it.
-    pub(crate) fed: bool,
+    pub(crate) has_producers: bool,
     /// Whether consumers receive from it during the faults. Otherwise it is only drained at the end.
-    pub(crate) drunk: bool,
+    pub(crate) has_consumers: bool,
 }
 
 /// All queues. A dead-letter queue precedes its source queue.
@@ -60,30 +60,30 @@ pub(crate) const PLANS: [Plan; 6] = [
     Plan {
         name: "orders",
         fifo: false,
-        dead: None,
-        fed: true,
-        drunk: true,
+        dead_letter_queue: None,
+        has_producers: true,
+        has_consumers: true,
     },
     Plan {
         name: "orders.fifo",
         fifo: true,
-        dead: None,
-        fed: true,
-        drunk: true,
+        dead_letter_queue: None,
+        has_producers: true,
+        has_consumers: true,
     },
     Plan {
         name: "tasks-dead",
         fifo: false,
-        dead: None,
-        fed: false,
-        drunk: false,
+        dead_letter_queue: None,
+        has_producers: false,
+        has_consumers: false,
     },
     Plan {
         name: "tasks",
         fifo: false,
-        dead: Some("tasks-dead"),
-        fed: true,
-        drunk: true,
+        dead_letter_queue: Some("tasks-dead"),
+        has_producers: true,
+        has_consumers: true,
     },
 ];
 
@@ -155,11 +155,11 @@ impl Shared {
         self.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub(crate) fn sends(&self) -> bool {
+    pub(crate) fn is_sending(&self) -> bool {
         self.sending.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn drains(&self) -> bool {
+    pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Relaxed)
     }
 
@@ -180,7 +180,7 @@ impl Shared {
 }
 
 /// Creates the queues and starts the clients.
-pub(crate) fn start(shared: &Arc<Shared>, clients: &Stepped) {
+pub(crate) fn start(shared: &Arc<Shared>, clients: &SteppedRuntime) {
     let shared = shared.clone();
     clients.spawn(async move {
         for plan in PLANS {
@@ -195,8 +195,9 @@ pub(crate) fn start(shared: &Arc<Shared>, clients: &Stepped) {
         for plan in PLANS {
             let queue = &queues[plan.name];
             for n in 0..PRODUCERS {
-                if plan.fed {
-                    let random = Random::of(shared.seed, &format!("producer {n} of {}", plan.name));
+                if plan.has_producers {
+                    let random =
+                        Random::new(shared.seed, &format!("producer {n} of {}", plan.name));
                     tokio::spawn(producer::run(
                         shared.clone(),
                         plan,
@@ -207,7 +208,7 @@ pub(crate) fn start(shared: &Arc<Shared>, clients: &Stepped) {
                 }
             }
             for n in 0..CONSUMERS {
-                let random = Random::of(shared.seed, &format!("consumer {n} of {}", plan.name));
+                let random = Random::new(shared.seed, &format!("consumer {n} of {}", plan.name));
                 tokio::spawn(consumer::run(shared.clone(), plan, queue.clone(), random));
             }
         }
@@ -216,7 +217,7 @@ pub(crate) fn start(shared: &Arc<Shared>, clients: &Stepped) {
         tokio::spawn(stream::run(shared.clone()));
         tokio::spawn(leases::run(shared.clone()));
         tokio::spawn(topics::run(shared.clone()));
-        let random = Random::of(shared.seed, "mover");
+        let random = Random::new(shared.seed, "mover");
         tokio::spawn(mover::run(shared.clone(), queues["tasks-dead"].id, random));
     });
 }
@@ -229,7 +230,7 @@ async fn create(shared: &Shared, plan: Plan) -> Arc<Queue> {
     if [spread_fifo::SWITCHED.name, spread_fifo::CONTENDED.name].contains(&plan.name) {
         attributes.extend(spread_fifo::mode(true));
     }
-    if let Some(dead) = plan.dead {
+    if let Some(dead) = plan.dead_letter_queue {
         let (region, account) = (Region::us_east_1(), AccountId::DEFAULT);
         let policy = format!(
             r#"{{"deadLetterTargetArn":"arn:aws:sqs:{region}:{account}:{dead}","maxReceiveCount":2}}"#

@@ -11,15 +11,15 @@ use crate::random::Random;
 use crate::trace::event;
 
 /// The delay between two tasks, in milliseconds.
-const PAUSE_MS_MIN: u64 = 4_000;
-const PAUSE_MS_MAX: u64 = 12_000;
+const DELAY_MS_MIN: u64 = 4_000;
+const DELAY_MS_MAX: u64 = 12_000;
 
 /// Runs until the producers stop.
 pub(super) async fn run(shared: Arc<Shared>, source: QueueId, mut random: Random) {
     loop {
-        let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);
+        let pause = random.within(DELAY_MS_MIN..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        if !shared.sends() {
+        if !shared.is_sending() {
             return;
         }
         let machine = random.index(shared.access.machines());

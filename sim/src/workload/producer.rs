@@ -15,7 +15,7 @@ use crate::trace;
 /// The number of FIFO message groups per producer.
 const GROUPS: u64 = 4;
 /// The maximum delay between sends, in milliseconds.
-const PAUSE_MS_MAX: u64 = 120;
+const DELAY_MS_MAX: u64 = 120;
 /// The share of large messages, per thousand. They make queues spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
@@ -26,7 +26,7 @@ const BURST_BYTES: usize = 5 * 1024;
 /// The maximum number of attempts of a FIFO send. Retries use the same deduplication ID.
 const ATTEMPTS_MAX: u32 = 8;
 /// The share of acknowledged FIFO sends that are repeated anyway, per thousand.
-const AGAIN_PER_MILLE: u64 = 100;
+const DUPLICATE_PER_MILLE: u64 = 100;
 
 /// Runs until the send phase ends.
 pub(super) async fn run(
@@ -34,14 +34,14 @@ pub(super) async fn run(
     plan: Plan,
     queue: Arc<Queue>,
     mut random: Random,
-    me: u64,
+    client_id: u64,
 ) {
     let mut burst = 0;
-    while shared.sends() {
+    while shared.is_sending() {
         let number = shared.take_number();
         let group = plan
             .fifo
-            .then(|| me * GROUPS + random.within(0..=GROUPS - 1));
+            .then(|| client_id * GROUPS + random.within(0..=GROUPS - 1));
         let bytes = match burst {
             0 if random.per_mille(LARGE_PER_MILLE) => LARGE_BYTES,
             0 => size_of_val(&number),
@@ -54,7 +54,7 @@ pub(super) async fn run(
             let acknowledged = send(&shared, plan, &queue, &mut random, message, number, group);
             if acknowledged.await {
                 // Sometimes repeat the send, as if the response had been lost.
-                if !plan.fifo || sent_again || !random.per_mille(AGAIN_PER_MILLE) {
+                if !plan.fifo || sent_again || !random.per_mille(DUPLICATE_PER_MILLE) {
                     break;
                 }
                 sent_again = true;
@@ -67,7 +67,7 @@ pub(super) async fn run(
         if random.per_mille(BURST_PER_MILLE) {
             burst = BURST_MESSAGES;
         }
-        let pause = random.within(1..=PAUSE_MS_MAX);
+        let pause = random.within(1..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
 }

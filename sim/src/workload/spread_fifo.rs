@@ -16,23 +16,23 @@ use crate::trace::event;
 pub(super) const SWITCHED: Plan = Plan {
     name: "switched.fifo",
     fifo: true,
-    dead: None,
-    fed: true,
-    drunk: true,
+    dead_letter_queue: None,
+    has_producers: true,
+    has_consumers: true,
 };
 
 /// Deduplicates across the queue. Each id is sent to several groups concurrently.
 pub(super) const CONTENDED: Plan = Plan {
     name: "contended.fifo",
-    fed: false,
+    has_producers: false,
     ..SWITCHED
 };
 
 const COMPETITORS: u64 = 3;
 /// Competing sends start within about one commit of each other.
 const STAGGER_MS_MAX: u64 = 8;
-const SEND_PAUSE_MS_MAX: u64 = 400;
-const SWITCH_PAUSE_MS_MAX: u64 = 2_000;
+const SEND_DELAY_MS_MAX: u64 = 400;
+const SWITCH_DELAY_MS_MAX: u64 = 2_000;
 
 /// The attributes that enable or disable high throughput mode.
 pub(super) fn mode(high_throughput: bool) -> BTreeMap<String, String> {
@@ -79,18 +79,18 @@ async fn set_mode(
 }
 
 async fn switch_modes(shared: Arc<Shared>, queue: Arc<Queue>) {
-    let mut random = Random::of(shared.seed, "FIFO mode");
+    let mut random = Random::new(shared.seed, "FIFO mode");
     let mut high_throughput = true;
-    while shared.sends() {
-        pause(&mut random, SWITCH_PAUSE_MS_MAX).await;
+    while shared.is_sending() {
+        pause(&mut random, SWITCH_DELAY_MS_MAX).await;
         high_throughput = !high_throughput;
         set_mode(&shared, queue.clone(), &mut random, high_throughput).await;
     }
 }
 
 async fn compete(shared: Arc<Shared>, mut queue: Arc<Queue>) {
-    let mut random = Random::of(shared.seed, "FIFO competitors");
-    while shared.sends() {
+    let mut random = Random::new(shared.seed, "FIFO competitors");
+    while shared.is_sending() {
         if queue.settings.deduplicate_by_group {
             let changed = set_mode(&shared, queue.clone(), &mut random, false).await;
             queue = changed.unwrap_or(queue);
@@ -98,13 +98,13 @@ async fn compete(shared: Arc<Shared>, mut queue: Arc<Queue>) {
             let number = shared.take_number();
             join_all((0..COMPETITORS).map(|n| send(&shared, &queue, number, n))).await;
         }
-        pause(&mut random, SEND_PAUSE_MS_MAX).await;
+        pause(&mut random, SEND_DELAY_MS_MAX).await;
     }
 }
 
 async fn send(shared: &Shared, queue: &Arc<Queue>, number: u64, competitor: u64) {
     let name = format!("{number}/{competitor}");
-    let mut random = Random::of(shared.seed, &name);
+    let mut random = Random::new(shared.seed, &name);
     let group = Some(number);
     let mut message = producer::message(&mut random, number, group, size_of_val(&number));
     message.group = name;

@@ -9,7 +9,7 @@ use levada_node::{Environment, StorePaths, Stores};
 use levada_sns::deliver::NodeSigner;
 use levada_storage::fault::FaultDisk;
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore, Space, Work,
+    BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore, Space, WorkMode,
 };
 
 const CAPACITY_BYTES: u64 = 64 << 30;
@@ -44,12 +44,12 @@ impl Disk {
         let log = LogOptions {
             prefill_bytes: 0,
             disk: disk.clone(),
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..LogOptions::default()
         };
         let blocks = BlockOptions {
             disk,
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..BlockOptions::default()
         };
         let stores = Stores {

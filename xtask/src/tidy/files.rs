@@ -32,7 +32,7 @@ pub(super) fn check(path: &str, text: &str, executable: bool) -> Vec<String> {
                 "{path}:{number}: {found} is a machine-specific path"
             ));
         }
-        if let Some(word) = promise_without_issue(line) {
+        if let Some(word) = marker_without_issue(line) {
             findings.push(format!("{path}:{number}: {word} without an issue number"));
         }
     }
@@ -101,10 +101,10 @@ fn machine_path(line: &str) -> Option<&'static str> {
 }
 
 /// Markers of unfinished work. The literals are split, so that this file does not match itself.
-const PROMISES: &[&str] = &[concat!("TO", "DO"), concat!("FIX", "ME")];
+const WORK_MARKERS: &[&str] = &[concat!("TO", "DO"), concat!("FIX", "ME")];
 
-fn promise_without_issue(line: &str) -> Option<&'static str> {
-    let word = PROMISES.iter().copied().find(|word| {
+fn marker_without_issue(line: &str) -> Option<&'static str> {
+    let word = WORK_MARKERS.iter().copied().find(|word| {
         line.match_indices(word).any(|(at, _)| {
             let inside_word = |c: char| c.is_alphanumeric() || c == '_';
             !line[..at].chars().next_back().is_some_and(inside_word)

@@ -4,7 +4,7 @@
 //! repository stands here: the committed files (`git ls-files`, with new ones that are not ignored) and
 //! `cargo metadata`.
 
-mod circles;
+mod cycles;
 mod files;
 mod layers;
 mod length;
@@ -59,7 +59,7 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
         ));
     }
     findings.extend(length::check(root, &lengths(root, &paths))?);
-    findings.extend(circles::check(&sources(root, &paths)));
+    findings.extend(cycles::check(&sources(root, &paths)));
 
     let metadata = metadata(root)?;
     findings.extend(layers::check(&metadata));

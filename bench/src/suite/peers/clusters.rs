@@ -148,8 +148,8 @@ pub(super) fn program(variable: &str) -> Result<PathBuf, String> {
 }
 
 pub(super) fn written(path: &Path, text: &str) -> Result<String, String> {
-    let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-    let done = made.and_then(|()| std::fs::write(path, text));
+    let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    let done = created.and_then(|()| std::fs::write(path, text));
     done.map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(path.display().to_string())
 }

@@ -45,12 +45,12 @@ pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
     let records = fill(bench, &node, bytes / super::super::MESSAGE_BYTES as u64).await?;
     for (encoding, name) in [(Encoding::Json, "JSON"), (Encoding::Cbor, "CBOR")] {
         node[0].stop()?;
-        let files = cold(&blocks)?;
-        let plain = off_the_runtime(move || read(&files)).await?;
+        let files = evict_from_page_cache(&blocks)?;
+        let plain = run_blocking(move || read(&files)).await?;
         node[0].restart()?;
         node[0].ready().await?;
         // Evict only now, because startup reads the files too.
-        cold(&blocks)?;
+        evict_from_page_cache(&blocks)?;
         let before = usage::disk_read_bytes(node[0].pid());
         let plan = bench.plan("", &node, "backlog");
         let drained = drain::run(&plan, &shards, encoding).await;
@@ -93,7 +93,7 @@ pub(super) async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Re
 }
 
 /// Evicts a directory's files from the page cache, and returns their sorted paths.
-fn cold(directory: &Path) -> Result<Vec<PathBuf>, String> {
+fn evict_from_page_cache(directory: &Path) -> Result<Vec<PathBuf>, String> {
     let failed = |error: std::io::Error| format!("{}: {error}", directory.display());
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(failed)? {
@@ -111,12 +111,12 @@ fn cold(directory: &Path) -> Result<Vec<PathBuf>, String> {
 
 /// The size and duration of a sequential read of the files.
 #[derive(Clone, Copy, Debug)]
-struct Plain {
+struct FileRead {
     bytes: u64,
     time: Duration,
 }
 
-fn read(files: &[PathBuf]) -> Result<Plain, String> {
+fn read(files: &[PathBuf]) -> Result<FileRead, String> {
     let mut buffer = vec![0; READ_BYTES];
     let (mut bytes, started) = (0, Instant::now());
     for path in files {
@@ -129,20 +129,20 @@ fn read(files: &[PathBuf]) -> Result<Plain, String> {
             }
         }
     }
-    Ok(Plain {
+    Ok(FileRead {
         bytes,
         time: started.elapsed(),
     })
 }
 
-async fn off_the_runtime<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| error.to_string())?
 }
 
-fn measurement(encoding: &str, drained: &Drained, plain: &Plain, from_disk: u64) -> Measurement {
+fn measurement(encoding: &str, drained: &Drained, plain: &FileRead, from_disk: u64) -> Measurement {
     let mb = |bytes: u64| bytes as f64 / 1e6;
     let data = drained.records * super::super::MESSAGE_BYTES as u64;
     let ours = mb(data) / drained.time.as_secs_f64();
@@ -174,7 +174,7 @@ mod tests {
         for (name, length) in [("b", 5), ("a", READ_BYTES + 1), ("c", 0)] {
             std::fs::write(directory.path().join(name), vec![7; length]).unwrap();
         }
-        let files = cold(directory.path()).unwrap();
+        let files = evict_from_page_cache(directory.path()).unwrap();
         let names: Vec<_> = files.iter().filter_map(|file| file.file_name()).collect();
         assert_eq!(names, ["a", "b", "c"]);
         assert_eq!(read(&files).unwrap().bytes, READ_BYTES as u64 + 6);
@@ -187,7 +187,7 @@ mod tests {
             response_bytes: 1_600_000_000,
             time: Duration::from_secs(2),
         };
-        let plain = Plain {
+        let plain = FileRead {
             bytes: 1_100_000_000,
             time: Duration::from_secs(1),
         };

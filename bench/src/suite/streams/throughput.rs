@@ -28,7 +28,7 @@ pub(in super::super) async fn three(bench: &mut Bench) -> Result<(), String> {
 }
 
 /// Alternates the same load between the reference and the subject, and reports the median round of each.
-async fn compare(bench: &mut Bench, subject: &[Server], who: &str) -> Result<(), String> {
+async fn compare(bench: &mut Bench, subject: &[Server], subject_name: &str) -> Result<(), String> {
     let reference = [bench.reference().await?];
     for batch in BATCHES {
         let what = match batch {
@@ -44,10 +44,10 @@ async fn compare(bench: &mut Bench, subject: &[Server], who: &str) -> Result<(),
             };
             bare.push(send::run(&plan("reference", &reference, "bench")).await);
             let stream = format!("bench-{batch}-{round}");
-            ours.push(load(&plan(who, subject, &stream), &subject[0]).await?);
+            ours.push(load(&plan(subject_name, subject, &stream), &subject[0]).await?);
         }
         let (bare, ours) = (median(bare), median(ours));
-        let name = format!("{who}, {what}, 64 connections");
+        let name = format!("{subject_name}, {what}, 64 connections");
         bench
             .table
             .measurement(measurement(name, batch, &ours, &bare));

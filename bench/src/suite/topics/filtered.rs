@@ -3,7 +3,7 @@
 use super::super::Bench;
 use super::super::backlog::waiting;
 use super::super::table::{Measurement, ms};
-use super::{arrive, create, make, subscribe};
+use super::{create, create_many, subscribe, wait_for_arrival};
 use crate::http::{self, Api};
 use crate::load::{Latency, histogram};
 use crate::template::Template;
@@ -29,13 +29,13 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
     };
     let node = [bench.node("topics-filtered").await?];
     create(&node[0].http, TOPIC).await?;
-    make(&node, count, |host, number| {
+    create_many(&node, count, |host, number| {
         let body = format!("{{\"QueueName\":\"{}\"}}", queue(number));
         http::request(host, Api::Sqs, "CreateQueue", &body)
     })
     .await?;
     let kinds = count / MATCHING;
-    make(&node, count, move |host, number| {
+    create_many(&node, count, move |host, number| {
         let policy = format!("{{\"kind\":[\"k{}\"]}}", number % kinds);
         subscribe(host, TOPIC, &queue(number), ("FilterPolicy", &policy))
     })
@@ -64,7 +64,7 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
         PUBLISHES
     } as u64;
     for number in [1, 1 + kinds] {
-        arrive(&node[0], &[queue(number)], sent).await?;
+        wait_for_arrival(&node[0], &[queue(number)], sent).await?;
     }
     match waiting(&node[0], &queue(0)).await? {
         0 => Ok(()),
@@ -87,7 +87,7 @@ async fn publishes(bench: &Bench, host: &str, topic: &str, kind: &str) -> Result
     let request = Template::publish(host, topic, super::super::MESSAGE_BYTES, &attribute);
     let mut connection = http::Connection::open(host)
         .await
-        .map_err(super::in_words)?;
+        .map_err(super::describe_error)?;
     let mut latency = histogram();
     for _ in 0..(if bench.quick {
         PUBLISHES_QUICK
@@ -96,9 +96,9 @@ async fn publishes(bench: &Bench, host: &str, topic: &str, kind: &str) -> Result
     }) {
         let started = std::time::Instant::now();
         let response = connection.call(request.bytes()).await;
-        response.map_err(super::in_words)?;
+        response.map_err(super::describe_error)?;
         let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         latency.saturating_record(us);
     }
-    Ok(Latency::of(&latency))
+    Ok(Latency::from_histogram(&latency))
 }

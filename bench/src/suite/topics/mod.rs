@@ -16,7 +16,7 @@ use crate::http::{self, Connection};
 use crate::template::{queue_arn, topic_arn};
 
 /// The number of connections that create topics and subscriptions.
-const MAKERS: usize = 64;
+const SETUP_CONNECTIONS: usize = 64;
 
 /// Deliveries that take longer than this to arrive are lost.
 const ARRIVE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -45,7 +45,7 @@ async fn subscribe_queue(
 ) -> Result<(), String> {
     let attribute = ("RawMessageDelivery", if is_raw { "true" } else { "false" });
     let request = subscribe(endpoint, topic, queue, attribute);
-    let mut connection = Connection::open(endpoint).await.map_err(in_words)?;
+    let mut connection = Connection::open(endpoint).await.map_err(describe_error)?;
     connection
         .call(&request)
         .await
@@ -71,25 +71,25 @@ fn subscribe(endpoint: &str, topic: &str, queue: &str, (name, value): (&str, &st
 
 /// Makes one call on a new connection, and returns the XML response.
 async fn call(endpoint: &str, action: &str, fields: &[(&str, &str)]) -> Result<String, String> {
-    let mut connection = Connection::open(endpoint).await.map_err(in_words)?;
+    let mut connection = Connection::open(endpoint).await.map_err(describe_error)?;
     let response = connection.call(&http::form(endpoint, action, fields)).await;
     let response = response.map_err(|error| format!("{action}: {error}"))?;
     Ok(String::from_utf8_lossy(response).into_owned())
 }
 
-fn in_words(error: http::CallError) -> String {
+fn describe_error(error: http::CallError) -> String {
     error.to_string()
 }
 
 /// Sends `count` requests over many connections to all servers. `request` builds the request for each number.
-async fn make(
+async fn create_many(
     servers: &[Server],
     count: usize,
     request: impl Fn(&str, usize) -> Vec<u8> + Send + Sync + 'static,
 ) -> Result<(), String> {
     let (next, request) = (Arc::new(AtomicUsize::new(0)), Arc::new(request));
     let mut makers = JoinSet::new();
-    for index in 0..MAKERS {
+    for index in 0..SETUP_CONNECTIONS {
         let endpoint = servers[index % servers.len()].http.clone();
         let (next, request) = (Arc::clone(&next), Arc::clone(&request));
         makers.spawn(async move {
@@ -103,9 +103,11 @@ async fn make(
             }
         });
     }
-    while let Some(made) = makers.join_next().await {
+    while let Some(created) = makers.join_next().await {
         let ended_early = || Err(http::CallError::Malformed("a setup task exited early"));
-        made.unwrap_or_else(|_| ended_early()).map_err(in_words)?;
+        created
+            .unwrap_or_else(|_| ended_early())
+            .map_err(describe_error)?;
     }
     Ok(())
 }
@@ -120,7 +122,7 @@ async fn arrived(node: &Server, queues: &[String]) -> Result<u64, String> {
 }
 
 /// Waits until the queues have the expected number of messages.
-async fn arrive(node: &Server, queues: &[String], expected: u64) -> Result<(), String> {
+async fn wait_for_arrival(node: &Server, queues: &[String], expected: u64) -> Result<(), String> {
     let started = Instant::now();
     loop {
         let there = arrived(node, queues).await?;

@@ -7,7 +7,7 @@ use super::super::table::{Measurement, ms};
 use super::super::throughput::median;
 use super::super::{Bench, create as create_queue, delete};
 use super::fan_out::{FanOut, QUEUES};
-use super::{arrive, arrived, create};
+use super::{arrived, create, wait_for_arrival};
 use crate::http::Api;
 use crate::load::{Plan, send, steady};
 
@@ -30,14 +30,14 @@ const RECEIPT_P50_US: u64 = 20_000;
 
 pub(in super::super) async fn topics(bench: &mut Bench) -> Result<(), String> {
     let node = [bench.node("topics").await?];
-    to_nobody(bench, &node).await?;
+    without_subscribers(bench, &node).await?;
     let raw = FanOut::create(&node[0], "raw".to_owned(), true).await?;
     to_receipt(bench, &node, &raw).await;
     to_queues(bench, &node, &raw).await
 }
 
 /// Alternates between Publish without subscribers and SendMessage, on the same node.
-async fn to_nobody(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
+async fn without_subscribers(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     create(&node[0].http, "alone").await?;
     let (mut sends, mut publishes) = (Vec::new(), Vec::new());
     for round in 0..(if bench.quick { 1 } else { 3 }) {
@@ -92,7 +92,7 @@ async fn to_queues(
     let started = Instant::now();
     let report = send::run(&plan).await;
     let expected = before + report.messages * queues.len() as u64;
-    arrive(&node[0], queues, expected).await?;
+    wait_for_arrival(&node[0], queues, expected).await?;
     let deliveries = report.messages * queues.len() as u64;
     let per_s = deliveries as f64 / started.elapsed().as_secs_f64();
     bench.table.measurement(Measurement {

@@ -15,10 +15,10 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
 
-use super::{BackupOptions, completeness, connect, log, now_ms, record, time_of, warn};
+use super::{BackupOptions, completeness, connect, format_time, log, now_ms, record, warn};
 use crate::backup_location::BackupLocation;
+use crate::display::{format_bytes, format_duration, print};
 use crate::error::Error;
-use crate::words::{bytes_in_words, in_words, print};
 
 /// The delay after a failed backup. It doubles up to the maximum.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -54,7 +54,7 @@ struct Job<'a> {
 
 /// Takes one backup, or with `--continuous` one in each interval.
 pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(), Error> {
-    let aws = &options.at.node.aws;
+    let aws = &options.common.node.aws;
     let mut job = Job {
         options,
         place: BackupLocation::new(destination, aws).await?,
@@ -111,16 +111,14 @@ pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(
 
 impl Job<'_> {
     async fn back_up(&mut self, kind: Kind, interval: Option<Duration>) -> Result<(), BackupError> {
-        let node = AdminApi(
-            connect(&self.options.at.node)
-                .await
-                .map_err(|error| match error {
-                    Error::Client(levada_client::Error::Invalid(message)) => {
-                        BackupError::Incompatible(message)
-                    }
-                    other => BackupError::Failed(other.to_string()),
-                })?,
-        );
+        let node = AdminApi(connect(&self.options.common.node).await.map_err(
+            |error| match error {
+                Error::Client(levada_client::Error::Invalid(message)) => {
+                    BackupError::Incompatible(message)
+                }
+                other => BackupError::Failed(other.to_string()),
+            },
+        )?);
         let (started, started_ms) = (Instant::now(), now_ms());
         let reported = Cell::new(started);
         let context = Context {
@@ -144,7 +142,7 @@ impl Job<'_> {
     }
 
     fn describe(&self, summary: Summary, started_ms: u64, duration_ms: u64) -> String {
-        if self.options.at.json {
+        if self.options.common.json {
             let document = json!({
                 "id": summary.id.to_string(),
                 "partitions": summary.partitions,
@@ -158,13 +156,13 @@ impl Job<'_> {
         }
         format!(
             "{}: backup {} to {} is {}: uploaded {} in {}, total size {}\n",
-            time_of(started_ms),
+            format_time(started_ms),
             summary.id,
             self.place,
             completeness(summary.gaps),
-            bytes_in_words(summary.uploaded_bytes),
-            in_words(duration_ms),
-            bytes_in_words(summary.bytes),
+            format_bytes(summary.uploaded_bytes),
+            format_duration(duration_ms),
+            format_bytes(summary.bytes),
         )
     }
 

@@ -9,12 +9,12 @@ use levada_server::config::Config;
 use serde_json::json;
 use tokio::task::block_in_place;
 
-use super::{is_time, log, peers_address, time_of};
+use super::{format_time, is_timestamp_name, log, peers_address};
 use crate::backup_location::BackupLocation;
 use crate::connection::{ProfileArgs, variable};
+use crate::display::{format_bytes, print};
 use crate::error::Error;
 use crate::master_keys::{encryption, master_keys};
-use crate::words::{bytes_in_words, print};
 
 /// A directory made from a backup.
 #[derive(Args)]
@@ -148,7 +148,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
     };
     log(&format!(
         "{name} contains all data that was acknowledged before {}{exception}",
-        time_of(restored.started_ms)
+        format_time(restored.started_ms)
     ));
     print_restored(&data, target.peers_address, &restored)
 }
@@ -179,7 +179,7 @@ async fn layout(place: &BackupLocation) -> Result<Layout, Error> {
         }
         other => other?,
     };
-    backups.retain(|name, is_complete| *is_complete && is_time(name));
+    backups.retain(|name, is_complete| *is_complete && is_timestamp_name(name));
     Ok(match backups.is_empty() {
         true => Layout::Single,
         false => Layout::Timestamped(backups.into_keys().collect()),
@@ -226,8 +226,8 @@ fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
     };
     row("ID", "STARTED", "SIZE", "STATUS")?;
     for backup in backups {
-        let started = backup.started_ms.map(time_of).unwrap_or_default();
-        let size = backup.bytes.map(bytes_in_words).unwrap_or_default();
+        let started = backup.started_ms.map(format_time).unwrap_or_default();
+        let size = backup.bytes.map(format_bytes).unwrap_or_default();
         row(
             &backup.id,
             &started,

@@ -13,14 +13,14 @@ use levada_admin_model::status::Status;
 use serde_json::{Value, json};
 
 use crate::connection::NodeArgs;
+use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::print;
 pub(crate) use status::align;
 
 /// The node to ask, and the form of the answer.
 #[derive(Args)]
-pub(crate) struct At {
+pub(crate) struct CommonArgs {
     #[command(flatten)]
     pub(crate) node: NodeArgs,
     /// Print the output as JSON.
@@ -52,7 +52,7 @@ Examples:
   levada cluster status --json | jq '.partitions[] | select(.leader == null)'")]
     Status {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Transfer leadership of a partition to a node. The node remains the preferred leader until
     /// the next `levada cluster rebalance`.
@@ -67,7 +67,7 @@ Example:
         #[arg(long, value_name = "NODE")]
         to: String,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Spread partition leaders across the nodes, undoing manual leadership transfers.
     #[command(after_help = "\
@@ -79,7 +79,7 @@ Examples:
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Move all partition leaders off a node, for example before maintenance.
     ///
@@ -92,14 +92,14 @@ Examples:
         /// Name, ID or peer address of the node to drain.
         node: String,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Allow a drained node to lead partitions again.
     Undrain {
         /// Name, ID or peer address of the drained node.
         node: String,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Add a node to the cluster. Run this command first, then start the node with an empty data
     /// directory.
@@ -115,7 +115,7 @@ Examples:
         /// Peer address (HOST:PORT) of the new node, as in its peers.address setting.
         address: String,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Permanently remove a node from the cluster. Other nodes take over its partitions, then its
     /// process exits.
@@ -128,7 +128,7 @@ You can remove a node that is down if the remaining nodes form a majority.")]
         /// Name, ID or peer address of the node to remove.
         node: String,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Replace a node whose disk has failed or will be erased. Prints the steps to follow, then
     /// waits for the replacement to finish.
@@ -139,7 +139,7 @@ Example:
         /// Name, ID or peer address of the node to replace.
         node: String,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Increase the number of partitions. Only queues created afterwards use the new partitions.
     #[command(after_help = "Example:
@@ -151,7 +151,7 @@ The number of partitions cannot be decreased. Existing data is not moved.")]
         #[arg(value_name = "COUNT")]
         count: u32,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Change peer addresses in a stopped node's data directory.
     ///
@@ -164,21 +164,21 @@ The cluster retains its identity. To run a copy beside the original, use `levada
     /// Wait for the current membership change and all replica moves to finish.
     Wait {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Cancel the current membership change, if the node has not yet joined or left.
     Cancel {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
 }
 
 /// Runs the command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { at } => {
-            let document = at.node.status::<Value>().await?;
-            let text = if at.json {
+        Command::Status { common } => {
+            let document = common.node.status::<Value>().await?;
+            let text = if common.json {
                 format!("{document:#}\n")
             } else {
                 status::table(&parse(&document)?)
@@ -186,23 +186,27 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             print(&text)?;
             Ok(())
         }
-        Command::Transfer { partition, to, at } => {
+        Command::Transfer {
+            partition,
+            to,
+            common,
+        } => {
             let body = json!({ "partition": partition, "to": to });
-            let done = operate(&at, "cluster/transfer", &body).await?;
+            let done = operate(&common, "cluster/transfer", &body).await?;
             let Transfer { leader, .. } = parse(&done)?;
-            let leader = name_of(&at, &leader).await;
+            let leader = name_of(&common, &leader).await;
             let said = format!("partition {partition} is led by {leader}");
-            say(&at, &done, &said)
+            print_result(&common, &done, &said)
         }
         Command::Readdress(options) => readdress::run(&options),
-        Command::Rebalance { dry_run, at } => rebalance(dry_run, &at).await,
-        Command::Drain { node, at } => {
-            let done = operate(&at, "cluster/drain", &json!({ "node": node })).await?;
+        Command::Rebalance { dry_run, common } => rebalance(dry_run, &common).await,
+        Command::Drain { node, common } => {
+            let done = operate(&common, "cluster/drain", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
-            watch::until_drained(&at.node, &node).await?;
-            let node = name_of(&at, &node).await;
-            say(
-                &at,
+            watch::until_drained(&common.node, &node).await?;
+            let node = name_of(&common, &node).await;
+            print_result(
+                &common,
                 &done,
                 &format!(
                     "{node} is drained and leads no partitions; undo with `levada cluster \
@@ -210,12 +214,12 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 ),
             )
         }
-        Command::Undrain { node, at } => {
-            let done = operate(&at, "cluster/undrain", &json!({ "node": node })).await?;
+        Command::Undrain { node, common } => {
+            let done = operate(&common, "cluster/undrain", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
-            let node = name_of(&at, &node).await;
-            say(
-                &at,
+            let node = name_of(&common, &node).await;
+            print_result(
+                &common,
                 &done,
                 &format!(
                     "{node} is no longer drained; it will resume leading partitions in a few \
@@ -223,13 +227,13 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 ),
             )
         }
-        Command::Add { address, at } => {
-            let done = operate(&at, "cluster/add", &json!({ "address": address })).await?;
+        Command::Add { address, common } => {
+            let done = operate(&common, "cluster/add", &json!({ "address": address })).await?;
             let PeerAddresses { mut members } = parse(&done)?;
             members.push(address.clone());
             let members = members.join(",");
-            say(
-                &at,
+            print_result(
+                &common,
                 &done,
                 &format!(
                     "the cluster is waiting for a new node at {address}. Start the node with an \
@@ -239,14 +243,14 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 ),
             )
         }
-        Command::Remove { node, at } => {
-            let done = operate(&at, "cluster/remove", &json!({ "node": node })).await?;
+        Command::Remove { node, common } => {
+            let done = operate(&common, "cluster/remove", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
-            let node = name_of(&at, &node).await;
-            watch::until_settled(&at.node).await?;
-            let left = parse::<Status>(&at.node.status().await?)?.members.len();
-            say(
-                &at,
+            let node = name_of(&common, &node).await;
+            watch::until_settled(&common.node).await?;
+            let left = parse::<Status>(&common.node.status().await?)?.members.len();
+            print_result(
+                &common,
                 &done,
                 &format!(
                     "{node} was removed and its process will exit. Remaining nodes: {left}; node \
@@ -256,26 +260,26 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 ),
             )
         }
-        Command::Replace { node, at } => {
-            let done = operate(&at, "cluster/replace", &json!({ "node": node })).await?;
+        Command::Replace { node, common } => {
+            let done = operate(&common, "cluster/replace", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
-            let node = name_of(&at, &node).await;
-            watch::say(&format!(
+            let node = name_of(&common, &node).await;
+            watch::print_progress(&format!(
                 "stop {node} if it is running, erase or replace its data directory, then start \
                  it with the same configuration"
             ))?;
-            watch::until_settled(&at.node).await?;
-            say(
-                &at,
+            watch::until_settled(&common.node).await?;
+            print_result(
+                &common,
                 &done,
                 &format!("{node} was replaced, and the new node has caught up"),
             )
         }
-        Command::Partitions { count, at } => {
-            let done = operate(&at, "cluster/partitions", &json!({ "count": count })).await?;
-            watch::until_settled(&at.node).await?;
-            say(
-                &at,
+        Command::Partitions { count, common } => {
+            let done = operate(&common, "cluster/partitions", &json!({ "count": count })).await?;
+            watch::until_settled(&common.node).await?;
+            print_result(
+                &common,
                 &done,
                 &format!(
                     "the cluster has {count} partitions (previously {}); only new queues use the \
@@ -284,34 +288,34 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 ),
             )
         }
-        Command::Wait { at } => {
-            watch::until_settled(&at.node).await?;
-            say(
-                &at,
+        Command::Wait { common } => {
+            watch::until_settled(&common.node).await?;
+            print_result(
+                &common,
                 &json!({}),
                 "no membership change or replica move is in progress",
             )
         }
-        Command::Cancel { at } => {
-            let done = operate(&at, "cluster/cancel", &json!({})).await?;
-            say(&at, &done, "the membership change was cancelled")
+        Command::Cancel { common } => {
+            let done = operate(&common, "cluster/cancel", &json!({})).await?;
+            print_result(&common, &done, "the membership change was cancelled")
         }
     }
 }
 
-async fn rebalance(dry_run: bool, at: &At) -> Result<(), Error> {
-    let status: Status = parse(&at.node.status().await?)?;
+async fn rebalance(dry_run: bool, common: &CommonArgs) -> Result<(), Error> {
+    let status: Status = parse(&common.node.status().await?)?;
     let moves = watch::misplaced(&status, |p| p.default_leader.as_ref());
     if !dry_run {
-        operate(at, "cluster/rebalance", &json!({})).await?;
+        operate(common, "cluster/rebalance", &json!({})).await?;
     }
     let names = status.names();
     for (partition, from, to) in &moves {
         let (from, to) = (names.name(from), names.name(to));
-        watch::say(&format!("partition {partition}: {from} -> {to}"))?;
+        watch::print_progress(&format!("partition {partition}: {from} -> {to}"))?;
     }
     if !dry_run {
-        watch::until_balanced(&at.node).await?;
+        watch::until_balanced(&common.node).await?;
     }
     let document = json!({
         "moves": moves.iter().map(|(p, from, to)| json!({ "partition": p, "from": from, "to": to })).collect::<Vec<_>>(),
@@ -323,23 +327,23 @@ async fn rebalance(dry_run: bool, at: &At) -> Result<(), Error> {
             format!("{count} leaders moved; every partition has its preferred leader")
         }
     };
-    say(at, &document, &said)
+    print_result(common, &document, &said)
 }
 
 /// The name of a member. Falls back to its ID, so that a completed operation is not reported as failed.
-async fn name_of(at: &At, id: &str) -> String {
-    let status = at.node.status::<Status>().await.unwrap_or_default();
+async fn name_of(common: &CommonArgs, id: &str) -> String {
+    let status = common.node.status::<Status>().await.unwrap_or_default();
     status.names().name(id).to_owned()
 }
 
 /// Calls an admin operation on the selected node.
-async fn operate(at: &At, name: &str, body: &Value) -> Result<Value, Error> {
-    Ok(at.node.admin(name, body).await?)
+async fn operate(common: &CommonArgs, name: &str, body: &Value) -> Result<Value, Error> {
+    Ok(common.node.admin(name, body).await?)
 }
 
 /// Prints the result of a command as JSON or text.
-fn say(at: &At, document: &Value, words: &str) -> Result<(), Error> {
-    let text = if at.json {
+fn print_result(common: &CommonArgs, document: &Value, words: &str) -> Result<(), Error> {
+    let text = if common.json {
         format!("{document:#}\n")
     } else {
         format!("{words}\n")

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use levada_server::config::member_address;
 
+use crate::display::print;
 use crate::error::Error;
-use crate::words::print;
 
 /// Options of `levada cluster readdress`.
 #[derive(Args)]

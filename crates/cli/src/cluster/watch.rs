@@ -14,14 +14,14 @@ use crate::error::Error;
 /// The number of replicas of a partition.
 const REPLICAS: usize = 3;
 /// How often the status is read.
-const POLL_EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How long a command waits. The cluster continues the change afterwards.
 const WATCH_MAX: Duration = Duration::from_secs(1_800);
 /// How long the queried node may be unreachable.
-const AWAY_MAX: Duration = Duration::from_secs(20);
+const UNREACHABLE_MAX: Duration = Duration::from_secs(20);
 
 /// One line of progress.
-pub(super) fn say(line: &str) -> Result<(), Error> {
+pub(super) fn print_progress(line: &str) -> Result<(), Error> {
     writeln!(std::io::stderr(), "{line}")?;
     Ok(())
 }
@@ -131,11 +131,11 @@ async fn watch(mut poll: impl AsyncFnMut() -> Result<Option<String>, Error>) -> 
             Ok(Some(line)) => {
                 seen = Instant::now();
                 if line != said {
-                    say(&line)?;
+                    print_progress(&line)?;
                     said = line;
                 }
             }
-            Err(error) if seen.elapsed() > AWAY_MAX => return Err(error),
+            Err(error) if seen.elapsed() > UNREACHABLE_MAX => return Err(error),
             // Retry if the node is busy or restarting.
             Err(_) => {}
         }
@@ -146,7 +146,7 @@ async fn watch(mut poll: impl AsyncFnMut() -> Result<Option<String>, Error>) -> 
                 WATCH_MAX.as_secs() / 60
             )));
         }
-        tokio::time::sleep(POLL_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -14,15 +14,15 @@ use levada_admin_model::status::{Member, Status};
 use levada_server::config::{Encryption, unknown_variables, variables};
 use levada_server::doctor::{
     Finding, Severity, check_cluster, check_config, check_outbox, check_quotas, check_scrub,
-    check_tiering, document, inspect, mark, worst,
+    check_tiering, document, inspect, severity_label, worst,
 };
 use serde_json::{Value, json};
 
 use crate::connection::NodeArgs;
+use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
 use crate::master_keys::{encryption, master_keys};
-use crate::words::print;
 
 /// The exit code when there are warnings and no problems. 1 is for problems, 2 for a wrong command line.
 const WARNINGS: u8 = 3;
@@ -112,11 +112,11 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         diagnosis.severity = document(counted).severity;
         format!("{:#}\n", json!(diagnosis))
     } else {
-        words(&areas)
+        format_report(&areas)
     };
     print(&text)?;
     Ok(match worst(counted) {
-        Severity::Fine | Severity::Note => ExitCode::SUCCESS,
+        Severity::Ok | Severity::Note => ExitCode::SUCCESS,
         Severity::Warning => ExitCode::from(WARNINGS),
         Severity::Problem => ExitCode::FAILURE,
     })
@@ -200,14 +200,14 @@ fn wait_limit(status: &Status, report: &Report) -> Duration {
     }
 }
 
-fn words(areas: &[(&str, Vec<Finding>)]) -> String {
+fn format_report(areas: &[(&str, Vec<Finding>)]) -> String {
     let mut out = String::new();
     for (area, findings) in areas {
         out.push_str(&format!("{area}\n"));
         for finding in findings {
             out.push_str(&format!(
                 "  {:<8} {}\n",
-                mark(finding.severity),
+                severity_label(finding.severity),
                 finding.text
             ));
         }
@@ -222,13 +222,16 @@ mod tests {
     #[test]
     fn worst_finding_determines_result() {
         let areas = vec![
-            ("a", vec![Finding::fine("one"), Finding::warning("two")]),
+            ("a", vec![Finding::ok("one"), Finding::warning("two")]),
             ("b", vec![]),
         ];
         assert_eq!(worst(&areas), Severity::Warning);
-        assert_eq!(words(&areas), "a\n  ok       one\n  warning  two\nb\n");
+        assert_eq!(
+            format_report(&areas),
+            "a\n  ok       one\n  warning  two\nb\n"
+        );
         assert_eq!(document(&areas).findings[1].severity, "warning");
-        let with_note = vec![("a", vec![Finding::fine("one"), Finding::note("two")])];
+        let with_note = vec![("a", vec![Finding::ok("one"), Finding::note("two")])];
         assert_eq!(document(&with_note).severity, "ok");
         assert_eq!(document(&with_note).findings[1].severity, "note");
     }

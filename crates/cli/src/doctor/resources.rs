@@ -59,7 +59,7 @@ pub(super) async fn check(node: &NodeArgs, is_grouped: bool) -> Option<Vec<Findi
     }
     findings.extend(checks.caveats().into_iter().map(Finding::note));
     if findings.is_empty() {
-        findings.push(Finding::fine(
+        findings.push(Finding::ok(
             "no failing deliveries, dead letters, old backlogs or active alarms in any region",
         ));
     }

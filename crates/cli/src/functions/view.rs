@@ -6,18 +6,18 @@ use clap::{Args, Subcommand};
 use levada_admin_model::functions::{Function, FunctionDetails, FunctionList, Logs};
 use serde_json::json;
 
+use crate::display::{one_line, print};
 use crate::document::or_dash;
 use crate::error::Error;
 use crate::view::patterns::Sample;
-use crate::view::{Of, VALUE_CHARS_MAX, age, count_or_unknown, shown, table_of};
-use crate::words::{one_line, print};
+use crate::view::{AccountArgs, VALUE_CHARS_MAX, age, count_or_unknown, format_document, table_of};
 
 /// Maximum characters of a log line, which is the size of a whole log tail.
 const LINE_CHARS_MAX: usize = 4 * 1_024;
 
 /// One function, and one of what it is given.
 #[derive(Args)]
-pub(crate) struct Given {
+pub(crate) struct SourceSelection {
     /// Function name.
     name: String,
     /// Apply only to the event source (queue or stream) with this ARN [default: all of the
@@ -25,7 +25,7 @@ pub(crate) struct Given {
     #[arg(long, value_name = "ARN")]
     source: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 /// What can be asked of functions.
@@ -45,7 +45,7 @@ Examples:
   levada functions list --json | jq '.functions[] | select(.errors > 0)'")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a function's settings and statistics, and the backlog and last error of each event
     /// source.
@@ -56,7 +56,7 @@ Example:
         /// Function name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Print the logs of a function's most recent invocations.
     #[command(after_help = "\
@@ -66,7 +66,7 @@ Example:
         /// Function name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Test a message against the filters of a function's event source mappings, without sending it.
     #[command(after_help = r#"Examples:
@@ -83,12 +83,12 @@ Example:
     #[command(after_help = "\
 Example:
   levada functions pause resize")]
-    Pause(Given),
+    Pause(SourceSelection),
     /// Resume a function's paused event source mappings.
     #[command(after_help = "\
 Example:
   levada functions resume resize")]
-    Resume(Given),
+    Resume(SourceSelection),
     /// Reset a function's position in a stream, to reprocess or skip records.
     #[command(after_help = "\
 Examples:
@@ -97,7 +97,7 @@ Examples:
   levada functions rewind count --to $(date -d '1 hour ago' +%s000)")]
     Rewind {
         #[command(flatten)]
-        given: Given,
+        given: SourceSelection,
         /// New stream position: `start`, `latest`, or a Unix timestamp in milliseconds.
         #[arg(long, value_name = "POSITION", default_value = "start")]
         to: String,
@@ -106,15 +106,15 @@ Examples:
 
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
-    let change = |given: Given, name: &'static str, to: Option<String>| async move {
+    let change = |given: SourceSelection, name: &'static str, to: Option<String>| async move {
         let question = json!({ "name": given.name, "source": given.source, "to": to });
-        let document = given.of.query(name, question).await?;
-        shown(&given.of.at, &document, page)
+        let document = given.args.query(name, question).await?;
+        format_document(&given.args.common, &document, page)
     };
     let out = match command {
-        Command::List { of } => of.list(("functions/list", "functions"), table).await?,
-        Command::Show { name, of } => of.show("functions/show", &name, page).await?,
-        Command::Logs { name, of } => of.show("functions/logs", &name, log).await?,
+        Command::List { args } => args.list(("functions/list", "functions"), table).await?,
+        Command::Show { name, args } => args.show("functions/show", &name, page).await?,
+        Command::Logs { name, args } => args.show("functions/logs", &name, log).await?,
         Command::TestFilter { name, sample } => {
             sample.test("functions/try", &name, "event source").await?
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 /// Names and their values.
-pub(super) type Texts = BTreeMap<String, String>;
+pub(super) type StringMap = BTreeMap<String, String>;
 
 /// All definitions of a source.
 #[derive(Debug, Default)]
@@ -22,16 +22,16 @@ pub(super) struct Queue {
     pub(super) name: String,
     pub(super) arn_scope: ArnScope,
     /// The attributes that can be set.
-    pub(super) attributes: Texts,
-    pub(super) tags: Texts,
+    pub(super) attributes: StringMap,
+    pub(super) tags: StringMap,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Topic {
     pub(super) name: String,
     pub(super) arn_scope: ArnScope,
-    pub(super) attributes: Texts,
-    pub(super) tags: Texts,
+    pub(super) attributes: StringMap,
+    pub(super) tags: StringMap,
     pub(super) subscriptions: Vec<Subscription>,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Subscription {
     pub(super) arn: Option<String>,
     pub(super) protocol: String,
     pub(super) endpoint: String,
-    pub(super) attributes: Texts,
+    pub(super) attributes: StringMap,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -53,7 +53,7 @@ pub(super) struct Stream {
     /// The number of open shards.
     pub(super) shards: u64,
     pub(super) retention_hours: u64,
-    pub(super) tags: Texts,
+    pub(super) tags: StringMap,
 }
 
 /// The region and account of an ARN.
@@ -86,7 +86,7 @@ impl ArnScope {
     }
 
     /// Applies `moved` to all values.
-    pub(super) fn all_moved(&self, texts: &Texts, to: &Self) -> Texts {
+    pub(super) fn all_moved(&self, texts: &StringMap, to: &Self) -> StringMap {
         let moved = |(name, value): (&String, &String)| (name.clone(), self.moved(value, to));
         texts.iter().map(moved).collect()
     }

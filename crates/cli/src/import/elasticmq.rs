@@ -5,7 +5,7 @@
 use levada_types::{QueueName, text_of};
 use serde_json::json;
 
-use super::definitions::{ArnScope, Definitions, Queue, Texts};
+use super::definitions::{ArnScope, Definitions, Queue, StringMap};
 use super::hocon::{self, Found, Members, Problem, Value};
 use super::settings::{SETTINGS, Setting, Unit};
 
@@ -16,7 +16,7 @@ const PLACEHOLDER_ARN_PREFIX: &str = "arn:aws:sqs:elasticmq:000000000000:";
 /// The upper limit of `maxReceiveCount`.
 const RECEIVE_COUNT_MAX: u64 = 1_000;
 /// ElasticMQ's default configurations. Its documentation says to include them in every file; they define no queues.
-const OWN_DEFAULTS: [&str; 2] = [
+const ELASTICMQ_DEFAULTS: [&str; 2] = [
     "classpath(\"application.conf\")",
     "classpath(\"application\")",
 ];
@@ -25,11 +25,11 @@ const OWN_DEFAULTS: [&str; 2] = [
 struct Reader {
     /// Each note with its line number.
     notes: Vec<(usize, String)>,
-    dead_letters: Vec<DeadLetters>,
+    dead_letter_targets: Vec<DeadLetterTarget>,
 }
 
 /// The dead-letter queue of a queue, as the file names it.
-struct DeadLetters {
+struct DeadLetterTarget {
     line: usize,
     queue: String,
     target: String,
@@ -58,7 +58,7 @@ fn read_text(
 ) -> Result<Definitions, Problem> {
     let document = hocon::read(text, variable)?;
     for (line, what) in document.includes {
-        if !OWN_DEFAULTS.contains(&what.as_str()) {
+        if !ELASTICMQ_DEFAULTS.contains(&what.as_str()) {
             return reject(
                 line,
                 format!(
@@ -70,7 +70,7 @@ fn read_text(
     }
     let mut reader = Reader {
         notes: Vec::new(),
-        dead_letters: Vec::new(),
+        dead_letter_targets: Vec::new(),
     };
     let mut queues = Vec::new();
     for (key, found) in &document.root {
@@ -96,7 +96,7 @@ fn read_text(
             "no queues { ... } section found; check that the file is an ElasticMQ configuration",
         );
     }
-    reader.name_dead_letters(&mut queues);
+    reader.set_redrive_policies(&mut queues);
     reader.notes.sort();
     Ok(Definitions {
         queues,
@@ -117,14 +117,14 @@ impl Reader {
 
     /// Sets the redrive policies, once the names of all queues are known: the file may name a FIFO queue without
     /// `.fifo`.
-    fn name_dead_letters(&mut self, queues: &mut [Queue]) {
+    fn set_redrive_policies(&mut self, queues: &mut [Queue]) {
         let names: Vec<String> = queues.iter().map(|queue| queue.name.clone()).collect();
-        for DeadLetters {
+        for DeadLetterTarget {
             line,
             queue,
             mut target,
             receives_max,
-        } in std::mem::take(&mut self.dead_letters)
+        } in std::mem::take(&mut self.dead_letter_targets)
         {
             let fifo = format!("{target}.fifo");
             if !names.contains(&target) && names.contains(&fifo) {
@@ -180,7 +180,7 @@ impl Reader {
         };
         let mut left = members.clone();
         left.retain(|_, found| found.value != Value::Null);
-        let mut attributes = Texts::new();
+        let mut attributes = StringMap::new();
         for setting in &SETTINGS {
             if let Some(value) = self.number(name, &mut left, setting)? {
                 attributes.insert(setting.attribute.to_owned(), value);
@@ -224,7 +224,8 @@ impl Reader {
             );
         }
         if let Some(found) = either(&mut left, ["deadLettersQueue", "dead-letters-queue"]) {
-            self.dead_letters.push(dead_letters(&full_name, &found)?);
+            self.dead_letter_targets
+                .push(parse_dead_letter_target(&full_name, &found)?);
         }
         let tags = left
             .remove("tags")
@@ -338,7 +339,7 @@ fn flag(queue: &str, members: &mut Members, names: [&str; 2]) -> Result<Option<b
     }
 }
 
-fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
+fn parse_dead_letter_target(queue: &str, found: &Found) -> Result<DeadLetterTarget, Problem> {
     let Value::Object(members) = &found.value else {
         return reject(
             found.line,
@@ -375,7 +376,7 @@ fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
             format!("deadLettersQueue of {queue} has the unknown setting {key}"),
         );
     }
-    Ok(DeadLetters {
+    Ok(DeadLetterTarget {
         line: found.line,
         queue: queue.to_owned(),
         target: name,
@@ -384,8 +385,8 @@ fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
 }
 
 /// Reads tags. A key with dots but without quotes is an object within an object in HOCON; here it is one key.
-fn tags(queue: &str, found: &Found) -> Result<Texts, Problem> {
-    fn add(prefix: &str, members: &Members, tags: &mut Texts) -> Result<(), usize> {
+fn tags(queue: &str, found: &Found) -> Result<StringMap, Problem> {
+    fn add(prefix: &str, members: &Members, tags: &mut StringMap) -> Result<(), usize> {
         for (key, found) in members {
             let key = format!("{prefix}{key}");
             match &found.value {
@@ -397,7 +398,7 @@ fn tags(queue: &str, found: &Found) -> Result<Texts, Problem> {
         }
         Ok(())
     }
-    let mut tags = Texts::new();
+    let mut tags = StringMap::new();
     let added = match &found.value {
         Value::Object(members) => add("", members, &mut tags),
         _ => Err(found.line),

@@ -7,9 +7,9 @@
 mod definitions;
 mod elasticmq;
 mod hocon;
-mod making;
+mod importer;
 mod outcome;
-mod reading;
+mod server_reader;
 mod settings;
 mod topics;
 
@@ -20,10 +20,10 @@ use clap::Args;
 use levada_client::Endpoint;
 
 use crate::connection::{NodeArgs, ScopeArgs};
+use crate::display::print;
 use crate::error::Error;
-use crate::words::print;
 use definitions::Definitions;
-use making::Importer;
+use importer::Importer;
 use outcome::Outcome;
 
 /// The exit code when an existing resource differs and was not updated. `levada doctor` uses it for warnings.
@@ -89,11 +89,11 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         }
         // A role is assumed at the destination, not at the source.
         to.credentials().await?;
-        reading::everything(&from)
+        server_reader::read_definitions(&from)
             .await
             .map_err(|error| Error::Message(error.to_string()))?
     } else {
-        of_file(Path::new(&options.source))?
+        read_file(Path::new(&options.source))?
     };
     let mut importer = Importer {
         server: &to,
@@ -101,12 +101,12 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         is_dry_run: options.dry_run,
         rows: Vec::new(),
     };
-    let made = importer.make(&desired).await;
+    let made = importer.import_all(&desired).await;
     let (rows, notes) = (&importer.rows, &desired.notes);
     let said = if options.json {
         outcome::document(rows, notes, options.dry_run)
     } else {
-        outcome::words(rows, notes, options.dry_run)
+        outcome::format_report(rows, notes, options.dry_run)
     };
     // Report the completed work after a failure, too.
     if made.is_ok() || !rows.is_empty() {
@@ -123,7 +123,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
     })
 }
 
-fn of_file(path: &Path) -> Result<Definitions, Error> {
+fn read_file(path: &Path) -> Result<Definitions, Error> {
     let wrong = |why: String| Error::Message(format!("{}: {why}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| {
         wrong(format!(

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use super::definitions::{Texts, is_document, is_same};
+use super::definitions::{StringMap, is_document, is_same};
 use crate::cluster::align;
-use crate::words::one_line;
+use crate::display::one_line;
 
 /// Maximum characters of a value in the text output.
 const VALUE_CHARS_MAX: usize = 100;
@@ -21,9 +21,9 @@ pub(super) struct Difference {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Outcome {
-    Made,
+    Created,
     /// Created, but its endpoint has yet to confirm.
-    MadeUnconfirmed,
+    CreatedUnconfirmed,
     Same,
     /// The resource existed and was updated.
     Changed,
@@ -43,8 +43,8 @@ pub(super) struct Row {
 /// Compares the actual values with the desired ones. Servers omit some attributes that have default values; for a
 /// missing one, `is_default` decides whether the desired value is the default.
 pub(super) fn differences(
-    desired: &Texts,
-    there: &Texts,
+    desired: &StringMap,
+    there: &StringMap,
     is_default: impl Fn(&str, &str) -> bool,
 ) -> Vec<Difference> {
     let differing = desired
@@ -62,12 +62,12 @@ pub(super) fn differences(
 }
 
 impl Row {
-    fn in_words(&self, is_dry_run: bool) -> String {
+    fn describe(&self, is_dry_run: bool) -> String {
         let outcome = match (&self.outcome, is_dry_run) {
-            (Outcome::Made, false) => "created",
-            (Outcome::MadeUnconfirmed, false) => "created, pending confirmation",
-            (Outcome::Made, true) => "would be created",
-            (Outcome::MadeUnconfirmed, true) => "would be created, pending confirmation",
+            (Outcome::Created, false) => "created",
+            (Outcome::CreatedUnconfirmed, false) => "created, pending confirmation",
+            (Outcome::Created, true) => "would be created",
+            (Outcome::CreatedUnconfirmed, true) => "would be created, pending confirmation",
             (Outcome::Same, _) => "up to date",
             (Outcome::Changed, false) => "changed",
             (Outcome::Changed, true) => "would be changed",
@@ -96,7 +96,7 @@ impl Row {
 
     fn document(&self) -> Value {
         let outcome = match &self.outcome {
-            Outcome::Made | Outcome::MadeUnconfirmed => "made",
+            Outcome::Created | Outcome::CreatedUnconfirmed => "made",
             Outcome::Same => "same",
             Outcome::Changed => "changed",
             Outcome::Differs => "differs",
@@ -127,13 +127,13 @@ pub(super) fn document(rows: &[Row], notes: &[String], is_dry_run: bool) -> Stri
 }
 
 /// The whole report as text.
-pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String {
+pub(super) fn format_report(rows: &[Row], notes: &[String], is_dry_run: bool) -> String {
     let mut out = String::new();
     let table: Vec<Vec<String>> = rows
         .iter()
         .map(|row| {
             let name = one_line(&row.name, 2 * VALUE_CHARS_MAX);
-            vec![row.kind.to_owned(), name, row.in_words(is_dry_run)]
+            vec![row.kind.to_owned(), name, row.describe(is_dry_run)]
         })
         .collect();
     align(&mut out, &table);
@@ -143,7 +143,7 @@ pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String 
     }
     let count =
         |predicate: fn(&Outcome) -> bool| rows.iter().filter(|row| predicate(&row.outcome)).count();
-    let made = count(|outcome| matches!(outcome, Outcome::Made | Outcome::MadeUnconfirmed));
+    let made = count(|outcome| matches!(outcome, Outcome::Created | Outcome::CreatedUnconfirmed));
     let changed = count(|outcome| *outcome == Outcome::Changed);
     let same = count(|outcome| *outcome == Outcome::Same);
     let differ = count(|outcome| *outcome == Outcome::Differs);
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn omitted_attribute_matches_default_value() {
-        let texts = |of: &[(&str, &str)]| -> Texts {
+        let texts = |of: &[(&str, &str)]| -> StringMap {
             of.iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect()

@@ -6,10 +6,10 @@ use levada_client::{Error, JsonService, QueryService};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::definitions::{Stream, Subscription, Texts, Topic};
-use super::making::{Importer, numbered, plain, split, tags_differ};
+use super::definitions::{Stream, StringMap, Subscription, Topic};
+use super::importer::{Importer, numbered, plain, split, tags_differ};
 use super::outcome::{Difference, Outcome, differences};
-use super::reading::{self, parameters};
+use super::server_reader::{self, parameters};
 
 /// The pause between two checks whether a stream is ready.
 const READY_POLL: Duration = Duration::from_millis(200);
@@ -26,7 +26,7 @@ fn is_default(_: &str, value: &str) -> bool {
 
 impl Importer<'_> {
     pub(super) async fn topics(&mut self, topics: &[Topic]) -> Result<(), Error> {
-        let arns = match reading::topic_arns(self.server).await {
+        let arns = match server_reader::topic_arns(self.server).await {
             Err(error) if error.status().is_none() => return Err(error),
             Err(error) => {
                 for topic in topics {
@@ -42,7 +42,7 @@ impl Importer<'_> {
             let arn = arns.iter().find(|arn| arn.ends_with(&end)).cloned();
             let is_new = arn.is_none();
             let there = match arn {
-                Some(arn) => reading::topic(self.server, &arn)
+                Some(arn) => server_reader::topic(self.server, &arn)
                     .await
                     .map(|topic| Some((arn, topic))),
                 None if self.is_dry_run => Ok(None),
@@ -57,7 +57,7 @@ impl Importer<'_> {
             };
             let done = match &there {
                 Some((arn, topic)) => self.topic(desired, arn, topic, is_new).await,
-                None => Ok((Outcome::Made, Vec::new())),
+                None => Ok((Outcome::Created, Vec::new())),
             };
             self.record_outcome("topic", &desired.name, done)?;
             for subscription in &desired.subscriptions {
@@ -85,7 +85,7 @@ impl Importer<'_> {
             .query(QueryService::Sns, "CreateTopic", &params)
             .await?;
         let arn = response.text("TopicArn").unwrap_or_default();
-        let topic = reading::topic(self.server, &arn).await?;
+        let topic = server_reader::topic(self.server, &arn).await?;
         Ok((arn, topic))
     }
 
@@ -120,7 +120,7 @@ impl Importer<'_> {
             }
         }
         if is_new {
-            return Ok((Outcome::Made, Vec::new()));
+            return Ok((Outcome::Created, Vec::new()));
         }
         Ok((self.outcome_of(&found), found))
     }
@@ -135,9 +135,9 @@ impl Importer<'_> {
         let confirms =
             ["http", "https", "email", "email-json"].contains(&desired.protocol.as_str());
         let made = if confirms {
-            Outcome::MadeUnconfirmed
+            Outcome::CreatedUnconfirmed
         } else {
-            Outcome::Made
+            Outcome::Created
         };
         let Some((topic_arn, at)) = there else {
             return Ok((made, Vec::new()));
@@ -188,11 +188,11 @@ impl Importer<'_> {
     }
 
     pub(super) async fn stream(&self, desired: &Stream) -> Done {
-        let there = reading::stream(self.server, &desired.name).await?;
+        let there = server_reader::stream(self.server, &desired.name).await?;
         let is_new = there.is_none();
         let there = match there {
             Some((there, _)) => there,
-            None if self.is_dry_run => return Ok((Outcome::Made, Vec::new())),
+            None if self.is_dry_run => return Ok((Outcome::Created, Vec::new())),
             None => {
                 let mut params = json!({ "StreamName": desired.name });
                 if desired.is_on_demand {
@@ -214,7 +214,7 @@ impl Importer<'_> {
             }
         }
         if is_new {
-            return Ok((Outcome::Made, Vec::new()));
+            return Ok((Outcome::Created, Vec::new()));
         }
         Ok((self.outcome_of(&found), found))
     }
@@ -260,7 +260,7 @@ impl Importer<'_> {
     async fn wait_until_ready(&self, name: &str) -> Result<Stream, Error> {
         let mut last = None;
         for _ in 0..READY_POLLS_MAX {
-            last = reading::stream(self.server, name).await?;
+            last = server_reader::stream(self.server, name).await?;
             if let Some((stream, true)) = last {
                 return Ok(stream);
             }
@@ -283,8 +283,8 @@ fn stream_differs(desired: &Stream, there: &Stream) -> Vec<Difference> {
             "PROVISIONED"
         }
     };
-    let texts = |stream: &Stream| -> Texts {
-        let mut texts = Texts::from([
+    let texts = |stream: &Stream| -> StringMap {
+        let mut texts = StringMap::from([
             ("mode".to_owned(), mode(stream).to_owned()),
             (
                 "retention in hours".to_owned(),

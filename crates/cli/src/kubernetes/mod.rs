@@ -25,15 +25,15 @@ use api::Api;
 use plan::{Names, Step};
 
 /// How often the StatefulSet and the members are compared.
-const POLL_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a stopping pod checks whether its node has been removed.
-const LEAVE_POLL_EVERY: Duration = Duration::from_millis(500);
+const LEAVE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a pod may take to accept a connection before it counts as not running yet.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts of a starting or stopping pod to reach the API server.
 const REQUESTS_MAX: u32 = 3;
 /// How often an unchanged error or wait is logged again.
-const REPEAT_LOG_EVERY: Duration = Duration::from_secs(60);
+const REPEAT_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// After a cancelled scale-down, the terminating pods restart this far apart.
 const RESTART_SPACING: Duration = Duration::from_secs(60);
@@ -155,7 +155,7 @@ impl Pod {
             if let Ok(replicas) = self.replicas(names).await {
                 return Ok(replicas);
             }
-            tokio::time::sleep(LEAVE_POLL_EVERY).await;
+            tokio::time::sleep(LEAVE_POLL_INTERVAL).await;
         }
         self.replicas(names).await
     }
@@ -168,7 +168,7 @@ async fn reconcile_members(pod: &Pod) -> Result<(), Error> {
     if Api::is_in_pod() {
         pod.replicas_with_retries(&names).await?;
     }
-    say(&format!(
+    print_progress(&format!(
         "keeping the cluster membership in sync with StatefulSet {}",
         names.set
     ))?;
@@ -179,19 +179,19 @@ async fn reconcile_members(pod: &Pod) -> Result<(), Error> {
             Ok(line) => line,
             Err(error) => error.to_string(),
         };
-        if !line.is_empty() && (line != said || logged_at.elapsed() >= REPEAT_LOG_EVERY) {
+        if !line.is_empty() && (line != said || logged_at.elapsed() >= REPEAT_LOG_INTERVAL) {
             logged_at = Instant::now();
-            say(&line)?;
+            print_progress(&line)?;
         }
         said = line;
-        tokio::time::sleep(POLL_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Compares the members with the StatefulSet, and takes the next step. Returns what was done; empty if nothing.
 async fn reconcile(pod: &Pod, names: &Names) -> Result<String, Error> {
     let status = parse(&pod.node.status().await?)?;
-    if !plan::acts(&status, names) {
+    if !plan::is_coordinator(&status, names) {
         return Ok(String::new());
     }
     let desired = pod.replicas(names).await?;
@@ -225,7 +225,7 @@ async fn reconcile(pod: &Pod, names: &Names) -> Result<String, Error> {
 /// Whether a process listens at an address. A member is added only then: other changes have to wait until it has
 /// joined.
 async fn is_listening(address: &str) -> bool {
-    tokio::time::timeout(CONNECT_MAX, TcpStream::connect(address))
+    tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
         .await
         .is_ok_and(|connected| connected.is_ok())
 }
@@ -238,12 +238,12 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
         let done = client
             .admin::<Value>("cluster/step-down", &json!({}))
             .await?;
-        return say(&format!(
+        return print_progress(&format!(
             "transferred leadership of {} partitions",
             parse::<StepDown>(&done)?.handed_over
         ));
     };
-    say(&format!(
+    print_progress(&format!(
         "the StatefulSet was scaled down; waiting for {} to be removed from the cluster",
         pod.pod
     ))?;
@@ -257,20 +257,22 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
                     Ok(desired) if names.own < desired && status.change.is_none() => {
                         tokio::time::sleep(RESTART_SPACING.mul_f64((names.own - target) as f64))
                             .await;
-                        return say("the scale-down was cancelled");
+                        return print_progress("the scale-down was cancelled");
                     }
                     Ok(0) | Err(_) if !plan::has_live_member_below(&status, target, &names) => {
-                        return say("the cluster was stopped or deleted");
+                        return print_progress("the cluster was stopped or deleted");
                     }
                     _ => {}
                 }
             }
             Err(_) if is_listening(&format!("127.0.0.1:{}", pod.peers_port)).await => {}
-            _ => return say("the node was removed from the cluster"),
+            _ => return print_progress("the node was removed from the cluster"),
         }
-        tokio::time::sleep(LEAVE_POLL_EVERY).await;
+        tokio::time::sleep(LEAVE_POLL_INTERVAL).await;
     }
-    say("timed out waiting for the node's removal; the cluster will finish it in the background")
+    print_progress(
+        "timed out waiting for the node's removal; the cluster will finish it in the background",
+    )
 }
 
 /// The number of pods that remain, if this pod is not among them. If that can't be found out, the pod is assumed to stay.
@@ -280,13 +282,13 @@ async fn scale_down_target(pod: &Pod, names: &Names) -> Option<u64> {
         Ok(desired) => (1..=names.own).contains(&desired).then_some(desired),
         Err(error) => {
             // If the standard error is closed, the message is lost.
-            let _ = say(&error.to_string());
+            let _ = print_progress(&error.to_string());
             None
         }
     }
 }
 
-fn say(line: &str) -> Result<(), Error> {
+fn print_progress(line: &str) -> Result<(), Error> {
     writeln!(std::io::stderr(), "levada: {line}")?;
     Ok(())
 }

@@ -68,7 +68,7 @@ fn ordinals<'a>(
 
 /// Whether this pod makes the changes, as the lowest live member. Two concurrent coordinators do no harm, because each
 /// operation fails if the members have changed since they were read.
-pub(super) fn acts(status: &Status, names: &Names) -> bool {
+pub(super) fn is_coordinator(status: &Status, names: &Names) -> bool {
     ordinals(status, names, Member::is_up).min() == Some(names.own)
 }
 
@@ -139,12 +139,12 @@ mod tests {
     #[test]
     fn lowest_live_member_is_coordinator() {
         let none = Value::Null;
-        assert!(acts(&status(THREE, none.clone()), &names(0)));
+        assert!(is_coordinator(&status(THREE, none.clone()), &names(0)));
         let second = status(&[(0, "up"), (1, "self")], none.clone());
-        assert!(!acts(&second, &names(1)));
+        assert!(!is_coordinator(&second, &names(1)));
         let alone = status(&[(0, "refused"), (1, "self")], none);
-        assert!(acts(&alone, &names(1)));
-        assert!(!acts(&Status::default(), &names(0)));
+        assert!(is_coordinator(&alone, &names(1)));
+        assert!(!is_coordinator(&Status::default(), &names(0)));
     }
 
     #[test]

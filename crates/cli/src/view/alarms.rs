@@ -4,9 +4,9 @@ use clap::Subcommand;
 use levada_admin_model::alarms::{AlarmDetails, AlarmList, CreatedAlarms};
 use serde_json::json;
 
-use super::{Of, VALUE_CHARS_MAX, ago, shown, table_of};
+use super::{AccountArgs, VALUE_CHARS_MAX, ago, format_document, table_of};
+use crate::display::{one_line, print};
 use crate::error::Error;
-use crate::words::{one_line, print};
 
 /// What can be asked of alarms.
 #[derive(Subcommand)]
@@ -22,7 +22,7 @@ Examples:
   levada alarms list --json | jq '.alarms[] | select(.state == \"ALARM\")'")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show an alarm's state, condition, actions and history.
     #[command(after_help = "\
@@ -32,7 +32,7 @@ Example:
         /// Alarm name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Create recommended queue alarms, for old messages and for messages in dead-letter queues.
     #[command(after_help = "\
@@ -52,24 +52,24 @@ The command is safe to repeat: it updates existing alarms of the same name and p
         #[arg(long, value_name = "SECS", default_value_t = 300)]
         wait: u32,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
 }
 
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { of } => of.list(("alarms/list", "alarms"), table).await?,
-        Command::Show { name, of } => of.show("alarms/show", &name, page).await?,
+        Command::List { args } => args.list(("alarms/list", "alarms"), table).await?,
+        Command::Show { name, args } => args.show("alarms/show", &name, page).await?,
         Command::Ready {
-            tell,
+            tell: notify_arn,
             queue,
             wait,
-            of,
+            args,
         } => {
-            let question = json!({ "name": queue, "to": tell, "count": wait });
-            let document = of.query("alarms/ready", question).await?;
-            shown(&of.at, &document, |CreatedAlarms { names }| {
+            let question = json!({ "name": queue, "to": notify_arn, "count": wait });
+            let document = args.query("alarms/ready", question).await?;
+            format_document(&args.common, &document, |CreatedAlarms { names }| {
                 format!("{} alarms: {}\n", names.len(), names.join(", "))
             })?
         }
@@ -90,11 +90,11 @@ fn page(document: &AlarmDetails) -> String {
         Some(condition) => format!("metric {}: {condition}", document.alarm.metric),
         None => format!("rule: {}", document.alarm.metric),
     });
-    let tells = &document.alarm.actions;
-    say(match (&tells[..], document.alarm.actions_enabled) {
+    let alarm_actions = &document.alarm.actions;
+    say(match (&alarm_actions[..], document.alarm.actions_enabled) {
         ([], _) => "actions: none".to_owned(),
         (_, false) => "actions: disabled".to_owned(),
-        (tells, true) => format!("actions: {}", tells.join(", ")),
+        (alarm_actions, true) => format!("actions: {}", alarm_actions.join(", ")),
     });
     for item in &document.history {
         let when = ago(document.origin.at_ms, item.at_ms);

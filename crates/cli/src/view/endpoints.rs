@@ -8,10 +8,10 @@ use serde_json::json;
 
 use super::routes::{self, Listing, Target};
 use super::schedule_pipe_shared::{confirmation, facts};
-use super::{VALUE_CHARS_MAX, shown, table_of};
+use super::{VALUE_CHARS_MAX, format_document, table_of};
+use crate::display::{one_line, print};
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::{one_line, print};
 
 const DESTINATIONS: &str = "api-destinations";
 const REMOTES: &str = "remotes";
@@ -72,7 +72,7 @@ pub(crate) async fn run_destinations(command: DestinationCommand) -> Result<(), 
         }
         DestinationCommand::Show(target) => {
             let document = target.load(DESTINATIONS).await?;
-            shown(&target.of.at, &document, show_destination)?
+            format_document(&target.args.common, &document, show_destination)?
         }
         DestinationCommand::Pause(target) => target.switch(DESTINATIONS, Switch::Pause).await?,
         DestinationCommand::Resume(target) => target.switch(DESTINATIONS, Switch::Resume).await?,
@@ -84,9 +84,11 @@ pub(crate) async fn run_destinations(command: DestinationCommand) -> Result<(), 
 pub(crate) async fn run_remotes(command: RemoteCommand) -> Result<(), Error> {
     let out = match command {
         RemoteCommand::List(listing) => listing.run((REMOTES, "remotes"), list_remotes).await?,
-        RemoteCommand::Show(target) => {
-            shown(&target.of.at, &target.load(REMOTES).await?, show_remote)?
-        }
+        RemoteCommand::Show(target) => format_document(
+            &target.args.common,
+            &target.load(REMOTES).await?,
+            show_remote,
+        )?,
         RemoteCommand::Pause(target) => target.switch(REMOTES, Switch::Pause).await?,
         RemoteCommand::Resume(target) => target.switch(REMOTES, Switch::Resume).await?,
         RemoteCommand::Delete(target) => {
@@ -147,14 +149,14 @@ async fn delete_destination(target: &Target) -> Result<String, Error> {
         return Err(Error::Message(obstacle));
     }
     let (client, input) = (
-        target.of.client().await?,
+        target.args.client().await?,
         json!({ "Name": destination.name }),
     );
     client
         .json(JsonService::Events, "DeleteApiDestination", &input)
         .await?;
     Ok(confirmation(
-        &target.of,
+        &target.args,
         "deleted",
         "destination",
         &destination.name,

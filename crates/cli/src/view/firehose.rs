@@ -6,10 +6,12 @@ use levada_admin_model::firehose::{
 };
 use serde_json::json;
 
-use super::{Of, VALUE_CHARS_MAX, age, ago, count_or_unknown, replay, shown, table_of};
+use super::{
+    AccountArgs, VALUE_CHARS_MAX, age, ago, count_or_unknown, format_document, replay, table_of,
+};
+use crate::display::{format_bytes, format_duration, one_line, print};
 use crate::document::or_dash;
 use crate::error::Error;
-use crate::words::{bytes_in_words, in_words, one_line, print};
 
 /// What can be asked of delivery streams.
 #[derive(Subcommand)]
@@ -25,7 +27,7 @@ Examples:
   levada firehose list --json | jq '.streams[] | select(.refusal)'")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a delivery stream's current upload, backlog, buffering hints and last error.
     #[command(after_help = "\
@@ -35,7 +37,7 @@ Example:
         /// Delivery stream name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Deliver a delivery stream's buffered records now, ignoring its buffering hints.
     #[command(after_help = "\
@@ -45,7 +47,7 @@ Example:
         /// Delivery stream name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show the object key and output that a record would produce, or why it would fail, without
     /// delivering the record.
@@ -59,7 +61,7 @@ Examples:
         /// Record data, or `-` to read it from standard input.
         record: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Resubmit a delivery stream's failed records from its S3 error prefix, then delete the error
     /// objects.
@@ -72,29 +74,29 @@ If the command is interrupted, running it again may duplicate the records of one
         /// Delivery stream name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
 }
 
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { of } => of.list(("firehose/list", "streams"), table).await?,
-        Command::Show { name, of } => of.show("firehose/show", &name, page).await?,
-        Command::Flush { name, of } => of.show("firehose/flush", &name, page).await?,
-        Command::Preview { name, record, of } => {
+        Command::List { args } => args.list(("firehose/list", "streams"), table).await?,
+        Command::Show { name, args } => args.show("firehose/show", &name, page).await?,
+        Command::Flush { name, args } => args.show("firehose/flush", &name, page).await?,
+        Command::Preview { name, record, args } => {
             let record = if record == "-" {
                 std::io::read_to_string(std::io::stdin())?
             } else {
                 record
             };
             let question = json!({ "name": name, "record": record });
-            let document = of.query("firehose/preview", question).await?;
-            shown(&of.at, &document, preview)?
+            let document = args.query("firehose/preview", question).await?;
+            format_document(&args.common, &document, preview)?
         }
-        Command::Replay { name, of } => {
-            let replay::Replayed { objects, records } = replay::run(&of, &name).await?;
-            if of.at.json {
+        Command::Replay { name, args } => {
+            let replay::Replayed { objects, records } = replay::run(&args, &name).await?;
+            if args.common.json {
                 format!("{:#}\n", json!({ "objects": objects, "records": records }))
             } else {
                 format!("resubmitted {records} records from {objects} objects to {name}\n")
@@ -119,7 +121,7 @@ fn page(document: &DeliveryStreamDetails) -> String {
         say(format!("source: {source}"));
     }
     if let Some(upload) = &stream.upload {
-        let (since, size) = (in_words(upload.age_ms), bytes_in_words(upload.bytes));
+        let (since, size) = (format_duration(upload.age_ms), format_bytes(upload.bytes));
         say(format!(
             "upload in progress for {since}: {size} to {}",
             upload.object
@@ -127,13 +129,13 @@ fn page(document: &DeliveryStreamDetails) -> String {
     }
     let oldest = match stream.oldest_age_ms {
         None => String::new(),
-        Some(age_ms) => format!(", the oldest for {}", in_words(age_ms)),
+        Some(age_ms) => format!(", the oldest for {}", format_duration(age_ms)),
     };
     say(format!(
         "{} records waiting{oldest}; the buffer is flushed at {} or after {}",
         count_or_unknown(stream.waiting),
-        bytes_in_words(stream.buffer_bytes),
-        in_words(stream.buffer_interval_ms)
+        format_bytes(stream.buffer_bytes),
+        format_duration(stream.buffer_interval_ms)
     ));
     if let Some(error) = last_error(stream, document.origin.at_ms) {
         say(format!("last error {error}"));

@@ -4,9 +4,9 @@ use clap::Args;
 use levada_admin_model::queues::{QueueDetails, Released};
 use serde_json::json;
 
-use super::{Of, shown};
+use super::{AccountArgs, format_document};
+use crate::display::format_duration;
 use crate::error::Error;
-use crate::words::in_words;
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -30,16 +30,16 @@ pub(crate) struct Release {
     )]
     group: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 impl Release {
     pub(super) async fn run(self) -> Result<String, Error> {
         let request =
             json!({ "name": self.name, "messages": self.message_ids, "group": self.group });
-        shown(
-            &self.of.at,
-            &self.of.query("queues/release-messages", request).await?,
+        format_document(
+            &self.args.common,
+            &self.args.query("queues/release-messages", request).await?,
             |result: &Released| format!("released {}\n", result.released.join(", ")),
         )
     }
@@ -55,7 +55,7 @@ pub(crate) fn release_command(queue: &str, group: &str) -> String {
 
 pub(super) fn blocked_groups(details: &QueueDetails) -> String {
     let lines = details.blocked_groups.iter().map(|blocked| {
-        let remaining = in_words(blocked.visible_at_ms.saturating_sub(details.origin.at_ms));
+        let remaining = format_duration(blocked.visible_at_ms.saturating_sub(details.origin.at_ms));
         format!("group {} is blocked: {} waiting for message {}, which is in flight for another {remaining}\n  if its consumer has stopped, run: {}\n", blocked.group, blocked.blocked_messages, blocked.message_id, release_command(&details.queue.name, &blocked.group))
     });
     lines.collect()

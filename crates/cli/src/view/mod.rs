@@ -26,11 +26,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-use crate::cluster::{At, align};
+use crate::cluster::{CommonArgs, align};
 use crate::connection::{PAGES_MAX, ScopeArgs};
+use crate::display::{format_duration, one_line};
 use crate::document::{or_dash, parse};
 use crate::error::Error;
-use crate::words::{in_words, one_line};
 
 /// Characters of an attribute, a tag or a filter in the output for people.
 pub(crate) const VALUE_CHARS_MAX: usize = 200;
@@ -42,9 +42,9 @@ const UNKNOWN_MEANS: &str =
 
 /// The node to ask, and whose things are meant.
 #[derive(Args)]
-pub(crate) struct Of {
+pub(crate) struct AccountArgs {
     #[command(flatten)]
-    pub(crate) at: At,
+    pub(crate) common: CommonArgs,
     #[command(flatten)]
     scope: ScopeArgs,
 }
@@ -57,10 +57,10 @@ struct Page {
     content: Map<String, Value>,
 }
 
-impl Of {
+impl AccountArgs {
     /// A client for the selected region and account.
     pub(crate) async fn client(&self) -> Result<Client, Error> {
-        Ok(self.scope.apply(self.at.node.client().await?))
+        Ok(self.scope.apply(self.common.node.client().await?))
     }
 
     /// Explains an empty list on standard error: another region or account may have entries.
@@ -115,7 +115,7 @@ impl Of {
         table: fn(&T) -> String,
     ) -> Result<String, Error> {
         let document = self.pages(name, key, &json!({})).await?;
-        self.shown_list(&document, (key, None), table).await
+        self.format_list(&document, (key, None), table).await
     }
 
     /// Fetches one resource by name.
@@ -126,31 +126,31 @@ impl Of {
         page: fn(&T) -> String,
     ) -> Result<String, Error> {
         let document = self.query(question, json!({ "name": name })).await?;
-        shown(&self.at, &document, page)
+        format_document(&self.common, &document, page)
     }
 
     /// Formats a list as JSON or text. If it is empty, prints a hint about other regions and accounts to standard
     /// error.
-    pub(crate) async fn shown_list<T: DeserializeOwned>(
+    pub(crate) async fn format_list<T: DeserializeOwned>(
         &self,
         document: &Value,
         (key, prefix): (&str, Option<&str>),
         table: fn(&T) -> String,
     ) -> Result<String, Error> {
-        if !self.at.json && document.get(key) == Some(&json!([])) {
+        if !self.common.json && document.get(key) == Some(&json!([])) {
             let what = prefix.map_or_else(
                 || key.to_owned(),
                 |prefix| format!("{key} whose names begin with {prefix}"),
             );
             self.print_empty_hint(&what).await?;
         }
-        shown(&self.at, document, table)
+        format_document(&self.common, document, table)
     }
 }
 
 /// Formats a document as JSON or text.
-pub(crate) fn shown<T: DeserializeOwned>(
-    at: &At,
+pub(crate) fn format_document<T: DeserializeOwned>(
+    at: &CommonArgs,
     document: &Value,
     to_text: impl Fn(&T) -> String,
 ) -> Result<String, Error> {
@@ -168,12 +168,12 @@ pub(crate) fn count_or_unknown(value: Option<u64>) -> String {
 
 /// A duration from milliseconds, or `-`.
 pub(crate) fn age(ms: Option<u64>) -> String {
-    or_dash(ms.map(in_words))
+    or_dash(ms.map(format_duration))
 }
 
 /// How long before the response an event happened. The two times may come from different nodes' clocks.
 pub(crate) fn ago(now_ms: u64, at_ms: u64) -> String {
-    format!("{} ago", in_words(now_ms.saturating_sub(at_ms)))
+    format!("{} ago", format_duration(now_ms.saturating_sub(at_ms)))
 }
 
 /// The type of a queue or topic.
@@ -225,6 +225,6 @@ fn explain_unknown(out: &mut String, rows: &[Vec<String>]) {
 }
 
 /// The header row of a table.
-fn heads<const N: usize>(of: [&str; N]) -> Vec<String> {
-    of.map(str::to_owned).to_vec()
+fn heads<const N: usize>(titles: [&str; N]) -> Vec<String> {
+    titles.map(str::to_owned).to_vec()
 }

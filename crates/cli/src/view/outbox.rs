@@ -9,17 +9,17 @@ use clap::Subcommand;
 use levada_admin_model::outbox::{Entry, EntryDetails, EntryList};
 use serde_json::{Value, json};
 
-use super::{ago, heads, shown};
-use crate::cluster::{At, align};
+use super::{ago, format_document, heads};
+use crate::cluster::{CommonArgs, align};
 use crate::connection::PAGES_MAX;
+use crate::display::{one_line, printable};
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::{one_line, printable};
 
 /// Characters of an address or a subject in a table.
 const CELL_CHARS_MAX: usize = 60;
 /// How often `follow` polls for new entries.
-const POLL_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How much later than its own time an entry may appear, in milliseconds, as the nodes' clocks differ.
 const LATE_MAX_MS: u64 = 60_000;
 const EMPTY: &str = "the outbox is empty
@@ -43,7 +43,7 @@ Examples:
   levada outbox list --json | jq -r '.entries[].confirm_url | strings'")]
     List {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Show the full text of an outbox message, including any confirmation link.
     #[command(after_help = "Examples:
@@ -54,7 +54,7 @@ Examples:
         /// Message ID from `levada outbox list` [default: the newest message]
         id: Option<String>,
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
     /// Print new outbox messages as they arrive, until interrupted.
     #[command(after_help = "\
@@ -63,27 +63,33 @@ Examples:
   levada outbox follow --json | jq --unbuffered -r .text")]
     Follow {
         #[command(flatten)]
-        at: At,
+        common: CommonArgs,
     },
 }
 
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { at } => {
-            let EntryList { at_ms, entries, .. } = entries(&at, 0).await?;
-            shown(&at, &json!({ "at_ms": at_ms, "entries": entries }), table)?
+        Command::List { common } => {
+            let EntryList { at_ms, entries, .. } = entries(&common, 0).await?;
+            format_document(
+                &common,
+                &json!({ "at_ms": at_ms, "entries": entries }),
+                table,
+            )?
         }
-        Command::Show { id, at } => shown(&at, &entry(&at, id.as_deref()).await?, message)?,
-        Command::Follow { at } => return follow(&at).await,
+        Command::Show { id, common } => {
+            format_document(&common, &entry(&common, id.as_deref()).await?, message)?
+        }
+        Command::Follow { common } => return follow(&common).await,
     };
     std::io::stdout().write_all(out.as_bytes())?;
     Ok(())
 }
 
 /// All entries since a time, without their texts.
-async fn entries(at: &At, since_ms: u64) -> Result<EntryList, Error> {
-    let client = at.node.client().await?;
+async fn entries(common: &CommonArgs, since_ms: u64) -> Result<EntryList, Error> {
+    let client = common.node.client().await?;
     let mut all = EntryList::default();
     for _ in 0..PAGES_MAX {
         let request = json!({ "since_ms": since_ms, "after": all.after });
@@ -97,24 +103,24 @@ async fn entries(at: &At, since_ms: u64) -> Result<EntryList, Error> {
     Ok(all)
 }
 
-async fn entry(at: &At, id: Option<&str>) -> Result<Value, Error> {
-    let client = at.node.client().await?;
+async fn entry(common: &CommonArgs, id: Option<&str>) -> Result<Value, Error> {
+    let client = common.node.client().await?;
     let question = json!({ "id": id });
     Ok(client.admin("outbox/show", &question).await?)
 }
 
 /// Prints new entries until it is interrupted. Waits for a node that is unreachable.
-async fn follow(at: &At) -> Result<(), Error> {
+async fn follow(common: &CommonArgs) -> Result<(), Error> {
     let mut seen = Seen::default();
-    seen.add(&entries(at, 0).await?);
-    say("waiting for new outbox messages; press Ctrl-C to stop")?;
+    seen.add(&entries(common, 0).await?);
+    print_line("waiting for new outbox messages; press Ctrl-C to stop")?;
     let mut is_away = false;
     loop {
-        tokio::time::sleep(POLL_EVERY).await;
-        let new = match new_entries(at, &mut seen).await {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let new = match new_entries(common, &mut seen).await {
             Err(error @ (Error::Io(_) | Error::Client(levada_client::Error::Transport { .. }))) => {
                 if !is_away {
-                    say(&format!("{error}; retrying"))?;
+                    print_line(&format!("{error}; retrying"))?;
                 }
                 is_away = true;
                 continue;
@@ -123,7 +129,7 @@ async fn follow(at: &At) -> Result<(), Error> {
         };
         is_away = false;
         for entry in new {
-            let out = if at.json {
+            let out = if common.json {
                 format!("{entry}\n")
             } else {
                 format!("{}\n", message(&parse(&entry)?))
@@ -135,17 +141,17 @@ async fn follow(at: &At) -> Result<(), Error> {
     }
 }
 
-fn say(line: &str) -> Result<(), Error> {
+fn print_line(line: &str) -> Result<(), Error> {
     Ok(writeln!(std::io::stderr(), "{line}")?)
 }
 
 /// New entries, with their texts.
-async fn new_entries(at: &At, seen: &mut Seen) -> Result<Vec<Value>, Error> {
+async fn new_entries(common: &CommonArgs, seen: &mut Seen) -> Result<Vec<Value>, Error> {
     let since_ms = seen.since_ms;
-    let listed = entries(at, since_ms).await?;
+    let listed = entries(common, since_ms).await?;
     let mut new = Vec::new();
     for id in seen.clone().add(&listed) {
-        match entry(at, Some(&id)).await {
+        match entry(common, Some(&id)).await {
             // The entry has already been evicted.
             Err(Error::Message(_)) => {}
             found => new.push(found?),

@@ -6,9 +6,9 @@ use clap::{Args, Subcommand};
 use levada_admin_model::patterns::PatternTest;
 use serde_json::json;
 
-use super::{Of, shown, table_of};
+use super::{AccountArgs, format_document, table_of};
+use crate::display::one_line;
 use crate::error::Error;
-use crate::words::one_line;
 
 /// The size of the largest message.
 const INPUT_BYTES_MAX: u64 = 1 << 20;
@@ -40,11 +40,11 @@ pub(crate) struct Sample {
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 pub(crate) async fn run(RulesCommand::Test { bus, sample }: RulesCommand) -> Result<(), Error> {
-    Ok(crate::words::print(
+    Ok(crate::display::print(
         &sample.test("rules/try", &bus, "rule").await?,
     )?)
 }
@@ -63,13 +63,13 @@ impl Sample {
             self.event
         };
         let response = self
-            .of
+            .args
             .query(
                 operation,
                 json!({ "name": name, "record": event, "policy": self.pattern }),
             )
             .await?;
-        shown(&self.of.at, &response, |test: &PatternTest| {
+        format_document(&self.args.common, &response, |test: &PatternTest| {
             if test.results.is_empty() {
                 return format!(
                     "{name} has no {noun} to test in this region; specify a draft with --pattern\n"

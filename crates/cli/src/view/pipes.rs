@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::schedule_pipe_shared::{
     check_arn, checked_name, confirmation, facts, send, short, time,
 };
-use super::{Of, VALUE_CHARS_MAX, ago, table_of};
+use super::{AccountArgs, VALUE_CHARS_MAX, ago, table_of};
+use crate::display::{format_duration, one_line, print};
 use crate::document::or_dash;
 use crate::error::Error;
-use crate::words::{in_words, one_line, print};
 
 const SERVICE: &str = "pipes";
 
@@ -36,7 +36,7 @@ Examples:
         #[arg(long)]
         failing: bool,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a pipe's backlog, last error, filter and other settings.
     #[command(after_help = "Example:\n  levada pipes show billing")]
@@ -68,7 +68,7 @@ pub(crate) struct Selection {
     /// The pipe's name or ARN.
     name: String,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 #[derive(Args)]
@@ -103,7 +103,7 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 impl Selection {
@@ -111,32 +111,36 @@ impl Selection {
     async fn resolve(&self) -> Result<&str, Error> {
         let text = self.name.trim();
         let name = checked_name(text.split_once(":pipe/").map_or(text, |(_, name)| name))?;
-        check_arn(&self.of, text, "pipes/show", json!({ "name": name })).await?;
+        check_arn(&self.args, text, "pipes/show", json!({ "name": name })).await?;
         Ok(name)
     }
 
     async fn change(&self, method: Method, suffix: &str, verb: &str) -> Result<String, Error> {
-        let (name, client) = (self.resolve().await?, self.of.client().await?);
+        let (name, client) = (self.resolve().await?, self.args.client().await?);
         let path = format!("/v1/pipes/{name}{suffix}");
         send(&client, SERVICE, (method, &path), Value::Null).await?;
-        Ok(confirmation(&self.of, verb, "pipe", name))
+        Ok(confirmation(&self.args, verb, "pipe", name))
     }
 }
 
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { text, failing, of } => {
+        Command::List {
+            text,
+            failing,
+            args,
+        } => {
             let request = json!({ "text": text, "state": failing.then_some("failing") });
-            let document = of.pages("pipes/list", "pipes", &request).await?;
+            let document = args.pages("pipes/list", "pipes", &request).await?;
             if failing || text.is_some() {
-                super::shown(&of.at, &document, table)?
+                super::format_document(&args.common, &document, table)?
             } else {
-                of.shown_list(&document, ("pipes", None), table).await?
+                args.format_list(&document, ("pipes", None), table).await?
             }
         }
         Command::Show(selection) => {
             let name = selection.resolve().await?;
-            selection.of.show("pipes/show", name, details).await?
+            selection.args.show("pipes/show", name, details).await?
         }
         Command::Create(settings) => create(*settings).await?,
         Command::Pause(selection) => selection.change(Method::POST, "/stop", "stopped").await?,
@@ -147,7 +151,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 }
 
 async fn create(settings: Settings) -> Result<String, Error> {
-    let (name, of) = (checked_name(&settings.name)?, &settings.of);
+    let (name, args) = (checked_name(&settings.name)?, &settings.args);
     let pipe = NewPipe {
         source: settings.source,
         target: settings.target,
@@ -161,13 +165,13 @@ async fn create(settings: Settings) -> Result<String, Error> {
     };
     let path = format!("/v1/pipes/{name}");
     send(
-        &of.client().await?,
+        &args.client().await?,
         SERVICE,
         (Method::POST, &path),
         pipe.request(),
     )
     .await?;
-    Ok(confirmation(of, "created", "pipe", name))
+    Ok(confirmation(args, "created", "pipe", name))
 }
 
 fn table(list: &PipeList) -> String {
@@ -204,7 +208,7 @@ fn details(details: &PipeDetails) -> String {
         ("last error", error.map(|error| error.message.clone())),
         ("last failure", error.map(|error| time(error.at_ms))),
         ("backlog", Some(backlog)),
-        ("oldest record", details.oldest_age_ms.map(in_words)),
+        ("oldest record", details.oldest_age_ms.map(format_duration)),
         ("source", Some(pipe.source.clone())),
         ("filter", Some(filter)),
         ("enrichment", details.enrichment.clone()),

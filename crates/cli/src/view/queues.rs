@@ -13,16 +13,16 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, heads, in_flight,
-    kind, shown, write_values,
+    AccountArgs, UNKNOWN, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown,
+    format_document, heads, in_flight, kind, write_values,
 };
 use crate::cluster::align;
+use crate::display::{one_line, print, printable};
 use crate::document::{or_dash, parse};
 use crate::error::Error;
-use crate::words::{one_line, print, printable};
 
 /// The time between the two samples of `--rates`.
-const RATES_OVER: Duration = Duration::from_secs(1);
+const RATE_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Characters of a body in the output for people.
 const BODY_CHARS_MAX: usize = 2_000;
 /// Attributes of SQS that other parts of the output have already.
@@ -59,7 +59,7 @@ Examples:
         #[arg(long)]
         rates: bool,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a queue's attributes, tags, dead-letter queue and message counts per partition.
     #[command(after_help = "Columns:
@@ -76,7 +76,7 @@ Example:
         /// Queue name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a queue's messages, oldest first, without changing their visibility or
     /// receive count.
@@ -103,7 +103,7 @@ Consumers may receive the messages in a different order.")]
         #[arg(long, value_parser = ["available", "in-flight", "delayed", "all"])]
         state: Option<String>,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Make in-flight messages available again, for example to unblock a FIFO group.
     Release(in_flight::Release),
@@ -151,17 +151,21 @@ struct AttributesResponse {
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { prefix, rates, of } => {
-            let document = all(&of, prefix.as_deref(), rates).await?;
-            of.shown_list(&document, ("queues", prefix.as_deref()), table)
+        Command::List {
+            prefix,
+            rates,
+            args,
+        } => {
+            let document = all(&args, prefix.as_deref(), rates).await?;
+            args.format_list(&document, ("queues", prefix.as_deref()), table)
                 .await?
         }
-        Command::Show { name, of } => {
+        Command::Show { name, args } => {
             let description = Description {
-                details: parse(&of.query("queues/show", json!({ "name": name })).await?)?,
-                attributes: attributes(&of, &name).await?,
+                details: parse(&args.query("queues/show", json!({ "name": name })).await?)?,
+                attributes: attributes(&args, &name).await?,
             };
-            shown(&of.at, &json!(description), page)?
+            format_document(&args.common, &json!(description), page)?
         }
         Command::Release(release) => release.run().await?,
         Command::Peek {
@@ -170,11 +174,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             after,
             partition,
             state,
-            of,
+            args,
         } => {
             let question = json!({ "name": name, "count": count, "after": after, "partition": partition, "state": state });
-            let document = of.query("queues/peek", question).await?;
-            shown(&of.at, &document, |peek: &Peek| match &state {
+            let document = args.query("queues/peek", question).await?;
+            format_document(&args.common, &document, |peek: &Peek| match &state {
                 Some(state)
                     if peek.messages.is_empty() && peek.unavailable_partitions.is_empty() =>
                 {
@@ -188,17 +192,17 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 }
 
 /// All queues, with rates if `rates` is set.
-async fn all(of: &Of, prefix: Option<&str>, rates: bool) -> Result<Value, Error> {
+async fn all(args: &AccountArgs, prefix: Option<&str>, rates: bool) -> Result<Value, Error> {
     let more = json!({ "prefix": prefix });
-    let document = of.pages("queues/list", "queues", &more).await?;
+    let document = args.pages("queues/list", "queues", &more).await?;
     if !rates {
         return Ok(document);
     }
     let before = parse::<QueueList>(&document)?.queues.into_iter();
     let before: BTreeMap<_, _> = before.map(|queue| (queue.name, queue.counts)).collect();
     let started = Instant::now();
-    tokio::time::sleep(RATES_OVER).await;
-    let mut listing: Listing = parse(&of.pages("queues/list", "queues", &more).await?)?;
+    tokio::time::sleep(RATE_SAMPLE_INTERVAL).await;
+    let mut listing: Listing = parse(&args.pages("queues/list", "queues", &more).await?)?;
     let secs = started.elapsed().as_secs_f64();
     for ListedQueue { queue, rates } in &mut listing.queues {
         let found = before.get(&queue.name);
@@ -271,8 +275,8 @@ fn per_second(rate: Option<f64>) -> String {
 }
 
 /// A queue's attributes, with the defaults of those that were not set.
-async fn attributes(of: &Of, name: &str) -> Result<BTreeMap<String, String>, Error> {
-    let client = of.client().await?;
+async fn attributes(args: &AccountArgs, name: &str) -> Result<BTreeMap<String, String>, Error> {
+    let client = args.client().await?;
     let request = json!({ "QueueUrl": name, "AttributeNames": ["All"] });
     let reply = client
         .json(JsonService::Sqs, "GetQueueAttributes", &request)
@@ -312,16 +316,19 @@ fn page(description: &Description) -> String {
         out,
         "{waiting} waiting, the oldest for {oldest}; {in_flight} in flight, {delayed} delayed"
     );
-    if let Some(dead_letters) = &document.queue.dead_letters {
-        let there = if dead_letters.exists {
-            format!("which holds {}", count_or_unknown(dead_letters.messages))
+    if let Some(dead_letter_queue) = &document.queue.dead_letters {
+        let there = if dead_letter_queue.exists {
+            format!(
+                "which holds {}",
+                count_or_unknown(dead_letter_queue.messages)
+            )
         } else {
             "which does not exist, so messages stay in this queue".to_owned()
         };
         let _ = writeln!(
             out,
             "after {} receives, a message moves to the dead-letter queue {}, {there}",
-            dead_letters.receive_count_max, dead_letters.queue
+            dead_letter_queue.receive_count_max, dead_letter_queue.queue
         );
     }
     out += &in_flight::blocked_groups(document);

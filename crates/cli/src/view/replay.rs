@@ -10,7 +10,7 @@ use levada_client::{Client, JsonService};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Of;
+use super::AccountArgs;
 use crate::document::parse;
 use crate::error::Error;
 use crate::s3::Bucket;
@@ -55,8 +55,8 @@ pub(super) struct Replayed {
 }
 
 /// Resubmits the failed records of a delivery stream.
-pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
-    let document = of.query("firehose/show", json!({ "name": name })).await?;
+pub(super) async fn run(args: &AccountArgs, name: &str) -> Result<Replayed, Error> {
+    let document = args.query("firehose/show", json!({ "name": name })).await?;
     let Location {
         bucket,
         prefix,
@@ -64,14 +64,14 @@ pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
     } = parse::<DeliveryStreamDetails>(&document)?.error_output;
     // The store lists only by whole path components.
     let whole = prefix.rsplit_once('/').map_or("", |(whole, _)| whole);
-    let (client, url) = (of.client().await?, format!("s3://{bucket}/{whole}"));
+    let (client, url) = (args.client().await?, format!("s3://{bucket}/{whole}"));
     let bucket = if is_built_in {
         let keys = client.credentials().await?.unwrap_or_default();
         Bucket::new(&url, |name: &str| match name {
             "AWS_ENDPOINT_URL_S3" => Some(client.endpoint().url().to_owned()),
             "AWS_REGION" => Some(client.region().to_owned()),
             "AWS_ACCESS_KEY_ID" => Some(
-                of.scope
+                args.scope
                     .access_key
                     .as_ref()
                     .unwrap_or(&keys.access_key)
@@ -82,11 +82,11 @@ pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
             _ => None,
         })?
     } else {
-        Bucket::open(&url, &of.at.node.aws).await?
+        Bucket::open(&url, &args.common.node.aws).await?
     };
     let mut replayed = Replayed::default();
     for key in bucket.keys().await? {
-        if !is_of(key.as_ref(), &prefix, name) {
+        if !is_error_object_of(key.as_ref(), &prefix, name) {
             continue;
         }
         let object = bucket.read(&key).await?;
@@ -107,7 +107,7 @@ pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
 }
 
 /// Whether an object has failures of that delivery stream.
-fn is_of(key: &str, prefix: &str, name: &str) -> bool {
+fn is_error_object_of(key: &str, prefix: &str, name: &str) -> bool {
     let file = key.rsplit('/').next().unwrap_or_default();
     let version = file
         .strip_prefix(name)
@@ -184,7 +184,7 @@ mod tests {
             ),
         ] {
             let key = format!("{key}-d9a4-4703-9804-71dc73fdfa2d");
-            assert_eq!(is_of(&key, "e/", "clicks"), expected, "{key}");
+            assert_eq!(is_error_object_of(&key, "e/", "clicks"), expected, "{key}");
         }
     }
 }

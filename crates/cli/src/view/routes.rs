@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Of, VALUE_CHARS_MAX, table_of};
+use super::{AccountArgs, VALUE_CHARS_MAX, table_of};
+use crate::display::{one_line, print};
 use crate::document::{or_dash, parse};
 use crate::error::Error;
-use crate::words::{one_line, print};
 
 /// The characters of an error message in a table.
 const ERROR_CHARS_MAX: usize = 2 * VALUE_CHARS_MAX;
@@ -24,7 +24,7 @@ pub(crate) struct Listing {
     /// List only names that contain this text, ignoring case.
     text: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 /// The arguments that select one resource.
@@ -33,7 +33,7 @@ pub(crate) struct Target {
     /// Name or ARN.
     name: String,
     #[command(flatten)]
-    pub(super) of: Of,
+    pub(super) args: AccountArgs,
 }
 
 /// The members that the documents of all three types share. A remote has no ARN.
@@ -51,14 +51,15 @@ impl Listing {
         (group, plural): (&str, &str),
         table: fn(&T) -> String,
     ) -> Result<String, Error> {
-        let (of, key) = (&self.of, group.replace('-', "_"));
+        let (args, key) = (&self.args, group.replace('-', "_"));
         let request = json!({ "text": self.text });
-        let document = of.pages(&format!("{group}/list"), &key, &request).await?;
-        if !of.at.json && document.get(&key) == Some(&json!([])) {
+        let document = args.pages(&format!("{group}/list"), &key, &request).await?;
+        if !args.common.json && document.get(&key) == Some(&json!([])) {
             let qualifier = self.text.as_ref().map_or("", |_| "matching ");
-            of.print_empty_hint(&format!("{qualifier}{plural}")).await?;
+            args.print_empty_hint(&format!("{qualifier}{plural}"))
+                .await?;
         }
-        super::shown(&of.at, &document, table)
+        super::format_document(&args.common, &document, table)
     }
 }
 
@@ -70,7 +71,7 @@ impl Target {
 
     /// Loads the resource from the account in which AWS requests act. An operator token could select another one.
     pub(super) async fn load_own(&self, group: &str) -> Result<Value, Error> {
-        let client = self.of.client().await?;
+        let client = self.args.client().await?;
         let identity = client
             .query(QueryService::Sts, "GetCallerIdentity", &[])
             .await?;
@@ -83,7 +84,7 @@ impl Target {
     }
 
     async fn load_with(&self, group: &str, request: Value) -> Result<Value, Error> {
-        let document = self.of.query(&format!("{group}/show"), request).await?;
+        let document = self.args.query(&format!("{group}/show"), request).await?;
         let Resource { arn, .. } = parse(&document)?;
         match arn.filter(|_| self.name.starts_with("arn:")) {
             Some(arn) if !is_same_resource(&arn, &self.name) => Err(Error::Message(format!(
@@ -110,7 +111,7 @@ impl Target {
         if usage.total == 0 && errors.is_empty() {
             errors.push(format!("nothing to {verb}: no route uses {name}"));
         }
-        let out = if self.of.at.json {
+        let out = if self.args.common.json {
             let arns = Vec::from_iter(changed.iter().map(|route| &route.arn));
             format!("{:#}\n", json!({ state: arns, "errors": errors }))
         } else if changed.is_empty() && errors.is_empty() {
@@ -130,7 +131,7 @@ impl Target {
     }
 
     async fn send(&self, route: &Route, change: &StateRequest) -> Result<(), Error> {
-        let client = self.of.client().await?;
+        let client = self.args.client().await?;
         let mut request = Request::rest(change.service, &change.path, change.body);
         request.method = change.method.parse().unwrap_or(Method::POST);
         let client = client.with_region(Some(route.region.clone()));

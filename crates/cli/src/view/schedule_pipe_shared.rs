@@ -7,11 +7,11 @@ use levada_types::calendar::utc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Of, VALUE_CHARS_MAX};
+use super::{AccountArgs, VALUE_CHARS_MAX};
 use crate::cluster::align;
+use crate::display::one_line;
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::one_line;
 
 /// The characters of an error, a pattern or an input in the output of `show`.
 const FACT_CHARS_MAX: usize = 1_000;
@@ -44,7 +44,7 @@ pub(super) fn checked_name(name: &str) -> Result<&str, Error> {
 /// If `text` is an ARN, checks that it is the resource that `show` returns for `request`. In another region or account, its name
 /// would select a different resource.
 pub(super) async fn check_arn(
-    of: &Of,
+    args: &AccountArgs,
     text: &str,
     show: &str,
     request: Value,
@@ -56,12 +56,12 @@ pub(super) async fn check_arn(
     let ["arn", _, _, region, _, _] = text.splitn(6, ':').collect::<Vec<_>>()[..] else {
         return Ok(());
     };
-    if region != of.client().await?.region() {
+    if region != args.client().await?.region() {
         let region = region.escape_debug();
         let why = format!("the ARN is in another region; add --region {region}");
         return Err(Error::Message(why));
     }
-    let Resource { arn } = parse(&of.query(show, request).await?)?;
+    let Resource { arn } = parse(&args.query(show, request).await?)?;
     if arn != text {
         let why = format!(
             "the selected account has {arn}, not this ARN; use an access key of the ARN's account"
@@ -97,8 +97,8 @@ pub(super) fn short(arn: &str) -> String {
 }
 
 /// The output of a change.
-pub(super) fn confirmation(of: &Of, verb: &str, kind: &str, name: &str) -> String {
-    if of.at.json {
+pub(super) fn confirmation(args: &AccountArgs, verb: &str, kind: &str, name: &str) -> String {
+    if args.common.json {
         format!("{:#}\n", json!({ kind: name, "result": verb }))
     } else {
         format!("{verb} {kind} {name}\n")

@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use super::schedule_pipe_shared::{
     check_arn, checked_name, confirmation, facts, send, short, time,
 };
-use super::{Of, VALUE_CHARS_MAX, ago, shown, table_of};
+use super::{AccountArgs, VALUE_CHARS_MAX, ago, format_document, table_of};
 use crate::connection::{PAGES_MAX, warn};
+use crate::display::{one_line, print};
 use crate::document::{or_dash, parse};
 use crate::error::Error;
-use crate::words::{one_line, print};
 
 const SERVICE: &str = "scheduler";
 
@@ -75,7 +75,7 @@ pub(crate) struct Filter {
     #[arg(long, value_name = "COUNT", default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=500_000))]
     limit: u32,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 #[derive(Args)]
@@ -86,7 +86,7 @@ pub(crate) struct Selection {
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
     #[command(flatten)]
-    of: Of,
+    args: AccountArgs,
 }
 
 #[derive(Args)]
@@ -148,7 +148,7 @@ impl Selection {
     async fn resolve(&self) -> Result<(&str, &str), Error> {
         let (group, name) = self.group_and_name()?;
         let request = json!({ "name": name, "group": group });
-        check_arn(&self.of, self.name.trim(), "schedules/show", request).await?;
+        check_arn(&self.args, self.name.trim(), "schedules/show", request).await?;
         Ok((group, name))
     }
 }
@@ -157,37 +157,41 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
         Command::List(filter) => list(&filter).await?,
         Command::Show(selection) => {
-            let (of, (group, name)) = (&selection.of, selection.resolve().await?);
+            let (args, (group, name)) = (&selection.args, selection.resolve().await?);
             let request = json!({ "name": name, "group": group });
-            shown(&of.at, &of.query("schedules/show", request).await?, details)?
+            format_document(
+                &args.common,
+                &args.query("schedules/show", request).await?,
+                details,
+            )?
         }
         Command::Create(settings) => create(*settings).await?,
         Command::Pause(selection) => set_state(&selection, false).await?,
         Command::Resume(selection) => set_state(&selection, true).await?,
         Command::Delete(selection) => {
-            let (of, (group, name)) = (&selection.of, selection.resolve().await?);
+            let (args, (group, name)) = (&selection.args, selection.resolve().await?);
             let path = format!("/schedules/{name}?groupName={group}");
             send(
-                &of.client().await?,
+                &args.client().await?,
                 SERVICE,
                 (Method::DELETE, &path),
                 Value::Null,
             )
             .await?;
-            confirmation(of, "deleted", "schedule", name)
+            confirmation(args, "deleted", "schedule", name)
         }
     };
     Ok(print(&out)?)
 }
 
 async fn list(filter: &Filter) -> Result<String, Error> {
-    let (of, limit, mut all) = (&filter.of, filter.limit as usize, ScheduleList::default());
+    let (args, limit, mut all) = (&filter.args, filter.limit as usize, ScheduleList::default());
     for _ in 0..PAGES_MAX {
         let request = json!({
             "text": filter.text, "group": filter.group, "state": filter.failing.then_some("failing"),
             "after": all.after, "count": limit.saturating_sub(all.schedules.len()),
         });
-        let page: ScheduleList = parse(&of.query("schedules/list", request).await?)?;
+        let page: ScheduleList = parse(&args.query("schedules/list", request).await?)?;
         all.schedules.extend(page.schedules);
         (all.origin, all.after) = (page.origin, page.after);
         if all.after.is_none() || all.schedules.len() >= limit {
@@ -198,20 +202,20 @@ async fn list(filter: &Filter) -> Result<String, Error> {
         warn(
             "more schedules may follow; narrow the list with a name, --group or --failing, or raise --limit",
         );
-    } else if all.schedules.is_empty() && !of.at.json {
+    } else if all.schedules.is_empty() && !args.common.json {
         let is_filtered = filter.failing || filter.text.is_some();
         let what = if is_filtered {
             "matching schedules"
         } else {
             "schedules"
         };
-        of.print_empty_hint(what).await?;
+        args.print_empty_hint(what).await?;
     }
-    shown(&of.at, &json!(all), table)
+    format_document(&args.common, &json!(all), table)
 }
 
 async fn create(settings: Settings) -> Result<String, Error> {
-    let (selection, of) = (&settings.selection, &settings.selection.of);
+    let (selection, args) = (&settings.selection, &settings.selection.args);
     if selection.name.contains(':') {
         let why = "a new schedule needs a name, not an ARN";
         return Err(Error::Message(why.to_owned()));
@@ -234,24 +238,24 @@ async fn create(settings: Settings) -> Result<String, Error> {
     };
     let path = format!("/schedules/{name}");
     send(
-        &of.client().await?,
+        &args.client().await?,
         SERVICE,
         (Method::POST, &path),
         schedule.request(),
     )
     .await?;
-    Ok(confirmation(of, "created", "schedule", name))
+    Ok(confirmation(args, "created", "schedule", name))
 }
 
 async fn set_state(selection: &Selection, is_enabled: bool) -> Result<String, Error> {
-    let (of, (group, name)) = (&selection.of, selection.resolve().await?);
-    let (client, path) = (of.client().await?, format!("/schedules/{name}"));
+    let (args, (group, name)) = (&selection.args, selection.resolve().await?);
+    let (client, path) = (args.client().await?, format!("/schedules/{name}"));
     let in_group = format!("{path}?groupName={group}");
     let stored = send(&client, SERVICE, (Method::GET, &in_group), Value::Null).await?;
     let request = update_state_request(stored, is_enabled);
     send(&client, SERVICE, (Method::PUT, &path), request).await?;
     let verb = if is_enabled { "enabled" } else { "disabled" };
-    Ok(confirmation(of, verb, "schedule", name))
+    Ok(confirmation(args, verb, "schedule", name))
 }
 
 fn table(list: &ScheduleList) -> String {

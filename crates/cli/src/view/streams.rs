@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, heads, shown,
-    table_of,
+    AccountArgs, UNKNOWN, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown,
+    format_document, heads, table_of,
 };
 use crate::cluster::align;
+use crate::display::{format_bytes, format_duration, one_line, print, printable};
 use crate::document::parse;
 use crate::error::Error;
-use crate::words::{bytes_in_words, in_words, one_line, print, printable};
 
 /// Maximum records that one command shows, which is also AWS's limit per request.
 const RECORDS_MAX: u64 = 10_000;
@@ -46,7 +46,7 @@ Examples:
   AWS_REGION=eu-west-1 levada streams list --json")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a stream's shards, record counts and attached queues, and the lag of its consumers.
     #[command(after_help = "Columns:
@@ -65,7 +65,7 @@ Example:
         /// Stream name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a stream's oldest records, without affecting its consumers' positions.
     #[command(after_help = "\
@@ -84,23 +84,23 @@ If per-shard throughput limits are enabled, these reads count against them.")]
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=RECORDS_MAX))]
         count: u64,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
 }
 
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { of } => of.list(("streams/list", "streams"), table).await?,
-        Command::Show { name, of } => show(&of, &name).await?,
+        Command::List { args } => args.list(("streams/list", "streams"), table).await?,
+        Command::Show { name, args } => show(&args, &name).await?,
         Command::Peek {
             name,
             shard,
             count,
-            of,
+            args,
         } => {
-            let document = peek(&of, &name, shard.as_deref(), count).await?;
-            shown(&of.at, &json!(document), records)?
+            let document = peek(&args, &name, shard.as_deref(), count).await?;
+            format_document(&args.common, &json!(document), records)?
         }
     };
     Ok(print(&out)?)
@@ -116,11 +116,11 @@ struct StreamWithLag {
     lag: Option<ConsumerList>,
 }
 
-async fn show(of: &Of, name: &str) -> Result<String, Error> {
+async fn show(args: &AccountArgs, name: &str) -> Result<String, Error> {
     let request = json!({ "name": name });
     let (details, lag) = tokio::join!(
-        of.query("streams/show", request.clone()),
-        of.query("streams/consumers", request)
+        args.query("streams/show", request.clone()),
+        args.query("streams/consumers", request)
     );
     let details = parse(&details?)?;
     let lag = match lag {
@@ -131,7 +131,7 @@ async fn show(of: &Of, name: &str) -> Result<String, Error> {
         }
     };
     let document = json!(StreamWithLag { details, lag });
-    shown(&of.at, &document, |stream: &StreamWithLag| {
+    format_document(&args.common, &document, |stream: &StreamWithLag| {
         let retention_ms = stream.details.stream.retention_hours * 3_600_000;
         let lag = stream.lag.as_ref();
         page(&stream.details)
@@ -154,7 +154,7 @@ fn lag_table(list: &ConsumerList, retention_ms: u64) -> String {
             consumer.name.clone(),
             consumer.kind.noun().to_owned(),
             value(lag.records.map(|count| count.to_string())),
-            value(lag.age_ms.map(in_words)),
+            value(lag.age_ms.map(format_duration)),
             state(consumer, retention_ms),
         ]
     }));
@@ -179,7 +179,7 @@ fn state(consumer: &ConsumerLag, retention_ms: u64) -> String {
     let remaining_ms = retention_ms.saturating_sub(lag.age_ms.unwrap_or(0));
     let risk = consumer.risk.map(|risk| match risk {
         Risk::Lost => format!("records expired unprocessed: {}", lag.expired_records),
-        _ => format!("loses records in {}", in_words(remaining_ms)),
+        _ => format!("loses records in {}", format_duration(remaining_ms)),
     });
     let parts = [risk, activity, lag.unknown_reason.clone()];
     Vec::from_iter(parts.into_iter().flatten()).join("; ")
@@ -247,7 +247,7 @@ fn page(document: &StreamDetails) -> String {
         out,
         "{} records, about {}",
         retained.map_or_else(unknown, |retained| retained.to_string()),
-        bytes.map_or_else(unknown, bytes_in_words)
+        bytes.map_or_else(unknown, format_bytes)
     );
     let consumers = document.consumers.iter().map(|consumer| {
         let state = if consumer.active { "" } else { " (creating)" };
@@ -285,7 +285,7 @@ fn page(document: &StreamDetails) -> String {
             if shard.open { "open" } else { "closed" }.to_owned(),
             shard.partition.to_string(),
             count_or_unknown(shard.records),
-            shard.estimated_bytes.map_or_else(unknown, bytes_in_words),
+            shard.estimated_bytes.map_or_else(unknown, format_bytes),
             age(shard.newest_age_ms),
             format!("{} - {}", shard.first_hash, shard.last_hash),
             parents.join(" "),
@@ -349,7 +349,7 @@ struct Record {
 
 /// The oldest records, read by GetRecords.
 async fn peek(
-    of: &Of,
+    args: &AccountArgs,
     name: &str,
     shard: Option<&str>,
     count: u64,
@@ -357,12 +357,12 @@ async fn peek(
     let shards: Vec<String> = match shard {
         Some(shard) => vec![shard.to_owned()],
         None => {
-            let stream = of.query("streams/show", json!({ "name": name })).await?;
+            let stream = args.query("streams/show", json!({ "name": name })).await?;
             let shards = parse::<StreamDetails>(&stream)?.shards;
             shards.into_iter().map(|shard| shard.shard).collect()
         }
     };
-    let client = of.client().await?;
+    let client = args.client().await?;
     let mut found = Vec::new();
     for shard in shards {
         let request =
@@ -384,7 +384,11 @@ async fn peek(
                 break;
             }
             of_shard += records.len() as u64;
-            found.extend(records.into_iter().map(|record| record_of(&shard, record)));
+            found.extend(
+                records
+                    .into_iter()
+                    .map(|record| to_peeked_record(&shard, record)),
+            );
             iterator = response.next_shard_iterator;
         }
     }
@@ -403,7 +407,7 @@ async fn peek(
 }
 
 /// A record, with its data as text if it is UTF-8.
-fn record_of(shard: &str, record: Record) -> PeekedRecord {
+fn to_peeked_record(shard: &str, record: Record) -> PeekedRecord {
     let bytes = BASE64_STANDARD.decode(&record.data).ok();
     let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
     PeekedRecord {
@@ -495,13 +499,13 @@ s-1    open    3          7        7 B   -       0 - 9      s-0
             json!({ "SequenceNumber": "49", "PartitionKey": "k", "Data": BASE64_STANDARD.encode(data),
                 "ApproximateArrivalTimestamp": 1_700_000_000.123 })
         };
-        let shown = json!(record_of(
+        let shown = json!(to_peeked_record(
             "s-0",
             parse(&record("grüezi".as_bytes())).unwrap()
         ));
         assert_eq!(shown["data"], "grüezi");
         assert_eq!(shown["arrived_at_ms"], 1_700_000_000_123_u64);
-        let binary = json!(record_of("s-0", parse(&record(b"\xff")).unwrap()));
+        let binary = json!(to_peeked_record("s-0", parse(&record(b"\xff")).unwrap()));
         assert_eq!(
             (&binary["data"], &binary["data_base64"]),
             (&Value::Null, &json!("/w=="))

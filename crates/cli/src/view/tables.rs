@@ -8,11 +8,11 @@ use serde_json::json;
 
 use super::routes::{self, Listing, Target};
 use super::schedule_pipe_shared::{confirmation, facts};
-use super::{UNKNOWN, count_or_unknown, shown, table_of};
+use super::{UNKNOWN, count_or_unknown, format_document, table_of};
 use crate::connection::warn;
+use crate::display::{format_bytes, one_line, print};
 use crate::document::{or_dash, parse};
 use crate::error::Error;
-use crate::words::{bytes_in_words, one_line, print};
 
 const GROUP: &str = "tables";
 /// The characters of an item in the output for people.
@@ -73,7 +73,9 @@ pub(crate) enum Command {
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
         Command::List(listing) => listing.run((GROUP, "tables"), list).await?,
-        Command::Show(table) => shown(&table.of.at, &table.load(GROUP).await?, show)?,
+        Command::Show(table) => {
+            format_document(&table.args.common, &table.load(GROUP).await?, show)?
+        }
         Command::Items {
             table,
             key,
@@ -104,7 +106,7 @@ fn list(document: &TableList) -> String {
 }
 
 fn show(table: &TableDetails) -> String {
-    let (schema, size) = (&table.schema, table.size_bytes.map(bytes_in_words));
+    let (schema, size) = (&table.schema, table.size_bytes.map(format_bytes));
     let stream = schema
         .stream_view_type
         .as_ref()
@@ -144,17 +146,21 @@ async fn items(
     let (action, input) = table
         .read_request(key, after, count.into())
         .map_err(|error| Error::Message(error.to_owned()))?;
-    let client = target.of.client().await?;
+    let client = target.args.client().await?;
     let response = client.json(JsonService::DynamoDb, action, &input).await?;
-    print(&shown(&target.of.at, &response, |page: &ItemPage| {
-        let lines = page.items.iter().map(plain_json);
-        lines
-            .map(|line| one_line(&line, ITEM_CHARS_MAX) + "\n")
-            .collect()
-    })?)?;
+    print(&format_document(
+        &target.args.common,
+        &response,
+        |page: &ItemPage| {
+            let lines = page.items.iter().map(plain_json);
+            lines
+                .map(|line| one_line(&line, ITEM_CHARS_MAX) + "\n")
+                .collect()
+        },
+    )?)?;
     let page: ItemPage = parse(&response)?;
     match page.cursor() {
-        _ if target.of.at.json => {}
+        _ if target.args.common.json => {}
         Some(cursor) => warn(&format!(
             "more items may follow; add --after {}",
             quoted(&cursor)
@@ -187,11 +193,11 @@ async fn delete(target: &Target, is_confirmed: bool) -> Result<String, Error> {
         )));
     }
     let (client, input) = (
-        target.of.client().await?,
+        target.args.client().await?,
         json!({ "TableName": table.name }),
     );
     client
         .json(JsonService::DynamoDb, "DeleteTable", &input)
         .await?;
-    Ok(confirmation(&target.of, "deleted", "table", &table.name))
+    Ok(confirmation(&target.args, "deleted", "table", &table.name))
 }

@@ -7,13 +7,13 @@ use levada_admin_model::topics::{DeliveryError, TopicDetails, TopicList};
 use serde_json::json;
 
 use super::{
-    Of, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, heads, kind, shown, table_of,
-    write_values,
+    AccountArgs, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, format_document,
+    heads, kind, table_of, write_values,
 };
 use crate::cluster::align;
+use crate::display::{one_line, print};
 use crate::document::or_dash;
 use crate::error::Error;
-use crate::words::{one_line, print};
 
 /// Characters of an endpoint in the output for people.
 const ENDPOINT_CHARS_MAX: usize = 100;
@@ -32,7 +32,7 @@ Examples:
   AWS_REGION=eu-west-1 levada topics list --json")]
     List {
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
     /// Show a topic's subscriptions with their state, filter policy, backlog and last delivery
     /// error.
@@ -50,18 +50,20 @@ Examples:
         /// Topic name.
         name: String,
         #[command(flatten)]
-        of: Of,
+        args: AccountArgs,
     },
 }
 
 /// Runs a command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let out = match command {
-        Command::List { of } => of.list(("topics/list", "topics"), table).await?,
-        Command::Show { name, of } => {
+        Command::List { args } => args.list(("topics/list", "topics"), table).await?,
+        Command::Show { name, args } => {
             let question = json!({ "name": name });
-            let document = of.pages("topics/show", "subscriptions", &question).await?;
-            shown(&of.at, &document, page)?
+            let document = args
+                .pages("topics/show", "subscriptions", &question)
+                .await?;
+            format_document(&args.common, &document, page)?
         }
     };
     Ok(print(&out)?)

@@ -7,7 +7,7 @@ use levada_types::boxed;
 use levada_types::clock::Clock;
 
 use crate::state::metadata_quota::Admission;
-use crate::state::metric_samples::{Counted, CountedOf, Samples};
+use crate::state::metric_samples::{SampleKind, SampleSource, Samples};
 use crate::state::shutdown::Shutdown;
 use crate::state::{ArrivalObserver, State};
 
@@ -69,21 +69,21 @@ impl Broker {
     }
 
     /// Records a metric sample for the queue, topic or stream with this ID.
-    pub fn count(&self, counted: Counted, of: u64, value: usize) {
-        self.count_each(counted, of, [value]);
+    pub fn count(&self, kind: SampleKind, id: u64, value: usize) {
+        self.count_each(kind, id, [value]);
     }
 
     /// Like [`Self::count`], for several samples.
-    pub fn count_each(&self, counted: Counted, of: u64, values: impl IntoIterator<Item = usize>) {
+    pub fn count_each(&self, kind: SampleKind, id: u64, values: impl IntoIterator<Item = usize>) {
         let values = values.into_iter().map(|value| value as u64);
         let counts = &self.state.counts;
-        counts.add(counted, CountedOf::Number(of), values);
+        counts.add(kind, SampleSource::Id(id), values);
     }
 
     /// Records a metric sample for a resource that has a name but no ID.
-    pub fn count_at(&self, counted: Counted, name: &impl ToString, value: u64) {
+    pub fn count_by_name(&self, kind: SampleKind, name: &impl ToString, value: u64) {
         let counts = &self.state.counts;
-        counts.add(counted, CountedOf::Name(name.to_string()), [value]);
+        counts.add(kind, SampleSource::Name(name.to_string()), [value]);
     }
 
     /// Cluster time in milliseconds since the epoch.
@@ -103,7 +103,7 @@ impl Broker {
     }
 
     /// Drains the samples that were recorded since the previous call.
-    pub fn take_counts(&self) -> Vec<((Counted, CountedOf), Samples)> {
+    pub fn take_counts(&self) -> Vec<((SampleKind, SampleSource), Samples)> {
         self.state.counts.take()
     }
 }

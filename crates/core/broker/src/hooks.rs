@@ -47,8 +47,8 @@ impl Watcher for State {
         }
     }
 
-    fn taken_over(&self, router: &Router, group: &Group) {
-        self.queues.take_over(router.catalog(), group);
+    fn became_leader(&self, router: &Router, group: &Group) {
+        self.queues.on_became_leader(router.catalog(), group);
         self.topics.fan_out_added.notify_one();
     }
 }

@@ -39,7 +39,7 @@ pub use broker::Broker;
 pub use catalog::{
     CatalogFeed, Changes, Document, DocumentError, MembershipView, MetadataStatus, decode_row,
 };
-pub use internal_tables::{Before, InternalTable, InternalWrite, PutResult};
+pub use internal_tables::{InternalTable, InternalWrite, Precondition, PutResult};
 pub use levada_engine::Selection;
 pub use levada_replica::{RowKey, RowWatch};
 pub use levada_router::{
@@ -59,7 +59,7 @@ pub use resources::dropped_records::{
 };
 pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
 pub use state::metadata_quota::Admission;
-pub use state::metric_samples::{Counted, CountedOf, DeliveredTo, Samples};
+pub use state::metric_samples::{DeliveredTo, SampleKind, SampleSource, Samples};
 pub use state::peer_handlers::{
     Channel, Listener, OwnerHandler, OwnerKind, QueryHandler, QueryKind,
 };
@@ -71,7 +71,7 @@ pub use state::topics::subscribers::{Subscribers, Subscription};
 pub use state::usage::StoredBytes;
 pub use state::{ArrivalObserver, State};
 pub use streams::{
-    Letters, Put, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue, StreamReceipt,
+    Put, RecordSet, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue, StreamReceipt,
     StreamRecord, StreamWatch, run_stream_reconciler,
 };
 pub use tables::{BLOB_CHUNK_BYTES_MAX, BlobStore};

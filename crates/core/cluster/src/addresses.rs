@@ -91,7 +91,8 @@ pub fn readdress(
     let found = DataDir::peek(path).map_err(|e| e.to_string())?;
     found.ok_or_else(not_a_member)?;
     let mut dir = DataDir::open(path).map_err(|e| e.to_string())?;
-    let (cluster, mut membership) = Membership::of(dir.node())?.ok_or_else(not_a_member)?;
+    let (cluster, mut membership) =
+        Membership::from_node_file(dir.node())?.ok_or_else(not_a_member)?;
     change_addresses(&mut membership, changes)?;
     membership.store(cluster, &mut dir)?;
     Ok((dir.node_id(), membership.members()))

@@ -10,7 +10,7 @@ use levada_rpc::RemoteError;
 use levada_types::NodeId;
 use prost::Message as _;
 
-use crate::bootstrap::{Bootstrap, members_to};
+use crate::bootstrap::{Bootstrap, members_to_proto};
 
 /// Handles a join request. `router` is `None` while this member is starting.
 ///
@@ -100,7 +100,7 @@ async fn admit(
     });
     proto::JoinReply {
         cluster: router.members().cluster(),
-        members: members_to(&rows),
+        members: members_to_proto(&rows),
         partitions: router.partition_count() as u32,
         error: String::new(),
     }
@@ -115,9 +115,9 @@ fn is_expected(router: &Router, address: &str) -> bool {
     })
 }
 
-fn rejected(why: &str) -> proto::JoinReply {
+fn rejected(reason: &str) -> proto::JoinReply {
     proto::JoinReply {
-        error: why.into(),
+        error: reason.into(),
         ..proto::JoinReply::default()
     }
 }

@@ -75,7 +75,7 @@ impl Bootstrap {
     /// The cluster ID and the stored membership, if this node belongs to a cluster.
     pub fn membership(&self) -> Result<Option<(u64, Membership)>, String> {
         let dir = self.dir();
-        Membership::of(dir.node()).map_err(|e| format!("{}: {e}", dir.path().display()))
+        Membership::from_node_file(dir.node()).map_err(|e| format!("{}: {e}", dir.path().display()))
     }
 
     fn store(&self, cluster: u64, membership: &Membership) -> Result<(), String> {
@@ -91,7 +91,7 @@ impl Bootstrap {
         change: impl FnOnce(&mut Membership),
     ) -> Result<Membership, String> {
         let mut dir = self.dir();
-        let stored = Membership::of(dir.node())?;
+        let stored = Membership::from_node_file(dir.node())?;
         let (cluster, mut membership) = stored.ok_or("this node has not joined a cluster")?;
         change(&mut membership);
         membership.store(cluster, &mut dir)?;
@@ -100,19 +100,19 @@ impl Bootstrap {
 
     /// Waits until this node belongs to a cluster, creating or joining one if necessary.
     #[boxed]
-    pub async fn belong(
+    pub async fn join_or_create(
         &self,
-        first_members: &[String],
+        initial_members: &[String],
         partitions: u32,
     ) -> Result<(u64, Membership), String> {
         if let Some(found) = self.membership()? {
             return Ok(found);
         }
-        if first_members.is_empty() {
+        if initial_members.is_empty() {
             let members = BTreeMap::from([(self.node.0, self.address.clone())]);
-            return self.found(members, partitions, Some(FORMAT));
+            return self.create_cluster(members, partitions, Some(FORMAT));
         }
-        if !first_members.contains(&self.address) {
+        if !initial_members.contains(&self.address) {
             tracing::info!(
                 address = self.address,
                 "this node is not an initial member; requesting to join the cluster"
@@ -120,9 +120,9 @@ impl Bootstrap {
         }
         let mut last_error = String::new();
         loop {
-            match self.survey(first_members).await {
-                Survey::Belongs => {}
-                Survey::Named(reply) => {
+            match self.discover(initial_members).await {
+                Discovery::AlreadyMember => {}
+                Discovery::ListedAsMember(reply) => {
                     self.adopt(proto::AdoptRequest {
                         cluster: reply.cluster,
                         members: reply.members,
@@ -130,13 +130,13 @@ impl Bootstrap {
                         initial_format: reply.initial_format,
                     })?;
                 }
-                Survey::Cluster(address) => self.join(&address, &mut last_error).await?,
-                Survey::AllEmpty(members, format)
-                    if first_members.iter().min() == Some(&self.address) =>
+                Discovery::Cluster(address) => self.join(&address, &mut last_error).await?,
+                Discovery::AllEmpty(members, format)
+                    if initial_members.iter().min() == Some(&self.address) =>
                 {
-                    return self.found(members, partitions, format);
+                    return self.create_cluster(members, partitions, format);
                 }
-                Survey::AllEmpty(..) | Survey::Incomplete => {}
+                Discovery::AllEmpty(..) | Discovery::Incomplete => {}
             }
             if let Some(found) = self.membership()? {
                 return Ok(found);
@@ -146,7 +146,7 @@ impl Bootstrap {
         }
     }
 
-    fn found(
+    fn create_cluster(
         &self,
         members: BTreeMap<u64, String>,
         partitions: u32,
@@ -169,9 +169,9 @@ impl Bootstrap {
         Ok((cluster, membership))
     }
 
-    async fn survey(&self, first_members: &[String]) -> Survey {
+    async fn discover(&self, initial_members: &[String]) -> Discovery {
         let mut members = BTreeMap::from([(self.node.0, self.address.clone())]);
-        let others = first_members
+        let others = initial_members
             .iter()
             .filter(|address| **address != self.address);
         let requests = others.map(|address| async move { (address, self.hello(address).await) });
@@ -183,9 +183,9 @@ impl Bootstrap {
                 Some(reply)
                     if only_member_at(&reply.members, &self.address) == Some(self.node.0) =>
                 {
-                    return Survey::Named(reply);
+                    return Discovery::ListedAsMember(reply);
                 }
-                Some(reply) if reply.cluster != 0 => return Survey::Cluster(address.clone()),
+                Some(reply) if reply.cluster != 0 => return Discovery::Cluster(address.clone()),
                 Some(reply) => {
                     members.insert(reply.node, address.clone());
                     // None sorts first, so one unknown format makes the result unknown.
@@ -195,9 +195,9 @@ impl Bootstrap {
             }
         }
         match self.membership() {
-            Ok(Some(_)) => Survey::Belongs,
-            _ if complete => Survey::AllEmpty(members, format),
-            _ => Survey::Incomplete,
+            Ok(Some(_)) => Discovery::AlreadyMember,
+            _ if complete => Discovery::AllEmpty(members, format),
+            _ => Discovery::Incomplete,
         }
     }
 
@@ -211,12 +211,12 @@ impl Bootstrap {
             "the node at {address} identifies itself as {}",
             reply.address
         );
-        let mut said = self.mismatch.lock().unwrap_or_else(|e| e.into_inner());
-        if *said != mismatch {
+        let mut last_logged = self.mismatch.lock().unwrap_or_else(|e| e.into_inner());
+        if *last_logged != mismatch {
             tracing::warn!(
                 "{mismatch}; check DNS, and that all nodes are configured with the same addresses"
             );
-            *said = mismatch;
+            *last_logged = mismatch;
         }
         None
     }
@@ -275,7 +275,7 @@ impl Bootstrap {
     pub(crate) async fn adopt_others(&self, cluster: u64, membership: &Membership) {
         let request = proto::AdoptRequest {
             cluster,
-            members: members_to(&membership.members),
+            members: members_to_proto(&membership.members),
             partitions: membership.partitions,
             initial_format: membership.initial_format,
         };
@@ -284,7 +284,7 @@ impl Bootstrap {
             .members
             .iter()
             .filter(|(node, _)| **node != self.node.0);
-        let told = others.map(|(_, address)| {
+        let requests = others.map(|(_, address)| {
             let (peer, body) = (self.peers.get(address), body.clone());
             async move {
                 while peer
@@ -296,7 +296,7 @@ impl Bootstrap {
                 }
             }
         });
-        futures::future::join_all(told).await;
+        futures::future::join_all(requests).await;
     }
 
     /// Responds with this node's identity and membership.
@@ -309,7 +309,7 @@ impl Bootstrap {
         let reply = proto::HelloReply {
             node: self.node.0,
             cluster,
-            members: members_to(&membership.members),
+            members: members_to_proto(&membership.members),
             partitions: membership.partitions,
             format: Some(FORMAT),
             initial_format: membership.initial_format,
@@ -365,11 +365,11 @@ pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
     proto::HelloReply::decode(reply.await.ok()?).ok()
 }
 
-enum Survey {
+enum Discovery {
     /// This node was adopted meanwhile.
-    Belongs,
+    AlreadyMember,
     /// A member of a cluster lists this node as a member.
-    Named(proto::HelloReply),
+    ListedAsMember(proto::HelloReply),
     /// The node at this address belongs to a cluster.
     Cluster(String),
     /// Every configured node responded, and none belongs to a cluster. Includes the newest format that all support.
@@ -386,7 +386,7 @@ fn only_member_at(members: &[proto::Member], address: &str) -> Option<u64> {
     here.next().is_none().then_some(first)
 }
 
-pub(crate) fn members_to(members: &BTreeMap<u64, String>) -> Vec<proto::Member> {
+pub(crate) fn members_to_proto(members: &BTreeMap<u64, String>) -> Vec<proto::Member> {
     members
         .iter()
         .map(|(node, address)| proto::Member {

@@ -38,7 +38,7 @@ pub struct State {
     /// When this node was removed from the cluster, in milliseconds since the epoch.
     pub(crate) removed: watch::Sender<Option<u64>>,
     /// Cancelled once the node was removed and has stored that fact.
-    pub(crate) gone: CancellationToken,
+    pub(crate) removal_stored: CancellationToken,
     /// Partitions that are being backed up.
     pub(crate) backups: Sessions,
     /// The consistent cuts of both kinds of backup.
@@ -70,7 +70,7 @@ impl State {
             members_changed: Notify::new(),
             placement_changed: Notify::new(),
             removed: watch::Sender::new(None),
-            gone: CancellationToken::new(),
+            removal_stored: CancellationToken::new(),
             backups: Sessions::default(),
             cuts: Cuts::default(),
             backup_runs: incremental::Runs::default(),
@@ -93,9 +93,13 @@ impl State {
         hooks.register_handler(method::RELEASE, self, |router, _, request| async move {
             local_replicas::handle_release(&router, request).await
         });
-        hooks.register_handler(method::HAND_OVER, self, |router, _, request| async move {
-            leader_transfer::handle_transfer_leader(&router, request).await
-        });
+        hooks.register_handler(
+            method::TRANSFER_LEADER,
+            self,
+            |router, _, request| async move {
+                leader_transfer::handle_transfer_leader(&router, request).await
+            },
+        );
         hooks.register_handler(method::BACKUP, self, |router, state, request| async move {
             backup::handle_request(&Cluster { router, state }, request).await
         });
@@ -160,19 +164,19 @@ impl Cluster {
     pub fn removed(&self) -> impl Future<Output = String> + Send + 'static {
         let (node, state): (NodeId, _) = (self.router.node(), self.state.clone());
         async move {
-            state.gone.cancelled().await;
-            removal::farewell(node, state.removed.borrow().unwrap_or(0))
+            state.removal_stored.cancelled().await;
+            removal::removal_message(node, state.removed.borrow().unwrap_or(0))
         }
     }
 
     /// Records the result of this node's periodic readiness check, for its reports and its log.
     pub fn record_readiness(&self, result: Result<(), String>) {
-        self.state.health.own().record_readiness(result);
+        self.state.health.local_health().record_readiness(result);
     }
 
     /// The partitions whose local replica is behind and makes no progress.
     pub fn stuck_replicas(&self) -> Vec<PartitionId> {
-        self.state.health.own().stuck()
+        self.state.health.local_health().stuck()
     }
 
     /// Scans for data that was set aside with acknowledged writes, and returns whether there is any. Blocks the thread.
@@ -180,7 +184,7 @@ impl Cluster {
         match rejoin::find_diverged(&self.state.data_dir) {
             Ok(diverged) => {
                 let is_found = !diverged.is_empty();
-                self.state.health.own().diverged = diverged;
+                self.state.health.local_health().diverged = diverged;
                 is_found
             }
             Err(error) => {

@@ -94,11 +94,11 @@ pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
 fn mark_replaced_leaders(router: &Router) {
     for route in router.routes() {
         let Some(group) = route.group() else { continue };
-        let lead = group.lead();
-        if lead.leader == Some(router.node())
+        let leadership = group.leadership();
+        if leadership.leader == Some(router.node())
             && route.leader().is_some_and(|leader| leader != router.node())
         {
-            group.mark_replaced(lead.term);
+            group.mark_replaced(leadership.term);
         }
     }
 }

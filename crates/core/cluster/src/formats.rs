@@ -40,7 +40,7 @@ pub async fn upgrade_formats(cluster: Cluster) {
             || queried_at.is_none_or(|queried_at| queried_at.elapsed() >= QUERY_INTERVAL)
         {
             queried_at = Some(Instant::now());
-            let format = known_by_all(&report::gather(&cluster).await);
+            let format = common_format(&report::gather(&cluster).await);
             let newer = format.filter(|format| *format > format_of(catalog));
             known_since = newer.map(|_| known_since.unwrap_or_else(Instant::now));
             if let (Some(format), Some(since)) = (newer, known_since)
@@ -49,14 +49,14 @@ pub async fn upgrade_formats(cluster: Cluster) {
                 raise(&router, vec![PartitionId::CATALOG], format).await;
             }
         }
-        follow(&router).await;
+        follow_catalog_format(&router).await;
     }
 }
 
 /// Upgrades the partitions that this node leads to the catalog's format.
-async fn follow(router: &Router) {
+async fn follow_catalog_format(router: &Router) {
     let format = format_of(router.catalog().group());
-    let mut behind = router.hosted();
+    let mut behind = router.local_groups();
     behind.retain(|group| group.is_leader() && format_of(group) < format);
     if !behind.is_empty() {
         raise(
@@ -87,7 +87,7 @@ async fn raise(router: &Router, partitions: Vec<PartitionId>, format: u32) {
 }
 
 /// The newest format that every member supports; `None` if a member did not respond.
-pub(crate) fn known_by_all(report: &ClusterReport) -> Option<u32> {
+pub(crate) fn common_format(report: &ClusterReport) -> Option<u32> {
     let known = report.members.values();
     let known: Option<Vec<u32>> = known.map(|r| Some(r.as_ref().ok()?.format)).collect();
     known?.into_iter().min()
@@ -115,7 +115,7 @@ mod tests {
         };
         let of = |members: Vec<Result<NodeReport, String>>| {
             let members = (1..).map(NodeId).zip(members).collect();
-            known_by_all(&ClusterReport {
+            common_format(&ClusterReport {
                 members,
                 ..ClusterReport::default()
             })

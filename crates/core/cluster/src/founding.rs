@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The information that a node registers in the catalog, in addition to its peer address.
 #[derive(Clone, Debug)]
-pub struct Own {
+pub struct NodeInfo {
     /// The HTTP address for clients.
     pub http_address: String,
     /// The zone (failure domain).
@@ -33,11 +33,11 @@ pub struct Own {
 }
 
 /// Returns when the cluster exists and lists this node. `initial_values` are stored only if this node creates the cluster.
-pub async fn settle(
+pub async fn register_node(
     cluster: Cluster,
     bootstrap: Arc<Bootstrap>,
     membership: Membership,
-    own: Own,
+    info: NodeInfo,
     initial_values: Vec<ValueWrite>,
 ) {
     let router = &cluster.router;
@@ -45,7 +45,7 @@ pub async fn settle(
     let register = async {
         loop {
             let generation = router.catalog().generation();
-            match try_settle(&cluster, &membership, &own, &initial_values).await {
+            match try_register(&cluster, &membership, &info, &initial_values).await {
                 Ok(true) => return,
                 Ok(false) => {}
                 Err(error) => tracing::debug!(%error, "failed to register this node; will retry"),
@@ -63,7 +63,7 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
             .adopt_others(router.members().cluster(), membership)
             .await;
         let members = membership.members();
-        for group in router.hosted() {
+        for group in router.local_groups() {
             // A replica that was removed and later reassigned to this node belongs to an existing group.
             if router.replicas().was_removed(group.id()) || is_added(router, group.id()) {
                 continue;
@@ -75,7 +75,7 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
     }
     if membership.members.len() == 1 {
         // A single node need not wait for an election timeout.
-        for group in router.hosted() {
+        for group in router.local_groups() {
             group.elect().await;
         }
     }
@@ -89,10 +89,10 @@ fn is_added(router: &Router, partition: PartitionId) -> bool {
 }
 
 /// Returns whether this node is registered.
-async fn try_settle(
+async fn try_register(
     cluster: &Cluster,
     membership: &Membership,
-    own: &Own,
+    info: &NodeInfo,
     initial_values: &[ValueWrite],
 ) -> Result<bool, RouteError> {
     let router = &cluster.router;
@@ -114,8 +114,8 @@ async fn try_settle(
         return Ok(false);
     };
     let row = MemberRow {
-        http_address: own.http_address.clone(),
-        zone: own.zone.clone(),
+        http_address: info.http_address.clone(),
+        zone: info.zone.clone(),
         ..listed.clone()
     };
     Ok(row == listed || router.change(set_member(row)).await?.is_ok())
@@ -130,7 +130,7 @@ async fn create(
     let format = match membership.initial_format {
         Some(format) => format,
         None => {
-            formats::known_by_all(&report::gather(cluster).await).ok_or(RouteError::Unavailable)?
+            formats::common_format(&report::gather(cluster).await).ok_or(RouteError::Unavailable)?
         }
     };
     let mut commands = Vec::new();

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_placement::Vote;
+use levada_placement::DesiredVoters;
 use levada_replica::{Group, GroupStatus, ProposeError};
 use levada_router::{Route, Router};
 use levada_types::{NodeId, PartitionId};
@@ -14,7 +14,7 @@ use crate::leader_transfer::successors;
 use crate::membership::catalog_members;
 
 /// Delay before a failed change is retried.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs as long as the node has a replica of the partition.
 pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
@@ -25,13 +25,13 @@ pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc
         if !leads() {
             continue;
         }
-        let mut done = router.bring_up(&group, &pending).await;
+        let mut done = router.reconcile_partition(&group, &pending).await;
         if pending.all || pending.members {
             done &= change_members(&router, &group).await;
         }
         if !done && leads() {
-            tokio::time::sleep(RETRY_PAUSE).await;
-            route.compare_again();
+            tokio::time::sleep(RETRY_DELAY).await;
+            route.request_full_reconcile();
         }
     }
 }
@@ -50,7 +50,7 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         return false;
     }
     match next_step(router, &status) {
-        Some((_, step)) if step == Step::default() && !status.changing => return true,
+        Some((_, step)) if step == MembershipStep::default() && !status.changing => return true,
         Some(_) => {}
         None => return false,
     }
@@ -63,15 +63,15 @@ async fn change_members(router: &Router, group: &Group) -> bool {
     let Some((members, step)) = next_step(router, &status) else {
         return false;
     };
-    if step == Step::default() && !status.changing {
+    if step == MembershipStep::default() && !status.changing {
         return true;
     }
-    if !leaves_majority(router, &status.voters, &step) {
-        let (goes, comes) = (step.goes, step.comes);
-        tracing::debug!(%partition, ?goes, ?comes, "postponing a membership change because a majority of the remaining voters would not be reachable");
+    if !preserves_majority(router, &status.voters, &step) {
+        let (remove_voter, add_voter) = (step.remove_voter, step.add_voter);
+        tracing::debug!(%partition, goes = ?remove_voter, comes = ?add_voter, "postponing a membership change because a majority of the remaining voters would not be reachable");
         return false;
     }
-    if step.goes == Some(router.node()) {
+    if step.remove_voter == Some(router.node()) {
         // The leader cannot remove itself, so another node must become the leader first.
         if let Some(successor) = successors(router, group).into_iter().next() {
             tracing::debug!(%partition, heir = %successor, "transferring leadership so that this node can be removed from the partition");
@@ -79,7 +79,7 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         }
         return false;
     }
-    match carry_out(router, group, &status, &members, &step).await {
+    match apply_step(router, group, &status, &members, &step).await {
         Ok(()) => tracing::info!(%partition, ?step, "changed the partition's membership"),
         Err(error) => {
             tracing::warn!(%partition, %error, "failed to change the partition's membership; will retry")
@@ -91,18 +91,21 @@ async fn change_members(router: &Router, group: &Group) -> bool {
 
 /// The members in the local catalog, and the group's next membership change; `None` if the catalog's member list is not
 /// complete yet.
-fn next_step(router: &Router, status: &GroupStatus) -> Option<(BTreeMap<NodeId, String>, Step)> {
+fn next_step(
+    router: &Router,
+    status: &GroupStatus,
+) -> Option<(BTreeMap<NodeId, String>, MembershipStep)> {
     let members = catalog_members(router)?;
-    let step = match router.should_vote(status.partition, &members) {
-        Vote::All => step_to_all(router, status, &members),
-        Vote::Only {
+    let step = match router.desired_voters(status.partition, &members) {
+        DesiredVoters::All => step_to_all(router, status, &members),
+        DesiredVoters::Only {
             nodes,
             replica_count,
         } => step_to_set(router, status, &members, &nodes, replica_count),
         // The voters are not chosen yet. Only the catalog gets new replicas, because every member needs one.
-        Vote::Unsaid => Step {
-            learns: learner(status, &members, status.partition),
-            ..Step::default()
+        DesiredVoters::Undecided => MembershipStep {
+            add_learner: learner(status, &members, status.partition),
+            ..MembershipStep::default()
         },
     };
     Some((members, step))
@@ -110,49 +113,53 @@ fn next_step(router: &Router, status: &GroupStatus) -> Option<(BTreeMap<NodeId, 
 
 /// Whether a majority of the voters after the step is reachable from this node. Otherwise the group could commit
 /// neither the change nor any later entry.
-fn leaves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &Step) -> bool {
+fn preserves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &MembershipStep) -> bool {
     let mut after = voters.clone();
-    after.extend(step.comes);
-    if let Some(goes) = step.goes {
-        after.remove(&goes);
+    after.extend(step.add_voter);
+    if let Some(remove_voter) = step.remove_voter {
+        after.remove(&remove_voter);
     }
     after == *voters || router.has_majority(&after)
 }
 
 /// One membership change of a Raft group. Every field is optional.
 #[derive(Default, PartialEq, Eq)]
-struct Step {
+struct MembershipStep {
     /// The voter to remove.
-    goes: Option<NodeId>,
+    remove_voter: Option<NodeId>,
     /// The node to add as a voter.
-    comes: Option<NodeId>,
+    add_voter: Option<NodeId>,
     /// The node to add as a learner.
-    learns: Option<NodeId>,
+    add_learner: Option<NodeId>,
     /// The learner to remove.
     remove_learner: Option<NodeId>,
 }
 
 /// The labels appear in the log, so they are independent of the field names.
-impl fmt::Debug for Step {
+impl fmt::Debug for MembershipStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Step")
-            .field("goes", &self.goes)
-            .field("comes", &self.comes)
-            .field("learns", &self.learns)
+            .field("goes", &self.remove_voter)
+            .field("comes", &self.add_voter)
+            .field("learns", &self.add_learner)
             .field("is_forgotten", &self.remove_learner)
             .finish()
     }
 }
 
 /// The next step towards making every member a voter.
-fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId, String>) -> Step {
+fn step_to_all(
+    router: &Router,
+    status: &GroupStatus,
+    members: &BTreeMap<NodeId, String>,
+) -> MembershipStep {
     let is_leaving = |node: &NodeId| {
         let local_catalog = router.catalog();
         local_catalog.read(|c| c.member(*node).is_some_and(|m| m.leaving))
     };
     // A leaving member remains a voter of the catalog until last, so that it learns from the catalog that it is
     // leaving.
-    let is_out = |node: &NodeId| {
+    let is_removed = |node: &NodeId| {
         let left = router.catalog().read(|c| c.former_member(*node).is_some());
         left || (status.partition != PartitionId::CATALOG && is_leaving(node))
     };
@@ -164,25 +171,26 @@ fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId,
             .iter()
             .any(|(node, at)| node != voter && Some(at) == address)
     };
-    let is_gone = |node: &&NodeId| is_out(node) || (!members.contains_key(node) && replaced(node));
-    let goes = status.voters.iter().find(is_gone);
+    let should_remove =
+        |node: &&NodeId| is_removed(node) || (!members.contains_key(node) && replaced(node));
+    let remove_voter = status.voters.iter().find(should_remove);
     // If two members share an address, the old one is about to be removed from the catalog. Until then the new one is
     // not added as a voter, because that would raise the quorum while the old one is unreachable.
-    let is_alone = |node: &NodeId, address: &String| {
+    let has_unique_address = |node: &NodeId, address: &String| {
         !members
             .iter()
             .any(|(other, at)| other != node && at == address)
     };
-    let comes = members.iter().find(|(node, address)| {
-        !status.voters.contains(node) && !is_leaving(node) && is_alone(node, address)
+    let add_voter = members.iter().find(|(node, address)| {
+        !status.voters.contains(node) && !is_leaving(node) && has_unique_address(node, address)
     });
     // A learner that is not a member died before it was promoted. A membership change would wait for it forever.
     let remove_learner = status.learners.iter().find(|n| !members.contains_key(n));
-    Step {
-        goes: goes.copied(),
-        comes: comes.map(|(node, _)| *node),
+    MembershipStep {
+        remove_voter: remove_voter.copied(),
+        add_voter: add_voter.map(|(node, _)| *node),
         remove_learner: remove_learner.copied(),
-        ..Step::default()
+        ..MembershipStep::default()
     }
 }
 
@@ -194,26 +202,28 @@ fn step_to_set(
     members: &BTreeMap<NodeId, String>,
     nodes: &BTreeSet<NodeId>,
     replica_count: usize,
-) -> Step {
+) -> MembershipStep {
     if nodes.is_empty() {
-        return Step::default();
+        return MembershipStep::default();
     }
-    let goes = status.voters.difference(nodes).copied();
+    let remove_voter = status.voters.difference(nodes).copied();
     // An unreachable voter is removed first. This node is removed last, as it can't lead the change after that.
-    let goes = goes.min_by_key(|node| (router.is_healthy(Some(*node)), *node == router.node()));
-    let comes = nodes.difference(&status.voters).next().copied();
-    let goes = goes.filter(|_| comes.is_some() || status.voters.len() > replica_count);
+    let remove_voter =
+        remove_voter.min_by_key(|node| (router.is_healthy(Some(*node)), *node == router.node()));
+    let add_voter = nodes.difference(&status.voters).next().copied();
+    let remove_voter =
+        remove_voter.filter(|_| add_voter.is_some() || status.voters.len() > replica_count);
     let is_catalog = status.partition == PartitionId::CATALOG;
-    let may_learn =
+    let may_be_learner =
         |node: &NodeId| nodes.contains(node) || (is_catalog && members.contains_key(node));
-    let remove_learner = status.learners.iter().find(|node| !may_learn(node));
+    let remove_learner = status.learners.iter().find(|node| !may_be_learner(node));
     // Waiting for an unreachable learner must not block a change of the voters.
-    let can_wait_for = |node: &NodeId| comes.is_none() || router.is_healthy(Some(*node));
-    Step {
-        goes,
-        comes,
-        learns: learner(status, members, status.partition)
-            .filter(|n| Some(*n) != comes && can_wait_for(n)),
+    let can_wait_for = |node: &NodeId| add_voter.is_none() || router.is_healthy(Some(*node));
+    MembershipStep {
+        remove_voter,
+        add_voter,
+        add_learner: learner(status, members, status.partition)
+            .filter(|n| Some(*n) != add_voter && can_wait_for(n)),
         remove_learner: remove_learner.copied(),
     }
 }
@@ -238,46 +248,48 @@ async fn move_cancelled(router: &Router, partition: PartitionId, node: NodeId) {
             .nodes_of(partition)
             .is_none_or(|set| set.contains(&node))
     {
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-async fn carry_out(
+async fn apply_step(
     router: &Router,
     group: &Group,
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
-    step: &Step,
+    step: &MembershipStep,
 ) -> Result<(), ProposeError> {
     let partition = group.id();
     // First, so that the target of a cancelled move stops receiving data.
     if let Some(node) = step.remove_learner {
         group.remove_learner(node).await?;
     }
-    for new in step.learns.iter().chain(&step.comes) {
+    for new in step.add_learner.iter().chain(&step.add_voter) {
         if let Some(address) = members.get(new) {
             tracing::info!(%partition, node = %new, "adding a replica of the partition on a member");
             tokio::select! {
                 biased;
-                learned = group.learn(*new, address) => learned?,
+                learned = group.add_learner(*new, address) => learned?,
                 () = move_cancelled(router, partition, *new) => return Ok(()),
             }
         }
     }
     let mut voters = status.voters.clone();
-    voters.extend(step.comes);
-    if let Some(goes) = step.goes {
-        voters.remove(&goes);
+    voters.extend(step.add_voter);
+    if let Some(remove_voter) = step.remove_voter {
+        voters.remove(&remove_voter);
     }
     if voters == status.voters && !status.changing {
         return Ok(());
     }
     // Copying may have taken hours, in which another voter can have failed.
-    if !leaves_majority(router, &status.voters, step) {
+    if !preserves_majority(router, &status.voters, step) {
         return Err(ProposeError::Stalled);
     }
     // A member that stops being a voter of the catalog remains a learner, because every member needs a replica.
-    let is_member = step.goes.is_some_and(|node| members.contains_key(&node));
-    let others_learn = partition == PartitionId::CATALOG && is_member;
-    group.set_voters(voters, others_learn).await
+    let is_member = step
+        .remove_voter
+        .is_some_and(|node| members.contains_key(&node));
+    let retain_as_learner = partition == PartitionId::CATALOG && is_member;
+    group.set_voters(voters, retain_as_learner).await
 }

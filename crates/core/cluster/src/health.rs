@@ -13,7 +13,7 @@ use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
 use crate::isolation::Isolation;
-use crate::own_health::{OwnHealth, voting_indexes};
+use crate::local_health::{LocalHealth, voting_indexes};
 
 /// The state of automatic repair, as one node sees it.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +34,7 @@ pub struct RepairStatus {
 pub(crate) struct Health {
     repair_after: Option<Duration>,
     probes: Mutex<ProbeState>,
-    own: Mutex<OwnHealth>,
+    local_health: Mutex<LocalHealth>,
 }
 
 struct ProbeState {
@@ -63,12 +63,14 @@ impl Health {
         Self {
             repair_after,
             probes,
-            own: Mutex::default(),
+            local_health: Mutex::default(),
         }
     }
 
-    pub(crate) fn own(&self) -> MutexGuard<'_, OwnHealth> {
-        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn local_health(&self) -> MutexGuard<'_, LocalHealth> {
+        self.local_health
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the next probes should follow soon, to confirm that a member is isolated.
@@ -95,13 +97,13 @@ impl Health {
         let members = router.members().all().into_keys();
         let unreachable = members.filter(|node| !router.is_healthy(Some(*node)));
         let unreachable = unreachable.map(|node| node.0).collect();
-        let applied = self.own().applied.clone();
-        let own = self.own().report(router);
+        let applied = self.local_health().applied.clone();
+        let local_health = self.local_health().report(router);
         let probes = self.lock();
         proto::HealthGossip {
             unreachable,
             applied,
-            own: Some(own),
+            local_health: Some(local_health),
             suspects: probes.detector.observations().iter().map(encode).collect(),
             under_replicated: probes.local.clone(),
             disk_full: router.is_disk_full(),
@@ -120,7 +122,7 @@ impl Health {
         }
         self.record_isolation(router, responses);
         let indexes = voting_indexes(router);
-        self.own().record_probes(indexes, responses);
+        self.local_health().record_probes(indexes, responses);
         let full = responses.iter().filter(|(_, gossip)| gossip.disk_full);
         router
             .members()
@@ -137,8 +139,10 @@ impl Health {
                 .record_probes(&peers, observations.collect(), elapsed);
             let remote = responses.values().flat_map(|g| &g.under_replicated);
             probes.remote = remote.copied().collect();
-            let own = responses.iter().map(|(n, g)| Some((*n, g.own.clone()?)));
-            probes.peers = own.flatten().collect();
+            let peer_health = responses
+                .iter()
+                .map(|(n, g)| Some((*n, g.local_health.clone()?)));
+            probes.peers = peer_health.flatten().collect();
             live.retain(|node| !probes.detector.is_unreachable(*node));
         }
         let local = under_replicated(router, &live);
@@ -171,7 +175,7 @@ impl Health {
 
     pub(crate) fn repair_status(&self, router: &Router) -> RepairStatus {
         let mut members = self.lock().peers.clone();
-        members.insert(router.node(), self.own().report(router));
+        members.insert(router.node(), self.local_health().report(router));
         let is_stuck = |node: &NodeId, partition: PartitionId| {
             let health = members.get(node);
             health.is_some_and(|health| health.stuck.contains(&partition.0))
@@ -183,7 +187,7 @@ impl Health {
         };
         let full = router.full_members();
         for route in router.routes() {
-            let mut live = router.set_of(route.partition());
+            let mut live = router.replica_set(route.partition());
             live.retain(|node| {
                 router.is_healthy(Some(*node)) && !is_stuck(node, route.partition())
             });

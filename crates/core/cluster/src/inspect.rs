@@ -22,22 +22,22 @@ use crate::{rejoin, removal};
 /// Below this much free space, in bytes, an operator is warned.
 const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024 * 1024;
 /// The number of synced writes that are timed.
-const SYNCS: usize = 20;
+const SYNC_SAMPLES: usize = 20;
 /// The size of one write: about that of a small log entry.
 const SYNC_BYTES: usize = 4_096;
 /// Every acknowledged message waits for a sync. A median latency above the first limit is a warning, and above the
 /// second a problem.
 const SYNC_SLOW: Duration = Duration::from_millis(20);
-const SYNC_UNFIT: Duration = Duration::from_millis(200);
+const SYNC_TOO_SLOW: Duration = Duration::from_millis(200);
 
 /// The notice for unencrypted data. Without it, the encryption attributes in AWS API responses would be misleading.
-pub const IN_CLEAR: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file or use an encrypted disk";
+pub const UNENCRYPTED_NOTICE: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file or use an encrypted disk";
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// No action is needed.
-    Fine,
+    Ok,
     /// The state is as intended, but may be unexpected.
     Note,
     /// The node works, but needs attention.
@@ -59,8 +59,8 @@ pub struct Finding {
 
 impl Finding {
     /// A finding that needs no action.
-    pub fn fine(text: impl Into<String>) -> Self {
-        Self::new(Severity::Fine, text)
+    pub fn ok(text: impl Into<String>) -> Self {
+        Self::new(Severity::Ok, text)
     }
 
     /// A finding that is as intended, but may be unexpected.
@@ -88,19 +88,19 @@ impl Finding {
 }
 
 /// Rates an amount of free space. `subject` is the prefix of the message.
-pub fn judge_space(free_bytes: u64, whose: &str) -> Finding {
+pub fn check_free_space(free_bytes: u64, subject: &str) -> Finding {
     let mib = free_bytes / (1024 * 1024);
     if free_bytes < FREE_SPACE_RESERVE_BYTES {
         Finding::problem(format!(
-            "{whose}: the disk is full ({mib} MiB free). Sends are rejected unless a majority has space, so do not stop another node; free up disk space, or receive and delete messages"
+            "{subject}: the disk is full ({mib} MiB free). Sends are rejected unless a majority has space, so do not stop another node; free up disk space, or receive and delete messages"
         ))
     } else if free_bytes < FREE_SPACE_LOW_BYTES {
         Finding::warning(format!(
-            "{whose}: only {mib} MiB free; the node stops storing new data below {} MiB. Free up disk space",
+            "{subject}: only {mib} MiB free; the node stops storing new data below {} MiB. Free up disk space",
             FREE_SPACE_RESERVE_BYTES / (1024 * 1024)
         ))
     } else {
-        Finding::fine(format!("{whose}: {mib} MiB free"))
+        Finding::ok(format!("{subject}: {mib} MiB free"))
     }
 }
 
@@ -109,34 +109,34 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
     let node = match DataDir::peek(dir) {
         Ok(Some(node)) => node,
         Ok(None) => {
-            return vec![Finding::fine(format!(
+            return vec![Finding::ok(format!(
                 "{} is empty: it will be initialized as a new node",
                 dir.display()
             ))];
         }
         Err(error) => return vec![Finding::problem(error.to_string())],
     };
-    let mut findings = vec![judge_node(&node), judge_encryption(&node)];
+    let mut findings = vec![check_node(&node), check_encryption(&node)];
     for diverged in rejoin::find_diverged(dir).unwrap_or_default() {
         findings.push(Finding::problem(format!(
             "{} has acknowledged writes that the cluster lacks or may lack; see docs/operations/disk-faults.md to recover them",
             diverged.path
         )));
     }
-    match Space::of(dir) {
-        Ok(space) => findings.push(judge_space(space.free_bytes, "disk")),
+    match Space::for_path(dir) {
+        Ok(space) => findings.push(check_free_space(space.free_bytes, "disk")),
         Err(error) => findings.push(Finding::problem(format!(
             "failed to determine free disk space: {error}"
         ))),
     }
-    findings.push(judge_syncs(dir));
+    findings.push(check_sync_latency(dir));
     if DataDir::is_in_use(dir) {
-        findings.push(Finding::fine(
+        findings.push(Finding::ok(
             "the data directory is in use, so its files were not checked; run `levada doctor --endpoint URL` to check the running node",
         ));
     } else {
         match MasterKeys::cipher(keys, node.encryption.as_ref()) {
-            Ok(cipher) => findings.extend(judge_files(dir, cipher)),
+            Ok(cipher) => findings.extend(check_files(dir, cipher)),
             Err(error) => findings.push(Finding::problem(format!("{}: {error}", dir.display()))),
         }
     }
@@ -144,31 +144,31 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
 }
 
 /// Reports whether the directory is encrypted.
-fn judge_encryption(node: &NodeFile) -> Finding {
+fn check_encryption(node: &NodeFile) -> Finding {
     match &node.encryption {
-        None => Finding::note(IN_CLEAR),
-        Some(key) => Finding::fine(format!(
+        None => Finding::note(UNENCRYPTED_NOTICE),
+        Some(key) => Finding::ok(format!(
             "data is encrypted with the master key {}. Keep a copy of the key elsewhere: the data and its backups cannot be read without it",
             key.master
         )),
     }
 }
 
-fn judge_node(node: &NodeFile) -> Finding {
+fn check_node(node: &NodeFile) -> Finding {
     let id = NodeId(node.node_id);
     let Some(cluster) = node.cluster_id else {
-        return Finding::fine(format!("{id} has not joined a cluster yet"));
+        return Finding::ok(format!("{id} has not joined a cluster yet"));
     };
     match serde_json::from_str::<Membership>(&node.members) {
         Ok(Membership {
             removed_at: Some(at),
             ..
-        }) => Finding::problem(removal::farewell(id, at)),
+        }) => Finding::problem(removal::removal_message(id, at)),
         Ok(Membership {
             fenced: Some(fenced),
             ..
         }) => Finding::problem(rejoin::waiting_message(&fenced)),
-        Ok(membership) => Finding::fine(format!(
+        Ok(membership) => Finding::ok(format!(
             "{id} of cluster {cluster:016x}, {} members, {} partitions",
             membership.members.len(),
             membership.partitions
@@ -180,7 +180,7 @@ fn judge_node(node: &NodeFile) -> Finding {
 }
 
 /// Times synced writes like those that a node performs for every message. The test file is deleted afterwards.
-fn judge_syncs(dir: &Path) -> Finding {
+fn check_sync_latency(dir: &Path) -> Finding {
     let path = dir.join(format!("doctor-{}.tmp", std::process::id()));
     let timed = time_syncs(&path);
     // A failure only leaves a small unused file behind.
@@ -192,20 +192,20 @@ fn judge_syncs(dir: &Path) -> Finding {
         )),
         Ok(mut times) => {
             times.sort_unstable();
-            let (middle, longest) = (times[times.len() / 2], times[times.len() - 1]);
-            let said = format!(
-                "fsync latency: median {:.1} ms, slowest of {SYNCS} samples {:.1} ms",
-                middle.as_secs_f64() * 1e3,
+            let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
+            let message = format!(
+                "fsync latency: median {:.1} ms, slowest of {SYNC_SAMPLES} samples {:.1} ms",
+                median.as_secs_f64() * 1e3,
                 longest.as_secs_f64() * 1e3
             );
-            if middle > SYNC_UNFIT {
-                Finding::problem(format!("{said}; this disk is too slow to run a node"))
-            } else if middle > SYNC_SLOW {
+            if median > SYNC_TOO_SLOW {
+                Finding::problem(format!("{message}; this disk is too slow to run a node"))
+            } else if median > SYNC_SLOW {
                 Finding::warning(format!(
-                    "{said}; every send waits for an fsync, so a faster disk would reduce latency"
+                    "{message}; every send waits for an fsync, so a faster disk would reduce latency"
                 ))
             } else {
-                Finding::fine(said)
+                Finding::ok(message)
             }
         }
     }
@@ -214,7 +214,7 @@ fn judge_syncs(dir: &Path) -> Finding {
 fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
     let mut file = std::fs::File::create(path)?;
     let bytes = [0x5a; SYNC_BYTES];
-    (0..SYNCS)
+    (0..SYNC_SAMPLES)
         .map(|_| {
             let started = Instant::now();
             file.write_all(&bytes)?;
@@ -225,10 +225,10 @@ fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
 }
 
 /// Temporary copies of the stores that cannot be opened read-only; deleted on drop.
-struct Copies(PathBuf);
+struct TemporaryCopies(PathBuf);
 
-impl Copies {
-    fn of(dir: &Path, store_dirs: &[&Path]) -> io::Result<Self> {
+impl TemporaryCopies {
+    fn new(dir: &Path, store_dirs: &[&Path]) -> io::Result<Self> {
         let mut name = dir.as_os_str().to_owned();
         name.push(format!(".doctor-{}", std::process::id()));
         let copies = Self(PathBuf::from(name));
@@ -243,7 +243,7 @@ impl Copies {
     }
 }
 
-impl Drop for Copies {
+impl Drop for TemporaryCopies {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
             tracing::warn!(path = %self.0.display(), %error, "failed to delete a temporary copy");
@@ -265,9 +265,9 @@ fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn judge_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
+fn check_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
     let [log, block_dir, checkpoints] = DataDir::store_dirs(dir);
-    let copies = match Copies::of(dir, &[&log, &checkpoints]) {
+    let copies = match TemporaryCopies::new(dir, &[&log, &checkpoints]) {
         Ok(copies) => copies,
         Err(error) => {
             return vec![Finding::warning(format!(
@@ -289,15 +289,15 @@ fn judge_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
         Ok(log) => log,
         Err(error) => return vec![Finding::problem(error.to_string())],
     };
-    let partitions = held_by(&log);
-    let mut findings = vec![Finding::fine(format!(
+    let partitions = stored_partitions(&log);
+    let mut findings = vec![Finding::ok(format!(
         "the Raft log contains {} partitions",
         partitions.len()
     ))];
     match CheckpointStore::open(&checkpoints) {
         Ok(checkpoints) => {
             let checkpoints = checkpoints.with_cipher(cipher);
-            findings.extend(judge_checkpoints(&log, &checkpoints, &blocks));
+            findings.extend(check_checkpoints(&log, &checkpoints, &blocks));
         }
         Err(error) => findings.push(Finding::problem(error.to_string())),
     }
@@ -305,59 +305,62 @@ fn judge_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
 }
 
 /// The partitions that have a replica in the log, excluding the tombstones of removed replicas.
-fn held_by(log: &LogStore) -> Vec<PartitionId> {
+fn stored_partitions(log: &LogStore) -> Vec<PartitionId> {
     let mut partitions = log.partitions();
     partitions.retain(|partition| !levada_replica::is_tombstone(*partition));
     partitions
 }
 
-fn judge_checkpoints(
+fn check_checkpoints(
     log: &LogStore,
     checkpoints: &CheckpointStore,
     blocks: &VerifiedBlocks,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let (mut saved, mut named) = (0, BTreeSet::new());
-    for partition in held_by(log) {
-        match checkpoints.load_reaching(partition, log.floor(partition)) {
+    let (mut saved, mut referenced) = (0, BTreeSet::new());
+    for partition in stored_partitions(log) {
+        match checkpoints.load_for_log(partition, log.floor(partition)) {
             Ok(None) => {}
             Ok(Some(checkpoint)) => match Partition::restore(partition, checkpoint.rows) {
                 Ok(state) => {
                     saved += 1;
-                    named.extend(block_ids(partition, &state));
+                    referenced.extend(block_ids(partition, &state));
                 }
                 Err(error) => findings.push(Finding::problem(format!(
-                    "the checkpoint of {partition} cannot be read: {error}; {REFILL}"
+                    "the checkpoint of {partition} cannot be read: {error}; {RECOVERY_ADVICE}"
                 ))),
             },
             Err(error) => findings.push(Finding::problem(error.to_string())),
         }
     }
-    let damaged = blocks.damaged.iter().filter(|(id, _)| named.contains(id));
+    let damaged = blocks
+        .damaged
+        .iter()
+        .filter(|(id, _)| referenced.contains(id));
     for (_, what) in damaged {
         findings.push(Finding::problem(format!(
             "{what}; a cluster repairs the block from another replica when it is read; restore a single node from a backup"
         )));
     }
     let is_damaged = |id: &BlockId| blocks.damaged.iter().any(|(damaged, _)| damaged == id);
-    let lost = named
+    let lost = referenced
         .iter()
-        .filter(|id| !blocks.whole.contains(id) && !is_damaged(id));
+        .filter(|id| !blocks.intact.contains(id) && !is_damaged(id));
     let lost = lost.count();
     if lost > 0 {
         findings.push(Finding::problem(format!(
-            "{lost} data blocks referenced by checkpoints are missing; {REFILL}"
+            "{lost} data blocks referenced by checkpoints are missing; {RECOVERY_ADVICE}"
         )));
     }
-    findings.push(Finding::fine(format!(
+    findings.push(Finding::ok(format!(
         "{saved} partitions have checkpoints, which reference {} data blocks; {} blocks are intact",
-        named.len(),
-        blocks.whole.len()
+        referenced.len(),
+        blocks.intact.len()
     )));
     findings
 }
 
-const REFILL: &str = "in a cluster, move the data directory aside and restart with an empty one; restore a single node from a backup";
+const RECOVERY_ADVICE: &str = "in a cluster, move the data directory aside and restart with an empty one; restore a single node from a backup";
 
 fn block_ids(partition: PartitionId, state: &Partition) -> Vec<BlockId> {
     let blocks = state.blocks().into_iter();
@@ -386,10 +389,10 @@ mod tests {
 
     #[test]
     fn free_space_thresholds_determine_severity() {
-        let severity = |free| judge_space(free, "disk").severity;
+        let severity = |free| check_free_space(free, "disk").severity;
         assert_eq!(severity(FREE_SPACE_RESERVE_BYTES - 1), Severity::Problem);
         assert_eq!(severity(FREE_SPACE_LOW_BYTES - 1), Severity::Warning);
-        assert_eq!(severity(FREE_SPACE_LOW_BYTES), Severity::Fine);
+        assert_eq!(severity(FREE_SPACE_LOW_BYTES), Severity::Ok);
     }
 
     #[test]

@@ -18,7 +18,7 @@ const UP_CHECKS_MIN: u32 = 3;
 /// A new leader retains a partition for at least this many checks.
 const LEADER_CHECKS_MIN: u32 = 2;
 /// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
-const HANDED_OVER_AT_ONCE: usize = 4;
+const TRANSFERS_PER_CHECK_MAX: usize = 4;
 
 /// Runs until the node stops.
 pub async fn balance_leaders(router: Router) {
@@ -40,8 +40,8 @@ pub async fn balance_leaders(router: Router) {
         if router.is_leaving() {
             return;
         }
-        router.replicas().set_passive(router.passive());
-        let mut leader_groups = router.hosted();
+        router.replicas().set_passive(router.ineligible_leaders());
+        let mut leader_groups = router.local_groups();
         leader_groups.retain(|group| group.is_leader());
         checks_as_leader = leader_groups
             .iter()
@@ -55,14 +55,14 @@ pub async fn balance_leaders(router: Router) {
             })
             .collect();
         // The previous leader may be full or stopping, which this node learns only from its next probe.
-        let is_passive = router.passive().contains(&router.node());
+        let is_ineligible = router.ineligible_leaders().contains(&router.node());
         leader_groups
-            .retain(|group| is_passive || checks_as_leader[&group.id()] >= LEADER_CHECKS_MIN);
+            .retain(|group| is_ineligible || checks_as_leader[&group.id()] >= LEADER_CHECKS_MIN);
         let is_isolated = router.members().isolated().contains(&router.node());
         let limit = if router.is_disk_full() || is_isolated {
             leader_groups.len()
         } else {
-            HANDED_OVER_AT_ONCE
+            TRANSFERS_PER_CHECK_MAX
         };
         let due = leader_groups
             .iter()
@@ -80,21 +80,21 @@ fn successor(router: &Router, group: &Group, checks_up: &BTreeMap<NodeId, u32>) 
     if preferred == router.node() {
         return None;
     }
-    let is_well = checks_up
+    let is_healthy = checks_up
         .get(&preferred)
         .is_some_and(|checks| *checks >= UP_CHECKS_MIN);
-    if is_well && leader_transfer::can_lead(router, group, preferred).is_ok() {
+    if is_healthy && leader_transfer::can_lead(router, group, preferred).is_ok() {
         return Some(preferred);
     }
     // An ineligible leader does not wait for the preferred leader.
-    let passive = router.passive();
-    if !passive.contains(&router.node()) {
+    let ineligible = router.ineligible_leaders();
+    if !ineligible.contains(&router.node()) {
         return None;
     }
     // Transfer only to nodes that will remain voters. A node that is being removed would transfer the leadership back,
     // and the membership change would never finish.
-    let set = router.set_of(group.id());
-    let may_lead = |node: &NodeId| !passive.contains(node) && set.contains(node);
+    let set = router.replica_set(group.id());
+    let may_lead = |node: &NodeId| !ineligible.contains(node) && set.contains(node);
     leader_transfer::successors(router, group)
         .into_iter()
         .find(|node| may_lead(node) && leader_transfer::can_lead(router, group, *node).is_ok())

@@ -15,11 +15,11 @@ const LAG_MAX: u64 = 64;
 /// Timeout of the request that makes a leader start a transfer.
 const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a leader that is shutting down waits for another node to take over a partition.
-const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(3);
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long each attempt of a transfer waits for the current leader to change, and then for the next one.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transfer is requested again if a concurrent transfer or election makes another node the leader.
-const HAND_OVER_ATTEMPTS_MAX: usize = 3;
+const TRANSFER_ATTEMPTS_MAX: usize = 3;
 
 /// On the leader: checks that `node` could lead the partition now. The error gives the reason why not.
 pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(), String> {
@@ -64,7 +64,7 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
 /// eligible leaders, then those with the least lag.
 pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
     let status = group.status();
-    let passive = router.passive();
+    let ineligible = router.ineligible_leaders();
     let mut successors: Vec<NodeId> = status
         .voters
         .iter()
@@ -72,12 +72,12 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
         .filter(|n| *n != router.node() && router.members().state(*n) == Some(PeerState::Up))
         .collect();
     // A voter that is about to be removed would have to transfer the leadership again.
-    let set = router.set_of(group.id());
+    let set = router.replica_set(group.id());
     successors.sort_by_key(|n| {
         let matched = status.matched.get(n).copied().unwrap_or(0);
         (
             !set.contains(n),
-            passive.contains(n),
+            ineligible.contains(n),
             std::cmp::Reverse(matched),
         )
     });
@@ -86,29 +86,33 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
 
 /// Transfers all of this node's leaderships to members that are up. Returns the number of partitions whose leader has
 /// changed.
-pub async fn hand_all_over(router: &Router) -> usize {
-    let hosted = router.hosted();
-    let leader_groups = hosted.iter().filter(|group| group.is_leader());
-    let handed = leader_groups.map(|group| async move {
+pub async fn transfer_all_leadership(router: &Router) -> usize {
+    let local_groups = router.local_groups();
+    let leader_groups = local_groups.iter().filter(|group| group.is_leader());
+    let transfers = leader_groups.map(|group| async move {
         let Some(successor) = successors(router, group).into_iter().next() else {
             return false;
         };
         group.transfer_leader(successor).await;
         // After a timeout, the other members elect a leader by themselves.
         let changed = group.leader_changed(Some(router.node()));
-        tokio::time::timeout(TAKE_OVER_TIMEOUT, changed)
+        tokio::time::timeout(STEP_DOWN_TIMEOUT, changed)
             .await
             .is_ok()
     });
-    let handed = futures::future::join_all(handed).await;
-    handed.into_iter().filter(|taken| *taken).count()
+    let transfers = futures::future::join_all(transfers).await;
+    transfers.into_iter().filter(|taken| *taken).count()
 }
 
 /// Transfers a partition's leadership to `to`, from whichever node has it. Returns when this node knows the new leader.
-pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Result<(), String> {
+pub(crate) async fn transfer_leadership(
+    router: &Router,
+    route: &Route,
+    to: NodeId,
+) -> Result<(), String> {
     let partition = route.partition();
     let mut leader = wait_for_leader(route).await?;
-    for _ in 0..HAND_OVER_ATTEMPTS_MAX {
+    for _ in 0..TRANSFER_ATTEMPTS_MAX {
         let requested = match route.group() {
             _ if leader == to => break,
             Some(group) if leader == router.node() => start_transfer(router, &group, to).await,
@@ -119,7 +123,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
             return requested;
         }
         let changed = route.leader_changed(Some(leader));
-        if tokio::time::timeout(HAND_OVER_TIMEOUT, changed)
+        if tokio::time::timeout(TRANSFER_TIMEOUT, changed)
             .await
             .is_err()
         {
@@ -137,7 +141,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
 
 /// A partition has no leader for a moment during every transfer, including those of the automatic balancing.
 async fn wait_for_leader(route: &Route) -> Result<NodeId, String> {
-    let elected = tokio::time::timeout(HAND_OVER_TIMEOUT, route.leader_changed(None)).await;
+    let elected = tokio::time::timeout(TRANSFER_TIMEOUT, route.leader_changed(None)).await;
     elected.ok().flatten().ok_or_else(|| {
         format!(
             "{} currently has no leader; check that a majority of its nodes are running",
@@ -162,18 +166,20 @@ async fn request_transfer(
         .members()
         .peer(leader)
         .ok_or_else(|| format!("the leader {leader} is no longer a cluster member"))?;
-    let body = proto::HandOverRequest { to: to.0 }.encode_to_vec().into();
+    let body = proto::TransferLeaderRequest { to: to.0 }
+        .encode_to_vec()
+        .into();
     let reply = peer
         .call(
             Class::Request,
-            method::HAND_OVER,
+            method::TRANSFER_LEADER,
             partition.0,
             body,
             RPC_TIMEOUT,
         )
         .await
         .map_err(|e| format!("the request to the leader {leader} failed: {e}"))?;
-    let reply = proto::HandOverReply::decode(reply)
+    let reply = proto::TransferLeaderReply::decode(reply)
         .map_err(|e| format!("invalid response from {leader}: {e}"))?;
     if reply.error.is_empty() {
         Ok(())
@@ -187,7 +193,7 @@ pub(crate) async fn handle_transfer_leader(
     router: &Router,
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = proto::HandOverRequest::decode(peer_request.body).map_err(malformed)?;
+    let request = proto::TransferLeaderRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
     let error = match router.route(partition).and_then(|r| r.leader_group()) {
         Some(group) => start_transfer(router, &group, NodeId(request.to))
@@ -198,7 +204,7 @@ pub(crate) async fn handle_transfer_leader(
             router.node()
         )),
     };
-    let reply = proto::HandOverReply {
+    let reply = proto::TransferLeaderReply {
         error: error.unwrap_or_default(),
     };
     Ok(reply.encode_to_vec().into())

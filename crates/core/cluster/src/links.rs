@@ -16,7 +16,7 @@ use crate::bootstrap::Bootstrap;
 /// candidate may lack an entry, or the lease of a silent leader may still be valid. After that only the usual election
 /// timeouts apply.
 const ELECTION_ATTEMPTS_MAX: usize = 12;
-const ELECTION_PAUSE: Duration = Duration::from_millis(100);
+const ELECTION_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Interval at which to check whether the Raft groups have removed a former member.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -78,7 +78,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
 
 fn is_in_a_group(router: &Router, address: &str) -> bool {
     router
-        .hosted()
+        .local_groups()
         .iter()
         .any(|group| group.status().addresses.values().any(|at| at == address))
 }
@@ -97,8 +97,8 @@ async fn watch_peer(router: Router, address: String) {
         {
             match now {
                 PeerState::Refused => router.replicas().peer_died(node, attempts).await,
-                PeerState::Silent => router.replicas().peer_fell_silent(node, attempts).await,
-                PeerState::Up => router.replicas().peer_lives(node).await,
+                PeerState::Silent => router.replicas().peer_unresponsive(node, attempts).await,
+                PeerState::Up => router.replicas().peer_recovered(node).await,
                 PeerState::Connecting | PeerState::Unreachable => {}
             }
         }
@@ -106,7 +106,7 @@ async fn watch_peer(router: Router, address: String) {
         let missing = matches!(now, PeerState::Refused | PeerState::Silent);
         attempts = if missing { attempts + 1 } else { 0 };
         let changed = if missing && attempts < ELECTION_ATTEMPTS_MAX {
-            tokio::time::timeout(ELECTION_PAUSE, state.changed())
+            tokio::time::timeout(ELECTION_RETRY_DELAY, state.changed())
                 .await
                 .unwrap_or(Ok(()))
         } else {

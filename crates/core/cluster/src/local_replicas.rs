@@ -13,7 +13,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_placement::REPLICATION_FACTOR;
 use levada_replica::Group;
-use levada_router::{PeerRequest, Route, Router, drive, method, proto, ship, watch_health};
+use levada_router::{
+    PeerRequest, Route, Router, handle_partition_events, method, proto, run_transfers, watch_health,
+};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -41,7 +43,7 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
     spawn(supervisor.run(
         "partition-events",
         task_input(),
-        |(router, route, group)| drive(router, route, group),
+        |(router, route, group)| handle_partition_events(router, route, group),
     ));
     spawn(supervisor.run(
         "partition-configuration",
@@ -50,7 +52,7 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
     ));
     spawn(
         supervisor.run("transfers", task_input(), |(router, route, group)| {
-            ship(router, route, group)
+            run_transfers(router, route, group)
         }),
     );
     for index in 0..router.replica_tasks().len() {

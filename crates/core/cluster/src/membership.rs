@@ -10,7 +10,7 @@ use std::time::Duration;
 use levada_engine::proto::{
     ChangeMembers, Done, MembersChange, MembersChangeKind as Kind, catalog, change_members,
 };
-use levada_placement::Watch;
+use levada_placement::LoadBalancer;
 use levada_router::Router;
 use levada_types::{NodeId, PartitionId};
 
@@ -27,9 +27,9 @@ const ITERATIONS_PER_LOAD_CHECK: u32 = 40;
 const ITERATIONS_PER_RETRY: u32 = 8;
 
 /// Runs until the process ends.
-pub async fn see_changes_through(cluster: Cluster) {
+pub async fn drive_membership_changes(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut idle_with, mut iterations, mut loads) = (None, 0_u32, Watch::default());
+    let (mut idle_with, mut iterations, mut balancer) = (None, 0_u32, LoadBalancer::default());
     // While idle: some replicas should move, but cannot for now.
     let mut is_blocked = false;
     loop {
@@ -54,22 +54,22 @@ pub async fn see_changes_through(cluster: Cluster) {
         if found.is_none() && idle_with == inputs {
             iterations = iterations.wrapping_add(1);
             if iterations.is_multiple_of(ITERATIONS_PER_LOAD_CHECK) {
-                replica_placement::balance_load(&router, &mut loads).await;
+                replica_placement::balance_load(&router, &mut balancer).await;
             }
             if !(is_blocked && iterations.is_multiple_of(ITERATIONS_PER_RETRY)) {
                 continue;
             }
         }
-        let plan = replica_placement::plan_of(&cluster);
+        let plan = replica_placement::placement_plan(&cluster);
         is_blocked = plan
             .as_ref()
-            .is_some_and(|plan| plan.uses_unhealthy_member() || plan.unfinished().is_some());
+            .is_some_and(|plan| plan.uses_unhealthy_member() || plan.pending_work().is_some());
         if found.is_none() && plan.is_none() {
             idle_with = inputs;
             continue;
         }
         let report = report::gather(&cluster).await;
-        idle_with = inputs.filter(|_| report.unfinished().is_none());
+        idle_with = inputs.filter(|_| report.pending_work().is_none());
         if let Some(plan) = plan.filter(|_| idle_with.is_none()) {
             replica_placement::step(&router, plan, &report).await;
         }
@@ -77,7 +77,7 @@ pub async fn see_changes_through(cluster: Cluster) {
             continue;
         };
         let Some(step) = next_step(&change, &report) else {
-            tracing::debug!(left = ?report.unfinished(), members = ?report.members.keys(), "waiting to continue the membership change");
+            tracing::debug!(left = ?report.pending_work(), members = ?report.members.keys(), "waiting to continue the membership change");
             continue;
         };
         tracing::info!(?step, "starting the next step of the membership change");
@@ -112,10 +112,10 @@ pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String
 
 /// Updates the router's member list from the catalog, or records that this node was removed.
 pub(crate) fn adopt_members(router: &Router, state: &State) {
-    let left = router
+    let removed_at = router
         .catalog()
         .read(|catalog| catalog.former_member(router.node()).map(|me| me.removed_at));
-    if let Some(at) = left {
+    if let Some(at) = removed_at {
         state.removed.send_replace(Some(at));
         return;
     }
@@ -132,19 +132,19 @@ fn next_step(change: &MembersChange, report: &ClusterReport) -> Option<change_me
     let node = NodeId(change.node);
     let finish = || Some(change_members::Kind::Finish(Done {}));
     match change.kind() {
-        Kind::Remove if !change.taken_out => {
+        Kind::Remove if !change.removed => {
             let out_of_all = (1..report.partition_count).all(|number| {
                 let partition = PartitionId(u32::try_from(number).unwrap_or(u32::MAX));
                 report.partitions.get(&partition).is_some_and(|p| {
                     p.settled && !p.voters.contains(&node) && !p.learners.contains(&node)
                 })
             });
-            out_of_all.then_some(change_members::Kind::TakenOut(node.0))
+            out_of_all.then_some(change_members::Kind::Removed(node.0))
         }
         Kind::Add if change.node == 0 => None,
         Kind::Replace if report.members.contains_key(&node) => None,
         Kind::Add | Kind::Remove | Kind::Replace | Kind::Unspecified => {
-            report.unfinished().is_none().then(finish)?
+            report.pending_work().is_none().then(finish)?
         }
     }
 }
@@ -185,7 +185,7 @@ mod tests {
         MembersChange {
             kind: kind as i32,
             node,
-            taken_out,
+            removed: taken_out,
             ..MembersChange::default()
         }
     }
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(next_step(&removing, &report(all, [all, all])), None);
         assert_eq!(
             next_step(&removing, &report(all, [all, &[1, 2]])),
-            Some(change_members::Kind::TakenOut(3))
+            Some(change_members::Kind::Removed(3))
         );
         let taken = change(Kind::Remove, 3, true);
         assert_eq!(next_step(&taken, &report(&[1, 2], [all, &[1, 2]])), None);
@@ -211,9 +211,9 @@ mod tests {
             next_step(&change(Kind::Add, 0, false), &report(two, [two, two])),
             None
         );
-        let come = change(Kind::Add, 2, false);
-        assert_eq!(next_step(&come, &report(two, [two, &[1]])), None);
-        assert!(next_step(&come, &report(two, [two, two])).is_some());
+        let joined = change(Kind::Add, 2, false);
+        assert_eq!(next_step(&joined, &report(two, [two, &[1]])), None);
+        assert!(next_step(&joined, &report(two, [two, two])).is_some());
         let replaced = change(Kind::Replace, 2, false);
         assert_eq!(next_step(&replaced, &report(two, [two, two])), None);
         let three: &[u64] = &[1, 3];

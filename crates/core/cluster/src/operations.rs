@@ -32,7 +32,7 @@ const MEMBERS_MAX: usize = 15;
 const CATCH_UP_ATTEMPTS_MAX: usize = 3;
 /// How long an operation waits for partitions without a leader, and how often it checks them.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
-const SETTLE_PAUSE: Duration = Duration::from_millis(200);
+const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Why an operation failed. Each message includes a remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -45,7 +45,7 @@ pub enum OperationError {
     #[error(
         "another operation changed the cluster membership at the same time; check `levada cluster status` and try again"
     )]
-    Raced,
+    Conflict,
     /// The operation refers to something that does not exist.
     #[error("{0}")]
     Unknown(String),
@@ -97,7 +97,7 @@ impl Operator {
         if router.members().stalled().contains(&to) {
             return rejected(format!("the disk of {to} has stalled; choose another node"));
         }
-        if router.passive().contains(&to) {
+        if router.ineligible_leaders().contains(&to) {
             return rejected(format!(
                 "{to} cannot become a leader because it is drained or being removed; run `levada cluster undrain {to}` first, or choose another node"
             ));
@@ -106,7 +106,7 @@ impl Operator {
             partition: partition.0,
             node: to.0,
         };
-        let set = router.set_of(partition);
+        let set = router.replica_set(partition);
         if !set.contains(&to) {
             let names: Vec<String> = set.iter().map(ToString::to_string).collect();
             return rejected(format!(
@@ -114,7 +114,7 @@ impl Operator {
                 names.join(", ")
             ));
         }
-        leader_transfer::hand_over(router, &route, to)
+        leader_transfer::transfer_leadership(router, &route, to)
             .await
             .map_err(OperationError::Rejected)?;
         self.change(version, change_members::Kind::SetLeader(preference))
@@ -135,7 +135,7 @@ impl Operator {
     /// not stop, it regains them within seconds.
     #[boxed]
     pub async fn step_down(&self) -> usize {
-        leader_transfer::hand_all_over(&self.cluster.router).await
+        leader_transfer::transfer_all_leadership(&self.cluster.router).await
     }
 
     /// Drains a node, so that it leads no partition, or undrains it.
@@ -145,9 +145,9 @@ impl Operator {
         let node = self.member(node)?;
         let router = &self.cluster.router;
         if draining {
-            let passive = router.passive();
+            let ineligible = router.ineligible_leaders();
             let up = self.report().await.up();
-            if !up.iter().any(|n| *n != node && !passive.contains(n)) {
+            if !up.iter().any(|n| *n != node && !ineligible.contains(n)) {
                 return rejected(format!(
                     "cannot drain {node}: no other running member can take over leadership; start or undrain another member first"
                 ));
@@ -171,7 +171,7 @@ impl Operator {
         if router
             .members()
             .address(router.node())
-            .is_none_or(|own| own.is_empty())
+            .is_none_or(|local_address| local_address.is_empty())
         {
             return rejected(
                 "cannot add a member to a standalone node (peers.listen is not set). To convert the node to a cluster, run `levada backup`, then `levada restore --peers-address HOST:PORT`".into(),
@@ -191,7 +191,7 @@ impl Operator {
         if let Some(hello) = self.bootstrap.hello(address).await
             && hello.cluster != 0
         {
-            let whose = if hello.cluster == router.members().cluster() {
+            let owner = if hello.cluster == router.members().cluster() {
                 "this cluster under another address; start it with the address that `levada cluster status` lists".to_owned()
             } else {
                 format!(
@@ -199,9 +199,9 @@ impl Operator {
                     hello.cluster
                 )
             };
-            return rejected(format!("the node at {address} already belongs to {whose}"));
+            return rejected(format!("the node at {address} already belongs to {owner}"));
         }
-        self.expect_no_change(&self.settled_report().await)?;
+        self.ensure_no_change(&self.settled_report().await)?;
         self.change(version, change_members::Kind::Expect(address.to_owned()))
             .await
     }
@@ -223,11 +223,11 @@ impl Operator {
                 "{node} cannot remove itself; use --endpoint to send the request to another member"
             ));
         }
-        expect_majority_without(&report, node)?;
+        ensure_majority_without(&report, node)?;
         if !self.is_joining(node) {
-            self.expect_removable(&report, node)?;
+            self.ensure_removable(&report, node)?;
         }
-        self.change(version, change_members::Kind::TakeOut(node.0))
+        self.change(version, change_members::Kind::StartRemoval(node.0))
             .await?;
         Ok(node)
     }
@@ -244,8 +244,8 @@ impl Operator {
                 "cannot replace {node}: it is the only member, so all data would be lost. Add a second node first, or create a backup"
             ));
         }
-        expect_majority_without(&report, node)?;
-        self.expect_removable(&report, node)?;
+        ensure_majority_without(&report, node)?;
+        self.ensure_removable(&report, node)?;
         self.change(version, change_members::Kind::Replace(node.0))
             .await?;
         Ok(node)
@@ -254,7 +254,7 @@ impl Operator {
     /// Increases the number of partitions to `count`, which excludes the catalog. Queues that are created afterwards
     /// can use the new partitions. Returns the previous count.
     #[boxed]
-    pub async fn raise_partitions(&self, count: u32) -> Outcome<u32> {
+    pub async fn increase_partitions(&self, count: u32) -> Outcome<u32> {
         let version = self.members_version().await?;
         let router = &self.cluster.router;
         let known = u32::try_from(router.partition_count()).unwrap_or(u32::MAX);
@@ -270,7 +270,7 @@ impl Operator {
                 PARTITIONS_MAX - 1
             ));
         }
-        self.expect_no_change(&self.settled_report().await)?;
+        self.ensure_no_change(&self.settled_report().await)?;
         self.change(
             version,
             replica_placement::place_new_partitions(router, count + 1),
@@ -310,10 +310,10 @@ impl Operator {
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
             let report = self.report().await;
-            if report.unfinished().is_none() || Instant::now() > deadline {
+            if report.pending_work().is_none() || Instant::now() > deadline {
                 return report;
             }
-            tokio::time::sleep(SETTLE_PAUSE).await;
+            tokio::time::sleep(SETTLE_POLL_INTERVAL).await;
         }
     }
 
@@ -328,30 +328,30 @@ impl Operator {
     }
 
     /// Fails while a membership change or an upgrade is in progress, or a partition is not settled.
-    fn expect_no_change(&self, report: &ClusterReport) -> Outcome<()> {
-        self.expect_no_operation(report)?;
-        Self::expect_settled(report)
+    fn ensure_no_change(&self, report: &ClusterReport) -> Outcome<()> {
+        self.ensure_no_operation(report)?;
+        Self::ensure_settled(report)
     }
 
     /// Like [`Self::ensure_no_change`], but a dead member can be removed or replaced while its partitions are being
     /// repaired.
-    fn expect_removable(&self, report: &ClusterReport, node: NodeId) -> Outcome<()> {
+    fn ensure_removable(&self, report: &ClusterReport, node: NodeId) -> Outcome<()> {
         let all_have_leaders = report.partitions.len() == report.partition_count;
         if all_have_leaders && self.cluster.state.health.dead().contains(&node) {
-            return self.expect_no_operation(report);
+            return self.ensure_no_operation(report);
         }
-        self.expect_no_change(report)
+        self.ensure_no_change(report)
     }
 
-    fn expect_no_operation(&self, report: &ClusterReport) -> Outcome<()> {
+    fn ensure_no_operation(&self, report: &ClusterReport) -> Outcome<()> {
         if let Some(change) = self.current_change() {
-            return rejected(under_way(&change));
+            return rejected(in_progress_message(&change));
         }
-        expect_same_release(report)
+        ensure_same_release(report)
     }
 
-    fn expect_settled(report: &ClusterReport) -> Outcome<()> {
-        match report.unfinished() {
+    fn ensure_settled(report: &ClusterReport) -> Outcome<()> {
+        match report.pending_work() {
             None => Ok(()),
             Some(what) => rejected(format!(
                 "{what}; wait until `levada doctor` reports no problems, then try again"
@@ -392,14 +392,14 @@ impl Operator {
             return Ok(());
         };
         rejected(match error {
-            CatalogError::Changed => return Err(OperationError::Raced),
+            CatalogError::Changed => return Err(OperationError::Conflict),
             CatalogError::ChangeUnderWay => self.current_change().map_or_else(
                 || "another membership change is in progress; try again when it has finished".into(),
-                |change| under_way(&change),
+                |change| in_progress_message(&change),
             ),
             CatalogError::NoSuchChange => self.current_change().map_or_else(
                 || "no membership change is in progress".into(),
-                |change| format!("the membership change can no longer be cancelled because a node has already joined or left: {}", under_way(&change)),
+                |change| format!("the membership change can no longer be cancelled because a node has already joined or left: {}", in_progress_message(&change)),
             ),
             CatalogError::NoSuchMember => "the node is no longer a cluster member".into(),
             CatalogError::AlreadyMember => "a cluster member already has this address".into(),
@@ -409,14 +409,14 @@ impl Operator {
 }
 
 /// Fails if a member has another version or supports another format. Two builds can share a version number.
-fn expect_same_release(report: &ClusterReport) -> Outcome<()> {
-    let own = report::own_version();
+fn ensure_same_release(report: &ClusterReport) -> Outcome<()> {
+    let local_version = report::node_version();
     for (node, other) in &report.members {
         if let Ok(other) = other
-            && (other.version != own || other.format != FORMAT)
+            && (other.version != local_version || other.format != FORMAT)
         {
             return rejected(format!(
-                "{node} runs version {} (format {}) but this node runs {own} (format {FORMAT}); finish the upgrade first",
+                "{node} runs version {} (format {}) but this node runs {local_version} (format {FORMAT}); finish the upgrade first",
                 other.version, other.format
             ));
         }
@@ -425,7 +425,7 @@ fn expect_same_release(report: &ClusterReport) -> Outcome<()> {
 }
 
 /// Fails if some partition would have no reachable majority without the node, or could not commit its removal.
-fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> {
+fn ensure_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> {
     let members: BTreeSet<NodeId> = report.members.keys().copied().collect();
     let up = report.up();
     // With more than [`REPLICATION_FACTOR`] members, a removed replica is replaced on another member.
@@ -434,18 +434,18 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             && up.iter().any(|n| *n != node && !voters.contains(n))
     };
     let voters_of_all = report.partitions.values().map(|p| &p.voters);
-    let all_of_few = Some(&members).filter(|m| m.len() <= CATALOG_VOTERS_MAX);
+    let small_cluster = Some(&members).filter(|m| m.len() <= CATALOG_VOTERS_MAX);
     for voters in voters_of_all
-        .chain(all_of_few)
+        .chain(small_cluster)
         .filter(|v| v.contains(&node))
     {
         let reachable = voters.intersection(&up).count();
         let others = reachable - usize::from(up.contains(&node));
         let remaining = voters.len() - 1 + usize::from(is_replaced(voters));
-        let have = others + usize::from(is_replaced(voters));
+        let remaining_reachable = others + usize::from(is_replaced(voters));
         let needed = remaining / 2 + 1;
         // The change itself needs a majority of the current voters, which includes the node if it is reachable.
-        if have >= needed && reachable > voters.len() / 2 {
+        if remaining_reachable >= needed && reachable > voters.len() / 2 {
             continue;
         }
         let down: Vec<String> = voters
@@ -453,7 +453,7 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             .filter(|n| !up.contains(n) && **n != node)
             .map(ToString::to_string)
             .collect();
-        if have >= needed {
+        if remaining_reachable >= needed {
             return rejected(format!(
                 "only {reachable} of the {} voters of a partition on {node} are reachable, so they cannot agree on its removal; bring {} back online first",
                 voters.len(),
@@ -461,14 +461,14 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             ));
         }
         return rejected(format!(
-            "without {node}, only {have} of {remaining} members would be reachable, but a majority requires {needed}; bring {} back online first, or remove the unreachable member instead",
+            "without {node}, only {remaining_reachable} of {remaining} members would be reachable, but a majority requires {needed}; bring {} back online first, or remove the unreachable member instead",
             down.join(", ")
         ));
     }
     Ok(())
 }
 
-fn under_way(change: &MembersChange) -> String {
+fn in_progress_message(change: &MembersChange) -> String {
     let (node, address) = (NodeId(change.node), &change.address);
     match change.kind() {
         MembersChangeKind::Add if change.node == 0 => format!(
@@ -488,8 +488,8 @@ fn under_way(change: &MembersChange) -> String {
     }
 }
 
-fn rejected<T>(why: String) -> Outcome<T> {
-    Err(OperationError::Rejected(why))
+fn rejected<T>(reason: String) -> Outcome<T> {
+    Err(OperationError::Rejected(reason))
 }
 
 #[cfg(test)]
@@ -498,7 +498,7 @@ mod tests {
     use crate::report::NodeReport;
 
     fn report(up: &[u64], down: &[u64]) -> ClusterReport {
-        let well = NodeReport {
+        let healthy = NodeReport {
             version: String::new(),
             format: 1,
             clock_ahead_ms: 0,
@@ -507,7 +507,7 @@ mod tests {
             disk_total_bytes: 0,
             ..NodeReport::default()
         };
-        let up = up.iter().map(|n| (NodeId(*n), Ok(well.clone())));
+        let up = up.iter().map(|n| (NodeId(*n), Ok(healthy.clone())));
         let down = down.iter().map(|n| (NodeId(*n), Err("down".to_owned())));
         ClusterReport {
             members: up.chain(down).collect(),
@@ -525,17 +525,17 @@ mod tests {
             };
             let mut report = report(&[], &[1]);
             report.members.insert(NodeId(2), Ok(member));
-            expect_same_release(&report).is_ok()
+            ensure_same_release(&report).is_ok()
         };
-        assert!(is_accepted(report::own_version(), FORMAT));
-        assert!(!is_accepted(report::own_version(), FORMAT - 1));
+        assert!(is_accepted(report::node_version(), FORMAT));
+        assert!(!is_accepted(report::node_version(), FORMAT - 1));
         assert!(!is_accepted("0.2.0", FORMAT));
     }
 
     #[test]
     fn removal_is_rejected_unless_a_reachable_majority_remains() {
         let allowed = |up: &[u64], down: &[u64], node| {
-            expect_majority_without(&report(up, down), NodeId(node)).is_ok()
+            ensure_majority_without(&report(up, down), NodeId(node)).is_ok()
         };
         assert!(allowed(&[1, 2, 3], &[], 3));
         assert!(allowed(&[1, 2], &[3], 3), "the dead node can be removed");
@@ -544,10 +544,10 @@ mod tests {
         assert!(!allowed(&[1], &[2], 2), "no majority for the change");
         assert!(allowed(&[1, 2, 3, 4], &[5], 1));
         assert!(!allowed(&[1, 2, 3], &[4, 5], 1));
-        let said = expect_majority_without(&report(&[1, 2], &[3]), NodeId(2)).unwrap_err();
+        let message = ensure_majority_without(&report(&[1, 2], &[3]), NodeId(2)).unwrap_err();
         assert!(
-            said.to_string().contains("bring n3 back online first"),
-            "{said}"
+            message.to_string().contains("bring n3 back online first"),
+            "{message}"
         );
     }
 }

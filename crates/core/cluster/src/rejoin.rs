@@ -111,7 +111,7 @@ async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<Strin
 
 /// Sets the data of a fenced node aside, so that the directory belongs to a new node.
 pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Result<(), String> {
-    let stored = Membership::of(dir.node())?;
+    let stored = Membership::from_node_file(dir.node())?;
     let (cluster, mut membership) = stored.ok_or("the node has not joined a cluster")?;
     membership.fenced = Some(fenced.clone());
     membership.store(cluster, &mut dir)?;
@@ -123,7 +123,9 @@ pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Re
     if !lost.is_empty() || !unverified.is_empty() {
         tracing::error!(%path, ?lost, ?unverified,
             "moved aside data with acknowledged writes that the cluster lacks or may lack; run `levada doctor`. This node will rejoin as a new member");
-    } else if fenced.is_reverted && discard_if_crowded(&aside, space).map_err(|e| e.to_string())? {
+    } else if fenced.is_reverted
+        && discard_if_low_on_space(&aside, space).map_err(|e| e.to_string())?
+    {
         tracing::warn!(
             "deleted the outdated data, because the volume has no space for a second copy; this node will rejoin as a new member"
         );
@@ -133,19 +135,19 @@ pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Re
     Ok(())
 }
 
-fn discard_if_crowded(aside: &Path, space: &DiskSpaceProbe) -> io::Result<bool> {
+fn discard_if_low_on_space(aside: &Path, space: &DiskSpaceProbe) -> io::Result<bool> {
     let needed = dir_bytes(aside)? + 2 * FREE_SPACE_RESERVE_BYTES;
-    let is_crowded = space(aside)?.free_bytes < needed;
-    if is_crowded {
+    let is_low_on_space = space(aside)?.free_bytes < needed;
+    if is_low_on_space {
         remove_dir(aside)?;
     }
-    Ok(is_crowded)
+    Ok(is_low_on_space)
 }
 
 /// The directories in `data_dir` that were set aside with entries that the cluster lacks or may lack.
 pub(crate) fn find_diverged(data_dir: &Path) -> io::Result<Vec<proto::DivergedData>> {
     let diverged = |(path, node): (PathBuf, _)| {
-        let (_, membership) = Membership::of(&node).ok()??;
+        let (_, membership) = Membership::from_node_file(&node).ok()??;
         let Fenced {
             lost, unverified, ..
         } = membership.fenced?;

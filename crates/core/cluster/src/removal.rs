@@ -32,7 +32,7 @@ const HEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(10);
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message for the operator of a removed node.
-pub fn farewell(node: NodeId, removed_at: u64) -> String {
+pub fn removal_message(node: NodeId, removed_at: u64) -> String {
     format!(
         "{node} was removed from its cluster (at Unix time {removed_at} ms) and no longer serves requests. Its data directory is no longer needed. To rejoin, start the node with an empty data directory and run `levada cluster add ADDRESS` on an existing member"
     )
@@ -76,19 +76,19 @@ fn membership_status(
     request: &proto::MembershipStatusRequest,
 ) -> proto::MembershipStatusReply {
     let cluster = router.members().cluster();
-    let left = router.catalog().read(|catalog| {
+    let removed_at = router.catalog().read(|catalog| {
         let former = catalog.former_member(NodeId(request.node));
         former.map(|former| former.removed_at)
     });
     let catalog = router.catalog().group().status();
-    let who = NodeId(request.node);
-    let is_out =
-        catalog.settled && !catalog.voters.contains(&who) && !catalog.learners.contains(&who);
-    let left = left.filter(|_| request.cluster == cluster && is_out);
+    let node = NodeId(request.node);
+    let is_removed =
+        catalog.settled && !catalog.voters.contains(&node) && !catalog.learners.contains(&node);
+    let removed_at = removed_at.filter(|_| request.cluster == cluster && is_removed);
     proto::MembershipStatusReply {
         cluster,
-        removed: left.is_some(),
-        removed_at: left.unwrap_or(0),
+        removed: removed_at.is_some(),
+        removed_at: removed_at.unwrap_or(0),
     }
 }
 
@@ -101,7 +101,7 @@ pub async fn watch_for_removal(
     let (router, state) = (&cluster.router, &cluster.state);
     let at = poll_until_removed(&cluster, &configured).await;
     state.removed.send_replace(Some(at));
-    tracing::warn!("{}", farewell(router.node(), at));
+    tracing::warn!("{}", removal_message(router.node(), at));
     let stored = bootstrap.update(|membership| {
         membership.removed_at = Some(at);
         let members = router.members().all().into_iter();
@@ -113,7 +113,7 @@ pub async fn watch_for_removal(
             "failed to record this node's removal from the cluster"
         );
     }
-    state.gone.cancel();
+    state.removal_stored.cancel();
 }
 
 async fn poll_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
@@ -122,18 +122,18 @@ async fn poll_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
     loop {
         tokio::time::sleep(QUERY_INTERVAL).await;
         let is_removal_known = state.removed.borrow().is_some();
-        let is_well = !is_removal_known && router.is_healthy(router.catalog().group().leader());
-        if is_well && queried_at.is_some_and(|at| at.elapsed() < HEALTHY_QUERY_INTERVAL) {
+        let is_healthy = !is_removal_known && router.is_healthy(router.catalog().group().leader());
+        if is_healthy && queried_at.is_some_and(|at| at.elapsed() < HEALTHY_QUERY_INTERVAL) {
             continue;
         }
         queried_at = Some(Instant::now());
         let mut addresses: BTreeSet<String> = configured.iter().cloned().collect();
         let members = router.members().all();
-        let own = members.get(&router.node()).cloned();
+        let local_address = members.get(&router.node()).cloned();
         addresses.extend(members.into_values());
         let requests = addresses
             .iter()
-            .filter(|address| Some(*address) != own.as_ref())
+            .filter(|address| Some(*address) != local_address.as_ref())
             .map(|address| query_membership_status(router, address));
         for reply in futures::future::join_all(requests)
             .await

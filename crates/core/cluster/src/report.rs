@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::proto::PartitionRow;
-use levada_placement::{Blocked, Reported, Votes};
+use levada_placement::{Blocked, ObservedState, VoterStatus};
 use levada_router::{DiskHealth, FREE_SPACE_RESERVE_BYTES, Router, method, proto};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
@@ -15,7 +15,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::Cluster;
-use crate::replica_placement::plan_of;
+use crate::replica_placement::placement_plan;
 
 /// Timeout of one request.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ pub struct ClusterReport {
     /// The desired voters of the partitions that have a placement row. In other partitions, every member should vote.
     pub sets: BTreeMap<PartitionId, BTreeSet<NodeId>>,
     /// A description of the placement work that remains, if any.
-    pub unplaced: Option<String>,
+    pub pending_placement: Option<String>,
     /// The partitions whose replica set includes a dead member, and whether it can be replaced.
     pub repairs: BTreeMap<PartitionId, Result<(), Blocked>>,
 }
@@ -98,7 +98,7 @@ pub struct PartitionReport {
 impl ClusterReport {
     /// Describes the remaining work; `None` if every partition has a leader, exactly the desired voters, and no
     /// membership change in progress.
-    pub fn unfinished(&self) -> Option<String> {
+    pub fn pending_work(&self) -> Option<String> {
         // A blocked repair does not count, or it would prevent adding the node that unblocks it.
         let repairs = self.repairs.values().filter(|r| r.is_ok()).count();
         if repairs > 0 {
@@ -112,31 +112,32 @@ impl ClusterReport {
             };
             let set = self.sets.get(&partition).unwrap_or(&members);
             // Members without a vote on the catalog are its learners.
-            let learns: BTreeSet<NodeId> = if partition == PartitionId::CATALOG {
+            let expected_learners: BTreeSet<NodeId> = if partition == PartitionId::CATALOG {
                 members.difference(set).copied().collect()
             } else {
                 BTreeSet::new()
             };
             let missing = set.difference(&report.voters).next();
-            if let Some(missing) = missing.or(learns.difference(&report.learners).next()) {
+            if let Some(missing) = missing.or(expected_learners.difference(&report.learners).next())
+            {
                 return Some(format!(
                     "{missing} has not yet received its replica of {partition}"
                 ));
             }
-            if let Some(gone) = report.voters.difference(set).next() {
-                return Some(format!("{gone} is still a voting member of {partition}"));
+            if let Some(removed) = report.voters.difference(set).next() {
+                return Some(format!("{removed} is still a voting member of {partition}"));
             }
-            if !report.settled || report.learners != learns {
+            if !report.settled || report.learners != expected_learners {
                 return Some(format!("the membership of {partition} is changing"));
             }
         }
-        self.unplaced.clone()
+        self.pending_placement.clone()
     }
 
     /// The voters, reachable members and free space, from which replica placement is planned.
-    pub(crate) fn votes(&self) -> Reported {
+    pub(crate) fn observed_state(&self) -> ObservedState {
         let votes = self.partitions.iter().map(|(partition, report)| {
-            let votes = Votes {
+            let votes = VoterStatus {
                 voters: report.voters.clone(),
                 settled: report.settled,
             };
@@ -152,7 +153,7 @@ impl ClusterReport {
             ))
         });
         let stored = self.partitions.iter().map(|(id, p)| (*id, p.stored_bytes));
-        Reported {
+        ObservedState {
             usable_bytes: usable.collect(),
             stored_bytes: stored.collect(),
             votes: votes.collect(),
@@ -172,16 +173,16 @@ impl ClusterReport {
 
 /// This node's version. It is embedded as text, so that a test can patch a copy of the binary to report an older
 /// version.
-pub(crate) fn own_version() -> &'static str {
+pub(crate) fn node_version() -> &'static str {
     std::hint::black_box(env!("CARGO_PKG_VERSION"))
 }
 
 /// This node's own report.
-fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
+fn local_report(cluster: &Cluster) -> proto::ReportReply {
     let (router, state) = (&cluster.router, &cluster.state);
     let space = (state.space)(&state.data_dir).ok();
-    let hosted = router.hosted();
-    let leader_groups = hosted.iter().filter(|group| group.is_leader());
+    let local_groups = router.local_groups();
+    let leader_groups = local_groups.iter().filter(|group| group.is_leader());
     let leader_groups = leader_groups.map(|group| {
         let status = group.status();
         proto::LeaderReport {
@@ -191,7 +192,7 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
             learners: status.learners.iter().map(|n| n.0).collect(),
             settled: status.settled,
             last_log_index: status.last_log_index,
-            bytes_per_s: router.loads().of(status.partition),
+            bytes_per_s: router.loads().bytes_per_s(status.partition),
             stored_bytes: router
                 .records()
                 .blocks
@@ -200,7 +201,7 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
         }
     });
     proto::ReportReply {
-        version: own_version().to_owned(),
+        version: node_version().to_owned(),
         disk_free_bytes: space.map_or(0, |s| s.free_bytes),
         disk_total_bytes: space.map_or(0, |s| s.total_bytes),
         leader_partitions: leader_groups.collect(),
@@ -221,7 +222,7 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
             .map_or_else(BTreeMap::new, |read| read()),
         time_zones: state.time_zones.get().map(|read| read()),
         health: Some(state.health.gossip(router)),
-        ..clocks_of_this_node(router)
+        ..local_clock_report(router)
     }
 }
 
@@ -248,7 +249,7 @@ fn recently_dropped(router: &Router) -> Vec<proto::DroppedRecords> {
 }
 
 /// The subset of the report that [`crate::compare_clocks`] requests.
-fn clocks_of_this_node(router: &Router) -> proto::ReportReply {
+fn local_clock_report(router: &Router) -> proto::ReportReply {
     let clock = router.replicas().clock();
     proto::ReportReply {
         node: router.node().0,
@@ -267,10 +268,10 @@ pub(crate) fn handle_request(cluster: &Cluster, body: Bytes) -> Result<Bytes, Re
     let reply = if request.clock_only {
         proto::ReportReply {
             health: Some(cluster.state.health.gossip(&cluster.router)),
-            ..clocks_of_this_node(&cluster.router)
+            ..local_clock_report(&cluster.router)
         }
     } else {
-        of_this_node(cluster)
+        local_report(cluster)
     };
     Ok(reply.encode_to_vec().into())
 }
@@ -282,7 +283,7 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     let requests = router.members().all().into_keys().map(|node| async move {
         let reply = if node == router.node() {
             Ok((
-                of_this_node(cluster),
+                local_report(cluster),
                 router.replicas().clock().offset_ms(),
                 0,
             ))
@@ -304,16 +305,16 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
         }),
         ..ClusterReport::default()
     };
-    let plan = plan_of(cluster);
+    let plan = placement_plan(cluster);
     for (node, reply) in futures::future::join_all(requests).await {
         let reply = reply
             .map(|(reply, ahead, error)| add_reply(&mut report.partitions, reply, ahead, error));
         report.members.insert(node, reply);
     }
     if let Some(plan) = plan {
-        let reported = report.votes();
-        report.repairs = plan.repairs(&reported);
-        report.unplaced = plan.with_report(&reported).unfinished();
+        let observed = report.observed_state();
+        report.repairs = plan.repairs(&observed);
+        report.pending_placement = plan.with_report(&observed).pending_work();
     }
     report
 }
@@ -388,7 +389,10 @@ fn add_reply(
         disk_stalled: reply.disk_stalled,
         disk_free_bytes: reply.disk_free_bytes,
         disk_total_bytes: reply.disk_total_bytes,
-        health: reply.health.and_then(|h| h.own).unwrap_or_default(),
+        health: reply
+            .health
+            .and_then(|h| h.local_health)
+            .unwrap_or_default(),
     }
 }
 
@@ -421,7 +425,7 @@ mod tests {
 
     #[test]
     fn no_work_is_pending_only_when_all_members_vote_and_membership_is_settled() {
-        assert_eq!(report(&[1, 2], true).unfinished(), None);
+        assert_eq!(report(&[1, 2], true).pending_work(), None);
         for (report, what) in [
             (report(&[1], true), "n2 has not yet received its replica"),
             (report(&[1, 2, 3], true), "n3 is still a voting member"),
@@ -434,8 +438,8 @@ mod tests {
                 "has no reachable leader",
             ),
         ] {
-            let said = report.unfinished().unwrap_or_default();
-            assert!(said.contains(what), "{said}");
+            let message = report.pending_work().unwrap_or_default();
+            assert!(message.contains(what), "{message}");
         }
         assert!(report(&[1], true).up().is_empty());
     }

@@ -58,7 +58,7 @@ impl Membership {
     }
 
     /// Parses the cluster ID and the membership from `node.json`; `None` if the node has not joined a cluster.
-    pub fn of(file: &NodeFile) -> Result<Option<(u64, Self)>, String> {
+    pub fn from_node_file(file: &NodeFile) -> Result<Option<(u64, Self)>, String> {
         let parse = |cluster| Ok((cluster, serde_json::from_str(&file.members)?));
         let parsed = file.cluster_id.map(parse).transpose();
         parsed.map_err(|e: serde_json::Error| format!("invalid member list in node.json: {e}"))

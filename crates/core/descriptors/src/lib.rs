@@ -43,10 +43,10 @@ impl Budget {
     /// The budget for the current soft limit, which an operator can change at any time.
     pub fn current() -> Self {
         let limit = getrlimit(Resource::Nofile).current;
-        Self::of(limit.map_or(usize::MAX, |n| n.try_into().unwrap_or(usize::MAX)))
+        Self::for_limit(limit.map_or(usize::MAX, |n| n.try_into().unwrap_or(usize::MAX)))
     }
 
-    fn of(limit: usize) -> Self {
+    fn for_limit(limit: usize) -> Self {
         let reserve = (limit / 2 + FIXED_FILES).min(RESERVE_MAX);
         Self {
             limit,
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn sockets_at_their_limits_leave_storage_descriptors_free() {
         for limit in (512..70_000).chain([usize::MAX]) {
-            let budget = Budget::of(limit);
+            let budget = Budget::for_limit(limit);
             // The listeners have fixed limits as well.
             let sockets = budget.clients + budget.health_checks.min(64) + budget.peers.min(1_024);
             let files = budget.cached_files + FIXED_FILES;
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn very_low_limit_still_allows_clients() {
         for limit in 32..512 {
-            let budget = Budget::of(limit);
+            let budget = Budget::for_limit(limit);
             assert!(budget.clients >= 4, "{budget:?}");
             assert!(limit - budget.socket_ceiling() > OPERATION_FILES);
         }

@@ -347,7 +347,7 @@ pub struct ReadItemsReply {
     pub items: ::prost::alloc::vec::Vec<FoundItem>,
     /// if set, nothing was read
     #[prost(message, optional, tag = "2")]
-    pub misread: ::core::option::Option<Misread>,
+    pub unavailable: ::core::option::Option<TableUnavailable>,
     /// nothing was read, because the items exceed bytes_max
     #[prost(bool, tag = "3")]
     pub too_large: bool,
@@ -363,7 +363,7 @@ pub struct FoundItem {
 }
 /// The partition has no such table, or a configuration older than the reader's.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Misread {
+pub struct TableUnavailable {
     #[prost(uint64, tag = "1")]
     pub table: u64,
     #[prost(bool, tag = "2")]
@@ -431,7 +431,7 @@ pub struct TablePage {
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
     #[prost(message, optional, tag = "6")]
-    pub misread: ::core::option::Option<Misread>,
+    pub unavailable: ::core::option::Option<TableUnavailable>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TableSizeRequest {
@@ -651,7 +651,7 @@ pub struct BlobPage {
     #[prost(bool, tag = "3")]
     pub is_truncated: bool,
     #[prost(message, optional, tag = "4")]
-    pub misread: ::core::option::Option<Misread>,
+    pub unavailable: ::core::option::Option<TableUnavailable>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadChunk {
@@ -2587,10 +2587,10 @@ pub mod change_members {
         Expect(::prost::alloc::string::String),
         /// starts the removal of this node
         #[prost(uint64, tag = "4")]
-        TakeOut(u64),
+        StartRemoval(u64),
         /// this node no longer votes in any partition except the catalog
         #[prost(uint64, tag = "5")]
-        TakenOut(u64),
+        Removed(u64),
         /// a node whose data directory was or will be emptied
         #[prost(uint64, tag = "6")]
         Replace(u64),
@@ -2638,7 +2638,7 @@ pub struct MembersChange {
     pub since: u64,
     /// REMOVE: the node remains only in the catalog's Raft group
     #[prost(bool, tag = "5")]
-    pub taken_out: bool,
+    pub removed: bool,
 }
 /// A former member. Node IDs are never reused.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2756,7 +2756,7 @@ pub enum VisibilityResult {
     /// visible again, or claimed by another receive
     NotInFlight = 1,
     /// deleted, expired, or never existed
-    Gone = 2,
+    NotFound = 2,
     /// more than 12 hours from the receive
     TooLong = 3,
 }
@@ -2769,7 +2769,7 @@ impl VisibilityResult {
         match self {
             Self::Changed => "VISIBILITY_RESULT_CHANGED",
             Self::NotInFlight => "VISIBILITY_RESULT_NOT_IN_FLIGHT",
-            Self::Gone => "VISIBILITY_RESULT_GONE",
+            Self::NotFound => "VISIBILITY_RESULT_NOT_FOUND",
             Self::TooLong => "VISIBILITY_RESULT_TOO_LONG",
         }
     }
@@ -2778,7 +2778,7 @@ impl VisibilityResult {
         match value {
             "VISIBILITY_RESULT_CHANGED" => Some(Self::Changed),
             "VISIBILITY_RESULT_NOT_IN_FLIGHT" => Some(Self::NotInFlight),
-            "VISIBILITY_RESULT_GONE" => Some(Self::Gone),
+            "VISIBILITY_RESULT_NOT_FOUND" => Some(Self::NotFound),
             "VISIBILITY_RESULT_TOO_LONG" => Some(Self::TooLong),
             _ => None,
         }

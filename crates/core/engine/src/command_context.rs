@@ -29,8 +29,8 @@ impl CommandContext<'_> {
     /// The log position after which a message is redelivered when its claim ends without a delete. 0 puts it first.
     /// That applies in format 1, and to a message at its receive limit, so that the next receive dead-letters it
     /// regardless of the backlog.
-    pub(crate) fn requeue_behind(&self, receive_count: u32) -> u64 {
-        if self.format.requeues_at_back() && !self.is_used_up(receive_count) {
+    pub(crate) fn requeue_position(&self, receive_count: u32) -> u64 {
+        if self.format.requeues_at_back() && !self.is_at_receive_limit(receive_count) {
             self.log.next_position() - 1
         } else {
             0
@@ -39,11 +39,11 @@ impl CommandContext<'_> {
 
     /// The hold that a new claim needs, if any.
     pub(crate) fn hold(&self, receive_count: u32, visible_at: Timestamp) -> Option<Hold> {
-        Hold::of_last_claim(self.format, self.at, visible_at)
-            .filter(|_| self.is_used_up(receive_count))
+        Hold::for_last_claim(self.format, self.at, visible_at)
+            .filter(|_| self.is_at_receive_limit(receive_count))
     }
 
-    fn is_used_up(&self, receive_count: u32) -> bool {
+    fn is_at_receive_limit(&self, receive_count: u32) -> bool {
         self.receive_count_max()
             .is_some_and(|max| receive_count >= max)
     }
@@ -67,7 +67,7 @@ pub(crate) const CLAIM_MS_MAX: u64 = limits::VISIBILITY_TIMEOUT_SECS_MAX as u64 
 
 /// Whether a claim from `received_at` would exceed twelve hours if it ended `timeout_ms` after `at`. Elapsed time is
 /// rounded down to seconds, so that a caller can request the full twelve hours right after a receive.
-pub(crate) fn beyond_twelve_hours(at: Timestamp, received_at: Timestamp, timeout_ms: u64) -> bool {
+pub(crate) fn exceeds_claim_limit(at: Timestamp, received_at: Timestamp, timeout_ms: u64) -> bool {
     let held_ms = at.millis_since(received_at) / 1_000 * 1_000;
     held_ms.saturating_add(timeout_ms) > CLAIM_MS_MAX
 }

@@ -16,36 +16,36 @@ use crate::proto::{Proposal, command};
 #[error(
     "the Raft log contains an unsupported command from a newer version of Levada; upgrade this node to at least the version that the other nodes run ({0})"
 )]
-pub struct NotKnown(String);
+pub struct UnsupportedEntry(String);
 
 /// Decodes the proposal in a Raft entry.
 ///
 /// # Errors
 /// [`UnsupportedEntry`] if the proposal cannot be fully decoded. Applying the rest would diverge from the other
 /// replicas.
-pub fn read_proposal(encoded: Bytes) -> Result<Proposal, NotKnown> {
+pub fn read_proposal(encoded: Bytes) -> Result<Proposal, UnsupportedEntry> {
     let length = encoded.len();
-    let proposal = Proposal::decode(encoded).map_err(|e| NotKnown(e.to_string()))?;
+    let proposal = Proposal::decode(encoded).map_err(|e| UnsupportedEntry(e.to_string()))?;
     let raised = proposal.commands.iter().find_map(|c| match &c.kind {
         Some(command::Kind::RaiseFormat(raise)) if raise.format > FORMAT => Some(raise.format),
         _ => None,
     });
     if let Some(format) = raised {
-        return Err(NotKnown(format!(
+        return Err(UnsupportedEntry(format!(
             "the log entry upgrades the data format to version {format}"
         )));
     }
-    if is_whole(&proposal, length) {
+    if is_fully_decoded(&proposal, length) {
         return Ok(proposal);
     }
-    Err(NotKnown(format!(
+    Err(UnsupportedEntry(format!(
         "recognized {} of the command's {length} bytes",
         proposal.encoded_len()
     )))
 }
 
 /// Whether a message that was decoded from `length` bytes has lost no unknown fields.
-pub(crate) fn is_whole(message: &impl Message, length: usize) -> bool {
+pub(crate) fn is_fully_decoded(message: &impl Message, length: usize) -> bool {
     message.encoded_len() == length
 }
 
@@ -85,8 +85,8 @@ mod tests {
             .encode_to_vec()
         };
         assert!(read_proposal(raise(FORMAT).into()).is_ok());
-        let said = read_proposal(raise(FORMAT + 1).into()).unwrap_err();
-        assert!(said.to_string().contains("a newer version"), "{said}");
+        let error = read_proposal(raise(FORMAT + 1).into()).unwrap_err();
+        assert!(error.to_string().contains("a newer version"), "{error}");
     }
 
     #[test]
@@ -105,8 +105,8 @@ mod tests {
         let mut with_field = proposal();
         with_field.extend(unknown);
         for encoded in [with_command, with_field, vec![0xff]] {
-            let said = read_proposal(encoded.into()).unwrap_err().to_string();
-            assert!(said.contains("a newer version"), "{said}");
+            let error = read_proposal(encoded.into()).unwrap_err().to_string();
+            assert!(error.contains("a newer version"), "{error}");
         }
     }
 }

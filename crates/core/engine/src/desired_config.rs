@@ -79,7 +79,7 @@ impl Catalog {
 
     /// The command that reconciles a partition with this catalog; `None` if it is up to date. `have` is the partition's
     /// configuration version for the resource, if any.
-    pub fn command_towards(
+    pub fn reconcile_command(
         &self,
         number: LogId,
         partition: PartitionId,
@@ -91,13 +91,13 @@ impl Catalog {
                 (is_behind && row.is_stored_in(partition)).then(|| row.configure(self))
             }
             // An ID that the local catalog has not assigned yet belongs to a newer resource, which must not be dropped.
-            None => (have.is_some() && self.is_gone(number))
+            None => (have.is_some() && self.is_deleted(number))
                 .then_some(command::Kind::DropQueue(DropQueue { queue: number.0 })),
         }
     }
 
     /// Whether the resource with this ID was deleted. False for an ID that the local catalog has not assigned yet.
-    pub fn is_gone(&self, number: LogId) -> bool {
+    pub fn is_deleted(&self, number: LogId) -> bool {
         if let Some(subscription) = number.subscription() {
             return self.subscription(subscription).is_none()
                 && self.next_queue_id().0 > subscription;
@@ -109,7 +109,7 @@ impl Catalog {
     }
 
     /// The IDs of the queues, shards, tables and topics that are assigned to a partition.
-    pub fn numbers_in(&self, partition: PartitionId) -> BTreeSet<LogId> {
+    pub fn resource_ids_in(&self, partition: PartitionId) -> BTreeSet<LogId> {
         let id = partition.0;
         let queues = self.queues().filter(|row| row.partitions.contains(&id));
         let shards = self.streams().flat_map(|row| &row.shards);
@@ -128,13 +128,13 @@ impl Catalog {
 
 impl Partition {
     /// The IDs of the queues, shards, tables and topics in this partition.
-    pub fn numbers(&self) -> BTreeSet<LogId> {
+    pub fn resource_ids(&self) -> BTreeSet<LogId> {
         let logs = self.queues().chain(self.shards());
         logs.chain(self.tables()).chain(self.topics()).collect()
     }
 
     /// The partition's configuration version for a resource; `None` if it does not have the resource.
-    pub fn version_of(&self, number: LogId) -> Option<u64> {
+    pub fn config_version_of(&self, number: LogId) -> Option<u64> {
         let shard = self.shard(number).map(|view| view.config_version);
         shard
             .or_else(|| self.table_version(number))

@@ -36,18 +36,18 @@ use self::groups::{GroupNumber, Groups};
 use self::resolve::Repeats;
 use crate::command_context::{
     CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
-    beyond_twelve_hours,
+    exceeds_claim_limit,
 };
 use crate::log::Log;
 use crate::proto::{
     DeleteResult, Hold, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, VisibilityResult,
 };
 use crate::transfer::spread_of_group;
-use crate::view::{Counts, Waiting};
+use crate::view::{Counts, MessageView};
 
 /// The claim on an in-flight message.
 #[derive(Clone, Debug)]
-struct Flight {
+struct ClaimState {
     group: GroupNumber,
     /// Receives including this one; also the claim's generation.
     receive_count: u32,
@@ -86,7 +86,7 @@ pub(crate) struct FifoQueue {
     deduplication: Deduplication,
     fences: Fences,
     attempts: Attempts,
-    flights: BTreeMap<u64, Flight>,
+    claims: BTreeMap<u64, ClaimState>,
     /// (end of the claim, position) of each message in flight.
     timers: BTreeSet<(Timestamp, u64)>,
     returned: BTreeMap<u64, Returned>,
@@ -133,7 +133,7 @@ impl FifoQueue {
         if visible_at <= context.at {
             // With a timeout of 0, the messages become visible again, but not to this same receive.
             for claim in received.claimed.iter().filter(|c| c.hold.is_none()) {
-                self.give_back(context, claim.position);
+                self.return_message(context, claim.position);
             }
         }
         received
@@ -149,7 +149,7 @@ impl FifoQueue {
         let capacity = context
             .config
             .in_flight_max
-            .saturating_sub(self.flights.len() as u64);
+            .saturating_sub(self.claims.len() as u64);
         // At most 10, so it fits.
         let max = u64::from(messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(capacity) as usize;
         let mut received = Received::default();
@@ -212,7 +212,7 @@ impl FifoQueue {
             let hold = context.hold(receive_count, visible_at);
             let visible_at = Hold::claim_end(hold, visible_at);
             let counted = before.filter(|r| r.receive_count > 0);
-            let flight = Flight {
+            let claim = ClaimState {
                 group,
                 receive_count,
                 first_received_at: counted.map_or(context.at, |r| r.first_received_at),
@@ -223,9 +223,9 @@ impl FifoQueue {
                 is_explicit: false,
             };
             self.groups.claim_first(group);
-            received.claimed.push(claim_of(position, &flight, hold));
+            received.claimed.push(claim_of(position, &claim, hold));
             self.timers.insert((visible_at, position));
-            self.flights.insert(position, flight);
+            self.claims.insert(position, claim);
         }
     }
 
@@ -239,19 +239,19 @@ impl FifoQueue {
         let positions = self.attempts.positions(key)?;
         let mut claims = Vec::with_capacity(positions.len());
         for position in positions {
-            let Some(flight) = self.flights.get_mut(&position) else {
+            let Some(claim) = self.claims.get_mut(&position) else {
                 continue;
             };
-            let hold = context.hold(flight.receive_count, visible_at);
+            let hold = context.hold(claim.receive_count, visible_at);
             let visible_at = Hold::claim_end(hold, visible_at);
             if context.format.has_releases() {
-                flight.repeats.add(flight.receive_count);
+                claim.repeats.add(claim.receive_count);
             }
-            self.timers.remove(&(flight.visible_at, position));
+            self.timers.remove(&(claim.visible_at, position));
             self.timers.insert((visible_at, position));
-            flight.visible_at = visible_at;
-            flight.received_at = context.at;
-            claims.push(claim_of(position, flight, hold));
+            claim.visible_at = visible_at;
+            claim.received_at = context.at;
+            claims.push(claim_of(position, claim, hold));
         }
         Some(claims)
     }
@@ -262,8 +262,8 @@ impl FifoQueue {
         context: &mut CommandContext<'_>,
         receipt: &ReceiptRef,
     ) -> DeleteResult {
-        match self.flights.get(&receipt.position) {
-            Some(flight) if flight.receive_count == receipt.generation => {
+        match self.claims.get(&receipt.position) {
+            Some(claim) if claim.receive_count == receipt.generation => {
                 self.remove_claimed(context, receipt.position);
                 context.mark_dead(receipt.position);
                 DeleteResult::Deleted
@@ -282,79 +282,79 @@ impl FifoQueue {
     ) -> VisibilityResult {
         let receipt = change.receipt.unwrap_or_default();
         let position = receipt.position;
-        let Some(flight) = self.flights.get_mut(&position) else {
+        let Some(claim) = self.claims.get_mut(&position) else {
             return match self.returned.contains_key(&position) {
                 true => VisibilityResult::NotInFlight,
-                false => VisibilityResult::Gone,
+                false => VisibilityResult::NotFound,
             };
         };
-        if flight.receive_count != receipt.generation {
+        if claim.receive_count != receipt.generation {
             return VisibilityResult::NotInFlight;
         }
-        if change.is_renewal && flight.is_explicit {
+        if change.is_renewal && claim.is_explicit {
             return VisibilityResult::Changed;
         }
-        if beyond_twelve_hours(context.at, flight.received_at, change.visibility_timeout_ms) {
+        if exceeds_claim_limit(context.at, claim.received_at, change.visibility_timeout_ms) {
             return VisibilityResult::TooLong;
         }
         if change.visibility_timeout_ms == 0 {
-            self.give_back(context, position);
+            self.return_message(context, position);
             return VisibilityResult::Changed;
         }
         let visible_at = context.at.plus_millis(change.visibility_timeout_ms);
-        self.timers.remove(&(flight.visible_at, position));
+        self.timers.remove(&(claim.visible_at, position));
         self.timers.insert((visible_at, position));
-        flight.visible_at = visible_at;
-        flight.is_explicit = !change.is_renewal && context.format.has_renewals();
-        if let Some(key) = flight.attempt.take() {
+        claim.visible_at = visible_at;
+        claim.is_explicit = !change.is_renewal && context.format.has_renewals();
+        if let Some(key) = claim.attempt.take() {
             self.attempts.invalidate(&key, position);
         }
         VisibilityResult::Changed
     }
 
     /// Ends the claim on `position` without a delete: the message waits again.
-    fn give_back(&mut self, context: &mut CommandContext<'_>, position: u64) {
-        if let Some(flight) = self.flights.get(&position) {
-            let behind = context.requeue_behind(flight.receive_count);
-            self.requeue(context, position, behind);
+    fn return_message(&mut self, context: &mut CommandContext<'_>, position: u64) {
+        if let Some(claim) = self.claims.get(&position) {
+            let after = context.requeue_position(claim.receive_count);
+            self.requeue(context, position, after);
         }
     }
 
     /// Returns an in-flight message to its group. For `after` see [`Groups::return_message`].
-    fn requeue(&mut self, context: &mut CommandContext<'_>, position: u64, behind: u64) {
+    fn requeue(&mut self, context: &mut CommandContext<'_>, position: u64, after: u64) {
         let before = self.claimable_before(context, position);
-        let Some(flight) = self.end_flight(position) else {
+        let Some(claim) = self.end_claim(position) else {
             return;
         };
         let returned = Returned {
-            receive_count: flight.receive_count,
-            first_received_at: flight.first_received_at,
-            repeats: flight.repeats,
+            receive_count: claim.receive_count,
+            first_received_at: claim.first_received_at,
+            repeats: claim.repeats,
         };
         self.returned.insert(position, returned);
-        self.groups.give_back(flight.group, position, behind);
+        self.groups.return_message(claim.group, position, after);
         self.delay.add_waiting(position);
-        self.wake_after(context, Some(flight.group), before);
+        self.wake_after(context, Some(claim.group), before);
     }
 
     /// Removes the message at `position`, which is in flight. That may free its group.
     fn remove_claimed(&mut self, context: &mut CommandContext<'_>, position: u64) {
         let before = self.claimable_before(context, position);
-        let Some(flight) = self.end_flight(position) else {
+        let Some(claim) = self.end_claim(position) else {
             return;
         };
-        let behind = context.requeue_behind(0);
-        let there = self.groups.end_flight(flight.group, position, behind);
-        self.wake_after(context, there.then_some(flight.group), before);
+        let after = context.requeue_position(0);
+        let group_exists = self.groups.end_claim(claim.group, position, after);
+        self.wake_after(context, group_exists.then_some(claim.group), before);
     }
 
     /// Captures the claimable count of the message's group, and whether the in-flight limit is reached.
     fn claimable_before(&self, context: &CommandContext<'_>, position: u64) -> Claimable {
         let end = self.delay.visible_below();
-        let flight = self.flights.get(&position);
+        let claim = self.claims.get(&position);
         Claimable {
-            count: flight.map_or(0, |flight| self.groups.claimable(flight.group, end)),
-            full: self.flights.len() as u64 >= context.config.in_flight_max,
+            count: claim.map_or(0, |claim| self.groups.claimable(claim.group, end)),
+            full: self.claims.len() as u64 >= context.config.in_flight_max,
         }
     }
 
@@ -372,13 +372,13 @@ impl FifoQueue {
         context.wake(count.saturating_sub(before.count).max(other));
     }
 
-    fn end_flight(&mut self, position: u64) -> Option<Flight> {
-        let flight = self.flights.remove(&position)?;
-        self.timers.remove(&(flight.visible_at, position));
-        if let Some(key) = &flight.attempt {
+    fn end_claim(&mut self, position: u64) -> Option<ClaimState> {
+        let claim = self.claims.remove(&position)?;
+        self.timers.remove(&(claim.visible_at, position));
+        if let Some(key) = &claim.attempt {
             self.attempts.invalidate(key, position);
         }
-        Some(flight)
+        Some(claim)
     }
 
     /// Ends the claims, delays and retentions due by `context.at`, and evicts old deduplication IDs and attempts.
@@ -395,7 +395,7 @@ impl FifoQueue {
         while let Some((visible_at, position)) = self.timers.first().copied()
             && visible_at <= context.at
         {
-            self.give_back(context, position);
+            self.return_message(context, position);
         }
         let visible = self.delay.refresh(context.at, context.config.delay_ms);
         self.groups.set_visible_below(self.delay.visible_below());
@@ -416,24 +416,24 @@ impl FifoQueue {
             .expire_through(through, context.effects)
             .unwrap_or(u64::MAX);
         let end = through.saturating_add(1);
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         self.groups
-            .remove_below(end, |position| gone.push(position));
-        for position in &gone {
+            .remove_below(end, |position| removed.push(position));
+        for position in &removed {
             self.delay.remove_waiting(*position);
             self.returned.remove(position);
         }
         let in_flight: Vec<u64> = self
-            .flights
+            .claims
             .range(..end)
             .map(|(position, _)| *position)
             .collect();
-        let expired = (gone.len() + in_flight.len()) as u64;
+        let expired = (removed.len() + in_flight.len()) as u64;
         context.effects.add_expired(context.queue, expired);
         for position in &in_flight {
             self.remove_claimed(context, *position);
         }
-        for position in gone
+        for position in removed
             .into_iter()
             .chain(in_flight)
             .filter(|position| *position >= straddling)
@@ -463,7 +463,7 @@ impl FifoQueue {
         self.groups = Groups::default();
         self.delay = Delay::default();
         self.attempts.clear();
-        self.flights.clear();
+        self.claims.clear();
         self.timers.clear();
         self.returned.clear();
         context.log.purge(context.effects);
@@ -486,7 +486,7 @@ impl FifoQueue {
         let ready = self.groups.waiting() - delayed;
         Counts {
             ready,
-            in_flight: self.flights.len() as u64,
+            in_flight: self.claims.len() as u64,
             delayed,
         }
     }
@@ -498,7 +498,7 @@ impl FifoQueue {
 
     /// Whether a message is waiting or in flight.
     pub(crate) fn contains(&self, group: &str, position: u64) -> bool {
-        self.flights.contains_key(&position) || self.groups.is_waiting(group, position)
+        self.claims.contains_key(&position) || self.groups.is_waiting(group, position)
     }
 
     /// The lowest ready position.
@@ -519,16 +519,16 @@ impl FifoQueue {
     }
 
     /// Up to `max` ready messages starting at `from`, in position order, including those of blocked groups.
-    pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<Waiting> {
+    pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<MessageView> {
         let range = from..self.delay.visible_below();
         let found = self.groups.waiting_in(range, max).into_iter();
         let waiting = found.map(|position| {
             let before = self.returned.get(&position);
-            Waiting {
+            MessageView {
                 position,
                 receive_count: before.map_or(0, |r| r.receive_count),
                 first_received_at: before.map_or(Timestamp::ZERO, |r| r.first_received_at),
-                ..Waiting::default()
+                ..MessageView::default()
             }
         });
         waiting.collect()
@@ -544,8 +544,8 @@ impl FifoQueue {
         generation: u32,
     ) -> bool {
         if generation != 0 {
-            let flight = self.flights.get(&position);
-            let is_held = flight.is_some_and(|flight| flight.receive_count == generation);
+            let claim = self.claims.get(&position);
+            let is_held = claim.is_some_and(|claim| claim.receive_count == generation);
             if is_held {
                 self.remove_claimed(context, position);
             }
@@ -563,12 +563,12 @@ impl FifoQueue {
     }
 }
 
-fn claim_of(position: u64, flight: &Flight, hold: Option<Hold>) -> Claim {
-    let Flight {
+fn claim_of(position: u64, claim: &ClaimState, hold: Option<Hold>) -> Claim {
+    let ClaimState {
         receive_count,
         first_received_at,
         ..
-    } = *flight;
+    } = *claim;
     Claim {
         position,
         receive_count,

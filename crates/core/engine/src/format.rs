@@ -39,7 +39,7 @@ impl Format {
     pub(crate) const FIRST: Self = Self(1);
 
     /// The format with this number, if this version supports it.
-    pub(crate) fn of(number: u64) -> Option<Self> {
+    pub(crate) fn from_number(number: u64) -> Option<Self> {
         let number = u32::try_from(number).ok()?;
         (Self::FIRST.0..=FORMAT)
             .contains(&number)

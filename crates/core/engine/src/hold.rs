@@ -15,7 +15,7 @@ const HOLD_MS: u64 = 15_000;
 
 impl Hold {
     /// The hold for a claim that is created at `at` and reaches the message's receive limit.
-    pub(crate) fn of_last_claim(
+    pub(crate) fn for_last_claim(
         format: Format,
         at: Timestamp,
         visible_at: Timestamp,

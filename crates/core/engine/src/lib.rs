@@ -37,7 +37,7 @@ pub use catalog::{
     CHANGE_FEED_REGION, Catalog, Growth, IAM_KIND_PREFIX, LOG_GROUP_REGION_SUFFIX, MetadataUsage,
     Subscription, SubscriptionCounts, Value, log_subscriptions_max,
 };
-pub use compatibility::{NotKnown, read_proposal};
+pub use compatibility::{UnsupportedEntry, read_proposal};
 pub use config::{
     QUEUE_PARTITIONS_DEFAULT, config_of, replaced_shards, shard_config_of, table_config_of,
     topic_config_of,
@@ -55,7 +55,7 @@ pub use tier::{ObjectKey, TierUsage};
 pub use topic::fan_out::FanOut;
 pub use trace::{Arrival, ArrivalCause};
 pub use transfer::{OutboxItem, OutboxKind, Shipment, partition_of_group};
-pub use view::{Counts, Location, LogSlice, QueueView, Selection, ShardView, Waiting};
+pub use view::{Counts, Location, LogSlice, MessageView, QueueView, Selection, ShardView};
 
 pub mod proto {
     //! The commands of the log, compiled from `command.proto` and its imports in

@@ -360,14 +360,14 @@ impl Log {
     /// Records from `position` on: those that `tail_from` returns, or the block in which they start. Skips gaps.
     pub(crate) fn slice(&self, position: u64, max: usize, bytes_max: usize) -> LogSlice {
         let begins_in = self.block_of(position).map(|first| self.block(first));
-        match begins_in.or_else(|| self.block_behind(position)) {
+        match begins_in.or_else(|| self.block_after(position)) {
             Some(block) => LogSlice::Block(block),
             None => LogSlice::Tail(self.tail_from(position, max, bytes_max)),
         }
     }
 
     /// The first block that starts after `position`.
-    pub(crate) fn block_behind(&self, position: u64) -> Option<BlockRef> {
+    pub(crate) fn block_after(&self, position: u64) -> Option<BlockRef> {
         let behind = (Bound::Excluded(position), Bound::Unbounded);
         let (first, _) = self.blocks.range(behind).next()?;
         Some(self.block(*first))

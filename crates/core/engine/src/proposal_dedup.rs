@@ -31,11 +31,11 @@ struct Proposer {
 }
 
 /// Whether a proposal was applied before.
-pub(crate) enum Seen {
+pub(crate) enum ProposalStatus {
     /// Not applied yet. The caller applies it and then calls `remember`.
     New,
     /// Already applied, with these outcomes. Empty if the proposer has acknowledged them.
-    Before(Vec<Outcome>),
+    Duplicate(Vec<Outcome>),
 }
 
 /// The known proposers and their cached outcomes.
@@ -65,7 +65,7 @@ impl ProposalDedup {
         origin: u64,
         sequence: u64,
         acknowledged_through: u64,
-    ) -> Seen {
+    ) -> ProposalStatus {
         let proposer = self.proposers.entry(origin).or_default();
         self.idle.remove(&(proposer.last_at, origin));
         self.idle.insert((at, origin));
@@ -77,11 +77,11 @@ impl ProposalDedup {
             proposer.outcomes = proposer.outcomes.split_off(&(acknowledged_through + 1));
         }
         if sequence <= proposer.evicted_through {
-            return Seen::Before(Vec::new());
+            return ProposalStatus::Duplicate(Vec::new());
         }
         match proposer.outcomes.get(&sequence) {
-            Some(encoded) => Seen::Before(decode_outcomes(encoded.clone())),
-            None => Seen::New,
+            Some(encoded) => ProposalStatus::Duplicate(decode_outcomes(encoded.clone())),
+            None => ProposalStatus::New,
         }
     }
 
@@ -189,8 +189,8 @@ mod tests {
         }
     }
 
-    fn is_new(seen: &Seen) -> bool {
-        matches!(seen, Seen::New)
+    fn is_new(seen: &ProposalStatus) -> bool {
+        matches!(seen, ProposalStatus::New)
     }
 
     #[test]
@@ -201,13 +201,13 @@ mod tests {
             r.remember(9, sequence, &[done()]);
         }
         for sequence in [1, 2, 3] {
-            let Seen::Before(outcomes) = r.lookup(t(2), 9, sequence, 0) else {
+            let ProposalStatus::Duplicate(outcomes) = r.lookup(t(2), 9, sequence, 0) else {
                 panic!()
             };
             assert_eq!(outcomes, [done()]);
         }
         assert!(is_new(&r.lookup(t(3), 9, 4, 2)));
-        let Seen::Before(outcomes) = r.lookup(t(3), 9, 2, 2) else {
+        let ProposalStatus::Duplicate(outcomes) = r.lookup(t(3), 9, 2, 2) else {
             panic!()
         };
         assert!(outcomes.is_empty(), "already acknowledged");

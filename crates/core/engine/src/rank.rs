@@ -8,7 +8,7 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DeliveryRank {
     /// All positions up to this one are delivered first.
-    pub(crate) behind: u64,
+    pub(crate) after: u64,
     /// Breaks ties between equal values of `after`, and increases with each returned message. 0 if the message was
     /// never received, or was returned in format 1.
     pub(crate) sequence: u64,
@@ -18,7 +18,7 @@ impl DeliveryRank {
     /// The rank of a message that was never received.
     pub(crate) fn at(position: u64) -> Self {
         Self {
-            behind: position,
+            after: position,
             sequence: 0,
         }
     }
@@ -42,13 +42,13 @@ pub(crate) struct RankAllocator {
 
 impl RankAllocator {
     /// A rank that follows position `after` and all previously assigned ranks. Returns the default if `after` is 0.
-    pub(crate) fn next(&mut self, behind: u64) -> DeliveryRank {
-        if behind == 0 {
+    pub(crate) fn next(&mut self, after: u64) -> DeliveryRank {
+        if after == 0 {
             return DeliveryRank::default();
         }
         self.last = self.last.saturating_add(1);
         DeliveryRank {
-            behind,
+            after,
             sequence: self.last,
         }
     }

@@ -31,7 +31,7 @@ pub(crate) const SECTION_SHARD_STATE: u8 = 0x06;
 /// The writes of the current second, for rate limiting. A record above the byte limit is accepted if the window is
 /// empty, and its bytes count against the following seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Taken {
+struct RateWindow {
     second: u64,
     records: u64,
     bytes: u64,
@@ -45,9 +45,9 @@ pub(crate) struct Shard {
     pub(crate) tier: ShardTier,
     /// Positions before this one have expired.
     horizon: u64,
-    taken: Taken,
+    rate_window: RateWindow,
     /// Total bytes ever written, including partition keys. The difference between two readings gives the write rate.
-    bytes_taken: u64,
+    bytes_written: u64,
     /// The stream queues that read this shard, by ID.
     pub(crate) queues: BTreeMap<u64, ShardQueue>,
     /// Mirrors the partition's `due`.
@@ -64,8 +64,8 @@ impl Shard {
             config,
             tier: ShardTier::default(),
             horizon: 1,
-            taken: Taken::default(),
-            bytes_taken: 0,
+            rate_window: RateWindow::default(),
+            bytes_written: 0,
             due: None,
         }
     }
@@ -132,11 +132,11 @@ impl Shard {
         let mut stored = 0;
         for new in records {
             let bytes = (new.data.len() + new.partition_key.len()) as u64;
-            if !self.takes(bytes) {
+            if !self.try_admit(bytes) {
                 positions.push(0);
                 continue;
             }
-            self.bytes_taken += bytes;
+            self.bytes_written += bytes;
             effects
                 .payloads
                 .push((self.log.queue(), self.log.next_position(), new.data.clone()));
@@ -162,28 +162,29 @@ impl Shard {
 
     fn advance_rate_window(&mut self, at: Timestamp) {
         let second = at.as_millis() / 1_000;
-        let passed = second.saturating_sub(self.taken.second);
+        let passed = second.saturating_sub(self.rate_window.second);
         if passed > 0 {
-            let worked_off = self.config.bytes_per_s.saturating_mul(passed);
-            self.taken = Taken {
+            let refilled = self.config.bytes_per_s.saturating_mul(passed);
+            self.rate_window = RateWindow {
                 second,
                 records: 0,
-                bytes: self.taken.bytes.saturating_sub(worked_off),
+                bytes: self.rate_window.bytes.saturating_sub(refilled),
             };
         }
     }
 
-    fn takes(&mut self, bytes: u64) -> bool {
+    fn try_admit(&mut self, bytes: u64) -> bool {
         let (records_max, bytes_max) = (self.config.records_per_s, self.config.bytes_per_s);
         if records_max == 0 && bytes_max == 0 {
             return true;
         }
-        let taken = &mut self.taken;
-        let has_capacity = records_max == 0 || taken.records < records_max;
-        let fits = bytes_max == 0 || taken.bytes == 0 || taken.bytes + bytes <= bytes_max;
+        let rate_window = &mut self.rate_window;
+        let has_capacity = records_max == 0 || rate_window.records < records_max;
+        let fits =
+            bytes_max == 0 || rate_window.bytes == 0 || rate_window.bytes + bytes <= bytes_max;
         if has_capacity && fits {
-            taken.records += 1;
-            taken.bytes += bytes;
+            rate_window.records += 1;
+            rate_window.bytes += bytes;
         }
         has_capacity && fits
     }
@@ -231,7 +232,7 @@ impl Shard {
             horizon: self.horizon,
             next: self.log.next_position(),
             closed: self.config.closed,
-            bytes_taken: self.bytes_taken,
+            bytes_written: self.bytes_written,
         }
     }
 
@@ -245,10 +246,10 @@ impl Shard {
         self.tier.encode(rows);
         let mut state = Writer::default();
         state.u64(self.horizon);
-        state.u64(self.taken.second);
-        state.u64(self.taken.records);
-        state.u64(self.taken.bytes);
-        state.u64(self.bytes_taken);
+        state.u64(self.rate_window.second);
+        state.u64(self.rate_window.records);
+        state.u64(self.rate_window.bytes);
+        state.u64(self.bytes_written);
         rows.put(SECTION_SHARD_STATE, 0, state.finish());
         queue::encode(&self.queues, rows);
     }
@@ -260,15 +261,15 @@ impl Shard {
     pub(crate) fn load_state(&mut self, value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "shard");
         self.horizon = r.u64()?;
-        self.taken = Taken {
+        self.rate_window = RateWindow {
             second: r.u64()?,
             records: r.u64()?,
             bytes: r.u64()?,
         };
         // Rows of earlier versions lack this value.
-        self.bytes_taken = if r.is_empty() { 0 } else { r.u64()? };
-        let is_there = (1..=self.log.next_position()).contains(&self.horizon);
-        is_there.then_some(()).ok_or(RestoreError::Row("shard"))
+        self.bytes_written = if r.is_empty() { 0 } else { r.u64()? };
+        let is_valid = (1..=self.log.next_position()).contains(&self.horizon);
+        is_valid.then_some(()).ok_or(RestoreError::Row("shard"))
     }
 }
 
@@ -309,7 +310,7 @@ mod tests {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         assert_eq!(put(&mut shard, 5, &[10, 10], &mut fx), [1, 2]);
         assert_eq!(fx.wake, [(QueueId(3), 2)]);
-        assert_eq!(shard.view().bytes_taken, 20);
+        assert_eq!(shard.view().bytes_written, 20);
         let closing = ShardConfig {
             version: 2,
             closed: true,

@@ -336,7 +336,7 @@ pub(crate) fn decode<M: Message + Default>(
     what: &'static str,
 ) -> Result<M, RestoreError> {
     let message = M::decode(value).map_err(|_| RestoreError::Row(what))?;
-    if !compatibility::is_whole(&message, value.len()) {
+    if !compatibility::is_fully_decoded(&message, value.len()) {
         return Err(RestoreError::Newer(what));
     }
     Ok(message)
@@ -369,7 +369,7 @@ mod tests {
                 .into_iter()
                 .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())
                 .collect();
-            let mut rows = Rows::new(Format::of(7).unwrap());
+            let mut rows = Rows::new(Format::from_number(7).unwrap());
             rows.queue(QueueId(1)).put_all_sliced(8, &entries);
             for (suffix, entry) in (0..).zip(&entries) {
                 let mut writer = Writer::default();
@@ -393,7 +393,7 @@ mod tests {
     #[test]
     fn an_older_format_has_no_continuation_rows() {
         let (mut rows, large) = (
-            Rows::new(Format::of(6).unwrap()),
+            Rows::new(Format::from_number(6).unwrap()),
             Bytes::from(vec![0; 100_000]),
         );
         rows.queue(QueueId(1)).put_all_sliced(8, [&large]);

@@ -29,7 +29,7 @@ use levada_types::{Timestamp, limits};
 
 use crate::command_context::{
     CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
-    beyond_twelve_hours,
+    exceeds_claim_limit,
 };
 use crate::log::{Log, quantum_of};
 use crate::proto::{
@@ -37,7 +37,7 @@ use crate::proto::{
     VisibilityResult,
 };
 use crate::transfer::spread_of_position;
-use crate::view::{Counts, Waiting};
+use crate::view::{Counts, MessageView};
 use delayed::Delayed;
 use send_times::OriginalSendTimes;
 
@@ -135,9 +135,9 @@ impl StandardQueue {
         let visible_at = context.at.plus_millis(timeout_ms.min(CLAIM_MS_MAX));
         let requested = receive.messages_max.min(limits::RECEIVE_MESSAGES_MAX) as usize;
         let count_max = context.receive_count_max();
-        let mut at_once = Vec::new();
+        let mut zero_timeout = Vec::new();
         while received.claimed.len() < requested {
-            if (self.claims.len() + at_once.len()) as u64 >= context.config.in_flight_max {
+            if (self.claims.len() + zero_timeout.len()) as u64 >= context.config.in_flight_max {
                 received.over_limit = received.claimed.is_empty();
                 break;
             }
@@ -187,16 +187,16 @@ impl StandardQueue {
                 self.timers.insert((visible_at, position));
             } else {
                 // With a timeout of 0, the message becomes visible again, but not to this same receive.
-                at_once.push((position, claim));
+                zero_timeout.push((position, claim));
             }
         }
-        for (position, claim) in &at_once {
-            let behind = context.requeue_behind(claim.history.receive_count);
+        for (position, claim) in &zero_timeout {
+            let after = context.requeue_position(claim.history.receive_count);
             self.tenants
-                .give_back(claim.tenant, *position, claim.history, behind);
+                .return_message(claim.tenant, *position, claim.history, after);
         }
         // At most 10.
-        context.wake(at_once.len() as u32);
+        context.wake(zero_timeout.len() as u32);
         received
     }
 
@@ -220,16 +220,16 @@ impl StandardQueue {
         change: &NewVisibility,
     ) -> VisibilityResult {
         let Some(receipt) = &change.receipt else {
-            return VisibilityResult::Gone;
+            return VisibilityResult::NotFound;
         };
         let position = receipt.position;
         let Some(claim) = self.claims.get_mut(&position) else {
             // A delayed message was never received, so there is no receipt for it.
-            let here = self.tenants.holds(position);
-            return if here {
+            let is_ready = self.tenants.holds(position);
+            return if is_ready {
                 VisibilityResult::NotInFlight
             } else {
-                VisibilityResult::Gone
+                VisibilityResult::NotFound
             };
         };
         if change.is_renewal && claim.history.receive_count != receipt.generation {
@@ -238,7 +238,7 @@ impl StandardQueue {
         if change.is_renewal && claim.is_explicit {
             return VisibilityResult::Changed;
         }
-        if beyond_twelve_hours(context.at, claim.received_at, change.visibility_timeout_ms) {
+        if exceeds_claim_limit(context.at, claim.received_at, change.visibility_timeout_ms) {
             return VisibilityResult::TooLong;
         }
         let visible_at = context.at.plus_millis(change.visibility_timeout_ms);
@@ -250,11 +250,11 @@ impl StandardQueue {
         } else {
             let (tenant, history) = (claim.tenant, claim.history);
             self.claims.remove(&position);
-            self.tenants.give_back(
+            self.tenants.return_message(
                 tenant,
                 position,
                 history,
-                context.requeue_behind(history.receive_count),
+                context.requeue_position(history.receive_count),
             );
             context.wake(1);
         }
@@ -269,9 +269,9 @@ impl StandardQueue {
         {
             self.timers.pop_first();
             if let Some(claim) = self.claims.remove(&position) {
-                let behind = context.requeue_behind(claim.history.receive_count);
+                let after = context.requeue_position(claim.history.receive_count);
                 self.tenants
-                    .give_back(claim.tenant, position, claim.history, behind);
+                    .return_message(claim.tenant, position, claim.history, after);
                 woken += 1;
             }
         }
@@ -308,19 +308,19 @@ impl StandardQueue {
         through: u64,
         from: Option<u64>,
     ) {
-        let mut gone = self.tenants.remove_through(through);
+        let mut removed = self.tenants.remove_through(through);
         let claimed: Vec<u64> = self.claims.range(..=through).map(|(p, _)| *p).collect();
         for position in claimed {
             if self.end_claim(context, position) {
-                gone.push((position, position + 1));
+                removed.push((position, position + 1));
             }
         }
         for run in self.delayed.remove_through(through) {
-            self.tenants.undelayed(run.tenant, run.end - run.first);
-            gone.push((run.first, run.end));
+            self.tenants.remove_delayed(run.tenant, run.end - run.first);
+            removed.push((run.first, run.end));
         }
         let Some(from) = from else { return };
-        for (first, end) in gone {
+        for (first, end) in removed {
             for position in first.max(from)..end {
                 context.mark_dead(position);
             }
@@ -412,13 +412,13 @@ impl StandardQueue {
     }
 
     /// Up to `max` ready messages starting at `from`, in position order.
-    pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<Waiting> {
+    pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<MessageView> {
         let found = self.tenants.ready_from(from, max).into_iter();
-        let waiting = found.map(|(position, history)| Waiting {
+        let waiting = found.map(|(position, history)| MessageView {
             position,
             receive_count: history.receive_count,
             first_received_at: history.first_received_at,
-            ..Waiting::default()
+            ..MessageView::default()
         });
         waiting.collect()
     }

@@ -46,7 +46,7 @@ const SECTION_FAN_OUTS: u8 = 0x09;
 
 /// The progress of a replay.
 #[derive(Clone, Copy, Debug)]
-struct Replaying {
+struct ReplayState {
     /// The replay's sequence number within the subscription.
     replay: u64,
     /// The first position that the replay has not reached; 0 until a step has set its start.
@@ -56,7 +56,7 @@ struct Replaying {
     is_done: bool,
 }
 
-impl Replaying {
+impl ReplayState {
     fn outcome(self) -> ReplayOutcome {
         let status = if self.is_done {
             ReplayStatus::Done
@@ -80,7 +80,7 @@ pub(crate) struct Topic {
     archive_from: u64,
     deduplication: Deduplication,
     /// By subscription.
-    replays: BTreeMap<u64, Replaying>,
+    replays: BTreeMap<u64, ReplayState>,
     /// By position.
     pub(crate) fan_outs: BTreeMap<u64, FanOut>,
     /// Mirrors the partition's `due`.
@@ -88,7 +88,7 @@ pub(crate) struct Topic {
 }
 
 /// The outboxes that a command adds items to, and the effects that announce them.
-pub(crate) struct Out<'a> {
+pub(crate) struct OutboxContext<'a> {
     pub(crate) transfers: &'a mut Transfers,
     pub(crate) effects: &'a mut Effects,
 }
@@ -139,7 +139,7 @@ impl Topic {
         at: Timestamp,
         format: Format,
         message: PublishedMessage,
-        out: &mut Out<'_>,
+        out: &mut OutboxContext<'_>,
     ) -> Published {
         self.deduplication.evict_expired(at);
         let scope = self.config.deduplicate_by_group.then_some(&*message.group);
@@ -166,7 +166,7 @@ impl Topic {
         // Gateways create 16-byte message IDs. An ID of another length could not be returned for a duplicate, so its
         // deduplication ID is not stored.
         if let (Some(key), Ok(id)) = (key, message_id[..].try_into()) {
-            let first = dedup::First {
+            let first = dedup::FirstSend {
                 position,
                 message_id: id,
             };
@@ -186,8 +186,13 @@ impl Topic {
     }
 
     /// Appends each variant that a destination or the archive needs, and an outbox item for each destination.
-    fn append(&mut self, at: Timestamp, mut message: PublishedMessage, out: &mut Out<'_>) {
-        message.destinations.retain(|to| !self.leaves_to_replay(to));
+    fn append(
+        &mut self,
+        at: Timestamp,
+        mut message: PublishedMessage,
+        out: &mut OutboxContext<'_>,
+    ) {
+        message.destinations.retain(|to| !self.defers_to_replay(to));
         let mut is_stored = false;
         let number = self.log.next_position();
         for (variant, payload) in (0..).zip(message.variants) {
@@ -214,7 +219,7 @@ impl Topic {
             let position = self.log.append(record, at, out.effects);
             for to in destinations {
                 let to = numbered(std::mem::take(to), number);
-                send_out(&mut self.log, position, to, is_original, out);
+                push_to_outbox(&mut self.log, position, to, is_original, out);
             }
         }
         if !is_stored {
@@ -224,7 +229,7 @@ impl Topic {
 
     /// Whether a replay of the destination's subscription will deliver the next message. A replay that is not known
     /// here yet starts now, and its first step will set its start position.
-    fn leaves_to_replay(&mut self, to: &Destination) -> bool {
+    fn defers_to_replay(&mut self, to: &Destination) -> bool {
         let known = self.replays.get(&to.subscription).copied();
         let is_known = known.is_some_and(|known| known.replay >= to.replay);
         if to.replay == 0 || is_known || !self.archives() {
@@ -236,10 +241,10 @@ impl Topic {
     }
 
     /// Creates a replay that replaces `before` and inherits its unsent messages.
-    fn start_replay(&self, before: Option<Replaying>, replay: u64) -> Replaying {
+    fn start_replay(&self, before: Option<ReplayState>, replay: u64) -> ReplayState {
         let before = before.filter(|before| !before.is_done);
         let left_out = before.map(|before| before.live_from.max(before.next));
-        Replaying {
+        ReplayState {
             replay,
             next: 0,
             live_from: left_out.unwrap_or(self.log.next_position()),
@@ -256,7 +261,7 @@ impl Topic {
     }
 
     /// Starts a replay, or executes its next step.
-    pub(crate) fn replay(&mut self, c: Replay, out: &mut Out<'_>) -> ReplayOutcome {
+    pub(crate) fn replay(&mut self, c: Replay, out: &mut OutboxContext<'_>) -> ReplayOutcome {
         if c.remove {
             self.replays.remove(&c.subscription);
         }
@@ -297,7 +302,7 @@ impl Topic {
                 };
                 if scanned.contains(&message.position) && self.log.is_live(message.position) {
                     let to = numbered(to, message.position);
-                    send_out(&mut self.log, message.position, to, true, out);
+                    push_to_outbox(&mut self.log, message.position, to, true, out);
                 }
             }
             replaying.next = through + 1;
@@ -343,7 +348,7 @@ impl Topic {
             },
             next,
             closed: false,
-            bytes_taken: 0,
+            bytes_written: 0,
         }
     }
 
@@ -402,7 +407,7 @@ impl Topic {
             SECTION_REPLAYS => {
                 while !r.is_empty() {
                     let subscription = r.u64()?;
-                    let replaying = Replaying {
+                    let replaying = ReplayState {
                         replay: r.u64()?,
                         next: r.u64()?,
                         live_from: r.u64()?,
@@ -439,12 +444,12 @@ impl Topic {
     pub(crate) fn finish_load(&mut self) -> Result<(), RestoreError> {
         self.log.finish_load()?;
         let ends = 1..=self.log.next_position();
-        let is_there = |position: &u64| ends.contains(position);
-        let are_there = self.replays.values().all(|of| {
+        let is_valid = |position: &u64| ends.contains(position);
+        let replays_valid = self.replays.values().all(|of| {
             let is_started_or_pending = of.next != 0 || !of.is_done;
-            is_started_or_pending && is_there(&of.next.max(1)) && is_there(&of.live_from)
+            is_started_or_pending && is_valid(&of.next.max(1)) && is_valid(&of.live_from)
         });
-        (is_there(&self.archive_from) && are_there)
+        (is_valid(&self.archive_from) && replays_valid)
             .then_some(())
             .ok_or(RestoreError::Row("topic"))
     }
@@ -459,7 +464,13 @@ fn numbered(mut to: Destination, number: u64) -> Destination {
 }
 
 /// Puts an item for a destination into the outbox of its partition.
-fn send_out(log: &mut Log, position: u64, to: Destination, is_original: bool, out: &mut Out<'_>) {
+fn push_to_outbox(
+    log: &mut Log,
+    position: u64,
+    to: Destination,
+    is_original: bool,
+    out: &mut OutboxContext<'_>,
+) {
     log.hold(position);
     let partition = PartitionId(to.partition);
     let kind = OutboxKind::Publish {

@@ -438,10 +438,10 @@ fn encode_item(item: &OutboxItem) -> Bytes {
             received_before,
             first_received_at,
         } => {
-            let is_said = *first_received_at != Timestamp::ZERO;
-            w.u64(if is_said { 3 } else { 0 });
+            let has_time = *first_received_at != Timestamp::ZERO;
+            w.u64(if has_time { 3 } else { 0 });
             w.u64(u64::from(*received_before));
-            if is_said {
+            if has_time {
                 w.time(*first_received_at);
             }
         }

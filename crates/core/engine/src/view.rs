@@ -28,7 +28,7 @@ pub struct QueueView {
     /// When the oldest ready message was sent, to about a second.
     pub oldest_ready_at: Option<Timestamp>,
     /// Total messages ever accepted. The difference between two readings gives the send rate.
-    pub taken: u64,
+    pub accepted: u64,
     /// Whether the in-flight limit is reached. A receive then returns `over_limit` (standard) or no messages (FIFO).
     pub in_flight_full: bool,
     pub(crate) claimable: bool,
@@ -59,7 +59,7 @@ pub enum Selection {
 
 /// The state of one message in a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Waiting {
+pub struct MessageView {
     /// The message's position in the queue's log.
     pub position: u64,
     /// The number of receives from this queue.
@@ -93,7 +93,7 @@ pub struct ShardView {
     /// Whether the shard accepts no more records, so that `next` is its end.
     pub closed: bool,
     /// Total bytes ever written, including partition keys.
-    pub bytes_taken: u64,
+    pub bytes_written: u64,
 }
 
 /// Records of a log from a position on.

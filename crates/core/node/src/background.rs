@@ -9,9 +9,9 @@ use levada_broker::{
     scrub_tiered,
 };
 use levada_cluster::{
-    Cluster, Membership, Own, balance_leaders, compare_clocks, reconcile_replicas,
-    see_changes_through, settle, start_replica_tasks, store_timelines, upgrade_formats, watch_disk,
-    watch_for_removal, watch_members,
+    Cluster, Membership, NodeInfo, balance_leaders, compare_clocks, drive_membership_changes,
+    reconcile_replicas, register_node, start_replica_tasks, store_timelines, upgrade_formats,
+    watch_disk, watch_for_removal, watch_members,
 };
 use levada_replica::{Blocking, Group};
 use levada_router::{
@@ -27,16 +27,16 @@ use crate::readiness::{Readiness, missing_replicas};
 /// Maximum bytes of proposals since the last checkpoints, summed over all partitions: roughly what a restart replays.
 const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
 /// A partition with anything to replay is checkpointed this often, so that the log can be purged.
-const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// Interval at which to check whether checkpoints are due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log starts
 /// a new file in this time, and after nine files it rewrites those entries.
-const RELEASE_EVERY: Duration = Duration::from_millis(250);
+const LOG_RELEASE_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum delay between two attempts to catch up with a partition's leader after startup.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+const CATCH_UP_DELAY_MAX: Duration = Duration::from_millis(100);
 /// The first delay is short, because a single node elects itself within milliseconds.
-const CATCH_UP_PAUSE_MIN: Duration = Duration::from_millis(2);
+const CATCH_UP_DELAY_MIN: Duration = Duration::from_millis(2);
 /// The interval at which the node checks its own readiness.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which the node checks whether diverged data still exists.
@@ -77,7 +77,7 @@ pub(crate) fn start(
     router.supervise("members", &member, |(cluster, bootstrap, _)| {
         watch_members(cluster, bootstrap)
     });
-    router.supervise("heartbeats", &router, beat);
+    router.supervise("heartbeats", &router, send_heartbeats);
     router.supervise("checkpoints", &router, checkpoint);
     router.supervise("compaction", &router, compact_blocks);
     router.supervise("leader-balance", &router, balance_leaders);
@@ -85,7 +85,7 @@ pub(crate) fn start(
     router.supervise("catch-up", &router, move |router| {
         catch_up(router, caught_up.clone(), repair)
     });
-    router.supervise("membership-changes", &cluster, see_changes_through);
+    router.supervise("membership-changes", &cluster, drive_membership_changes);
     router.supervise("formats", &cluster, upgrade_formats);
     router.supervise("streams", &broker, move |broker| {
         run_stream_reconciler(broker, window)
@@ -103,7 +103,7 @@ pub(crate) fn start(
     });
     router.supervise("space-reclamation", &disk, reclaim_space);
     router.supervise("paused-replicas", &router, recover_paused_replicas);
-    let own = Own {
+    let info = NodeInfo {
         http_address: options.http_address.clone(),
         zone: options.zone.clone(),
     };
@@ -112,7 +112,7 @@ pub(crate) fn start(
         "cluster-creation",
         &member,
         move |(cluster, bootstrap, membership)| {
-            settle(cluster, bootstrap, membership, own.clone(), values.clone())
+            register_node(cluster, bootstrap, membership, info.clone(), values.clone())
         },
     );
 }
@@ -148,14 +148,14 @@ async fn watch_diverged_data((cluster, blocking): (Cluster, Blocking)) {
     }
 }
 
-async fn beat(router: Router) {
-    router.replicas().beat().await;
+async fn send_heartbeats(router: Router) {
+    router.replicas().run_heartbeats().await;
 }
 
 /// Sets `caught_up` once this node has every entry that was acknowledged before it started. Until then, a rolling
 /// upgrade must not stop another node.
 async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOptions) {
-    let mut pause = CATCH_UP_PAUSE_MIN;
+    let mut delay = CATCH_UP_DELAY_MIN;
     // Partitions catch up sequentially, because each request costs the leader a round trip to members that may be busy.
     // A node first waits until the group lists it as a voter or learner.
     for route in router.routes() {
@@ -167,12 +167,12 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
             if has_replica && is_healthy && router.catch_up(&group).await.is_ok() {
                 break;
             }
-            tokio::time::sleep(pause).await;
-            pause = CATCH_UP_PAUSE.min(2 * pause);
+            tokio::time::sleep(delay).await;
+            delay = CATCH_UP_DELAY_MAX.min(2 * delay);
         }
     }
     while missing_replicas(&router) > 0 {
-        tokio::time::sleep(CATCH_UP_PAUSE).await;
+        tokio::time::sleep(CATCH_UP_DELAY_MAX).await;
     }
     // The node serves clients from now on, so further replicas arrive at the repair rate.
     let bytes_per_s = u64::from(repair.mib_per_sec) << 20;
@@ -184,23 +184,23 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
 async fn checkpoint(router: Router) {
     let mut last = tokio::time::Instant::now();
     loop {
-        for _ in 0..CHECK_INTERVAL.as_millis() / RELEASE_EVERY.as_millis() {
-            tokio::time::sleep(RELEASE_EVERY).await;
+        for _ in 0..CHECK_INTERVAL.as_millis() / LOG_RELEASE_INTERVAL.as_millis() {
+            tokio::time::sleep(LOG_RELEASE_INTERVAL).await;
             for group in router.replicas().take_checkpoint_requests() {
-                report(&group, group.release_log().await);
+                log_checkpoint_error(&group, group.release_log().await);
             }
         }
         let mut groups: Vec<_> = router.replicas().groups();
         groups.retain(|g| g.bytes_since_checkpoint() > 0);
         groups.sort_by_key(|g| std::cmp::Reverse(g.bytes_since_checkpoint()));
         let mut total: u64 = groups.iter().map(|g| g.bytes_since_checkpoint()).sum();
-        let all = last.elapsed() >= CHECKPOINT_EVERY;
+        let all = last.elapsed() >= CHECKPOINT_INTERVAL;
         for group in groups {
             if total < UNCHECKPOINTED_BYTES && !all {
                 break;
             }
             total = total.saturating_sub(group.bytes_since_checkpoint());
-            report(&group, group.checkpoint().await);
+            log_checkpoint_error(&group, group.checkpoint().await);
         }
         if all {
             last = tokio::time::Instant::now();
@@ -208,7 +208,7 @@ async fn checkpoint(router: Router) {
     }
 }
 
-fn report(group: &Group, written: std::io::Result<()>) {
+fn log_checkpoint_error(group: &Group, written: std::io::Result<()>) {
     if let Err(error) = written {
         tracing::error!(partition = %group.id(), %error, "failed to write a checkpoint");
     }

@@ -17,11 +17,11 @@ use levada_storage::{
 use crate::start_phase::StartPhase;
 
 /// Substrings of the errors with which raft-engine and sled report that their lock is held.
-const LOCKED: [&str; 2] = ["Failed to lock file", "could not acquire lock"];
+const LOCK_ERROR_MESSAGES: [&str; 2] = ["Failed to lock file", "could not acquire lock"];
 /// Maximum number of attempts to acquire a lock, which take 10 s in total.
-pub(crate) const LOCK_TRIES_MAX: u32 = 200;
+pub(crate) const LOCK_ATTEMPTS_MAX: u32 = 200;
 /// Delay between two attempts.
-pub(crate) const LOCK_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The stores of one data directory.
 pub struct Stores {
@@ -47,7 +47,7 @@ pub struct StorePaths {
 }
 
 impl StorePaths {
-    pub(crate) fn of(dir: &DataDir) -> Self {
+    pub(crate) fn from_data_dir(dir: &DataDir) -> Self {
         Self {
             log: dir.log_path(),
             blocks: dir.blocks_path(),
@@ -87,7 +87,7 @@ impl Default for Environment {
             host: Host::default(),
             transport: None,
             open_stores: Arc::new(|paths| open_on_disk(paths, LogOptions::default().prefill_bytes)),
-            space: Arc::new(Space::of),
+            space: Arc::new(Space::for_path),
             master_keys: None,
             tier: None,
             on_start_phase: Arc::new(|_| {}),
@@ -153,18 +153,21 @@ fn open_when_free<T, E: std::fmt::Display>(
     is_damage: impl Fn(&E) -> bool,
     open: impl Fn(&Path) -> Result<T, E>,
 ) -> Result<Arc<T>, StartError> {
-    for _ in 0..LOCK_TRIES_MAX {
+    for _ in 0..LOCK_ATTEMPTS_MAX {
         match open(path) {
             Ok(opened) => return Ok(Arc::new(opened)),
             Err(error) => {
                 let message = format!("failed to open {}: {error}", path.display());
-                if !LOCKED.iter().any(|held| message.contains(held)) {
+                if !LOCK_ERROR_MESSAGES
+                    .iter()
+                    .any(|held| message.contains(held))
+                {
                     return Err(storage_error(is_damage(&error), message));
                 }
             }
         }
         // There is no notification when a file lock is released, so poll.
-        std::thread::sleep(LOCK_PAUSE);
+        std::thread::sleep(LOCK_RETRY_DELAY);
     }
     Err(StartError::DataDir(format!(
         "{} is in use by another process; stop that process first",

@@ -12,8 +12,8 @@ use levada_types::AccountId;
 
 use crate::{Node, NodeOptions};
 
-async fn alone(dir: &Path) -> (Node, Arc<Queue>) {
-    let options = NodeOptions::alone(dir.join("data"), 1);
+async fn single_node(dir: &Path) -> (Node, Arc<Queue>) {
+    let options = NodeOptions::single_node(dir.join("data"), 1);
     let node = Node::start(options).await.unwrap();
     node.wait_ready().await;
     let create = CreateQueue {
@@ -29,7 +29,7 @@ async fn alone(dir: &Path) -> (Node, Arc<Queue>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peek_reports_messages_of_a_lost_block_as_unreadable_and_returns_the_rest() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, queue) = alone(dir.path()).await;
+    let (node, queue) = single_node(dir.path()).await;
     let broker = node.broker();
     // More data than a queue's log retains in memory.
     for n in 0..30 {
@@ -62,7 +62,7 @@ async fn peek_reports_messages_of_a_lost_block_as_unreadable_and_returns_the_res
     let holds = broker.queue_stats(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
     let holds = holds.unwrap();
     assert_eq!(
-        (holds.counts.ready, holds.counts.in_flight, holds.taken),
+        (holds.counts.ready, holds.counts.in_flight, holds.accepted),
         (30, 0, 30)
     );
     node.shutdown().await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_broker::Broker;
-use levada_cluster::{Bootstrap, Cluster, Operator, StartError, hand_all_over};
+use levada_cluster::{Bootstrap, Cluster, Operator, StartError, transfer_all_leadership};
 use levada_replica::Replicas;
 use levada_router::Router;
 use levada_storage::{BlockStore, LogStore};
@@ -154,7 +154,7 @@ impl Node {
             broker
                 .shutdown()
                 .run(async {
-                    hand_all_over(&router).await;
+                    transfer_all_leadership(&router).await;
                 })
                 .await;
         }
@@ -166,7 +166,7 @@ impl Node {
         self.router.leave();
         self.router.waiters().wake_all();
         self.router.finish_releases().await;
-        hand_all_over(&self.router).await;
+        transfer_all_leadership(&self.router).await;
         self.router.replicas().shutdown().await;
         self.stop.cancel();
         self.router.tasks_ended().await;

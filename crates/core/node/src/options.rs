@@ -60,7 +60,7 @@ impl RepairOptions {
 
 impl NodeOptions {
     /// The options of a node without peers, zone or HTTP address.
-    pub fn alone(data_dir: impl Into<PathBuf>, partitions: u32) -> Self {
+    pub fn single_node(data_dir: impl Into<PathBuf>, partitions: u32) -> Self {
         Self {
             data_dir: data_dir.into(),
             peers_listen: None,

@@ -28,7 +28,7 @@ impl Readiness {
     }
 
     /// Checks for the faults that affect only this node.
-    fn check_own_state(&self) -> Result<(), String> {
+    fn check_local_faults(&self) -> Result<(), String> {
         let members = self.router.members();
         if let Some(reason) = members.peers().roster().fence_reason() {
             return Err(reason.to_string());
@@ -64,7 +64,7 @@ impl Readiness {
         if self.router.is_leaving() {
             return Err("this node is shutting down".into());
         }
-        self.check_own_state()?;
+        self.check_local_faults()?;
         self.check_replication()?;
         if !leaderless.is_empty() {
             return Err(format!(
@@ -121,7 +121,7 @@ impl Readiness {
 
     /// Whether this node can serve the partitions that are available, even if others are not.
     pub(crate) fn serving(&self) -> Result<(), String> {
-        self.check_own_state()?;
+        self.check_local_faults()?;
         let members = self.router.members().all().into_keys().collect();
         if !self.router.has_majority(&members) || !self.router.replicas().clock().is_known() {
             return Err("this node cannot reach a majority of the members".into());

@@ -16,16 +16,16 @@ use levada_storage::DataDir;
 use levada_types::NodeId;
 use tokio::time::Instant;
 
-use crate::environment::{Environment, LOCK_PAUSE, LOCK_TRIES_MAX};
+use crate::environment::{Environment, LOCK_ATTEMPTS_MAX, LOCK_RETRY_DELAY};
 use crate::options::NodeOptions;
 use crate::start_phase::StartPhase;
 
 /// Timeout of querying another member whether the cluster has a majority without this node.
-const SPARE_TIMEOUT: Duration = Duration::from_secs(15);
+const MAJORITY_RPC_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the query is retried. After a power failure, all members may be starting at the same time.
-const SPARE_PATIENCE: Duration = Duration::from_secs(60);
+const MAJORITY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Delay between two attempts.
-const SPARE_PAUSE: Duration = Duration::from_secs(1);
+const MAJORITY_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 const CANNOT_OPEN: &str = "cannot open the data directory";
 
@@ -54,7 +54,7 @@ pub(crate) async fn replace_fenced(
 ) -> Result<(), StartError> {
     tracing::error!("{}", node.fenced.reason);
     (environment.on_start_phase)(StartPhase::Fenced(rejoin::waiting_message(&node.fenced)));
-    let dir = open_again(&options.data_dir).await;
+    let dir = reopen_data_dir(&options.data_dir).await;
     let dir = dir.ok_or_else(|| StartError::DataDir(CANNOT_OPEN.to_owned()))?;
     let peers = anonymous_peers(environment, node.cluster);
     let seeds = node
@@ -78,13 +78,13 @@ pub(crate) async fn replace_damaged(
 ) -> Result<(), StartError> {
     tracing::error!(damage, "this node's data directory is damaged");
     (environment.on_start_phase)(StartPhase::WaitingForPeers);
-    if !can_be_spared(environment, options).await {
+    if !has_majority_without_self(environment, options).await {
         return Err(StartError::Damaged(format!(
             "{damage}; automatic recovery was not attempted because the other members did not confirm within {} s that they have a majority without this node",
-            SPARE_PATIENCE.as_secs()
+            MAJORITY_WAIT_MAX.as_secs()
         )));
     }
-    let aside = match open_again(&options.data_dir).await {
+    let aside = match reopen_data_dir(&options.data_dir).await {
         Some(dir) => dir.set_aside().map_err(|error| error.to_string()),
         None => Err(CANNOT_OPEN.to_owned()),
     };
@@ -98,8 +98,8 @@ pub(crate) async fn replace_damaged(
 }
 
 /// Whether the cluster has a majority without this node, as confirmed by a member that has just reached that majority.
-async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool {
-    let Some(dir) = open_again(&options.data_dir).await else {
+async fn has_majority_without_self(environment: &Environment, options: &NodeOptions) -> bool {
+    let Some(dir) = reopen_data_dir(&options.data_dir).await else {
         return false;
     };
     let peers = anonymous_peers(environment, dir.node().cluster_id.unwrap_or(0));
@@ -108,17 +108,17 @@ async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool
         .iter()
         .filter(|address| **address != options.peers_address)
         .collect();
-    let deadline = Instant::now() + SPARE_PATIENCE;
+    let deadline = Instant::now() + MAJORITY_WAIT_MAX;
     while !others.is_empty() {
         let requests = others.iter().map(|address| {
             let peer = peers.get(address);
             async move {
                 peer.call(
                     Class::Request,
-                    method::SPARE,
+                    method::CATCH_UP_CATALOG,
                     0,
                     Bytes::new(),
-                    SPARE_TIMEOUT,
+                    MAJORITY_RPC_TIMEOUT,
                 )
                 .await
                 .is_ok()
@@ -133,19 +133,19 @@ async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool
         tracing::warn!(
             "waiting for another member to confirm that the cluster has a majority without this node"
         );
-        tokio::time::sleep(SPARE_PAUSE).await;
+        tokio::time::sleep(MAJORITY_RETRY_DELAY).await;
     }
     false
 }
 
 /// Opens a directory after a failed start, whose last tasks may hold the lock for a moment.
-async fn open_again(path: &Path) -> Option<DataDir> {
-    for _ in 0..LOCK_TRIES_MAX {
+async fn reopen_data_dir(path: &Path) -> Option<DataDir> {
+    for _ in 0..LOCK_ATTEMPTS_MAX {
         match DataDir::open(path) {
             Ok(dir) => return Some(dir),
             Err(error) => tracing::debug!(%error, "cannot open the data directory yet; retrying"),
         }
-        tokio::time::sleep(LOCK_PAUSE).await;
+        tokio::time::sleep(LOCK_RETRY_DELAY).await;
     }
     None
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use levada_broker::Broker;
 use levada_cluster::{
-    Bootstrap, Cluster, Membership, StartError, farewell, start_timeline, wait_for_verdicts,
+    Bootstrap, Cluster, Membership, StartError, removal_message, start_timeline, wait_for_verdicts,
 };
 use levada_placement::REPLICATION_FACTOR;
 use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
@@ -32,7 +32,7 @@ use crate::start_phase::StartPhase;
 
 /// A leader that has been silent for this long is replaced. This is shorter than the leader lease, so that an election
 /// can start as soon as the lease ends; a member that is only slow retains its leases.
-const SILENCE: Duration = Duration::from_millis(450);
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(450);
 
 /// Why one attempt to start has failed.
 enum Interruption {
@@ -123,8 +123,8 @@ async fn become_member(
     if !options.members.is_empty() {
         on_phase(StartPhase::WaitingForPeers);
     }
-    let belonged = bootstrap.belong(&options.members, options.partitions + 1);
-    let (cluster, mut membership) = belonged.await.map_err(StartError::DataDir)?;
+    let joined = bootstrap.join_or_create(&options.members, options.partitions + 1);
+    let (cluster, mut membership) = joined.await.map_err(StartError::DataDir)?;
     let anonymous = anonymous_peers(environment, cluster);
     // A fenced node does not listen, so it cannot reach itself. Its address is checked when it joins.
     if membership.fenced.is_none() || options.members.is_empty() {
@@ -151,7 +151,7 @@ async fn become_member(
             cluster,
             fenced,
             members: membership.members.into_values().collect(),
-            commits: KnownCommits::of(&early.stores.log),
+            commits: KnownCommits::from_log(&early.stores.log),
         })));
     }
     if !options.members.is_empty() {
@@ -194,15 +194,21 @@ async fn open_early_components(
     options: &NodeOptions,
 ) -> Result<EarlyComponents, StartError> {
     let dir = open_directory(environment, options).await?;
-    let stored = Membership::of(dir.node())
+    let stored = Membership::from_node_file(dir.node())
         .map_err(|e| StartError::DataDir(format!("{}: {e}", dir.path().display())))?;
     let was_member = stored.is_some();
     let (cluster, membership) = stored.unwrap_or_default();
     if let Some(removed_at) = membership.removed_at {
-        return Err(StartError::Removed(farewell(dir.node_id(), removed_at)));
+        return Err(StartError::Removed(removal_message(
+            dir.node_id(),
+            removed_at,
+        )));
     }
     (environment.on_start_phase)(StartPhase::Loading);
-    let (paths, open) = (StorePaths::of(&dir), environment.open_stores.clone());
+    let (paths, open) = (
+        StorePaths::from_data_dir(&dir),
+        environment.open_stores.clone(),
+    );
     let is_encrypted = paths.cipher.is_some();
     let stores = environment.host.blocking.run(move || open(&paths)).await;
     let stores = stores.map_err(|e| StartError::Failed(e.to_string()))??;
@@ -218,7 +224,7 @@ async fn open_early_components(
     };
     roster.set_members(membership.members());
     let peer_options = PeerOptions {
-        silence: SILENCE,
+        silence: SILENCE_TIMEOUT,
         ..environment.peer_options()
     };
     let peers = Peers::with_roster(roster, peer_options);
@@ -352,8 +358,8 @@ async fn open_replicas(
 ) -> Result<(), StartError> {
     let is_known = router.is_created();
     let is_initial_member = membership.founder || is_new;
-    let is_given = membership.joined && membership.members.len() > REPLICATION_FACTOR;
-    let all = !is_known && is_initial_member && !is_given;
+    let uses_replica_sets = membership.joined && membership.members.len() > REPLICATION_FACTOR;
+    let all = !is_known && is_initial_member && !uses_replica_sets;
     let placed: BTreeSet<PartitionId> = router.catalog().read(|catalog| {
         let rows = catalog.placements();
         rows.map(|row| PartitionId(row.partition)).collect()
@@ -392,7 +398,7 @@ mod tests {
             on_start_phase: Arc::new(move |phase| sender.send(phase).unwrap()),
             ..Environment::default()
         };
-        let node = Node::start_in(environment, NodeOptions::alone(dir.path(), 1))
+        let node = Node::start_in(environment, NodeOptions::single_node(dir.path(), 1))
             .await
             .unwrap();
         assert_eq!(

@@ -42,8 +42,8 @@ impl Node {
     pub fn stats(&self) -> NodeStats {
         let mut queues = BTreeMap::new();
         let mut expired_in_stream_queues = BTreeMap::new();
-        let hosted = self.router.hosted();
-        for group in hosted.iter().filter(|group| group.is_leader()) {
+        let local_groups = self.router.local_groups();
+        for group in local_groups.iter().filter(|group| group.is_leader()) {
             let now = group.now();
             group.read(|p| {
                 for id in p.queues() {
@@ -60,7 +60,7 @@ impl Node {
             });
         }
         let (log, blocks) = (self.storage.log.stats(), self.storage.blocks.stats());
-        let commits = hosted.iter().map(|group| group.commits());
+        let commits = local_groups.iter().map(|group| group.commits());
         let (commits, commit_micros_sum) = commits.fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
         NodeStats {
             queues: queues

@@ -77,9 +77,9 @@ pub struct PartitionStatus {
     /// The preferred leader: the one that an operator has chosen, else the default leader.
     pub preferred: Option<NodeId>,
     /// The leader according to the placement plan, ignoring an operator's choice.
-    pub spread: Option<NodeId>,
+    pub default_leader: Option<NodeId>,
     /// The members that should have a replica.
-    pub set: Vec<NodeId>,
+    pub replica_set: Vec<NodeId>,
     /// Whether the partition has a placement row. Otherwise every member has a replica.
     pub placed: bool,
     /// The local replica, if there is one.
@@ -106,7 +106,7 @@ pub struct ReplicaStatus {
 impl Node {
     /// The status of the cluster as this node sees it.
     pub fn status(&self) -> ClusterStatus {
-        let mut leads: BTreeMap<NodeId, u32> = BTreeMap::new();
+        let mut leader_counts: BTreeMap<NodeId, u32> = BTreeMap::new();
         let mut replica_counts: BTreeMap<NodeId, u32> = BTreeMap::new();
         let routes = self.router.routes();
         let partitions: Vec<PartitionStatus> = routes
@@ -115,14 +115,14 @@ impl Node {
             .collect();
         for partition in &partitions {
             if let Some(leader) = partition.leader {
-                *leads.entry(leader).or_default() += 1;
+                *leader_counts.entry(leader).or_default() += 1;
             }
             let is_catalog = partition.partition == PartitionId::CATALOG;
-            for node in partition.set.iter().filter(|_| !is_catalog) {
+            for node in partition.replica_set.iter().filter(|_| !is_catalog) {
                 *replica_counts.entry(*node).or_default() += 1;
             }
         }
-        let is = |node, predicate: fn(&MemberRow) -> bool| {
+        let has_flag = |node, predicate: fn(&MemberRow) -> bool| {
             let local_catalog = self.router.catalog();
             local_catalog.read(|catalog| catalog.member(node).is_some_and(predicate))
         };
@@ -140,12 +140,12 @@ impl Node {
                 } else {
                     state_name(self.router.members().state(node))
                 },
-                leads: leads.get(&node).copied().unwrap_or(0),
+                leads: leader_counts.get(&node).copied().unwrap_or(0),
                 zone: self.router.catalog().zone_of(node),
                 // Plus the catalog, of which every member has a replica.
                 replica_count: replica_counts.get(&node).copied().unwrap_or(0) + 1,
-                draining: is(node, |m| m.draining),
-                leaving: is(node, |m| m.leaving),
+                draining: has_flag(node, |m| m.draining),
+                leaving: has_flag(node, |m| m.leaving),
             })
             .collect();
         let (members_version, change) = self.router.catalog().read(|catalog| {
@@ -176,8 +176,8 @@ fn partition_status(router: &Router, route: &Route) -> PartitionStatus {
         leader: route.leader(),
         is_available: route.is_healthy(),
         preferred: router.preferred_leader(partition),
-        spread: router.default_leader(partition),
-        set: router.set_of(partition),
+        default_leader: router.default_leader(partition),
+        replica_set: router.replica_set(partition),
         placed: router
             .catalog()
             .read(|c| c.placement_of(partition).is_some()),

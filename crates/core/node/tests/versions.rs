@@ -23,7 +23,7 @@ async fn child_process_applies_a_newer_command() {
         .with_writer(std::io::stderr)
         .try_init();
     let is_new = !Path::new(&dir).exists();
-    let options = NodeOptions::alone(dir, 1);
+    let options = NodeOptions::single_node(dir, 1);
     let node = Node::start(options).await.expect("the node starts");
     if is_new {
         node.wait_ready().await;
@@ -48,10 +48,13 @@ fn command_from_newer_version_aborts_the_node_with_a_message() {
             .env(DIR, dir.path().join("data"))
             .output()
             .expect("it runs");
-        let said = String::from_utf8_lossy(&done.stderr).into_owned();
-        assert!(!done.status.success(), "the process did not abort\n{said}");
-        assert!(said.contains("aborting the process"), "{said}");
-        assert!(said.contains("command from a newer version"), "{said}");
+        let stderr = String::from_utf8_lossy(&done.stderr).into_owned();
+        assert!(
+            !done.status.success(),
+            "the process did not abort\n{stderr}"
+        );
+        assert!(stderr.contains("aborting the process"), "{stderr}");
+        assert!(stderr.contains("command from a newer version"), "{stderr}");
     };
     meet();
     // The entry is in the log, so the same version aborts again after a restart.

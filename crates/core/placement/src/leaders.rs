@@ -8,14 +8,14 @@ use levada_types::{NodeId, PartitionId};
 /// `ineligible` member are distributed round-robin over the rest; all other partitions retain their leaders.
 pub fn preferred_leader(
     members: &[NodeId],
-    passive: &BTreeSet<NodeId>,
+    ineligible: &BTreeSet<NodeId>,
     requested_leader: Option<NodeId>,
     partition: PartitionId,
 ) -> Option<NodeId> {
     let active: Vec<NodeId> = members
         .iter()
         .copied()
-        .filter(|node| !passive.contains(node))
+        .filter(|node| !ineligible.contains(node))
         .collect();
     if let Some(requested_leader) = requested_leader.filter(|node| active.contains(node)) {
         return Some(requested_leader);
@@ -32,11 +32,11 @@ pub fn preferred_leader(
 pub fn leader_of_set(
     nodes: &[NodeId],
     first: NodeId,
-    passive: &BTreeSet<NodeId>,
+    ineligible: &BTreeSet<NodeId>,
     requested_leader: Option<NodeId>,
     partition: PartitionId,
 ) -> Option<NodeId> {
-    let is_active = |node: &NodeId| nodes.contains(node) && !passive.contains(node);
+    let is_active = |node: &NodeId| nodes.contains(node) && !ineligible.contains(node);
     if let Some(chosen) = requested_leader
         .filter(is_active)
         .or(Some(first))
@@ -55,10 +55,10 @@ pub fn leader_of_set(
 mod tests {
     use super::*;
 
-    fn leaders(passive: &[u64]) -> Vec<u64> {
+    fn leaders(ineligible: &[u64]) -> Vec<u64> {
         let members = [1, 2, 3].map(NodeId);
-        let passive = passive.iter().copied().map(NodeId).collect();
-        let leader = |p| preferred_leader(&members, &passive, None, PartitionId(p));
+        let ineligible = ineligible.iter().copied().map(NodeId).collect();
+        let leader = |p| preferred_leader(&members, &ineligible, None, PartitionId(p));
         (0..12).filter_map(leader).map(|node| node.0).collect()
     }
 
@@ -73,12 +73,12 @@ mod tests {
     #[test]
     fn default_leader_of_set_is_used_unless_overridden_or_ineligible() {
         let nodes = [1, 2, 3].map(NodeId);
-        let leader = |passive: &[u64], requested_leader: Option<u64>| {
-            let passive = passive.iter().copied().map(NodeId).collect();
+        let leader = |ineligible: &[u64], requested_leader: Option<u64>| {
+            let ineligible = ineligible.iter().copied().map(NodeId).collect();
             let leader = leader_of_set(
                 &nodes,
                 NodeId(2),
-                &passive,
+                &ineligible,
                 requested_leader.map(NodeId),
                 PartitionId(5),
             );
@@ -94,9 +94,9 @@ mod tests {
     #[test]
     fn requested_leader_is_ignored_if_drained_or_removed() {
         let members = [1, 2, 3].map(NodeId);
-        let requested_leader = |node, passive: &[u64]| {
-            let passive = passive.iter().copied().map(NodeId).collect();
-            preferred_leader(&members, &passive, Some(NodeId(node)), PartitionId(0))
+        let requested_leader = |node, ineligible: &[u64]| {
+            let ineligible = ineligible.iter().copied().map(NodeId).collect();
+            preferred_leader(&members, &ineligible, Some(NodeId(node)), PartitionId(0))
         };
         assert_eq!(requested_leader(3, &[]), Some(NodeId(3)));
         assert_eq!(requested_leader(3, &[3]), Some(NodeId(1)));

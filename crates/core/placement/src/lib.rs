@@ -13,8 +13,8 @@ mod replication;
 
 pub use leaders::{leader_of_set, preferred_leader};
 pub use liveness::{FailureDetector, Liveness, Observation, Observations};
-pub use load_balance::{Exchange, Watch, Work};
-pub use partition_choice::{OpenPartition, choose_partitions};
-pub use plan::{Blocked, Plan, Reported, RowVersions, Votes, set_of};
-pub use replica_sets::{Candidate, Sets, plan, plan_leaders};
-pub use replication::{CATALOG_VOTERS_MAX, REPLICATION_FACTOR, Vote};
+pub use load_balance::{LeaderSwap, LoadBalancer, Workload};
+pub use partition_choice::{AvailablePartition, choose_partitions};
+pub use plan::{Blocked, ObservedState, Plan, RowVersions, VoterStatus, replica_set};
+pub use replica_sets::{Candidate, ReplicaSets, plan, plan_leaders};
+pub use replication::{CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR};

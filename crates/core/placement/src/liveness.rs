@@ -43,7 +43,7 @@ pub type Observations = BTreeMap<NodeId, Observation>;
 pub struct FailureDetector {
     repair_after: Option<Duration>,
     member_count: usize,
-    own: Observations,
+    local: Observations,
     /// The latest observations of the other members.
     shared: BTreeMap<NodeId, Observations>,
     /// Members that have responded since this node started.
@@ -56,7 +56,7 @@ impl FailureDetector {
         Self {
             repair_after,
             member_count: 1,
-            own: Observations::new(),
+            local: Observations::new(),
             shared: BTreeMap::new(),
             seen: BTreeSet::new(),
         }
@@ -64,7 +64,7 @@ impl FailureDetector {
 
     /// This node's observations, to be shared.
     pub fn observations(&self) -> &Observations {
-        &self.own
+        &self.local
     }
 
     /// Records one cycle of probes to `peers` (all other members), which finished `elapsed` after the previous cycle.
@@ -85,10 +85,10 @@ impl FailureDetector {
             Duration::ZERO
         };
         let observe = |node: &NodeId| Some((*node, self.observe(*node, &responses, elapsed)?));
-        self.own = peers.iter().filter_map(observe).collect();
+        self.local = peers.iter().filter_map(observe).collect();
         self.shared.extend(responses);
         self.shared.retain(|node, _| {
-            peers.contains(node) && downtime(&self.own, *node) < Some(DOWN_AFTER)
+            peers.contains(node) && downtime(&self.local, *node) < Some(DOWN_AFTER)
         });
     }
 
@@ -99,7 +99,7 @@ impl FailureDetector {
         elapsed: Duration,
     ) -> Option<Observation> {
         let delay = self.repair_after.unwrap_or(Duration::MAX);
-        let previous = self.own.get(&node).copied();
+        let previous = self.local.get(&node).copied();
         if responses.contains_key(&node) {
             let uptime = match previous? {
                 Observation::Unreachable(time) => (time >= delay).then_some(Duration::ZERO)?,
@@ -150,7 +150,7 @@ impl FailureDetector {
     }
 
     fn observers(&self) -> impl Iterator<Item = &Observations> {
-        self.shared.values().chain([&self.own])
+        self.shared.values().chain([&self.local])
     }
 
     fn majority_observes(&self, condition: impl Fn(&Observations) -> bool) -> bool {
@@ -189,7 +189,7 @@ mod tests {
                 let peers: BTreeSet<NodeId> = (0..5).filter(|n| *n != node).map(NodeId).collect();
                 let reached = peers.iter().filter(|peer| connected(node, peer.0));
                 let responses = reached
-                    .map(|peer| (*peer, self.0[peer.0 as usize].own.clone()))
+                    .map(|peer| (*peer, self.0[peer.0 as usize].local.clone()))
                     .collect();
                 self.0[node as usize].record_probes(&peers, responses, Duration::from_secs(secs));
             }

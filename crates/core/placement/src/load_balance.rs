@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_types::{NodeId, PartitionId};
 
-use crate::replica_sets::Sets;
+use crate::replica_sets::ReplicaSets;
 
 /// A node whose write load is below this many bytes per second never counts as busy.
 const BUSY_BYTES_MIN: u64 = 4 * 1024 * 1024;
@@ -21,11 +21,11 @@ const BUSY_CHECKS_MIN: u32 = 6;
 const COOLDOWN_CHECKS: u32 = 30;
 
 /// The leaders, replica sets and write load of the partitions.
-pub struct Work<'a> {
+pub struct Workload<'a> {
     /// The default leader of each partition.
     pub leaders: &'a BTreeMap<PartitionId, NodeId>,
     /// The replica set of each partition.
-    pub sets: &'a Sets,
+    pub sets: &'a ReplicaSets,
     /// The write load of each partition, in bytes per second.
     pub loads: &'a BTreeMap<PartitionId, u64>,
     /// Members that may lead.
@@ -34,7 +34,7 @@ pub struct Work<'a> {
 
 /// Two partitions that swap their leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exchange {
+pub struct LeaderSwap {
     /// The partition that the overloaded node leads.
     pub busy: PartitionId,
     /// The partition of the node that will lead `busy`.
@@ -43,38 +43,38 @@ pub struct Exchange {
 
 /// Detects a node that stays overloaded across calls of [`LoadBalancer::check`].
 #[derive(Debug, Default)]
-pub struct Watch {
+pub struct LoadBalancer {
     busiest: Option<NodeId>,
     busy_checks: u32,
-    pause: u32,
+    cooldown: u32,
 }
 
-impl Watch {
+impl LoadBalancer {
     /// Checks the load once. Returns a swap if one is due.
-    pub fn check(&mut self, work: &Work<'_>) -> Option<Exchange> {
-        if self.pause > 0 {
-            self.pause -= 1;
+    pub fn check(&mut self, workload: &Workload<'_>) -> Option<LeaderSwap> {
+        if self.cooldown > 0 {
+            self.cooldown -= 1;
             return None;
         }
-        let busiest = work.busiest();
+        let busiest = workload.busiest();
         if busiest.is_none() || busiest != self.busiest {
             self.busiest = busiest;
             self.busy_checks = 0;
         }
         self.busy_checks += 1;
-        let exchange = self
+        let swap = self
             .busiest
             .filter(|_| self.busy_checks >= BUSY_CHECKS_MIN)
-            .and_then(|node| work.exchange(node))?;
+            .and_then(|node| workload.best_swap(node))?;
         *self = Self {
-            pause: COOLDOWN_CHECKS,
+            cooldown: COOLDOWN_CHECKS,
             ..Self::default()
         };
-        Some(exchange)
+        Some(swap)
     }
 }
 
-impl Work<'_> {
+impl Workload<'_> {
     fn load(&self, partition: PartitionId) -> u64 {
         self.loads.get(&partition).copied().unwrap_or(0)
     }
@@ -98,7 +98,7 @@ impl Work<'_> {
 
     /// The swap that minimizes the higher load of its two nodes, if the result is at least a quarter below the current
     /// load of `node`.
-    fn exchange(&self, node: NodeId) -> Option<Exchange> {
+    fn best_swap(&self, node: NodeId) -> Option<LeaderSwap> {
         let before = self.load_of(node);
         let can_lead = |partition: PartitionId, node: NodeId| {
             self.sets
@@ -114,18 +114,18 @@ impl Work<'_> {
                     && can_lead(**quiet, node)
             });
             others.map(move |(quiet, other)| {
-                let exchange = Exchange {
+                let swap = LeaderSwap {
                     busy: *busy,
                     quiet: *quiet,
                 };
                 let (gives, gets) = (self.load(*busy), self.load(*quiet));
                 let mine = (before + gets).saturating_sub(gives);
                 let theirs = (self.load_of(*other) + gives).saturating_sub(gets);
-                (mine.max(theirs), exchange)
+                (mine.max(theirs), swap)
             })
         });
-        let (after, exchange) = all.min_by_key(|(after, e)| (*after, e.busy, e.quiet))?;
-        (after <= before / 4 * 3).then_some(exchange)
+        let (after, swap) = all.min_by_key(|(after, e)| (*after, e.busy, e.quiet))?;
+        (after <= before / 4 * 3).then_some(swap)
     }
 }
 
@@ -136,10 +136,10 @@ mod tests {
     const MIB: u64 = 1024 * 1024;
 
     /// Checks six partitions that are replicated on three nodes, with round-robin leaders.
-    fn check(watch: &mut Watch, loads: [u64; 6], may_lead: &[u64]) -> Option<Exchange> {
+    fn check(balancer: &mut LoadBalancer, loads: [u64; 6], may_lead: &[u64]) -> Option<LeaderSwap> {
         let nodes: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
         let partitions = || (1..=6).map(PartitionId);
-        let work = Work {
+        let workload = Workload {
             leaders: &partitions()
                 .map(|p| (p, NodeId(u64::from(p.0 - 1) % 3 + 1)))
                 .collect(),
@@ -147,34 +147,34 @@ mod tests {
             loads: &partitions().zip(loads.map(|mib| mib * MIB)).collect(),
             may_lead: &may_lead.iter().copied().map(NodeId).collect(),
         };
-        watch.check(&work)
+        balancer.check(&workload)
     }
 
     #[test]
     fn sustained_overload_swaps_leaders_then_cools_down() {
-        let mut watch = Watch::default();
+        let mut balancer = LoadBalancer::default();
         // Node 1 leads both busy partitions, 1 and 4.
         let busy = [9, 1, 0, 9, 1, 0];
         for _ in 1..BUSY_CHECKS_MIN {
-            assert_eq!(check(&mut watch, busy, &[1, 2, 3]), None);
+            assert_eq!(check(&mut balancer, busy, &[1, 2, 3]), None);
         }
-        let found = check(&mut watch, busy, &[1, 2, 3]);
-        let expected = Exchange {
+        let found = check(&mut balancer, busy, &[1, 2, 3]);
+        let expected = LeaderSwap {
             busy: PartitionId(1),
             quiet: PartitionId(3),
         };
         assert_eq!(found, Some(expected));
         for _ in 0..COOLDOWN_CHECKS + BUSY_CHECKS_MIN - 1 {
-            assert_eq!(check(&mut watch, busy, &[1, 2, 3]), None, "cooldown");
+            assert_eq!(check(&mut balancer, busy, &[1, 2, 3]), None, "cooldown");
         }
-        assert!(check(&mut watch, busy, &[1, 2, 3]).is_some());
+        assert!(check(&mut balancer, busy, &[1, 2, 3]).is_some());
     }
 
     #[test]
     fn no_swap_for_low_even_indivisible_or_brief_load() {
         let never = |loads: [u64; 6]| {
-            let mut watch = Watch::default();
-            (0..50).all(|_| check(&mut watch, loads, &[1, 2, 3]).is_none())
+            let mut balancer = LoadBalancer::default();
+            (0..50).all(|_| check(&mut balancer, loads, &[1, 2, 3]).is_none())
         };
         assert!(never([0; 6]) && never([1, 0, 0, 1, 0, 0]), "low load");
         assert!(
@@ -185,27 +185,27 @@ mod tests {
             never([18, 0, 0, 0, 0, 0]),
             "moving a single hot partition does not help"
         );
-        let mut watch = Watch::default();
+        let mut balancer = LoadBalancer::default();
         for index in 0..50 {
             let loads = if index % 5 == 4 {
                 [0; 6]
             } else {
                 [9, 0, 0, 9, 0, 0]
             };
-            assert_eq!(check(&mut watch, loads, &[1, 2, 3]), None, "brief load");
+            assert_eq!(check(&mut balancer, loads, &[1, 2, 3]), None, "brief load");
         }
     }
 
     #[test]
     fn ineligible_node_never_receives_a_swapped_partition() {
-        let mut watch = Watch::default();
+        let mut balancer = LoadBalancer::default();
         let found =
-            (0..BUSY_CHECKS_MIN).find_map(|_| check(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 2]));
+            (0..BUSY_CHECKS_MIN).find_map(|_| check(&mut balancer, [9, 0, 0, 9, 0, 0], &[1, 2]));
         assert_eq!(
             found, None,
             "neither of two nodes can exceed twice the mean"
         );
-        let found = (0..60).find_map(|_| check(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 3, 4]));
+        let found = (0..60).find_map(|_| check(&mut balancer, [9, 0, 0, 9, 0, 0], &[1, 3, 4]));
         assert_eq!(found.map(|e| e.quiet), Some(PartitionId(3)));
     }
 }

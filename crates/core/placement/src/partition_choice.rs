@@ -6,7 +6,7 @@ use levada_types::NodeId;
 
 /// A partition that a new queue may use.
 #[derive(Clone, Copy, Debug)]
-pub struct OpenPartition {
+pub struct AvailablePartition {
     /// The partition's number.
     pub partition: u32,
     /// Its preferred leader.
@@ -21,7 +21,7 @@ pub struct OpenPartition {
 /// small differences do not matter.
 const LOAD_BYTES_MIN: u64 = 64 * 1024;
 
-impl OpenPartition {
+impl AvailablePartition {
     fn load(&self) -> u32 {
         (self.bytes_per_s / LOAD_BYTES_MIN)
             .checked_ilog2()
@@ -32,20 +32,21 @@ impl OpenPartition {
 /// Chooses the partitions of a new queue, preferring distinct leaders, then the lowest load, then the fewest queues.
 /// Ties are broken by the distance from the position that the queue's name hashes to.
 pub fn choose_partitions(
-    partitions: &[OpenPartition],
+    partitions: &[AvailablePartition],
     partition_count: usize,
     name: &str,
 ) -> Vec<u32> {
     let hash = name.bytes().fold(0usize, |h, b| {
         h.wrapping_mul(31).wrapping_add(usize::from(b))
     });
-    let mut left: Vec<(usize, OpenPartition)> = partitions.iter().copied().enumerate().collect();
+    let mut remaining: Vec<(usize, AvailablePartition)> =
+        partitions.iter().copied().enumerate().collect();
     let mut leaders: BTreeSet<Option<NodeId>> = BTreeSet::new();
     let mut chosen = Vec::new();
     while chosen.len() < partition_count {
         let count = partitions.len();
-        let Some(best) = (0..left.len()).min_by_key(|n| {
-            let (index, partition) = left[*n];
+        let Some(best) = (0..remaining.len()).min_by_key(|n| {
+            let (index, partition) = remaining[*n];
             let distance = (index + count - hash % count) % count;
             (
                 leaders.contains(&partition.leader),
@@ -56,7 +57,7 @@ pub fn choose_partitions(
         }) else {
             break;
         };
-        let (_, partition) = left.remove(best);
+        let (_, partition) = remaining.remove(best);
         leaders.insert(partition.leader);
         chosen.push(partition.partition);
     }
@@ -67,9 +68,9 @@ pub fn choose_partitions(
 mod tests {
     use super::*;
 
-    fn open(given: &[(u64, u64, usize)]) -> Vec<OpenPartition> {
+    fn open(given: &[(u64, u64, usize)]) -> Vec<AvailablePartition> {
         let partition =
-            |(n, (leader, bytes_per_s, queues)): (usize, &(u64, u64, usize))| OpenPartition {
+            |(n, (leader, bytes_per_s, queues)): (usize, &(u64, u64, usize))| AvailablePartition {
                 partition: n as u32 + 1,
                 leader: Some(NodeId(*leader)),
                 bytes_per_s: *bytes_per_s,

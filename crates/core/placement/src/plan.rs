@@ -14,11 +14,11 @@ use levada_types::{NodeId, PartitionId};
 
 pub use self::repair::Blocked;
 use crate::Liveness;
-use crate::replica_sets::{Candidate, Sets, plan, plan_leaders};
+use crate::replica_sets::{Candidate, ReplicaSets, plan, plan_leaders};
 use crate::replication::{CATALOG_VOTERS_MAX, REPLICATION_FACTOR};
 
 /// Maximum number of concurrent replica moves in the cluster. No two of them have the same destination.
-const MOVES_AT_ONCE: usize = 2;
+const CONCURRENT_MOVES_MAX: usize = 2;
 
 /// The catalog versions that a plan was computed from. The catalog accepts the plan's rows only while these are
 /// current, because a stale row could name a node that has left.
@@ -31,7 +31,7 @@ pub struct RowVersions {
 
 impl RowVersions {
     /// The catalog's current versions.
-    pub fn of(catalog: &Catalog) -> Self {
+    pub fn from_catalog(catalog: &Catalog) -> Self {
         Self {
             members: catalog.members_version(),
             placement: catalog.placement_version(),
@@ -49,7 +49,7 @@ impl RowVersions {
 
 /// The voters of a partition's Raft group, as reported by its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Votes {
+pub struct VoterStatus {
     /// The current voters.
     pub voters: BTreeSet<NodeId>,
     /// Whether no membership change is in progress.
@@ -58,9 +58,9 @@ pub struct Votes {
 
 /// The state that the members report about themselves and the groups that they lead.
 #[derive(Clone, Debug, Default)]
-pub struct Reported {
+pub struct ObservedState {
     /// The voters of each partition whose leader responded.
-    pub votes: BTreeMap<PartitionId, Votes>,
+    pub votes: BTreeMap<PartitionId, VoterStatus>,
     /// The members that responded.
     pub up: BTreeSet<NodeId>,
     /// Each member's free space above the reserve, if known.
@@ -91,7 +91,7 @@ pub struct Plan {
 impl Plan {
     /// Returns `None` if no rows are needed because every member has a replica of every partition, or while a node is
     /// being replaced.
-    pub fn of(catalog: &Catalog, partitions: &[PartitionId]) -> Option<Self> {
+    pub fn from_catalog(catalog: &Catalog, partitions: &[PartitionId]) -> Option<Self> {
         let addresses: BTreeSet<&str> =
             catalog.members().map(|m| m.peer_address.as_str()).collect();
         let members = catalog.members().count();
@@ -103,8 +103,14 @@ impl Plan {
         let staying = catalog.members().filter(|m| !m.leaving);
         let candidates = staying.map(|m| {
             let zone = m.zone.clone();
-            let takes = !m.draining;
-            (NodeId(m.node), Candidate { zone, takes })
+            let accepts_replicas = !m.draining;
+            (
+                NodeId(m.node),
+                Candidate {
+                    zone,
+                    accepts_replicas,
+                },
+            )
         });
         let needs_row = |partition: &PartitionId| {
             *partition != PartitionId::CATALOG
@@ -114,7 +120,7 @@ impl Plan {
         let rows = partitions.iter().filter(|p| needs_row(p));
         let rows = rows.map(|p| (*p, catalog.placement_of(*p).cloned()));
         Some(Self {
-            versions: RowVersions::of(catalog),
+            versions: RowVersions::from_catalog(catalog),
             members: catalog.members().map(|m| NodeId(m.node)).collect(),
             candidates: candidates.collect(),
             rows: rows.collect(),
@@ -142,7 +148,7 @@ impl Plan {
     }
 
     /// Describes the remaining work, if there is any.
-    pub fn unfinished(&self) -> Option<String> {
+    pub fn pending_work(&self) -> Option<String> {
         if let Some((partition, _)) = self.rows.iter().find(|(_, row)| row.is_none()) {
             return Some(format!(
                 "the replicas of {partition} have not been assigned to nodes yet"
@@ -158,11 +164,11 @@ impl Plan {
                 "{node} is reachable again, and will receive replicas once it is stable"
             ));
         }
-        let now = self.sets();
-        let then = self.planned(&now);
-        let moves = then
+        let current = self.sets();
+        let target = self.planned(&current);
+        let moves = target
             .iter()
-            .filter(|(p, set)| now.get(p) != Some(set))
+            .filter(|(p, set)| current.get(p) != Some(set))
             .count();
         (moves > 0).then(|| format!("replicas of {moves} partitions still need to be moved"))
     }
@@ -171,14 +177,14 @@ impl Plan {
         self.rows.values().flatten()
     }
 
-    fn sets(&self) -> Sets {
+    fn sets(&self) -> ReplicaSets {
         self.rows()
-            .map(|row| (PartitionId(row.partition), set_of(row)))
+            .map(|row| (PartitionId(row.partition), replica_set(row)))
             .collect()
     }
 
-    fn planned(&self, now: &Sets) -> Sets {
-        let mut data = now.clone();
+    fn planned(&self, current: &ReplicaSets) -> ReplicaSets {
+        let mut data = current.clone();
         let catalog = data.remove(&PartitionId::CATALOG);
         let mut planned = plan(&self.candidates, &data, REPLICATION_FACTOR);
         if let Some(voters) = catalog {
@@ -189,7 +195,7 @@ impl Plan {
     }
 
     /// The rows to write next; empty if the plan is complete, or if moves in progress must finish first.
-    pub fn next_rows(&self, report: &Reported) -> Vec<PartitionRow> {
+    pub fn next_rows(&self, report: &ObservedState) -> Vec<PartitionRow> {
         let sets = if self.lacks_rows() {
             match self.first_sets(report) {
                 Some(sets) => sets,
@@ -212,7 +218,8 @@ impl Plan {
             PartitionRow {
                 partition: partition.0,
                 leader: leaders.get(&partition).map_or(0, |node| node.0),
-                started: old.is_none_or(|old| old.started || is_made(partition, &set, report)),
+                started: old
+                    .is_none_or(|old| old.started || is_initialized(partition, &set, report)),
                 nodes: set.into_iter().map(|node| node.0).collect(),
             }
         });
@@ -223,8 +230,8 @@ impl Plan {
     /// Computes replica sets for the partitions that have no row, from the nodes that currently have a replica. No
     /// replica moves, but one that was lost with a replaced node is assigned to another node. Returns `None` until the
     /// leaders of all these partitions have responded.
-    fn first_sets(&self, report: &Reported) -> Option<Sets> {
-        let mut now = self.sets();
+    fn first_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
+        let mut current = self.sets();
         let mut lost = BTreeSet::new();
         for (partition, _) in self.rows.iter().filter(|(_, row)| row.is_none()) {
             let found = report.votes.get(partition).filter(|p| p.settled)?;
@@ -232,11 +239,11 @@ impl Plan {
                 lost.insert(*partition);
             }
             let retained = found.voters.intersection(&self.members);
-            now.insert(*partition, retained.copied().collect());
+            current.insert(*partition, retained.copied().collect());
         }
-        let planned = self.planned(&now);
+        let planned = self.planned(&current);
         for (partition, _) in self.rows.iter().filter(|(_, row)| row.is_none()) {
-            let Some(set) = now.get_mut(partition) else {
+            let Some(set) = current.get_mut(partition) else {
                 continue;
             };
             let replica_count = if *partition == PartitionId::CATALOG {
@@ -254,11 +261,11 @@ impl Plan {
             }
             *set = chosen;
         }
-        Some(now)
+        Some(current)
     }
 
     /// The current sets after the next few moves of the plan.
-    fn moved_sets(&self, report: &Reported) -> Sets {
+    fn moved_sets(&self, report: &ObservedState) -> ReplicaSets {
         let mut sets = self.sets();
         let planned = self.planned(&sets);
         let up = &report.up;
@@ -266,7 +273,7 @@ impl Plan {
         let mut moving = 0;
         let mut ready: BTreeSet<PartitionId> = BTreeSet::new();
         for row in self.rows() {
-            let (partition, set) = (PartitionId(row.partition), set_of(row));
+            let (partition, set) = (PartitionId(row.partition), replica_set(row));
             let Some(found) = report.votes.get(&partition) else {
                 continue;
             };
@@ -275,24 +282,24 @@ impl Plan {
             moving += usize::from(!added.is_empty());
             destinations.extend(added);
             // A group can never reach a set that includes a former member, so such a row is replaced without waiting.
-            let is_there = found.voters == set || !set.is_subset(&self.members);
-            if found.settled && is_there && row.started {
+            let is_reached = found.voters == set || !set.is_subset(&self.members);
+            if found.settled && is_reached && row.started {
                 ready.insert(partition);
             }
         }
         for partition in ready {
-            let (Some(set), Some(then)) = (sets.get_mut(&partition), planned.get(&partition))
+            let (Some(set), Some(target)) = (sets.get_mut(&partition), planned.get(&partition))
             else {
                 continue;
             };
-            let added: BTreeSet<NodeId> = then.difference(set).copied().collect();
+            let added: BTreeSet<NodeId> = target.difference(set).copied().collect();
             let is_free = added.is_disjoint(&destinations)
                 && added.is_subset(up)
                 && added.iter().all(|node| report.fits(partition, *node));
             if added.is_empty() {
-                set.clone_from(then);
-            } else if moving < MOVES_AT_ONCE && is_free {
-                set.clone_from(then);
+                set.clone_from(target);
+            } else if moving < CONCURRENT_MOVES_MAX && is_free {
+                set.clone_from(target);
                 destinations.extend(added);
                 moving += 1;
             }
@@ -302,12 +309,12 @@ impl Plan {
 }
 
 /// The replica set in a placement row.
-pub fn set_of(row: &PartitionRow) -> BTreeSet<NodeId> {
+pub fn replica_set(row: &PartitionRow) -> BTreeSet<NodeId> {
     row.nodes.iter().copied().map(NodeId).collect()
 }
 
 /// Whether the group of a new partition exists with all its members.
-fn is_made(partition: PartitionId, set: &BTreeSet<NodeId>, report: &Reported) -> bool {
+fn is_initialized(partition: PartitionId, set: &BTreeSet<NodeId>, report: &ObservedState) -> bool {
     report
         .votes
         .get(&partition)
@@ -325,7 +332,7 @@ mod tests {
     pub(super) fn plan_of(members: u64, rows: &[Option<&[u64]>]) -> Plan {
         let candidate = || Candidate {
             zone: String::new(),
-            takes: true,
+            accepts_replicas: true,
         };
         let row = |(n, nodes): (usize, &Option<&[u64]>)| {
             let partition = PartitionId(n as u32 + 1);
@@ -348,18 +355,18 @@ mod tests {
         }
     }
 
-    pub(super) fn report(members: u64, voters: &[&[u64]]) -> Reported {
+    pub(super) fn report(members: u64, voters: &[&[u64]]) -> ObservedState {
         let votes = |(n, voters): (usize, &&[u64])| {
-            let votes = Votes {
+            let votes = VoterStatus {
                 voters: nodes(voters),
                 settled: true,
             };
             (PartitionId(n as u32 + 1), votes)
         };
-        Reported {
+        ObservedState {
             votes: voters.iter().enumerate().map(votes).collect(),
             up: (1..=members).map(NodeId).collect(),
-            ..Reported::default()
+            ..ObservedState::default()
         }
     }
 
@@ -369,13 +376,14 @@ mod tests {
         let first = plan_of(4, &[None; 8]).next_rows(&report(4, &[old; 8]));
         assert_eq!(first.len(), 8);
         assert!(first.iter().all(|row| row.nodes == old && row.started));
-        let then = plan_of(4, &[Some(old); 8]);
+        let target = plan_of(4, &[Some(old); 8]);
         assert!(
-            then.unfinished()
+            target
+                .pending_work()
                 .unwrap_or_default()
                 .contains("replicas of 6")
         );
-        let next = then.next_rows(&report(4, &[old; 8]));
+        let next = target.next_rows(&report(4, &[old; 8]));
         let moved: Vec<_> = next.iter().filter(|row| row.nodes != old).collect();
         assert_eq!(
             moved.len(),
@@ -387,8 +395,8 @@ mod tests {
 
     #[test]
     fn initial_rows_substitute_a_member_for_a_replaced_node() {
-        let gone: &[u64] = &[1, 2, 9];
-        let first = plan_of(4, &[None; 4]).next_rows(&report(4, &[gone; 4]));
+        let removed: &[u64] = &[1, 2, 9];
+        let first = plan_of(4, &[None; 4]).next_rows(&report(4, &[removed; 4]));
         assert_eq!(first.len(), 4);
         for row in first {
             assert_eq!(row.nodes.len(), 3, "{row:?}");
@@ -405,12 +413,12 @@ mod tests {
         let mut rows = [Some(all); 5];
         rows[..3].fill(Some(late));
         let plan = plan_of(3, &rows);
-        assert!(plan.unfinished().is_some());
+        assert!(plan.pending_work().is_some());
         let next = plan.next_rows(&report(3, &[all; 5]));
         let was_late = |row: &&PartitionRow| row.partition <= 3;
-        let mended = next.iter().filter(was_late).filter(|row| row.nodes == all);
+        let repaired = next.iter().filter(was_late).filter(|row| row.nodes == all);
         assert_eq!(
-            mended.count(),
+            repaired.count(),
             1,
             "a node gets one replica at a time: {next:?}"
         );
@@ -421,9 +429,9 @@ mod tests {
         let old: &[u64] = &[1, 2, 3];
         let mut rows = [Some(old); 8];
         rows[0] = Some(&[1, 2, 4]);
-        let under_way = plan_of(4, &rows).next_rows(&report(4, &[old; 8]));
+        let during_move = plan_of(4, &rows).next_rows(&report(4, &[old; 8]));
         assert!(
-            under_way
+            during_move
                 .iter()
                 .all(|row| row.nodes == old || row.partition == 1)
         );
@@ -451,7 +459,7 @@ mod tests {
             row.started = false;
         }
         assert!(
-            plan.unfinished()
+            plan.pending_work()
                 .unwrap_or_default()
                 .contains("is being created")
         );

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use levada_types::{NodeId, PartitionId};
 
 /// The nodes that have a replica, by partition.
-pub type Sets = BTreeMap<PartitionId, BTreeSet<NodeId>>;
+pub type ReplicaSets = BTreeMap<PartitionId, BTreeSet<NodeId>>;
 
 /// A member that may have replicas: any member that is not being removed from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,15 +17,15 @@ pub struct Candidate {
     /// The failure domain: nodes in one zone may fail together.
     pub zone: String,
     /// Whether the node accepts more replicas. A drained node gets one only if no other node can take it.
-    pub takes: bool,
+    pub accepts_replicas: bool,
 }
 
 /// Computes the desired replica sets, with as few moves from the current ones as possible.
 pub fn plan(
     candidates: &BTreeMap<NodeId, Candidate>,
-    current: &Sets,
+    current: &ReplicaSets,
     replica_count: usize,
-) -> Sets {
+) -> ReplicaSets {
     let mut sets = current.clone();
     let mut counts: BTreeMap<NodeId, usize> = candidates.keys().map(|n| (*n, 0)).collect();
     for set in sets.values_mut() {
@@ -55,7 +55,7 @@ pub fn plan(
                     let mut with = set.clone();
                     with.insert(**node);
                     let count = counts.get(node).copied();
-                    (!candidate.takes, crowding(&with), count, **node)
+                    (!candidate.accepts_replicas, crowding(&with), count, **node)
                 })
                 .map(|(node, _)| *node);
             let Some(best) = best else { break };
@@ -64,7 +64,7 @@ pub fn plan(
         }
         spread(candidates, set, &mut counts);
     }
-    let nodes: Vec<NodeId> = takers(candidates).collect();
+    let nodes: Vec<NodeId> = accepting_nodes(candidates).collect();
     even_out(&mut sets, &nodes, |set, from, to| {
         let swapped = swap(set, from, to);
         crowding(&swapped) <= crowding(set)
@@ -75,7 +75,7 @@ pub fn plan(
 /// Chooses each partition's leader: a node of its replica set that is in `may_lead`, if there is one. Leaders are
 /// balanced across nodes with as few changes as possible.
 pub fn plan_leaders(
-    sets: &Sets,
+    sets: &ReplicaSets,
     current: &BTreeMap<PartitionId, NodeId>,
     may_lead: &BTreeSet<NodeId>,
 ) -> BTreeMap<PartitionId, NodeId> {
@@ -84,7 +84,7 @@ pub fn plan_leaders(
         may_lead.contains(node) && sets.get(partition).is_some_and(|set| set.contains(node))
     };
     // Represented as one-node sets, so that `even_out_with` can balance them.
-    let mut leaders: Sets = BTreeMap::new();
+    let mut leaders: ReplicaSets = BTreeMap::new();
     for partition in sets.keys() {
         let retained = current.get(partition).filter(|n| allowed(partition, n));
         if let Some(retained) = retained {
@@ -116,10 +116,10 @@ pub fn plan_leaders(
         .collect()
 }
 
-fn takers(candidates: &BTreeMap<NodeId, Candidate>) -> impl Iterator<Item = NodeId> {
+fn accepting_nodes(candidates: &BTreeMap<NodeId, Candidate>) -> impl Iterator<Item = NodeId> {
     candidates
         .iter()
-        .filter(|(_, candidate)| candidate.takes)
+        .filter(|(_, candidate)| candidate.accepts_replicas)
         .map(|(node, _)| *node)
 }
 
@@ -146,19 +146,25 @@ fn spread(
     counts: &mut BTreeMap<NodeId, usize>,
 ) {
     loop {
-        let now = crowding(candidates, set);
+        let current = crowding(candidates, set);
         let count = |node: &NodeId| counts.get(node).copied().unwrap_or(0);
         let best = set
             .iter()
             .flat_map(|from| {
-                takers(candidates)
+                accepting_nodes(candidates)
                     .filter(|to| !set.contains(to))
                     .map(|to| (*from, to))
             })
             .map(|(from, to)| (crowding(candidates, &swap(set, from, to)), from, to))
-            .filter(|(then, ..)| *then < now)
-            .min_by_key(|(then, from, to)| {
-                (*then, count(to), std::cmp::Reverse(count(from)), *from, *to)
+            .filter(|(updated, ..)| *updated < current)
+            .min_by_key(|(updated, from, to)| {
+                (
+                    *updated,
+                    count(to),
+                    std::cmp::Reverse(count(from)),
+                    *from,
+                    *to,
+                )
             });
         let Some((_, from, to)) = best else { return };
         *set = swap(set, from, to);
@@ -168,33 +174,33 @@ fn spread(
 }
 
 fn even_out(
-    sets: &mut Sets,
+    sets: &mut ReplicaSets,
     nodes: &[NodeId],
-    may: impl Fn(&BTreeSet<NodeId>, NodeId, NodeId) -> bool,
+    is_allowed: impl Fn(&BTreeSet<NodeId>, NodeId, NodeId) -> bool,
 ) {
-    even_out_with(sets, nodes, |_, set, from, to| may(set, from, to));
+    even_out_with(sets, nodes, |_, set, from, to| is_allowed(set, from, to));
 }
 
 /// Moves replicas from nodes with more to nodes with fewer, directly or through a chain of moves, until no two nodes
 /// differ by more than one. `is_allowed` returns whether a set may replace one node with another.
 fn even_out_with(
-    sets: &mut Sets,
+    sets: &mut ReplicaSets,
     nodes: &[NodeId],
-    may: impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
+    is_allowed: impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
 ) {
     // Each iteration narrows the gap between two nodes, so the loop ends long before this limit.
     let iterations_max = sets.len() * nodes.len() * 4;
     for _ in 0..iterations_max {
-        if !even_out_once(sets, nodes, &may) {
+        if !even_out_once(sets, nodes, &is_allowed) {
             return;
         }
     }
 }
 
 fn even_out_once(
-    sets: &mut Sets,
+    sets: &mut ReplicaSets,
     nodes: &[NodeId],
-    may: &impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
+    is_allowed: &impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
 ) -> bool {
     let count = |node: NodeId| sets.values().filter(|set| set.contains(&node)).count();
     let mut by_count: Vec<(usize, NodeId)> = nodes.iter().map(|n| (count(*n), *n)).collect();
@@ -206,7 +212,7 @@ fn even_out_once(
                 let known = edges
                     .get(from)
                     .is_some_and(|to_all| to_all.contains_key(to));
-                if !known && may(*partition, set, *from, *to) {
+                if !known && is_allowed(*partition, set, *from, *to) {
                     edges.entry(*from).or_default().insert(*to, *partition);
                 }
             }
@@ -244,14 +250,14 @@ fn shortest_path(
     from: NodeId,
     to: NodeId,
 ) -> Option<Vec<(PartitionId, NodeId, NodeId)>> {
-    let mut came_from: BTreeMap<NodeId, NodeId> = BTreeMap::new();
+    let mut predecessors: BTreeMap<NodeId, NodeId> = BTreeMap::new();
     let mut front = vec![from];
-    while !front.is_empty() && !came_from.contains_key(&to) {
+    while !front.is_empty() && !predecessors.contains_key(&to) {
         let mut next = Vec::new();
         for node in front {
             for neighbour in edges.get(&node).into_iter().flat_map(BTreeMap::keys) {
-                if *neighbour != from && !came_from.contains_key(neighbour) {
-                    came_from.insert(*neighbour, node);
+                if *neighbour != from && !predecessors.contains_key(neighbour) {
+                    predecessors.insert(*neighbour, node);
                     next.push(*neighbour);
                 }
             }
@@ -261,7 +267,7 @@ fn shortest_path(
     let mut path = Vec::new();
     let mut at = to;
     while at != from {
-        let before = *came_from.get(&at)?;
+        let before = *predecessors.get(&at)?;
         path.push((*edges.get(&before)?.get(&at)?, before, at));
         at = before;
     }
@@ -280,18 +286,18 @@ mod tests {
     fn members(zones: &[u8]) -> BTreeMap<NodeId, Candidate> {
         let member = |zone: &u8| Candidate {
             zone: format!("z{zone}"),
-            takes: true,
+            accepts_replicas: true,
         };
         (1..).map(NodeId).zip(zones.iter().map(member)).collect()
     }
 
-    fn empty(partitions: u32) -> Sets {
+    fn empty(partitions: u32) -> ReplicaSets {
         (1..=partitions)
             .map(|p| (PartitionId(p), BTreeSet::new()))
             .collect()
     }
 
-    fn counts(sets: &Sets, nodes: impl Iterator<Item = NodeId>) -> Vec<usize> {
+    fn counts(sets: &ReplicaSets, nodes: impl Iterator<Item = NodeId>) -> Vec<usize> {
         nodes
             .map(|node| sets.values().filter(|set| set.contains(&node)).count())
             .collect()
@@ -304,7 +310,7 @@ mod tests {
     /// The least crowding that a set of these members can have.
     fn least_crowding(members: &BTreeMap<NodeId, Candidate>, replica_count: usize) -> usize {
         let mut free: BTreeMap<&str, usize> = BTreeMap::new();
-        for member in members.values().filter(|member| member.takes) {
+        for member in members.values().filter(|member| member.accepts_replicas) {
             *free.entry(&member.zone).or_default() += 1;
         }
         let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
@@ -320,14 +326,14 @@ mod tests {
         taken.values().map(|count| count * count).sum()
     }
 
-    fn moved(before: &Sets, after: &Sets) -> usize {
-        let came = |(partition, set): (&PartitionId, &BTreeSet<NodeId>)| {
+    fn moved(before: &ReplicaSets, after: &ReplicaSets) -> usize {
+        let added = |(partition, set): (&PartitionId, &BTreeSet<NodeId>)| {
             set.difference(&before[partition]).count()
         };
-        after.iter().map(came).sum()
+        after.iter().map(added).sum()
     }
 
-    fn check(members: &BTreeMap<NodeId, Candidate>, sets: &Sets) {
+    fn check(members: &BTreeMap<NodeId, Candidate>, sets: &ReplicaSets) {
         let replica_count = members.len().min(3);
         let least = least_crowding(members, replica_count);
         for (partition, set) in sets {
@@ -353,13 +359,13 @@ mod tests {
     fn drained_node_gets_a_replica_if_no_other_node_can() {
         let mut members = members(&[1, 1, 1, 1]);
         let drained = NodeId(4);
-        members.get_mut(&drained).unwrap().takes = false;
-        let now = Sets::from([(PartitionId(1), [1, 2, 3].map(NodeId).into())]);
-        assert_eq!(plan(&members, &now, 3), now);
+        members.get_mut(&drained).unwrap().accepts_replicas = false;
+        let current = ReplicaSets::from([(PartitionId(1), [1, 2, 3].map(NodeId).into())]);
+        assert_eq!(plan(&members, &current, 3), current);
         // Node 1 is removed.
         members.remove(&NodeId(1));
-        let then = plan(&members, &now, 3);
-        assert_eq!(then[&PartitionId(1)], [2, 3, 4].map(NodeId).into());
+        let updated = plan(&members, &current, 3);
+        assert_eq!(updated[&PartitionId(1)], [2, 3, 4].map(NodeId).into());
     }
 
     proptest! {
@@ -367,17 +373,17 @@ mod tests {
 
         #[test]
         fn plan_maximizes_replica_count_zone_spread_and_balance(
-            zones in vec(0u8..4, 1..10), partitions in 1u32..40, left in 0usize..10, came in 0u8..4,
+            zones in vec(0u8..4, 1..10), partitions in 1u32..40, left in 0usize..10, added in 0u8..4,
         ) {
             let mut members = members(&zones);
             let mut sets = plan(&members, &empty(partitions), 3);
             check(&members, &sets);
-            let new = Candidate { zone: format!("z{came}"), takes: true };
+            let new = Candidate { zone: format!("z{added}"), accepts_replicas: true };
             members.insert(NodeId(99), new);
             sets = plan(&members, &sets, 3);
             check(&members, &sets);
-            let gone = *members.keys().nth(left % members.len()).unwrap();
-            members.remove(&gone);
+            let removed = *members.keys().nth(left % members.len()).unwrap();
+            members.remove(&removed);
             sets = plan(&members, &sets, 3);
             if !members.is_empty() {
                 check(&members, &sets);
@@ -391,14 +397,14 @@ mod tests {
             let mut members = members(&vec![0; count]);
             let before = plan(&members, &empty(partitions), 3);
             prop_assert!(is_even(&counts(&before, members.keys().copied())));
-            members.insert(NodeId(99), Candidate { zone: "z0".into(), takes: true });
+            members.insert(NodeId(99), Candidate { zone: "z0".into(), accepts_replicas: true });
             let joined = plan(&members, &before, 3);
             prop_assert!(is_even(&counts(&joined, members.keys().copied())));
             let newcomers = counts(&joined, std::iter::once(NodeId(99)))[0];
             prop_assert_eq!(moved(&before, &joined), newcomers, "replicas move only to the new member");
-            let gone = NodeId(left as u64 % count as u64 + 1);
-            members.remove(&gone);
-            let lost = counts(&joined, std::iter::once(gone))[0];
+            let removed = NodeId(left as u64 % count as u64 + 1);
+            members.remove(&removed);
+            let lost = counts(&joined, std::iter::once(removed))[0];
             let after = plan(&members, &joined, 3);
             prop_assert!(is_even(&counts(&after, members.keys().copied())));
             if members.len() > 3 {
@@ -431,13 +437,13 @@ mod tests {
             prop_assert!(is_even(&leader_counts), "{:?}", leader_counts);
             prop_assert!(leaders.iter().all(|(p, leader)| sets[p].contains(leader)));
             prop_assert_eq!(&plan_leaders(&sets, &leaders, &all), &leaders);
-            members.insert(NodeId(99), Candidate { zone: "z0".into(), takes: true });
+            members.insert(NodeId(99), Candidate { zone: "z0".into(), accepts_replicas: true });
             let joined = plan(&members, &sets, 3);
             let all: BTreeSet<NodeId> = members.keys().copied().collect();
-            let then = plan_leaders(&joined, &leaders, &all);
-            let changed = then.iter().filter(|(p, leader)| leaders[p] != **leader).count();
+            let updated = plan_leaders(&joined, &leaders, &all);
+            let changed = updated.iter().filter(|(p, leader)| leaders[p] != **leader).count();
             let lost = leaders.iter().filter(|(p, leader)| !joined[p].contains(leader)).count();
-            prop_assert!(changed <= lost + leader_count(&then, NodeId(99)) + count, "{changed} of {lost}");
+            prop_assert!(changed <= lost + leader_count(&updated, NodeId(99)) + count, "{changed} of {lost}");
         }
     }
 
@@ -446,7 +452,7 @@ mod tests {
         let mut members = members(&[0; 5]);
         let before = plan(&members, &empty(15), 3);
         if let Some(drained) = members.get_mut(&NodeId(5)) {
-            drained.takes = false;
+            drained.accepts_replicas = false;
         }
         assert_eq!(plan(&members, &before, 3), before);
         members.remove(&NodeId(1));
@@ -466,7 +472,7 @@ mod tests {
     fn shrinking_from_five_replicas_to_three_moves_nothing() {
         let members = members(&[0, 1, 2, 0, 1]);
         let all: BTreeSet<NodeId> = members.keys().copied().collect();
-        let before: Sets = (1..=24).map(|p| (PartitionId(p), all.clone())).collect();
+        let before: ReplicaSets = (1..=24).map(|p| (PartitionId(p), all.clone())).collect();
         let after = plan(&members, &before, 3);
         check(&members, &after);
         assert_eq!(moved(&before, &after), 0);

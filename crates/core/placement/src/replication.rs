@@ -12,7 +12,7 @@ pub const CATALOG_VOTERS_MAX: usize = 5;
 
 /// The nodes that should be voters in a Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Vote {
+pub enum DesiredVoters {
     /// Every member.
     All,
     /// The replica set in the partition's catalog row.
@@ -24,5 +24,5 @@ pub enum Vote {
         replica_count: usize,
     },
     /// The partition has no catalog row yet, and there are too many members for all to vote.
-    Unsaid,
+    Undecided,
 }

@@ -181,7 +181,7 @@ pub struct BlockName {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotBeginReply {
     #[prost(message, repeated, tag = "1")]
-    pub lacking: ::prost::alloc::vec::Vec<BlockName>,
+    pub missing: ::prost::alloc::vec::Vec<BlockName>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotChunk {

@@ -19,7 +19,7 @@ use crate::proto;
 const FIRST_TERM: u64 = 1;
 
 /// The state of a partition at one applied entry. Its blocks stay pinned until this value is dropped.
-pub struct Frozen {
+pub struct FrozenState {
     /// Index of the last entry that the state includes.
     pub applied_index: u64,
     /// The state's rows, sorted by key.
@@ -37,12 +37,12 @@ pub struct Frozen {
 pub struct CutPoint {
     /// The last entry that the state includes.
     pub index: u64,
-    pub(crate) frozen: OnceLock<Arc<Frozen>>,
+    pub(crate) frozen: OnceLock<Arc<FrozenState>>,
 }
 
 /// Writes a partition's state as a group whose only member is `node`, at `address`. The blocks that the rows refer to
 /// must already be on disk. Blocks the thread.
-pub fn lay_down(
+pub fn write_restored_partition(
     (node, address): (NodeId, &str),
     partition: PartitionId,
     applied_index: u64,

@@ -168,11 +168,12 @@ impl ClusterClock {
             let remainder = (monotonic - anchor.monotonic).subsec_nanos() % 1_000_000;
             monotonic -= Duration::from_nanos(remainder.into());
         }
-        let of_peer = |sample: &ClockSample| Some(sample.cluster_time? + sample.received.elapsed());
+        let peer_time =
+            |sample: &ClockSample| Some(sample.cluster_time? + sample.received.elapsed());
         let current = match state.anchor {
             Some(anchor) => Some(anchor.cluster + (monotonic - anchor.monotonic)),
             None if state.is_single => Some(wall),
-            None => samples.iter().filter_map(of_peer).min(),
+            None => samples.iter().filter_map(peer_time).min(),
         };
         let cluster = match (majority_range(members, wall, samples), current) {
             (Some((from, to)), _)
@@ -229,7 +230,7 @@ mod tests {
     use super::*;
 
     const WEEK: u64 = 7 * 86_400_000;
-    const TRUE: u64 = 3_000 * WEEK;
+    const TRUE_TIME: u64 = 3_000 * WEEK;
 
     fn clock(wall_ms: u64, members: usize) -> (ClusterClock, Arc<AtomicU64>) {
         let wall = Arc::new(AtomicU64::new(wall_ms));
@@ -258,36 +259,36 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn local_clock_jump_suspends_timestamps_until_majority_is_sampled() {
-        for wrong in [TRUE + WEEK, TRUE - WEEK] {
-            let (clock, wall) = clock(TRUE, 3);
-            clock.adjust(3, &[sample(TRUE)]);
+        for wrong in [TRUE_TIME + WEEK, TRUE_TIME - WEEK] {
+            let (clock, wall) = clock(TRUE_TIME, 3);
+            clock.adjust(3, &[sample(TRUE_TIME)]);
             wall.store(wrong, Relaxed);
             clock.adjust(3, &[]);
             assert_eq!(clock.verified(), None);
-            assert_eq!(clock.now(), Some(Timestamp::from_millis(TRUE)));
-            clock.adjust(3, &[sample(TRUE)]);
-            assert_time(&clock, TRUE);
+            assert_eq!(clock.now(), Some(Timestamp::from_millis(TRUE_TIME)));
+            clock.adjust(3, &[sample(TRUE_TIME)]);
+            assert_time(&clock, TRUE_TIME);
             assert!(clock.is_skewed());
-            wall.store(TRUE, Relaxed);
-            clock.adjust(3, &[sample(TRUE)]);
+            wall.store(TRUE_TIME, Relaxed);
+            clock.adjust(3, &[sample(TRUE_TIME)]);
             assert!(!clock.is_skewed());
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn minority_cannot_move_cluster_time() {
-        let (clock, _) = clock(TRUE, 5);
-        clock.adjust(5, &[sample(TRUE); 2]);
-        for wrong in [0, TRUE + WEEK, u64::MAX] {
+        let (clock, _) = clock(TRUE_TIME, 5);
+        clock.adjust(5, &[sample(TRUE_TIME); 2]);
+        for wrong in [0, TRUE_TIME + WEEK, u64::MAX] {
             clock.adjust(5, &[sample(wrong); 2]);
-            assert_time(&clock, TRUE);
+            assert_time(&clock, TRUE_TIME);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn majority_moves_cluster_time_in_both_directions() {
-        let (clock, _) = clock(TRUE, 3);
-        for time in [TRUE, TRUE + WEEK, TRUE - WEEK] {
+        let (clock, _) = clock(TRUE_TIME, 3);
+        for time in [TRUE_TIME, TRUE_TIME + WEEK, TRUE_TIME - WEEK] {
             clock.adjust(3, &[sample(time); 2]);
             assert_time(&clock, time);
         }
@@ -295,46 +296,46 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn starting_node_needs_agreeing_majority_or_running_peer() {
-        let (clock, _) = clock(TRUE + WEEK, 3);
-        clock.adjust(3, &[sample(TRUE)]);
+        let (clock, _) = clock(TRUE_TIME + WEEK, 3);
+        clock.adjust(3, &[sample(TRUE_TIME)]);
         assert!(!clock.is_known() && clock.now().is_none());
         let running = ClockSample {
-            cluster_time: Some(Timestamp::from_millis(TRUE)),
-            ..sample(TRUE)
+            cluster_time: Some(Timestamp::from_millis(TRUE_TIME)),
+            ..sample(TRUE_TIME)
         };
         clock.adjust(3, &[running]);
-        assert_time(&clock, TRUE);
+        assert_time(&clock, TRUE_TIME);
     }
 
     #[tokio::test(start_paused = true)]
     async fn slow_responses_do_not_move_time() {
-        let (clock, wall) = clock(TRUE, 3);
-        let mut slow = sample(TRUE);
+        let (clock, wall) = clock(TRUE_TIME, 3);
+        let mut slow = sample(TRUE_TIME);
         clock.adjust(3, &[slow]);
         tokio::time::advance(Duration::from_secs(5)).await;
-        wall.store(TRUE + 5_000, Relaxed);
+        wall.store(TRUE_TIME + 5_000, Relaxed);
         slow.received = Instant::now();
         clock.adjust(3, &[slow; 2]);
-        assert_time(&clock, TRUE + 5_000);
+        assert_time(&clock, TRUE_TIME + 5_000);
     }
 
     #[tokio::test(start_paused = true)]
     async fn repeated_adjustments_do_not_accumulate_rounding_error() {
-        let (clock, wall) = clock(TRUE, 3);
-        clock.adjust(3, &[sample(TRUE)]);
-        wall.store(TRUE + WEEK, Relaxed);
+        let (clock, wall) = clock(TRUE_TIME, 3);
+        clock.adjust(3, &[sample(TRUE_TIME)]);
+        wall.store(TRUE_TIME + WEEK, Relaxed);
         for _ in 0..1_000 {
             tokio::time::advance(Duration::from_micros(1_500)).await;
             clock.adjust(3, &[sample(0)]);
         }
-        assert_time(&clock, TRUE + 1_500);
+        assert_time(&clock, TRUE_TIME + 1_500);
     }
 
     #[tokio::test(start_paused = true)]
     async fn single_node_follows_its_wall_clock() {
-        let (clock, wall) = clock(TRUE, 1);
+        let (clock, wall) = clock(TRUE_TIME, 1);
         clock.adjust(1, &[]);
-        wall.store(TRUE + WEEK, Relaxed);
-        assert_time(&clock, TRUE + WEEK);
+        wall.store(TRUE_TIME + WEEK, Relaxed);
+        assert_time(&clock, TRUE_TIME + WEEK);
     }
 }

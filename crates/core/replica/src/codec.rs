@@ -15,7 +15,7 @@ use crate::proto;
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
-pub(crate) type Stored = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
+pub(crate) type RaftMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 type LeaderId = openraft::type_config::alias::LeaderIdOf<TypeConfig>;
 
 /// The error for bytes from the disk or a peer that do not decode to a valid message.
@@ -39,7 +39,7 @@ pub(crate) fn decode<M: prost::Message + Default>(bytes: Bytes, what: &str) -> i
         .map_err(|e| io::Error::new(io::ErrorKind::InvalidData, format!("malformed {what}: {e}")))
 }
 
-pub(crate) fn log_id_to(id: &LogId) -> proto::LogId {
+pub(crate) fn log_id_to_proto(id: &LogId) -> proto::LogId {
     proto::LogId {
         term: id.leader_id.term,
         node: id.leader_id.node_id,
@@ -47,7 +47,7 @@ pub(crate) fn log_id_to(id: &LogId) -> proto::LogId {
     }
 }
 
-pub(crate) fn log_id_from(id: &proto::LogId) -> LogId {
+pub(crate) fn log_id_from_proto(id: &proto::LogId) -> LogId {
     LogId::new(
         LeaderId {
             term: id.term,
@@ -57,7 +57,7 @@ pub(crate) fn log_id_from(id: &proto::LogId) -> LogId {
     )
 }
 
-pub(crate) fn vote_to(vote: &Vote) -> proto::Vote {
+pub(crate) fn vote_to_proto(vote: &Vote) -> proto::Vote {
     proto::Vote {
         term: vote.leader_id.term,
         node: vote.leader_id.node_id,
@@ -65,7 +65,7 @@ pub(crate) fn vote_to(vote: &Vote) -> proto::Vote {
     }
 }
 
-pub(crate) fn vote_from(vote: &proto::Vote) -> Vote {
+pub(crate) fn vote_from_proto(vote: &proto::Vote) -> Vote {
     if vote.committed {
         Vote::new_committed(vote.term, vote.node)
     } else {
@@ -75,11 +75,11 @@ pub(crate) fn vote_from(vote: &proto::Vote) -> Vote {
 
 pub(crate) fn required_vote(vote: Option<proto::Vote>) -> io::Result<Vote> {
     vote.as_ref()
-        .map(vote_from)
+        .map(vote_from_proto)
         .ok_or_else(|| malformed("message: no vote"))
 }
 
-pub(crate) fn membership_to(m: &Membership<u64, BasicNode>) -> proto::Membership {
+pub(crate) fn membership_to_proto(m: &Membership<u64, BasicNode>) -> proto::Membership {
     proto::Membership {
         configs: m
             .get_joint_config()
@@ -95,7 +95,9 @@ pub(crate) fn membership_to(m: &Membership<u64, BasicNode>) -> proto::Membership
     }
 }
 
-pub(crate) fn membership_from(m: proto::Membership) -> io::Result<Membership<u64, BasicNode>> {
+pub(crate) fn membership_from_proto(
+    m: proto::Membership,
+) -> io::Result<Membership<u64, BasicNode>> {
     let configs: Vec<BTreeSet<u64>> = m
         .configs
         .into_iter()
@@ -117,25 +119,27 @@ pub(crate) fn membership_from(m: proto::Membership) -> io::Result<Membership<u64
     })
 }
 
-pub(crate) fn stored_to(m: &Stored) -> proto::StoredMembership {
+pub(crate) fn stored_membership_to_proto(m: &RaftMembership) -> proto::StoredMembership {
     proto::StoredMembership {
-        log_id: m.log_id().as_ref().map(log_id_to),
-        membership: Some(membership_to(m.membership())),
+        log_id: m.log_id().as_ref().map(log_id_to_proto),
+        membership: Some(membership_to_proto(m.membership())),
     }
 }
 
-pub(crate) fn stored_from(m: Option<proto::StoredMembership>) -> io::Result<Stored> {
+pub(crate) fn stored_membership_from_proto(
+    m: Option<proto::StoredMembership>,
+) -> io::Result<RaftMembership> {
     let Some(m) = m else {
-        return Ok(Stored::default());
+        return Ok(RaftMembership::default());
     };
-    let membership = membership_from(m.membership.unwrap_or_default())?;
+    let membership = membership_from_proto(m.membership.unwrap_or_default())?;
     Ok(StoredMembership::new(
-        m.log_id.as_ref().map(log_id_from),
+        m.log_id.as_ref().map(log_id_from_proto),
         membership,
     ))
 }
 
-pub(crate) fn entry_to(entry: &Entry) -> proto::Entry {
+pub(crate) fn entry_to_proto(entry: &Entry) -> proto::Entry {
     use proto::entry::Payload;
     let payload = match &entry.payload {
         EntryPayload::Blank => None,
@@ -143,20 +147,20 @@ pub(crate) fn entry_to(entry: &Entry) -> proto::Entry {
             timestamp: c.timestamp.as_millis(),
             proposals: c.proposals.clone(),
         })),
-        EntryPayload::Membership(m) => Some(Payload::Membership(membership_to(m))),
+        EntryPayload::Membership(m) => Some(Payload::Membership(membership_to_proto(m))),
     };
     proto::Entry {
-        log_id: Some(log_id_to(&entry.log_id)),
+        log_id: Some(log_id_to_proto(&entry.log_id)),
         payload,
     }
 }
 
-pub(crate) fn entry_from(entry: proto::Entry) -> io::Result<Entry> {
+pub(crate) fn entry_from_proto(entry: proto::Entry) -> io::Result<Entry> {
     use proto::entry::Payload;
     let log_id = entry
         .log_id
         .as_ref()
-        .map(log_id_from)
+        .map(log_id_from_proto)
         .ok_or_else(|| malformed("entry: no log id"))?;
     let payload = match entry.payload {
         None => EntryPayload::Blank,
@@ -164,15 +168,15 @@ pub(crate) fn entry_from(entry: proto::Entry) -> io::Result<Entry> {
             timestamp: Timestamp::from_millis(c.timestamp),
             proposals: c.proposals,
         }),
-        Some(Payload::Membership(m)) => EntryPayload::Membership(membership_from(m)?),
+        Some(Payload::Membership(m)) => EntryPayload::Membership(membership_from_proto(m)?),
     };
     Ok(Entry { log_id, payload })
 }
 
 pub(crate) fn entry_bytes(entry: &Entry) -> Bytes {
-    entry_to(entry).encode_to_vec().into()
+    entry_to_proto(entry).encode_to_vec().into()
 }
 
 pub(crate) fn entry_from_bytes(bytes: Bytes) -> io::Result<Entry> {
-    entry_from(decode(bytes, "log entry")?)
+    entry_from_proto(decode(bytes, "log entry")?)
 }

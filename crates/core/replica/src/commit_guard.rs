@@ -28,7 +28,7 @@ pub(crate) fn conflicts(a: &LogId, b: &LogId) -> bool {
         || (a.index >= b.index && a.leader_id < b.leader_id)
 }
 
-fn stored<M: prost::Message + Default>(
+fn read_state<M: prost::Message + Default>(
     log: &LogStore,
     partition: PartitionId,
     key: StateKey,
@@ -47,12 +47,12 @@ pub(crate) struct CommitGuard {
 
 impl CommitGuard {
     pub(crate) fn new(partition: PartitionId, log: Arc<LogStore>, roster: Arc<Roster>) -> Self {
-        let committed = stored(&log, partition, StateKey::KNOWN_COMMIT);
+        let committed = read_state(&log, partition, StateKey::KNOWN_COMMIT);
         Self {
             partition,
             log,
             roster,
-            committed: Mutex::new(committed.as_ref().map(codec::log_id_from)),
+            committed: Mutex::new(committed.as_ref().map(codec::log_id_from_proto)),
             has_appended: AtomicBool::new(false),
         }
     }
@@ -70,7 +70,7 @@ impl CommitGuard {
             .unwrap_or_else(PoisonError::into_inner);
         if Some(id) > *committed {
             *committed = Some(id);
-            let value = codec::log_id_to(&id).encode_to_vec().into();
+            let value = codec::log_id_to_proto(&id).encode_to_vec().into();
             (self.log).defer_state(self.partition, StateKey::KNOWN_COMMIT, value);
         }
     }
@@ -88,8 +88,9 @@ impl CommitGuard {
             return true;
         }
         // A former leader may lack the entry, and Raft rejects its request.
-        let vote = stored(&self.log, self.partition, StateKey::VOTE);
-        if vote.is_some_and(|vote| request.vote.leader_id < codec::vote_from(&vote).leader_id) {
+        let vote = read_state(&self.log, self.partition, StateKey::VOTE);
+        if vote.is_some_and(|vote| request.vote.leader_id < codec::vote_from_proto(&vote).leader_id)
+        {
             return true;
         }
         self.roster.fence(Fence::Overwritten(self.partition));
@@ -103,13 +104,13 @@ pub struct KnownCommits(BTreeMap<PartitionId, Option<proto::LogId>>);
 
 impl KnownCommits {
     /// Reads the known commits from the log. The catalog is always included.
-    pub fn of(log: &LogStore) -> Self {
+    pub fn from_log(log: &LogStore) -> Self {
         let mut partitions = log.partitions();
         partitions.retain(|id| {
             !removed_replicas::is_tombstone(*id) && removed_replicas::has_replica(*id, log)
         });
         partitions.push(PartitionId::CATALOG);
-        let commit = |id| (id, stored(log, id, StateKey::KNOWN_COMMIT));
+        let commit = |id| (id, read_state(log, id, StateKey::KNOWN_COMMIT));
         Self(partitions.into_iter().map(commit).collect())
     }
 
@@ -161,7 +162,7 @@ mod tests {
 
     fn id(term: u64, index: u64) -> LogId {
         let node = 1;
-        codec::log_id_from(&proto::LogId { term, node, index })
+        codec::log_id_from_proto(&proto::LogId { term, node, index })
     }
 
     #[test]
@@ -182,7 +183,7 @@ mod tests {
             node: NodeId(2),
             cluster: Arc::default(),
         }));
-        let vote = codec::vote_to(&Vote::new_committed(6, 1)).encode_to_vec();
+        let vote = codec::vote_to_proto(&Vote::new_committed(6, 1)).encode_to_vec();
         log.defer_state(P, StateKey::VOTE, vote.into());
         CommitGuard::new(P, log.clone(), roster.clone()).record_commit(id(4, 10));
         let guard = CommitGuard::new(P, log, roster.clone());

@@ -40,7 +40,7 @@ pub struct GroupDetail {
 }
 
 impl GroupDetail {
-    pub(crate) fn of(metrics: &RaftMetrics<TypeConfig>) -> Self {
+    pub(crate) fn from_metrics(metrics: &RaftMetrics<TypeConfig>) -> Self {
         let members = metrics.membership_config.membership();
         let nodes = |set: &BTreeSet<u64>| set.iter().copied().map(NodeId).collect();
         let matched = metrics.replication.iter().flatten();
@@ -66,7 +66,10 @@ impl GroupDetail {
     }
 
     /// The voter sets in which the reachable nodes are not a majority. Each of them blocks elections and commits.
-    pub fn lacks(&self, is_reachable: impl Fn(NodeId) -> bool) -> Vec<&BTreeSet<NodeId>> {
+    pub fn sets_without_quorum(
+        &self,
+        is_reachable: impl Fn(NodeId) -> bool,
+    ) -> Vec<&BTreeSet<NodeId>> {
         let has_majority = |set: &&BTreeSet<NodeId>| {
             2 * set.iter().filter(|node| is_reachable(**node)).count() > set.len()
         };
@@ -77,9 +80,9 @@ impl GroupDetail {
     }
 }
 
-struct Set<'a>(&'a BTreeSet<NodeId>);
+struct DisplaySet<'a>(&'a BTreeSet<NodeId>);
 
-impl fmt::Display for Set<'_> {
+impl fmt::Display for DisplaySet<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<String> = self.0.iter().map(NodeId::to_string).collect();
         write!(f, "{{{}}}", names.join(" "))
@@ -106,10 +109,10 @@ impl fmt::Display for GroupDetail {
             index(self.applied_index),
         )?;
         for set in &self.voters {
-            write!(f, " {}", Set(set))?;
+            write!(f, " {}", DisplaySet(set))?;
         }
         if !self.learners.is_empty() {
-            write!(f, ", learners {}", Set(&self.learners))?;
+            write!(f, ", learners {}", DisplaySet(&self.learners))?;
         }
         write!(
             f,
@@ -149,10 +152,10 @@ mod tests {
     #[test]
     fn joint_consensus_needs_both_majorities() {
         let half = detail(&[&[1, 2, 3], &[2, 3, 4]]);
-        assert!(half.lacks(|node| node.0 > 1).is_empty());
+        assert!(half.sets_without_quorum(|node| node.0 > 1).is_empty());
         let old = BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)]);
-        assert_eq!(half.lacks(|node| node.0 > 2), [&old]);
-        assert_eq!(half.lacks(|_| false).len(), 2);
+        assert_eq!(half.sets_without_quorum(|node| node.0 > 2), [&old]);
+        assert_eq!(half.sets_without_quorum(|_| false).len(), 2);
     }
 
     #[test]

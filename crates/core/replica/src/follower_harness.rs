@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use crate::codec::{self, Entry, LogId};
 use crate::config::TypeConfig;
 use crate::log_store::GroupLog;
-use crate::network::{append_reply_from, append_to, method};
+use crate::network::{decode_append_reply, encode_append, method};
 use crate::{Group, Host, ReplicaOptions, Replicas, proto};
 
 mod lost_entries;
@@ -37,7 +37,7 @@ const NO_ELECTION_MS: u64 = 3_600_000;
 
 fn id(term: u64, index: u64) -> LogId {
     let node = LEADER;
-    codec::log_id_from(&proto::LogId { term, node, index })
+    codec::log_id_from_proto(&proto::LogId { term, node, index })
 }
 
 fn membership() -> proto::Membership {
@@ -54,15 +54,15 @@ fn entry(id: LogId) -> Entry {
         return Entry::new_blank(id);
     }
     let entry = proto::Entry {
-        log_id: Some(codec::log_id_to(&id)),
+        log_id: Some(codec::log_id_to_proto(&id)),
         payload: Some(proto::entry::Payload::Membership(membership())),
     };
-    codec::entry_from(entry).expect("an entry")
+    codec::entry_from_proto(entry).expect("an entry")
 }
 
 fn stored_membership() -> proto::StoredMembership {
     proto::StoredMembership {
-        log_id: Some(codec::log_id_to(&id(1, 0))),
+        log_id: Some(codec::log_id_to_proto(&id(1, 0))),
         membership: Some(membership()),
     }
 }
@@ -193,17 +193,17 @@ impl Follower {
             leader_commit: Some(commit),
         };
         let reply = self
-            .call(method::HEARTBEAT, append_to(request, FOLLOWER))
+            .call(method::HEARTBEAT, encode_append(request, FOLLOWER))
             .await;
-        append_reply_from(reply.expect("the replica is running")).expect("a reply")
+        decode_append_reply(reply.expect("the replica is running")).expect("a reply")
     }
 
     async fn install(&self, term: u64, last: LogId) -> Result<(), RemoteError> {
         let transfer = self.transfers.fetch_add(1, Ordering::SeqCst);
         let begin = proto::SnapshotBegin {
             transfer,
-            vote: Some(codec::vote_to(&Vote::new_committed(term, LEADER))),
-            last: Some(codec::log_id_to(&last)),
+            vote: Some(codec::vote_to_proto(&Vote::new_committed(term, LEADER))),
+            last: Some(codec::log_id_to_proto(&last)),
             membership: Some(stored_membership()),
             blocks: Vec::new(),
             to: FOLLOWER,
@@ -224,13 +224,13 @@ impl Follower {
     }
 
     /// Waits until the log is purged through exactly `index`.
-    async fn has_purged(&self, index: u64) {
+    async fn wait_purged(&self, index: u64) {
         let wait = self.group.raft().wait(Some(TIMEOUT));
         let purged = wait.purged(Some(id(1, index)), "a purge").await;
         purged.expect("a purge through that entry");
     }
 
-    async fn has_applied(&self, index: u64) {
+    async fn wait_applied(&self, index: u64) {
         let applied = self.group.wait_applied(index, TIMEOUT).await;
         assert!(applied, "at {} and not {index}", self.group.applied_index());
         assert!(
@@ -246,7 +246,7 @@ fn ids(term: u64, range: std::ops::RangeInclusive<u64>) -> Vec<LogId> {
 
 /// Writes the disk state of a follower that had entries 0 to 50 and crashed while installing a snapshot through entry
 /// 100. `steps` is the number of completed steps: the checkpoint, the purge marker, the purge.
-async fn cut_off(path: &Path, steps: u32) {
+async fn write_interrupted_install(path: &Path, steps: u32) {
     let stores = Stores::open(path);
     let (tx, rx) = tokio::sync::oneshot::channel();
     let entries = ids(1, 0..=50).into_iter().map(|id| LogEntry {
@@ -257,9 +257,9 @@ async fn cut_off(path: &Path, steps: u32) {
     stores.log.append(P, entries.collect(), done);
     rx.await.expect("a result").expect("the write succeeds");
     let log = GroupLog::new(P, stores.log.clone());
-    let vote = codec::vote_to(&Vote::new_committed(1, LEADER)).encode_to_vec();
+    let vote = codec::vote_to_proto(&Vote::new_committed(1, LEADER)).encode_to_vec();
     log.put(StateKey::VOTE, vote.into()).await.expect("a vote");
-    let last = codec::log_id_to(&id(1, 100));
+    let last = codec::log_id_to_proto(&id(1, 100));
     if steps >= 1 {
         let opaque = proto::CheckpointMeta {
             last: Some(last),
@@ -291,23 +291,23 @@ async fn restart_recovers_from_any_interrupted_snapshot_install() {
     for steps in 0..=3 {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("data");
-        cut_off(&path, steps).await;
+        write_interrupted_install(&path, steps).await;
         let follower = Follower::start(&path).await;
         if steps == 0 {
             follower.install(1, id(1, 100)).await.expect("installed");
         }
-        let told = follower
+        let response = follower
             .append(1, Some(id(1, 100)), &ids(1, 101..=103), id(1, 103))
             .await;
-        assert_eq!(told, Ok(Some(id(1, 103))), "after {steps} steps");
-        follower.has_applied(103).await;
+        assert_eq!(response, Ok(Some(id(1, 103))), "after {steps} steps");
+        follower.wait_applied(103).await;
         follower.stop().await;
         let follower = Follower::start(&path).await;
-        let told = follower
+        let response = follower
             .append(1, Some(id(1, 103)), &ids(1, 104..=104), id(1, 104))
             .await;
-        assert_eq!(told, Ok(Some(id(1, 104))), "after {steps} steps, again");
-        follower.has_applied(104).await;
+        assert_eq!(response, Ok(Some(id(1, 104))), "after {steps} steps, again");
+        follower.wait_applied(104).await;
         follower.stop().await;
     }
 }
@@ -316,13 +316,13 @@ async fn restart_recovers_from_any_interrupted_snapshot_install() {
 async fn snapshot_ending_within_the_log_does_not_discard_later_entries() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let follower = Follower::start(&dir.path().join("data")).await;
-    let told = follower.append(1, None, &ids(1, 0..=40), id(1, 10)).await;
-    assert_eq!(told, Ok(Some(id(1, 40))));
+    let response = follower.append(1, None, &ids(1, 0..=40), id(1, 10)).await;
+    assert_eq!(response, Ok(Some(id(1, 40))));
     follower.install(1, id(1, 30)).await.expect("installed");
-    follower.has_applied(30).await;
-    let told = follower.append(1, Some(id(1, 40)), &[], id(1, 40)).await;
-    assert_eq!(told, Ok(Some(id(1, 40))));
-    follower.has_applied(40).await;
+    follower.wait_applied(30).await;
+    let response = follower.append(1, Some(id(1, 40)), &[], id(1, 40)).await;
+    assert_eq!(response, Ok(Some(id(1, 40))));
+    follower.wait_applied(40).await;
     follower.stop().await;
 }
 
@@ -334,8 +334,8 @@ async fn idle_replica_purges_whole_log_and_restarts() {
     for (prev, last) in [(None, 20), (Some(20), 40)] {
         let log = ids(1, prev.map_or(0, |prev| prev + 1)..=last);
         let prev = prev.map(|prev| id(1, prev));
-        let told = follower.append(1, prev, &log, id(1, last)).await;
-        assert_eq!(told, Ok(Some(id(1, last))));
+        let response = follower.append(1, prev, &log, id(1, last)).await;
+        assert_eq!(response, Ok(Some(id(1, last))));
         let wait = follower.group.raft().wait(Some(TIMEOUT));
         wait.applied_index(Some(last), "all")
             .await
@@ -345,18 +345,18 @@ async fn idle_replica_purges_whole_log_and_restarts() {
             follower.group.checkpoint().await.expect("a checkpoint");
         }
     }
-    follower.has_purged(20).await;
+    follower.wait_purged(20).await;
     follower.group.release_log().await.expect("released");
-    follower.has_purged(40).await;
+    follower.wait_purged(40).await;
     assert_eq!(follower.stores.log.bounds(P), None);
     follower.stop().await;
     let follower = Follower::start(&path).await;
     assert_eq!(follower.group.applied_index(), 40);
-    let told = follower
+    let response = follower
         .append(1, Some(id(1, 40)), &ids(1, 41..=41), id(1, 41))
         .await;
-    assert_eq!(told, Ok(Some(id(1, 41))));
-    follower.has_applied(41).await;
+    assert_eq!(response, Ok(Some(id(1, 41))));
+    follower.wait_applied(41).await;
     follower.stop().await;
 }
 
@@ -367,7 +367,7 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     let follower = Follower::start_with(&dir.path().join("data"), TIMEOUT_MS).await;
     // Otherwise the timer could expire before the first tick on a slow machine.
     follower.group.record_heartbeat();
-    follower.group.watch_for_elections();
+    follower.group.update_election_timer();
     let voters = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a port");
@@ -378,18 +378,18 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
         .values_mut()
         .for_each(|at| at.clone_from(&address));
     let first = proto::Entry {
-        log_id: Some(codec::log_id_to(&id(1, 0))),
+        log_id: Some(codec::log_id_to_proto(&id(1, 0))),
         payload: Some(proto::entry::Payload::Membership(members)),
     };
     let request = AppendEntriesRequest {
         vote: Vote::new_committed(2, LEADER),
         prev_log_id: None,
-        entries: vec![codec::entry_from(first).expect("an entry")],
+        entries: vec![codec::entry_from_proto(first).expect("an entry")],
         leader_commit: Some(id(1, 0)),
     };
-    let told = follower.call(method::HEARTBEAT, append_to(request, FOLLOWER));
-    told.await.expect("the replica is running");
-    follower.group.watch_for_elections();
+    let response = follower.call(method::HEARTBEAT, encode_append(request, FOLLOWER));
+    response.await.expect("the replica is running");
+    follower.group.update_election_timer();
     // The lease and the election timeout together last twice `TIMEOUT_MS`.
     let vote_request = tokio::time::timeout(Duration::from_millis(3 * TIMEOUT_MS), voters.accept());
     assert!(
@@ -399,7 +399,7 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     // A request from a stale leader does not postpone the election.
     let stale = follower.append(1, Some(id(1, 0)), &[], id(1, 0)).await;
     assert!(stale.is_err());
-    follower.group.watch_for_elections();
+    follower.group.update_election_timer();
     let vote_request = tokio::time::timeout(TIMEOUT, voters.accept()).await;
     vote_request.expect("a vote request").expect("a connection");
     follower.stop().await;
@@ -414,7 +414,7 @@ struct Leader {
 }
 
 impl Leader {
-    fn below(&mut self, bound: u64) -> u64 {
+    fn random_below(&mut self, bound: u64) -> u64 {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
@@ -435,45 +435,45 @@ impl Leader {
         }
     }
 
-    fn step(&mut self, follower: &Follower, said: &mut JoinSet<()>) {
+    fn step(&mut self, follower: &Follower, tasks: &mut JoinSet<()>) {
         let (follower, term) = (follower.clone(), self.term);
-        match self.below(20) {
+        match self.random_below(20) {
             0 => {
                 // Another leader is elected, which has all committed entries.
-                let retained = self.committed + self.below(self.last() - self.committed + 1);
+                let retained = self.committed + self.random_below(self.last() - self.committed + 1);
                 self.log.truncate(retained as usize + 1);
                 self.term += 1;
                 self.write(1);
             }
             1..=3 => {
-                let count = 1 + self.below(30);
+                let count = 1 + self.random_below(30);
                 self.write(count);
             }
             4..=6 => {
-                let to = self.committed + self.below(self.last() - self.committed + 1);
+                let to = self.committed + self.random_below(self.last() - self.committed + 1);
                 // A leader commits entries of earlier terms only together with one of its own term.
                 if self.at(to).leader_id.term == term {
                     self.committed = to;
                 }
             }
             7..=9 => {
-                let back = self.below(self.committed.min(40) + 1);
+                let back = self.random_below(self.committed.min(40) + 1);
                 let last = self.at(self.committed - back);
                 // The install is rejected if another transfer supersedes it.
-                said.spawn(async move { drop(follower.install(term, last).await) });
+                tasks.spawn(async move { drop(follower.install(term, last).await) });
             }
             10 => {
-                said.spawn(async move { drop(follower.group.checkpoint().await) });
+                tasks.spawn(async move { drop(follower.group.checkpoint().await) });
             }
             11 => {
-                said.spawn(async move { drop(follower.group.release_log().await) });
+                tasks.spawn(async move { drop(follower.group.release_log().await) });
             }
             _ => {
-                let from = self.last() - self.below(self.last().min(60) + 1);
-                let to = from + self.below((self.last() - from).min(20) + 1);
+                let from = self.last() - self.random_below(self.last().min(60) + 1);
+                let to = from + self.random_below((self.last() - from).min(20) + 1);
                 let (prev, commit) = (self.at(from), self.at(self.committed));
                 let entries = self.log[from as usize + 1..=to as usize].to_vec();
-                said.spawn(async move {
+                tasks.spawn(async move {
                     drop(follower.append(term, Some(prev), &entries, commit).await);
                 });
             }
@@ -494,22 +494,22 @@ async fn follower_converges_after_random_reordered_leader_requests() {
             log: ids(1, 0..=0),
             committed: 0,
         };
-        let mut said = JoinSet::new();
+        let mut tasks = JoinSet::new();
         for _ in 0..STEPS {
-            leader.step(&follower, &mut said);
-            while said.len() > 8 {
-                said.join_next().await.expect("a task").expect("no panic");
+            leader.step(&follower, &mut tasks);
+            while tasks.len() > 8 {
+                tasks.join_next().await.expect("a task").expect("no panic");
             }
         }
-        while let Some(done) = said.join_next().await {
+        while let Some(done) = tasks.join_next().await {
             done.expect("no panic");
         }
         leader.term += 1;
         leader.write(1);
         let last = leader.at(leader.last());
-        let told = follower.append(leader.term, None, &leader.log, last).await;
-        assert_eq!(told, Ok(Some(last)), "seed {seed}");
-        follower.has_applied(last.index).await;
+        let response = follower.append(leader.term, None, &leader.log, last).await;
+        assert_eq!(response, Ok(Some(last)), "seed {seed}");
+        follower.wait_applied(last.index).await;
         follower.stop().await;
     }
 }

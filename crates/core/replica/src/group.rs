@@ -32,11 +32,11 @@ use crate::config::{Command, TypeConfig};
 use crate::detail::GroupDetail;
 use crate::host::Host;
 use crate::machine::{Applied, Machine};
-use batching::{Batches, JOINING_BYTES_MAX};
-use members::LEARNING_STALL;
+use batching::{BATCHED_PROPOSAL_BYTES_MAX, Batches};
+use members::LEARNER_STALL_TIMEOUT;
 
 pub use cut::WriteBarrier;
-pub use events::{Events, Pending};
+pub use events::{Events, PendingEvents};
 pub use row_changes::{RowChanges, RowKey, RowWatch};
 
 /// Why a proposal failed.
@@ -55,7 +55,7 @@ pub enum ProposeError {
     #[error("this node has not compared its clock with a majority of the members")]
     ClockUnverified,
     /// Replication to a new learner has made no progress within the timeout.
-    #[error("replication to the new replica has made no progress for {} s", LEARNING_STALL.as_secs())]
+    #[error("replication to the new replica has made no progress for {} s", LEARNER_STALL_TIMEOUT.as_secs())]
     Stalled,
     /// The replica has stopped.
     #[error("the replica has stopped: {0}")]
@@ -110,8 +110,8 @@ pub struct Leadership {
 
 /// The leader that a replica knows. openraft derives it from the vote, which can name the replica itself although it is
 /// no longer the leader: after a restart, or after the replica was removed and added again.
-pub(crate) fn leader_of(id: u64, by_vote: Option<u64>, state: ServerState) -> Option<NodeId> {
-    by_vote
+pub(crate) fn leader_of(id: u64, voted_leader: Option<u64>, state: ServerState) -> Option<NodeId> {
+    voted_leader
         .filter(|leader| *leader != id || state.is_leader())
         .map(NodeId)
 }
@@ -135,7 +135,7 @@ pub struct Group {
     commits: AtomicU64,
     commit_us_sum: AtomicU64,
     /// Whether a leader's heartbeat was accepted since this node's last heartbeat tick.
-    heard_leader: AtomicBool,
+    received_heartbeat: AtomicBool,
     /// A term whose leader is known to have been replaced; 0 for none.
     replaced_term: AtomicU64,
     replaced: Notify,
@@ -166,7 +166,7 @@ impl Group {
             installs: Semaphore::new(1),
             commits: AtomicU64::new(0),
             commit_us_sum: AtomicU64::new(0),
-            heard_leader: AtomicBool::new(false),
+            received_heartbeat: AtomicBool::new(false),
             replaced_term: AtomicU64::new(0),
             replaced: Notify::new(),
             stopping: AtomicBool::new(false),
@@ -208,19 +208,19 @@ impl Group {
     }
 
     /// Index of the last entry that is applied here and, on the leader, replicated to every member.
-    pub(crate) fn settled_index(&self) -> u64 {
+    pub(crate) fn replicated_index(&self) -> u64 {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
         let matched = m.replication.iter().flatten().map(|(_, log)| *log);
-        let least = matched.fold(m.last_applied, Ord::min);
-        least.map_or(0, |id| id.index)
+        let min = matched.fold(m.last_applied, Ord::min);
+        min.map_or(0, |id| id.index)
     }
 
     /// Evicts replicated entries from the log's cache: they are not read again unless the leader changes. Called for
     /// every entry, so that the next one reuses memory that is still in the CPU cache.
-    pub(crate) fn release_settled(&self) {
+    pub(crate) fn release_replicated_entries(&self) {
         // Log store indexes start at 1, so the last replicated entry stays cached.
-        self.log.release_through(self.id, self.settled_index());
+        self.log.release_through(self.id, self.replicated_index());
     }
 
     /// Index of the last entry that is known to be committed.
@@ -244,7 +244,7 @@ impl Group {
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
             && (self.replaced_term.load(Ordering::Acquire) == 0
-                || !self.is_replaced(self.lead().term))
+                || !self.is_replaced(self.leadership().term))
     }
 
     /// Stops reporting this node as the leader of `term`. For a replica that cannot store the vote of a later term.
@@ -277,34 +277,35 @@ impl Group {
 
     /// Whether every entry in the log has been applied. A follower can apply an entry before its leader does, so a
     /// leader with unapplied entries may be behind what another node has already seen.
-    pub fn has_applied_its_log(&self) -> bool {
+    pub fn has_applied_whole_log(&self) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index;
         self.applied.last_index() >= last
     }
 
     /// The current leader, if known.
     pub fn leader(&self) -> Option<NodeId> {
-        self.lead().leader
+        self.leadership().leader
     }
 
     /// The leader and the term, as known to this replica.
-    pub fn lead(&self) -> Leadership {
+    pub fn leadership(&self) -> Leadership {
         // Uses the same watch as `leadership_changed`, so that a caller woken by a change sees it here.
         self.leadership_in(&self.raft.server_metrics().borrow_watched())
     }
 
     /// Waits until the known leader differs from `previous`, and returns it.
     #[boxed]
-    pub async fn leader_changed(&self, than: Option<NodeId>) -> Option<NodeId> {
-        self.wait_for_leadership(|lead| lead.leader != than)
+    pub async fn leader_changed(&self, previous: Option<NodeId>) -> Option<NodeId> {
+        self.wait_for_leadership(|leadership| leadership.leader != previous)
             .await
             .leader
     }
 
     /// Waits until the leader or the term differs from `previous`, and returns both.
     #[boxed]
-    pub async fn lead_changed(&self, than: Leadership) -> Leadership {
-        self.wait_for_leadership(|lead| lead != than).await
+    pub async fn leadership_changed(&self, previous: Leadership) -> Leadership {
+        self.wait_for_leadership(|leadership| leadership != previous)
+            .await
     }
 
     async fn wait_for_leadership(&self, is_other: impl Fn(Leadership) -> bool) -> Leadership {
@@ -331,12 +332,12 @@ impl Group {
     pub fn propose(
         self: &Arc<Self>,
         proposal: Bytes,
-        joins: bool,
+        may_batch: bool,
     ) -> BoxFuture<'_, Result<Vec<Outcome>, ProposeError>> {
         Box::pin(async move {
             let started = std::time::Instant::now();
-            let outcomes = if joins && proposal.len() <= JOINING_BYTES_MAX {
-                self.join(proposal).await?
+            let outcomes = if may_batch && proposal.len() <= BATCHED_PROPOSAL_BYTES_MAX {
+                self.propose_batched(proposal).await?
             } else {
                 let mut outcomes = self.write(vec![proposal]).await?;
                 outcomes.pop().unwrap_or_default()
@@ -348,8 +349,11 @@ impl Group {
         })
     }
 
-    async fn join(self: &Arc<Self>, proposal: Bytes) -> Result<Vec<Outcome>, ProposeError> {
-        let (outcomes, must_run) = self.batches.join(proposal)?;
+    async fn propose_batched(
+        self: &Arc<Self>,
+        proposal: Bytes,
+    ) -> Result<Vec<Outcome>, ProposeError> {
+        let (outcomes, must_run) = self.batches.push(proposal)?;
         if must_run {
             // Runs in a separate task, because the caller may be cancelled.
             let group = self.clone();
@@ -364,7 +368,7 @@ impl Group {
     /// Writes one entry. Returns the outcomes of each proposal.
     async fn write(&self, proposals: Vec<Bytes>) -> Result<Vec<Vec<Outcome>>, ProposeError> {
         let _in_flight = self.writes.read().await;
-        self.release_settled();
+        self.release_replicated_entries();
         let cluster_time = self.clock.verified().ok_or(ProposeError::ClockUnverified)?;
         let command = Command {
             timestamp: self.applied.now(cluster_time),
@@ -427,17 +431,17 @@ impl Group {
     /// Starts an election immediately.
     #[boxed]
     pub async fn elect(&self) {
-        self.stand_for_election(false).await;
+        self.start_election(false).await;
     }
 
     /// Starts an election if a pre-vote succeeds, so that a slow leader with a valid lease is not disrupted by a new
     /// term.
     #[boxed]
     pub async fn elect_with_pre_vote(&self) {
-        self.stand_for_election(true).await;
+        self.start_election(true).await;
     }
 
-    async fn stand_for_election(&self, pre_vote: bool) {
+    async fn start_election(&self, pre_vote: bool) {
         if let Err(error) = self.raft.trigger().elect(pre_vote).await {
             tracing::debug!(partition = %self.id, %error, "the replica has stopped");
         }
@@ -452,19 +456,19 @@ impl Group {
 
     /// Records that Raft has accepted a heartbeat, which postpones the next election.
     pub(crate) fn record_heartbeat(&self) {
-        self.heard_leader.store(true, Ordering::Relaxed);
+        self.received_heartbeat.store(true, Ordering::Relaxed);
     }
 
     /// Enables Raft's timer only while an election may be due, because it wakes the node twelve times a second per
     /// group and serves no other purpose. Called on every heartbeat tick, so the timer starts two ticks after the last
     /// heartbeat, before the minimum election timeout.
-    pub(crate) fn watch_for_elections(&self) {
-        let has_leader = self.heard_leader.swap(false, Ordering::Relaxed) || self.is_leader();
+    pub(crate) fn update_election_timer(&self) {
+        let has_leader = self.received_heartbeat.swap(false, Ordering::Relaxed) || self.is_leader();
         self.raft.runtime_config().tick(!has_leader);
     }
 
     /// Cancels the backoff that follows a failure to send to a member.
-    pub(crate) async fn catch_up_peer(&self, node: NodeId) {
+    pub(crate) async fn reset_backoff(&self, node: NodeId) {
         if let Err(error) = self.raft.trigger().reset_backoff([node.0]).await {
             tracing::debug!(partition = %self.id, %error, "the replica has stopped");
         }
@@ -520,12 +524,12 @@ impl Group {
 
     /// The replica's Raft state, for diagnosing a group that makes no progress.
     pub fn detail(&self) -> GroupDetail {
-        GroupDetail::of(&self.raft.metrics().borrow_watched())
+        GroupDetail::from_metrics(&self.raft.metrics().borrow_watched())
     }
 
     /// Aborts the process if the replica stops unexpectedly. Otherwise the replica would neither respond nor vote, and
     /// its peers would not notice. When the process exits, they hold an election immediately.
-    pub(crate) async fn end_with_replica(group: Arc<Self>, host: Host) {
+    pub(crate) async fn abort_on_unexpected_exit(group: Arc<Self>, host: Host) {
         let mut metrics = group.raft.server_metrics();
         // The sender is dropped when Raft's task ends, for whatever reason.
         while metrics.changed().await.is_ok() {}
@@ -533,13 +537,13 @@ impl Group {
             return;
         }
         let state = group.raft.metrics().borrow_watched().running_state.clone();
-        let why = state
+        let reason = state
             .err()
             .map_or_else(|| "the Raft task exited".to_owned(), |e| e.to_string());
         // A runtime that shuts down also cancels the Raft task, and an abort would then hide the process's own error and exit
         // code. Such a runtime does not poll new tasks.
         tokio::spawn(async move {
-            tracing::error!(partition = %group.id, why, "a replica stopped unexpectedly; aborting the process");
+            tracing::error!(partition = %group.id, why = reason, "a replica stopped unexpectedly; aborting the process");
             (host.end_process)();
         });
     }

@@ -14,7 +14,7 @@ mod config;
 mod detail;
 mod group;
 mod host;
-mod incoming;
+mod incoming_snapshots;
 mod log_store;
 mod machine;
 mod network;
@@ -38,14 +38,14 @@ pub mod proto {
     include!("../generated/levada.v1.raft.rs");
 }
 
-pub use backup::{CutPoint, Frozen, lay_down};
+pub use backup::{CutPoint, FrozenState, write_restored_partition};
 pub use cluster_clock::{ClockSample, ClusterClock};
 pub use commit_guard::{CommitStatus, KnownCommits};
 pub use config::{ReplicaOptions, TypeConfig};
 pub use detail::GroupDetail;
 pub use group::{
-    Events, Group, GroupStatus, Leadership, Pending, ProposeError, RowChanges, RowKey, RowWatch,
-    WriteBarrier,
+    Events, Group, GroupStatus, Leadership, PendingEvents, ProposeError, RowChanges, RowKey,
+    RowWatch, WriteBarrier,
 };
 pub use host::{Blocking, Host, Started};
 pub use machine::block_id;

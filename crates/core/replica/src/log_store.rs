@@ -66,7 +66,7 @@ impl GroupLog {
         })
     }
 
-    pub(crate) fn stored<M: prost::Message + Default>(
+    pub(crate) fn read_state<M: prost::Message + Default>(
         &self,
         key: StateKey,
         what: &str,
@@ -106,8 +106,8 @@ impl GroupLog {
 
     /// The ID of the last purged entry.
     fn purged(&self) -> io::Result<Option<LogId>> {
-        let id: Option<proto::LogId> = self.stored(PURGED, "purge mark")?;
-        Ok(id.as_ref().map(codec::log_id_from))
+        let id: Option<proto::LogId> = self.read_state(PURGED, "purge mark")?;
+        Ok(id.as_ref().map(codec::log_id_from_proto))
     }
 
     fn entries(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
@@ -161,8 +161,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        let vote: Option<proto::Vote> = self.stored(VOTE, "vote")?;
-        Ok(vote.as_ref().map(codec::vote_from))
+        let vote: Option<proto::Vote> = self.read_state(VOTE, "vote")?;
+        Ok(vote.as_ref().map(codec::vote_from_proto))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -187,7 +187,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.put(VOTE, codec::vote_to(vote).encode_to_vec().into())
+        self.put(VOTE, codec::vote_to_proto(vote).encode_to_vec().into())
             .await
     }
 
@@ -232,8 +232,11 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
     async fn purge(&mut self, through: LogId) -> io::Result<()> {
         // The marker is written first, so that a crash cannot leave a log that starts after it. `finish_purge`
         // completes a purge that was interrupted between the two steps.
-        self.put(PURGED, codec::log_id_to(&through).encode_to_vec().into())
-            .await?;
+        self.put(
+            PURGED,
+            codec::log_id_to_proto(&through).encode_to_vec().into(),
+        )
+        .await?;
         self.store.purge_through(self.partition, through.index + 1);
         Ok(())
     }

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use self::origins::Origins;
 use crate::backup::CutPoint;
-use crate::codec::{self, LogId, Stored};
+use crate::codec::{self, LogId, RaftMembership};
 use crate::config::{Command, TypeConfig};
 use crate::group::Events;
 use crate::host::Host;
@@ -59,7 +59,7 @@ pub(crate) struct Saved {
 struct State {
     partition: Partition,
     last: Option<LogId>,
-    membership: Stored,
+    membership: RaftMembership,
     clock: PartitionClock,
     origins: Origins,
     /// Retains the blocks that were tiered since the last checkpoint, which may still refer to them.
@@ -81,7 +81,7 @@ impl Applied {
         let mut state = State {
             partition: Partition::new(id),
             last: None,
-            membership: Stored::default(),
+            membership: RaftMembership::default(),
             clock: PartitionClock::new(),
             origins: Origins::default(),
             tiered: Vec::new(),
@@ -89,12 +89,12 @@ impl Applied {
         };
         // sled can silently open with an older state, so this fails if entries are missing between checkpoint and log.
         let found = checkpoints
-            .load_reaching(id, log.floor(id))
+            .load_for_log(id, log.floor(id))
             .map_err(|error| codec::load_error(error.is_damage(), error))?;
         if let Some(checkpoint) = found {
             let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
-            state.last = meta.last.as_ref().map(codec::log_id_from);
-            state.membership = codec::stored_from(meta.membership)?;
+            state.last = meta.last.as_ref().map(codec::log_id_from_proto);
+            state.membership = codec::stored_membership_from_proto(meta.membership)?;
             state.partition = Partition::restore(id, checkpoint.rows).map_err(|error| {
                 let is_newer = matches!(error, RestoreError::Format | RestoreError::Newer(_));
                 codec::load_error(!is_newer, error)
@@ -258,8 +258,8 @@ impl Applied {
             .sync_partition(self.id)
             .map_err(io::Error::other)?;
         let meta = proto::CheckpointMeta {
-            last: Some(codec::log_id_to(&last)),
-            membership: Some(codec::stored_to(&captured.membership)),
+            last: Some(codec::log_id_to_proto(&last)),
+            membership: Some(codec::stored_membership_to_proto(&captured.membership)),
         };
         Ok(CheckpointMeta {
             // Log store indexes start at 1, Raft indexes at 0.
@@ -348,7 +348,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     type SnapshotData = PartitionSnapshot;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Stored)> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, RaftMembership)> {
         let state = self.applied.lock();
         Ok((state.last, state.membership.clone()))
     }
@@ -367,7 +367,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                             .apply_command(&mut state, entry.log_id.index, command)?
                     }
                     EntryPayload::Membership(m) => {
-                        state.membership = Stored::new(Some(entry.log_id), m);
+                        state.membership = RaftMembership::new(Some(entry.log_id), m);
                         Vec::new()
                     }
                 };

@@ -65,7 +65,7 @@ const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// A running installation counts as progress at this interval, so that its learner is not removed as stalled.
 const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before a node with a full disk is offered another snapshot. Each offer serializes the state.
-const DISK_FULL_PAUSE: Duration = Duration::from_secs(4);
+const DISK_FULL_DELAY: Duration = Duration::from_secs(4);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
@@ -144,11 +144,11 @@ fn rpc_error(error: CallError) -> RpcError {
     }
 }
 
-pub(crate) fn unreadable(error: io::Error) -> RpcError {
+pub(crate) fn invalid_response(error: io::Error) -> RpcError {
     RPCError::Network(NetworkError::new(&error))
 }
 
-pub(crate) fn lost() -> RpcError {
+pub(crate) fn connection_lost() -> RpcError {
     RPCError::Unreachable(Unreachable::from_string(
         "the connection to the peer was lost",
     ))
@@ -179,15 +179,18 @@ impl Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let body = vote_request_to(&rpc, self.target).encode_to_vec().into();
+        let body = vote_request_to_proto(&rpc, self.target)
+            .encode_to_vec()
+            .into();
         let reply = self
             .call(Class::Raft, method, body, option.hard_ttl())
             .await?;
-        let reply: proto::VoteReply = codec::decode(reply, "vote reply").map_err(unreadable)?;
-        let vote = codec::required_vote(reply.vote).map_err(unreadable)?;
+        let reply: proto::VoteReply =
+            codec::decode(reply, "vote reply").map_err(invalid_response)?;
+        let vote = codec::required_vote(reply.vote).map_err(invalid_response)?;
         Ok(VoteResponse::new(
             vote,
-            reply.last.as_ref().map(codec::log_id_from),
+            reply.last.as_ref().map(codec::log_id_from_proto),
             reply.granted,
         ))
     }
@@ -197,11 +200,11 @@ impl Connection {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: &RPCOption,
     ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
-        let body = append_to(rpc, self.target);
+        let body = encode_append(rpc, self.target);
         let reply = self
             .call(Class::Raft, method::HEARTBEAT, body, option.hard_ttl())
             .await?;
-        append_reply_from(reply).map_err(unreadable)
+        decode_append_reply(reply).map_err(invalid_response)
     }
 }
 
@@ -295,7 +298,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let result = self.send_snapshot(vote, snapshot).await;
             // The snapshot has been dropped, so no blocks stay pinned during the delay.
             if self.is_full.swap(false, Ordering::Relaxed) {
-                tokio::time::sleep(DISK_FULL_PAUSE).await;
+                tokio::time::sleep(DISK_FULL_DELAY).await;
             }
             result
         };
@@ -315,9 +318,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
         let body = proto::TransferRequest {
-            from: Some(codec::vote_to(rpc.from_leader())),
+            from: Some(codec::vote_to_proto(rpc.from_leader())),
             to: *rpc.to_node_id(),
-            last: rpc.last_log_id().map(codec::log_id_to),
+            last: rpc.last_log_id().map(codec::log_id_to_proto),
         };
         let reply = self
             .call(
@@ -328,7 +331,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             )
             .await?;
         let reply: proto::TransferReply =
-            codec::decode(reply, "transfer reply").map_err(unreadable)?;
+            codec::decode(reply, "transfer reply").map_err(invalid_response)?;
         if reply.accepted {
             Ok(Ok(()))
         } else {
@@ -351,7 +354,7 @@ impl Connection {
                 SNAPSHOT_CALL_TIMEOUT,
             )
             .await?;
-        codec::decode(reply, "snapshot reply").map_err(unreadable)
+        codec::decode(reply, "snapshot reply").map_err(invalid_response)
     }
 
     async fn send_snapshot(
@@ -364,9 +367,9 @@ impl Connection {
         let transfer = meta.last_log_id.map_or(0, |id| id.index);
         let begin = proto::SnapshotBegin {
             transfer,
-            vote: Some(codec::vote_to(&vote)),
-            last: meta.last_log_id.as_ref().map(codec::log_id_to),
-            membership: Some(codec::stored_to(&meta.last_membership)),
+            vote: Some(codec::vote_to_proto(&vote)),
+            last: meta.last_log_id.as_ref().map(codec::log_id_to_proto),
+            membership: Some(codec::stored_membership_to_proto(&meta.last_membership)),
             blocks: snapshot.blocks.iter().map(block_name).collect(),
             to: self.target,
         };
@@ -381,14 +384,14 @@ impl Connection {
             chunk.rows.push(proto::Row { key, value });
             self.send_if_full(&mut chunk, &mut bytes).await?;
         }
-        for name in reply.lacking {
+        for name in reply.missing {
             let id = self.block_id(&name);
             let blocks = self.blocks.clone();
             let read = self.blocking.run(move || blocks.read_block(id)).await;
             let records = match read {
                 Ok(Ok(records)) => records,
                 Ok(Err(error)) => {
-                    self.events.unreadable(id);
+                    self.events.report_unreadable(id);
                     return Err(RPCError::Network(NetworkError::new(&error)));
                 }
                 Err(error) => return Err(RPCError::Network(NetworkError::new(&error))),
@@ -418,7 +421,7 @@ impl Connection {
             self.snapshot_chunks_sent.fetch_add(1, Ordering::Relaxed);
         };
         Ok(SnapshotResponse::new(
-            codec::required_vote(reply.vote).map_err(unreadable)?,
+            codec::required_vote(reply.vote).map_err(invalid_response)?,
         ))
     }
 
@@ -446,11 +449,11 @@ impl Connection {
     }
 
     fn block_id(&self, name: &proto::BlockName) -> BlockId {
-        block_of(self.partition, name)
+        block_id_from_proto(self.partition, name)
     }
 }
 
-pub(crate) fn block_of(partition: PartitionId, name: &proto::BlockName) -> BlockId {
+pub(crate) fn block_id_from_proto(partition: PartitionId, name: &proto::BlockName) -> BlockId {
     BlockId {
         partition,
         log: QueueId(name.queue).0,
@@ -465,57 +468,57 @@ pub(crate) fn block_name(id: &BlockId) -> proto::BlockName {
     }
 }
 
-fn vote_request_to(rpc: &VoteRequest<TypeConfig>, to: u64) -> proto::VoteRequest {
+fn vote_request_to_proto(rpc: &VoteRequest<TypeConfig>, to: u64) -> proto::VoteRequest {
     proto::VoteRequest {
-        vote: Some(codec::vote_to(&rpc.vote)),
-        last: rpc.last_log_id.as_ref().map(codec::log_id_to),
+        vote: Some(codec::vote_to_proto(&rpc.vote)),
+        last: rpc.last_log_id.as_ref().map(codec::log_id_to_proto),
         leadership_transfer: rpc.leadership_transfer,
         to,
     }
 }
 
-pub(crate) fn append_to(rpc: AppendEntriesRequest<TypeConfig>, to: u64) -> Bytes {
+pub(crate) fn encode_append(rpc: AppendEntriesRequest<TypeConfig>, to: u64) -> Bytes {
     let request = proto::AppendRequest {
-        vote: Some(codec::vote_to(&rpc.vote)),
-        prev: rpc.prev_log_id.as_ref().map(codec::log_id_to),
-        entries: rpc.entries.iter().map(codec::entry_to).collect(),
-        commit: rpc.leader_commit.as_ref().map(codec::log_id_to),
+        vote: Some(codec::vote_to_proto(&rpc.vote)),
+        prev: rpc.prev_log_id.as_ref().map(codec::log_id_to_proto),
+        entries: rpc.entries.iter().map(codec::entry_to_proto).collect(),
+        commit: rpc.leader_commit.as_ref().map(codec::log_id_to_proto),
         to,
     };
     request.encode_to_vec().into()
 }
 
 /// Decodes an AppendEntries request. Also returns the ID of the intended recipient.
-pub(crate) fn append_from(body: Bytes) -> io::Result<(AppendEntriesRequest<TypeConfig>, u64)> {
+pub(crate) fn decode_append(body: Bytes) -> io::Result<(AppendEntriesRequest<TypeConfig>, u64)> {
     let request: proto::AppendRequest = codec::decode(body, "append request")?;
     let rpc = AppendEntriesRequest {
         vote: codec::required_vote(request.vote)?,
-        prev_log_id: request.prev.as_ref().map(codec::log_id_from),
+        prev_log_id: request.prev.as_ref().map(codec::log_id_from_proto),
         entries: request
             .entries
             .into_iter()
-            .map(codec::entry_from)
+            .map(codec::entry_from_proto)
             .collect::<io::Result<_>>()?,
-        leader_commit: request.commit.as_ref().map(codec::log_id_from),
+        leader_commit: request.commit.as_ref().map(codec::log_id_from_proto),
     };
     Ok((rpc, request.to))
 }
 
-pub(crate) fn append_reply_to(result: StreamAppendResult<TypeConfig>) -> Bytes {
+pub(crate) fn encode_append_reply(result: StreamAppendResult<TypeConfig>) -> Bytes {
     use proto::append_reply::Kind;
     let kind = match result {
         Ok(matched) => Kind::Matched(proto::Matched {
-            log_id: matched.as_ref().map(codec::log_id_to),
+            log_id: matched.as_ref().map(codec::log_id_to_proto),
         }),
-        Err(StreamAppendError::Conflict(at)) => Kind::Conflict(codec::log_id_to(&at)),
-        Err(StreamAppendError::HigherVote(vote)) => Kind::HigherVote(codec::vote_to(&vote)),
+        Err(StreamAppendError::Conflict(at)) => Kind::Conflict(codec::log_id_to_proto(&at)),
+        Err(StreamAppendError::HigherVote(vote)) => Kind::HigherVote(codec::vote_to_proto(&vote)),
     };
     proto::AppendReply { kind: Some(kind) }
         .encode_to_vec()
         .into()
 }
 
-pub(crate) fn append_reply_from(body: Bytes) -> io::Result<StreamAppendResult<TypeConfig>> {
+pub(crate) fn decode_append_reply(body: Bytes) -> io::Result<StreamAppendResult<TypeConfig>> {
     use proto::append_reply::Kind;
     let reply: proto::AppendReply = codec::decode(body, "append reply")?;
     Ok(
@@ -523,9 +526,11 @@ pub(crate) fn append_reply_from(body: Bytes) -> io::Result<StreamAppendResult<Ty
             .kind
             .ok_or_else(|| codec::malformed("append reply: empty"))?
         {
-            Kind::Matched(m) => Ok(m.log_id.as_ref().map(codec::log_id_from)),
-            Kind::Conflict(at) => Err(StreamAppendError::Conflict(codec::log_id_from(&at))),
-            Kind::HigherVote(vote) => Err(StreamAppendError::HigherVote(codec::vote_from(&vote))),
+            Kind::Matched(m) => Ok(m.log_id.as_ref().map(codec::log_id_from_proto)),
+            Kind::Conflict(at) => Err(StreamAppendError::Conflict(codec::log_id_from_proto(&at))),
+            Kind::HigherVote(vote) => {
+                Err(StreamAppendError::HigherVote(codec::vote_from_proto(&vote)))
+            }
         },
     )
 }
@@ -547,7 +552,7 @@ mod tests {
             leader_commit: None,
         };
         let (paused, requests) = futures::channel::mpsc::unbounded();
-        let mut session = failed_session(requests, lost());
+        let mut session = failed_session(requests, connection_lost());
         assert!(
             session.next().now_or_never().is_none(),
             "the session waits for a request"

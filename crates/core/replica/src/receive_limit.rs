@@ -24,7 +24,7 @@ const SMALL_BATCH_BYTES: usize = 256 * 1024;
 /// Snapshots pause while more bytes of blocks than this are only in memory. It is twice the block store's budget.
 const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// The interval at which a paused snapshot checks the block store.
-const DISK_POLL: Duration = Duration::from_millis(20);
+const DISK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Which replicas stop accepting data while the node's disk is full. The catalog is exempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ impl ReceiveLimit {
     pub(crate) async fn wait_for_disk(unwritten_bytes: impl Fn() -> usize) {
         let deadline = Instant::now() + DELAY_MAX;
         while unwritten_bytes() > UNWRITTEN_BYTES_MAX && Instant::now() < deadline {
-            tokio::time::sleep(DISK_POLL).await;
+            tokio::time::sleep(DISK_POLL_INTERVAL).await;
         }
     }
 
@@ -131,7 +131,7 @@ impl ReceiveLimit {
         futures::stream::unfold(state, move |(limit, mut inbound, mut log_end)| async move {
             let body = inbound.next().await?;
             let bytes = body.len();
-            let (request, _) = network::append_from(body)
+            let (request, _) = network::decode_append(body)
                 .inspect_err(|error| tracing::warn!(%partition, %error, "closed a peer's replication stream after an invalid request"))
                 .ok()
                 .filter(|(_, to)| *to == node.0)?;

@@ -58,8 +58,8 @@ pub(crate) async fn restore_vote(
     checkpoints: &CheckpointStore,
 ) -> io::Result<Option<LogId>> {
     let tombstone = tombstone_log(partition, log);
-    let last: Option<proto::LogId> = tombstone.stored(LAST, "mark")?;
-    let vote: Option<proto::Vote> = tombstone.stored(StateKey::VOTE, "mark")?;
+    let last: Option<proto::LogId> = tombstone.read_state(LAST, "mark")?;
+    let vote: Option<proto::Vote> = tombstone.read_state(StateKey::VOTE, "mark")?;
     let Some(vote) = vote else {
         return Ok(None);
     };
@@ -71,7 +71,7 @@ pub(crate) async fn restore_vote(
             .put(StateKey::VOTE, vote)
             .await?;
     }
-    Ok(last.as_ref().map(codec::log_id_from))
+    Ok(last.as_ref().map(codec::log_id_from_proto))
 }
 
 /// Whether the log reaches this entry.
@@ -119,7 +119,7 @@ pub(crate) async fn remove_replica(
         let last = GroupLog::new(partition, log.clone()).last()?.max(before);
         let tombstone = tombstone_log(partition, log);
         if let Some(last) = last {
-            let last = codec::log_id_to(&last).encode_to_vec();
+            let last = codec::log_id_to_proto(&last).encode_to_vec();
             tombstone.put(LAST, last.into()).await?;
         }
         tombstone.put(StateKey::VOTE, vote).await?;
@@ -151,7 +151,7 @@ mod tests {
             node: 1,
             index,
         };
-        codec::log_id_from(&id)
+        codec::log_id_from_proto(&id)
     }
 
     #[tokio::test]
@@ -172,7 +172,7 @@ mod tests {
         let group = GroupLog::new(P, log.clone());
         let bytes: bytes::Bytes = vote.encode_to_vec().into();
         group.put(StateKey::VOTE, bytes.clone()).await.unwrap();
-        let purged = codec::log_id_to(&id(2, 40)).encode_to_vec();
+        let purged = codec::log_id_to_proto(&id(2, 40)).encode_to_vec();
         group.put(StateKey::PURGED, purged.into()).await.unwrap();
         assert!(has_replica(P, &log));
 

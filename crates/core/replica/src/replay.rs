@@ -34,10 +34,10 @@ impl<'a> Replay<'a> {
     pub fn open(stores: &'a OfflineStores, id: PartitionId) -> io::Result<Option<Self>> {
         let log = &stores.log;
         let (mut state, mut applied) = (Partition::new(id), None);
-        let checkpoint = stores.checkpoints.load_reaching(id, log.floor(id));
+        let checkpoint = stores.checkpoints.load_for_log(id, log.floor(id));
         if let Some(checkpoint) = checkpoint.map_err(io::Error::other)? {
             let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
-            applied = meta.last.as_ref().map(codec::log_id_from);
+            applied = meta.last.as_ref().map(codec::log_id_from_proto);
             state = Partition::restore(id, checkpoint.rows).map_err(io::Error::other)?;
         }
         let newest = match log.bounds(id) {

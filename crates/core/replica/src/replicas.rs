@@ -26,7 +26,7 @@ use crate::codec::LogId;
 use crate::commit_guard::CommitGuard;
 use crate::config::{ReplicaOptions, TypeConfig};
 use crate::group::{Events, Group};
-use crate::incoming::Incoming;
+use crate::incoming_snapshots::IncomingSnapshots;
 use crate::log_store::GroupLog;
 use crate::machine::{Applied, Machine};
 use crate::network::{Network, method};
@@ -55,7 +55,7 @@ pub struct Replicas {
     dead: watch::Sender<BTreeSet<NodeId>>,
     /// Nodes that should not become leaders.
     passive: RwLock<BTreeSet<NodeId>>,
-    incoming: Incoming,
+    incoming: IncomingSnapshots,
     /// Limits the rate at which replicas are copied to this node.
     pub receive_limit: Arc<ReceiveLimit>,
 }
@@ -70,7 +70,7 @@ impl Replicas {
         checkpoints: Arc<CheckpointStore>,
         options: ReplicaOptions,
     ) -> Self {
-        let incoming = Incoming::new(blocks.clone());
+        let incoming = IncomingSnapshots::new(blocks.clone());
         Self {
             node,
             peers,
@@ -161,7 +161,7 @@ impl Replicas {
             events,
             snapshot_chunks_sent,
         ));
-        tokio::spawn(Group::end_with_replica(
+        tokio::spawn(Group::abort_on_unexpected_exit(
             group.clone(),
             self.options.host.clone(),
         ));
@@ -270,13 +270,13 @@ impl Replicas {
     /// of earlier calls for this failure. The normal election timeouts still apply.
     #[boxed]
     pub async fn peer_died(&self, dead: NodeId, attempts: usize) {
-        self.dead.send_modify(|gone| {
-            gone.insert(dead);
+        self.dead.send_modify(|dead_nodes| {
+            dead_nodes.insert(dead);
         });
         for group in self.groups() {
             let status = group.status();
             if status.leader == Some(dead)
-                && self.stands_now(&status.voters, dead, group.id(), attempts)
+                && self.is_next_candidate(&status.voters, dead, group.id(), attempts)
             {
                 group.elect().await;
             }
@@ -286,11 +286,11 @@ impl Replicas {
     /// Handles a peer that is connected but does not respond. It may only be slow, so its leases remain valid. A
     /// pre-vote shows whether they have expired on the other members too.
     #[boxed]
-    pub async fn peer_fell_silent(&self, silent: NodeId, attempts: usize) {
+    pub async fn peer_unresponsive(&self, silent: NodeId, attempts: usize) {
         for group in self.groups() {
             let status = group.status();
             if status.leader == Some(silent)
-                && self.stands_now(&status.voters, silent, group.id(), attempts)
+                && self.is_next_candidate(&status.voters, silent, group.id(), attempts)
             {
                 group.elect_with_pre_vote().await;
             }
@@ -299,12 +299,12 @@ impl Replicas {
 
     /// Handles a peer that responds again: its missing entries are sent immediately instead of after the backoff.
     #[boxed]
-    pub async fn peer_lives(&self, node: NodeId) {
-        self.dead.send_modify(|gone| {
-            gone.remove(&node);
+    pub async fn peer_recovered(&self, node: NodeId) {
+        self.dead.send_modify(|dead_nodes| {
+            dead_nodes.remove(&node);
         });
         for group in self.groups().iter().filter(|group| group.is_leader()) {
-            group.catch_up_peer(node).await;
+            group.reset_backoff(node).await;
         }
     }
 
@@ -314,7 +314,7 @@ impl Replicas {
     }
 
     /// Whether this node is the voter that should start the election in this attempt.
-    fn stands_now(
+    fn is_next_candidate(
         &self,
         voters: &BTreeSet<NodeId>,
         dead: NodeId,
@@ -324,11 +324,11 @@ impl Replicas {
         if self.required_log_id().contains_key(&partition) {
             return false;
         }
-        let gone = self.dead.borrow();
+        let dead_nodes = self.dead.borrow();
         let mut alive: Vec<NodeId> = voters
             .iter()
             .copied()
-            .filter(|n| *n != dead && !gone.contains(n))
+            .filter(|n| *n != dead && !dead_nodes.contains(n))
             .collect();
         let passive = self.passive.read().unwrap_or_else(|e| e.into_inner());
         if alive.iter().any(|n| !passive.contains(n)) {
@@ -367,17 +367,17 @@ impl Replicas {
     /// that heartbeats to one peer share a packet: an idle node with 24 groups wakes a few times per second instead of
     /// hundreds. Each tick also updates the election timers and evicts replicated entries from memory.
     #[boxed]
-    pub async fn beat(&self) {
-        let mut beat = tokio::time::interval(Duration::from_millis(self.options.heartbeat_ms));
-        beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    pub async fn run_heartbeats(&self) {
+        let mut ticks = tokio::time::interval(Duration::from_millis(self.options.heartbeat_ms));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            beat.tick().await;
+            ticks.tick().await;
             for group in self.groups().iter() {
-                group.watch_for_elections();
+                group.update_election_timer();
                 if group.is_leader() {
                     group.send_heartbeat().await;
                 }
-                group.release_settled();
+                group.release_replicated_entries();
             }
         }
     }

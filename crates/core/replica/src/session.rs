@@ -26,12 +26,14 @@ pub(crate) use self::flow_control::BatchingSlot;
 use self::flow_control::FlowControl;
 use crate::codec::LogId;
 use crate::config::TypeConfig;
-use crate::network::{RpcError, append_reply_from, append_to, lost, unreadable};
+use crate::network::{
+    RpcError, connection_lost, decode_append_reply, encode_append, invalid_response,
+};
 
 /// A response to a request of at least this age is late. openraft attributes a response to the newest request that ends
 /// at the same entry, and starts the leader's lease from that request. A response delayed on a broken link could
 /// therefore let a deposed leader serve stale reads. The election timeout is many times longer than this value.
-const LATE: Duration = Duration::from_millis(20);
+const LATE_RESPONSE_AGE: Duration = Duration::from_millis(20);
 
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
 type BoxStream<'a, T> = futures::stream::BoxStream<'a, T>;
@@ -49,37 +51,37 @@ pub(crate) struct Session {
 #[derive(Default)]
 struct InFlight {
     /// Requests taken from openraft that have no response yet, in order.
-    given: VecDeque<Given>,
+    pending: VecDeque<PendingRequest>,
     flow: FlowControl,
     /// The latest commit that a request has carried.
     committed: Option<LogId>,
 }
 
-struct Given {
-    at: Instant,
+struct PendingRequest {
+    queued_at: Instant,
     /// The follower's match position once it has accepted the request.
     end: Option<LogId>,
     /// False if the request was superseded by the next one.
     is_sent: bool,
     /// Whether the request has entries that were uncommitted when it was queued.
-    races: bool,
+    awaits_quorum: bool,
 }
 
 impl InFlight {
-    fn give(&mut self, request: &Request) {
+    fn push(&mut self, request: &Request) {
         let last = request.entries.last().map(|entry| entry.log_id);
         self.committed = request.leader_commit;
-        self.given.push_back(Given {
-            at: Instant::now(),
+        self.pending.push_back(PendingRequest {
+            queued_at: Instant::now(),
             end: last.or(request.prev_log_id),
             is_sent: false,
-            races: last > self.committed,
+            awaits_quorum: last > self.committed,
         });
     }
 
     /// Marks the most recently queued request as sent. Returns how long to wait before sending the next one.
     fn send(&mut self, request: &Request) -> Option<Duration> {
-        if let Some(last) = self.given.back_mut() {
+        if let Some(last) = self.pending.back_mut() {
             last.is_sent = true;
         }
         self.flow.sent(request, Instant::now())
@@ -88,13 +90,15 @@ impl InFlight {
     /// Completes the oldest sent request. Returns true if the response must be hidden from openraft, which would
     /// mistake it for the response to a later request.
     fn on_response(&mut self, matched: Option<&LogId>) -> bool {
-        let completed = std::iter::from_fn(|| self.given.pop_front()).find(|given| given.is_sent);
-        if let Some(given) = completed.as_ref().filter(|given| given.races) {
-            self.flow.record_response(given.end <= self.committed);
+        let completed =
+            std::iter::from_fn(|| self.pending.pop_front()).find(|pending| pending.is_sent);
+        if let Some(pending) = completed.as_ref().filter(|pending| pending.awaits_quorum) {
+            self.flow.record_response(pending.end <= self.committed);
         }
-        let is_late = completed.is_some_and(|given| given.at.elapsed() >= LATE);
-        let is_taken_for = |later: &Given| later.end.as_ref() <= matched;
-        is_late && self.given.front().is_some_and(is_taken_for)
+        let is_late =
+            completed.is_some_and(|pending| pending.queued_at.elapsed() >= LATE_RESPONSE_AGE);
+        let is_mistaken_for = |later: &PendingRequest| later.end.as_ref() <= matched;
+        is_late && self.pending.front().is_some_and(is_mistaken_for)
     }
 }
 
@@ -144,8 +148,8 @@ impl Session {
             loop {
                 return match session.next_event().await {
                     Event::Complete => None,
-                    Event::Lost => Some((Err(lost()), None)),
-                    Event::Reply(reply) => match append_reply_from(reply) {
+                    Event::Lost => Some((Err(connection_lost()), None)),
+                    Event::Reply(reply) => match decode_append_reply(reply) {
                         Ok(Ok(matched)) => {
                             if lock(&session.in_flight).on_response(matched.as_ref()) {
                                 continue;
@@ -153,7 +157,7 @@ impl Session {
                             Some((Ok(Ok(matched)), Some(session)))
                         }
                         Ok(Err(rejection)) => Some((Ok(Err(rejection)), None)),
-                        Err(error) => Some((Err(unreadable(error)), None)),
+                        Err(error) => Some((Err(invalid_response(error)), None)),
                     },
                 };
             }
@@ -164,7 +168,7 @@ impl Session {
     async fn next_event(&mut self) -> Event {
         let reply = loop {
             let Some(sending) = &mut self.sending else {
-                if lock(&self.in_flight).given.is_empty() {
+                if lock(&self.in_flight).pending.is_empty() {
                     return Event::Complete;
                 }
                 break self.replies.next().await;
@@ -189,12 +193,12 @@ async fn send_all<S>(
 {
     // Fused, because `next_request` may see the end while it holds a request, and is then called again.
     let requests = requests.fuse();
-    let mut requests = requests.inspect(|request| lock(&in_flight).give(request));
+    let mut requests = requests.inspect(|request| lock(&in_flight).push(request));
     let linger = || lock(&in_flight).flow.commit_linger();
     while let Some(request) = next_request(&mut requests, linger).await {
         // Record the request first, so that a failed send counts as a missing response.
         let pause = lock(&in_flight).send(&request);
-        if sender.send(append_to(request, target)).await.is_err() {
+        if sender.send(encode_append(request, target)).await.is_err() {
             return;
         }
         // openraft reads the log when a request is taken, so the next request includes all entries written during the
@@ -244,11 +248,11 @@ mod tests {
     }
 
     pub(super) fn request(committed: u64, entries: u64) -> Request {
-        request_of(committed, committed..committed + entries, 0)
+        request_with(committed, committed..committed + entries, 0)
     }
 
     /// A request with the given entries, each of `bytes` bytes.
-    pub(super) fn request_of(committed: u64, entries: Range<u64>, bytes: usize) -> Request {
+    pub(super) fn request_with(committed: u64, entries: Range<u64>, bytes: usize) -> Request {
         let entry = |index| Entry {
             log_id: id(index),
             payload: EntryPayload::Normal(Command {
@@ -276,18 +280,18 @@ mod tests {
     async fn late_response_is_not_attributed_to_a_later_request() {
         let end = |entries: &Request| entries.entries.last().map(|entry| entry.log_id);
         let first = request(1, 1);
-        let bare = Request {
+        let commit_only = Request {
             entries: Vec::new(),
             prev_log_id: end(&first),
             ..request(2, 0)
         };
-        for (waits, is_held_back) in [(Duration::ZERO, false), (LATE, true)] {
+        for (waits, is_held_back) in [(Duration::ZERO, false), (LATE_RESPONSE_AGE, true)] {
             let mut in_flight = InFlight::default();
-            in_flight.give(&first);
+            in_flight.push(&first);
             in_flight.send(&first);
             tokio::time::advance(waits).await;
-            in_flight.give(&bare);
-            in_flight.send(&bare);
+            in_flight.push(&commit_only);
+            in_flight.send(&commit_only);
             assert_eq!(in_flight.on_response(end(&first).as_ref()), is_held_back);
             assert!(
                 !in_flight.on_response(end(&first).as_ref()),
@@ -296,10 +300,10 @@ mod tests {
         }
         // A response cannot be mistaken for that of a request that ends at a later entry.
         let mut in_flight = InFlight::default();
-        in_flight.give(&first);
+        in_flight.push(&first);
         in_flight.send(&first);
-        tokio::time::advance(LATE).await;
-        in_flight.give(&request(2, 1));
+        tokio::time::advance(LATE_RESPONSE_AGE).await;
+        in_flight.push(&request(2, 1));
         in_flight.send(&request(2, 1));
         assert!(!in_flight.on_response(end(&first).as_ref()));
     }
@@ -332,12 +336,12 @@ mod tests {
             let mut in_flight = InFlight::default();
             let mut paused = false;
             for index in 1..20 {
-                let entries = request_of(index - 1, index..index + 1, 8 * 1024);
-                in_flight.give(&entries);
+                let entries = request_with(index - 1, index..index + 1, 8 * 1024);
+                in_flight.push(&entries);
                 paused |= in_flight.send(&entries).is_some();
                 tokio::time::advance(Duration::from_millis(2)).await;
                 if is_slower {
-                    in_flight.give(&request(index, 0));
+                    in_flight.push(&request(index, 0));
                 }
                 in_flight.on_response(Some(&id(index)));
             }

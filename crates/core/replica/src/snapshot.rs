@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use levada_storage::blocks::{BlockId, PinGuard};
 
-use crate::codec::{LogId, Stored};
+use crate::codec::{LogId, RaftMembership};
 
 /// The state of a partition at one applied entry.
 #[derive(Clone)]
@@ -31,6 +31,6 @@ impl fmt::Debug for PartitionSnapshot {
 /// A captured state with its Raft metadata.
 pub(crate) struct Captured {
     pub(crate) last: Option<LogId>,
-    pub(crate) membership: Stored,
+    pub(crate) membership: RaftMembership,
     pub(crate) snapshot: PartitionSnapshot,
 }

@@ -79,7 +79,7 @@ async fn long_range_is_read_completely() {
                 node: 1,
                 index,
             };
-            let entry = Entry::new_blank(crate::codec::log_id_from(&id));
+            let entry = Entry::new_blank(crate::codec::log_id_from_proto(&id));
             LogEntry {
                 index: index + 1,
                 bytes: crate::codec::entry_bytes(&entry),

@@ -105,7 +105,7 @@ pub struct ShardEndsReply {
     #[prost(uint64, tag = "3")]
     pub since: u64,
     #[prost(uint64, tag = "4")]
-    pub bytes_taken: u64,
+    pub bytes_written: u64,
     #[prost(uint64, optional, tag = "5")]
     pub newest_at: ::core::option::Option<u64>,
 }
@@ -286,7 +286,7 @@ pub struct HealthGossip {
     #[prost(btree_map = "uint32, uint64", tag = "6")]
     pub applied: ::prost::alloc::collections::BTreeMap<u32, u64>,
     #[prost(message, optional, tag = "7")]
-    pub own: ::core::option::Option<MemberHealth>,
+    pub local_health: ::core::option::Option<MemberHealth>,
 }
 /// What a member reports about itself.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -363,12 +363,12 @@ pub struct LeaderReport {
 }
 /// Requests that a partition's leader transfer its leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HandOverRequest {
+pub struct TransferLeaderRequest {
     #[prost(uint64, tag = "1")]
     pub to: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HandOverReply {
+pub struct TransferLeaderReply {
     #[prost(string, tag = "1")]
     pub error: ::prost::alloc::string::String,
 }
@@ -446,7 +446,7 @@ pub mod backup_request {
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
-        Seen(super::BackupSeen),
+        Watermarks(super::BackupWatermarks),
         #[prost(message, tag = "2")]
         Open(super::BackupOpen),
         #[prost(message, tag = "3")]
@@ -456,7 +456,7 @@ pub mod backup_request {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupSeen {}
+pub struct BackupWatermarks {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupOpen {
     #[prost(uint64, optional, tag = "1")]
@@ -519,7 +519,7 @@ pub struct QueuePartitionStats {
     pub delayed: u64,
     /// total messages ever accepted
     #[prost(uint64, tag = "4")]
-    pub taken: u64,
+    pub accepted: u64,
     /// the age of the oldest ready message
     #[prost(uint64, optional, tag = "5")]
     pub oldest_age_ms: ::core::option::Option<u64>,

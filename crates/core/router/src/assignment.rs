@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_engine::QUEUE_PARTITIONS_DEFAULT;
 use levada_placement::{
-    CATALOG_VOTERS_MAX, OpenPartition, REPLICATION_FACTOR, Vote, choose_partitions, leader_of_set,
-    preferred_leader,
+    AvailablePartition, CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR, choose_partitions,
+    leader_of_set, preferred_leader,
 };
 use levada_types::{NodeId, PartitionId};
 
@@ -41,7 +41,7 @@ impl Router {
     }
 
     /// The members that should have a replica of the partition.
-    pub fn set_of(&self, partition: PartitionId) -> Vec<NodeId> {
+    pub fn replica_set(&self, partition: PartitionId) -> Vec<NodeId> {
         let named = self.catalog().nodes_of(partition);
         named.unwrap_or_else(|| self.members().all().into_keys().collect())
     }
@@ -55,12 +55,16 @@ impl Router {
         match group.filter(|group| group.is_leader() || self.is_assigned(partition) != Some(false))
         {
             Some(group) => group.status().voters,
-            None => self.set_of(partition).into_iter().collect(),
+            None => self.replica_set(partition).into_iter().collect(),
         }
     }
 
     /// The nodes that should be voters in a partition's Raft group. `members` are the members listed in the catalog.
-    pub fn should_vote(&self, partition: PartitionId, members: &BTreeMap<NodeId, String>) -> Vote {
+    pub fn desired_voters(
+        &self,
+        partition: PartitionId,
+        members: &BTreeMap<NodeId, String>,
+    ) -> DesiredVoters {
         let max = if partition == PartitionId::CATALOG {
             CATALOG_VOTERS_MAX
         } else {
@@ -70,28 +74,28 @@ impl Router {
             Some(nodes) => {
                 let replica_count = nodes.len();
                 let nodes = nodes.into_iter().filter(|n| members.contains_key(n));
-                Vote::Only {
+                DesiredVoters::Only {
                     nodes: nodes.collect(),
                     replica_count,
                 }
             }
-            None if members.len() <= max => Vote::All,
-            None => Vote::Unsaid,
+            None if members.len() <= max => DesiredVoters::All,
+            None => DesiredVoters::Undecided,
         }
     }
 
     /// The node that should lead the partition in a healthy cluster.
     pub fn preferred_leader(&self, partition: PartitionId) -> Option<NodeId> {
         let requested_leader = self.catalog().read(|c| c.desired_leader(partition));
-        self.leader_by(requested_leader, partition)
+        self.choose_leader(requested_leader, partition)
     }
 
     /// Like [`Self::preferred_leader`], but ignores a leader that an operator has chosen.
     pub fn default_leader(&self, partition: PartitionId) -> Option<NodeId> {
-        self.leader_by(None, partition)
+        self.choose_leader(None, partition)
     }
 
-    fn leader_by(
+    fn choose_leader(
         &self,
         requested_leader: Option<NodeId>,
         partition: PartitionId,
@@ -99,24 +103,35 @@ impl Router {
         if let Some(row) = self.catalog().read(|c| c.placement_of(partition).cloned()) {
             let nodes: Vec<NodeId> = row.nodes.into_iter().map(NodeId).collect();
             let first = NodeId(row.leader);
-            return leader_of_set(&nodes, first, &self.passive(), requested_leader, partition);
+            return leader_of_set(
+                &nodes,
+                first,
+                &self.ineligible_leaders(),
+                requested_leader,
+                partition,
+            );
         }
         let members: Vec<NodeId> = self.members().all().into_keys().collect();
-        preferred_leader(&members, &self.passive(), requested_leader, partition)
+        preferred_leader(
+            &members,
+            &self.ineligible_leaders(),
+            requested_leader,
+            partition,
+        )
     }
 
     /// Members that should not lead any partition: those that are being drained or removed, have a skewed clock, have a
     /// stalled or full disk, or are isolated.
-    pub fn passive(&self) -> BTreeSet<NodeId> {
-        let mut passive = self.members().skewed();
-        passive.extend(self.members().stalled());
-        passive.extend(self.members().isolated());
-        passive.extend(self.full_members());
+    pub fn ineligible_leaders(&self) -> BTreeSet<NodeId> {
+        let mut ineligible = self.members().skewed();
+        ineligible.extend(self.members().stalled());
+        ineligible.extend(self.members().isolated());
+        ineligible.extend(self.full_members());
         self.catalog().read(|catalog| {
             let drained = catalog.members().filter(|m| m.draining || m.leaving);
-            passive.extend(drained.map(|m| NodeId(m.node)));
+            ineligible.extend(drained.map(|m| NodeId(m.node)));
         });
-        passive
+        ineligible
     }
 
     /// The nearest of the given partitions: a healthy one that this node leads, else any healthy one, else the first.
@@ -124,9 +139,12 @@ impl Router {
         if let [only] = partitions {
             return Some(*only);
         }
-        let first = |is_it: &dyn Fn(&Route) -> bool| {
+        let first = |predicate: &dyn Fn(&Route) -> bool| {
             let mut partitions = partitions.iter();
-            partitions.find(|partition| self.route(**partition).is_some_and(|route| is_it(&route)))
+            partitions.find(|partition| {
+                self.route(**partition)
+                    .is_some_and(|route| predicate(&route))
+            })
         };
         first(&|route| route.leader() == Some(self.node()) && route.is_healthy())
             .or_else(|| first(&Route::is_healthy))
@@ -136,30 +154,30 @@ impl Router {
 
     /// Partitions that new queues, topics, shards and tables may use: all except the catalog and those whose Raft
     /// groups are still being created.
-    pub fn open_partitions(&self) -> Vec<PartitionId> {
+    pub fn available_partitions(&self) -> Vec<PartitionId> {
         let routes = self.routes();
         self.catalog().read(|catalog| {
-            let is_open = |partition: &PartitionId| {
+            let is_available = |partition: &PartitionId| {
                 *partition != PartitionId::CATALOG
                     && catalog
                         .placement_of(*partition)
                         .is_none_or(|row| row.started)
             };
             let partitions = routes.iter().map(|route| route.partition());
-            partitions.filter(is_open).collect()
+            partitions.filter(is_available).collect()
         })
     }
 
     /// The partitions for a new queue or topic: one if `single` is set or the cluster has a single node, else several whose
     /// preferred leaders differ.
     pub fn place_queue(&self, name: &str, single: bool) -> Vec<u32> {
-        let open: Vec<OpenPartition> = self
-            .open_partitions()
+        let available: Vec<AvailablePartition> = self
+            .available_partitions()
             .into_iter()
-            .map(|partition| OpenPartition {
+            .map(|partition| AvailablePartition {
                 partition: partition.0,
                 leader: self.preferred_leader(partition),
-                bytes_per_s: self.loads().of(partition),
+                bytes_per_s: self.loads().bytes_per_s(partition),
                 queues: self.catalog().read(|c| c.resource_count_in(partition)),
             })
             .collect();
@@ -168,7 +186,7 @@ impl Router {
         } else {
             QUEUE_PARTITIONS_DEFAULT.min(self.members().count()).max(1)
         };
-        choose_partitions(&open, partition_count, name)
+        choose_partitions(&available, partition_count, name)
     }
 
     /// The partitions to add to `partitions` so that every member leads one of them, provided that there are enough.
@@ -177,27 +195,28 @@ impl Router {
             .iter()
             .filter_map(|partition| self.default_leader(PartitionId(*partition)))
             .collect();
-        let mut open = self.open_partitions();
-        open.sort_by_cached_key(|partition| {
+        let mut available = self.available_partitions();
+        available.sort_by_cached_key(|partition| {
             (
-                self.loads().of(*partition),
+                self.loads().bytes_per_s(*partition),
                 self.catalog().read(|c| c.resource_count_in(*partition)),
             )
         });
-        open.retain(|partition| {
+        available.retain(|partition| {
             self.default_leader(*partition)
                 .is_some_and(|leader| leaders.insert(leader))
         });
-        open.into_iter().map(|partition| partition.0).collect()
+        available.into_iter().map(|partition| partition.0).collect()
     }
 
     /// Chooses a partition for each of `count` new shards or tables, preferring those with the fewest resources.
     pub fn place_shards(&self, count: usize) -> Vec<u32> {
         // This also reads the catalog, so it must be called outside `read` below: the lock is not reentrant.
-        let open = self.open_partitions();
+        let available = self.available_partitions();
         let mut usage: Vec<(usize, u32)> = self.catalog().read(|catalog| {
-            let open = open.iter();
-            open.map(|partition| (catalog.resource_count_in(*partition), partition.0))
+            let available = available.iter();
+            available
+                .map(|partition| (catalog.resource_count_in(*partition), partition.0))
                 .collect()
         });
         let mut chosen = Vec::with_capacity(count);

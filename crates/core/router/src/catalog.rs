@@ -43,14 +43,14 @@ impl LocalCatalog {
 
     /// Whether the queue, stream, table or topic with this ID is known to be deleted. Returns false for an ID that the
     /// local catalog has not seen yet.
-    pub fn is_gone(&self, number: QueueId) -> bool {
-        self.read(|catalog| catalog.is_gone(number))
+    pub fn is_deleted(&self, id: QueueId) -> bool {
+        self.read(|catalog| catalog.is_deleted(id))
     }
 
     /// Whether the ID was allocated after the last entry that the local catalog has applied, so that it cannot be
     /// resolved yet.
-    pub fn is_unheard_of(&self, number: QueueId) -> bool {
-        self.read(|catalog| catalog.next_queue_id() <= number.assigned())
+    pub fn is_not_yet_known(&self, id: QueueId) -> bool {
+        self.read(|catalog| catalog.next_queue_id() <= id.assigned())
     }
 
     /// A member's HTTP address for clients; empty if the member has not reported it.

@@ -38,9 +38,9 @@ impl CatalogLeaderLoop {
 
     /// Waits until the catalog or its leader changes, or until `timeout` expires.
     #[boxed]
-    pub async fn next(&mut self, pause_max: Duration) {
+    pub async fn next(&mut self, timeout: Duration) {
         tokio::select! {
-            _ = tokio::time::timeout(pause_max, self.changes.changed()) => {}
+            _ = tokio::time::timeout(timeout, self.changes.changed()) => {}
             _ = self.leadership.changed() => {}
         }
     }

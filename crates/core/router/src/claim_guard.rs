@@ -48,7 +48,7 @@ impl ClaimGuard {
     /// Counts the messages as received. Call it after the last step that can fail or be cancelled before the consumer has them.
     ///
     /// It waits only for a held claim with a visibility timeout of 0, which must have ended when the consumer receives again.
-    pub async fn hand_over(mut self) {
+    pub async fn confirm(mut self) {
         let Some((resolver, mut report)) = self.0.take() else {
             return;
         };

@@ -82,7 +82,7 @@ pub(crate) fn pass_bytes_max(router: &Router) -> u64 {
 fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {
     let is_urgent = pressure != Pressure::None;
     let mut candidates = BTreeSet::new();
-    for group in router.hosted() {
+    for group in router.local_groups() {
         let sparse = group.read(|state| state.sparse_blocks(if is_urgent { 100 } else { 50 }));
         let stored = sparse.into_iter().filter_map(|(block, live)| {
             Some(Candidate {

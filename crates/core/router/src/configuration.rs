@@ -7,7 +7,7 @@ use futures::future::join_all;
 use levada_replica::Group;
 use levada_types::{LogId, PartitionId, QueueId, boxed};
 
-use crate::partition::Pending;
+use crate::route::PendingChanges;
 use crate::{RouteError, Router};
 
 /// Corrections that are proposed concurrently, so that they share a log entry and a sync.
@@ -17,41 +17,38 @@ impl Router {
     /// On the leader: reconciles the partition with the catalog, either fully or only for the changed resources.
     /// Returns false if a correction failed.
     #[boxed]
-    pub async fn bring_up(&self, group: &Group, pending: &Pending) -> bool {
-        let numbers = if pending.all {
-            self.all_numbers(group)
+    pub async fn reconcile_partition(&self, group: &Group, pending: &PendingChanges) -> bool {
+        let ids = if pending.all {
+            self.all_resource_ids(group)
         } else {
-            pending.numbers.clone()
+            pending.resource_ids.clone()
         };
         let mut done = true;
-        let numbers = Vec::from_iter(numbers);
-        for chunk in numbers.chunks(CORRECTIONS_IN_FLIGHT_MAX) {
-            let results = join_all(
-                chunk
-                    .iter()
-                    .map(|number| self.bring_number_up(group, *number)),
-            )
-            .await;
+        let ids = Vec::from_iter(ids);
+        for chunk in ids.chunks(CORRECTIONS_IN_FLIGHT_MAX) {
+            let results =
+                join_all(chunk.iter().map(|id| self.reconcile_resource(group, *id))).await;
             done &= !results.contains(&false);
         }
         done
     }
 
     /// The IDs of all resources in this partition, according to either the catalog or the partition itself.
-    fn all_numbers(&self, group: &Group) -> BTreeSet<LogId> {
-        let here = group.read(|partition| partition.numbers());
-        let mut numbers = self
+    fn all_resource_ids(&self, group: &Group) -> BTreeSet<LogId> {
+        let here = group.read(|partition| partition.resource_ids());
+        let mut ids = self
             .catalog()
-            .read(|catalog| catalog.numbers_in(group.id()));
-        numbers.extend(here);
-        numbers
+            .read(|catalog| catalog.resource_ids_in(group.id()));
+        ids.extend(here);
+        ids
     }
 
-    async fn bring_number_up(&self, group: &Group, number: LogId) -> bool {
-        let have = group.read(|partition| partition.version_of(number));
-        let lacks =
-            |catalog: &levada_engine::Catalog| catalog.command_towards(number, group.id(), have);
-        match self.catalog().read(lacks) {
+    async fn reconcile_resource(&self, group: &Group, id: LogId) -> bool {
+        let current_version = group.read(|partition| partition.config_version_of(id));
+        let correction = |catalog: &levada_engine::Catalog| {
+            catalog.reconcile_command(id, group.id(), current_version)
+        };
+        match self.catalog().read(correction) {
             Some(command) => self.write(group.id(), command).await.is_ok(),
             None => true,
         }
@@ -62,12 +59,8 @@ impl Router {
     /// # Errors
     /// [`RouteError::NoSuchQueue`] if no resource has this ID.
     #[boxed]
-    pub async fn configure(
-        &self,
-        number: QueueId,
-        partition: PartitionId,
-    ) -> Result<(), RouteError> {
-        let command = self.catalog().read(|catalog| catalog.configuration(number));
+    pub async fn configure(&self, id: QueueId, partition: PartitionId) -> Result<(), RouteError> {
+        let command = self.catalog().read(|catalog| catalog.configuration(id));
         let command = command.ok_or(RouteError::NoSuchQueue)?;
         self.write(partition, command).await.map(|_| ())
     }

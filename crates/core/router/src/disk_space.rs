@@ -68,7 +68,7 @@ impl Router {
     pub(crate) fn has_space(&self, partition: PartitionId) -> bool {
         let full = self.full_members();
         full.is_empty()
-            || !self.set_of(partition).iter().any(|n| full.contains(n))
+            || !self.replica_set(partition).iter().any(|n| full.contains(n))
             || (self.catalog().group().read(|state| state.format()) >= PAUSE_FORMAT
                 && self.has_majority_with_space(partition))
     }
@@ -124,8 +124,8 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
         let mut interval = CHECK_INTERVAL;
         match probe(&dir) {
             Ok(found) => {
-                let has_space = space.judge(found);
-                let was = router.shared.disk_full.swap(!has_space, Ordering::Relaxed);
+                let has_space = space.accepts_writes(found);
+                let was_full = router.shared.disk_full.swap(!has_space, Ordering::Relaxed);
                 let unwritten = router.records().blocks.unwritten_bytes() as u64;
                 router.limit_replication(
                     !has_space && found.free_bytes < LAST_RESERVE_BYTES + unwritten,
@@ -143,7 +143,7 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
                 if pressure != Pressure::None {
                     interval = LOW_SPACE_INTERVAL;
                 }
-                if was == has_space {
+                if was_full == has_space {
                     if has_space {
                         tracing::info!("disk space is available again");
                     } else {

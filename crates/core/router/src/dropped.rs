@@ -75,9 +75,9 @@ impl Counters {
         if self.all.len() >= COUNTERS_MAX {
             return false;
         }
-        let own = self.by_account.entry(account.to_owned()).or_default();
-        let is_allowed = self.all.len() < COUNTERS_MAX / 2 || *own < ACCOUNT_COUNTERS_MIN;
-        *own += usize::from(is_allowed);
+        let account_count = self.by_account.entry(account.to_owned()).or_default();
+        let is_allowed = self.all.len() < COUNTERS_MAX / 2 || *account_count < ACCOUNT_COUNTERS_MIN;
+        *account_count += usize::from(is_allowed);
         is_allowed
     }
 }

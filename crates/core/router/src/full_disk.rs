@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// The number of blocks in one request.
 const PAGE_BLOCKS: usize = 4_096;
 /// Limits the leader's work to about 80,000 lookups per second.
-const PAGE_PAUSE: Duration = Duration::from_millis(50);
+const PAGE_DELAY: Duration = Duration::from_millis(50);
 
 impl Router {
     /// Pauses the replicas that their partitions do not need for a majority, or resumes them.
@@ -132,7 +132,7 @@ async fn trim(router: &Router, route: &Route, written: &mut u64) -> Result<(), R
                 records.blocks.shrink(id, compacted);
             }
         }
-        tokio::time::sleep(PAGE_PAUSE).await;
+        tokio::time::sleep(PAGE_DELAY).await;
     }
     Ok(())
 }

@@ -10,8 +10,8 @@ use levada_types::NodeId;
 use tokio::sync::{Notify, watch};
 
 use crate::Router;
-use crate::location::Location;
-use crate::partition::Route;
+use crate::leader_tracker::LeaderTracker;
+use crate::route::Route;
 
 /// Changes of the voters cause no notification, so an unhealthy partition is checked at this interval.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -25,21 +25,21 @@ async fn run((router, route): (Router, Arc<Route>)) {
     let is_alive = |leader| {
         router.is_healthy(leader) && router.has_majority(&router.voters_of(route.partition()))
     };
-    track_health(&route.location, &route.recheck, is_alive, &route.healthy).await;
+    track_health(&route.tracker, &route.recheck, is_alive, &route.healthy).await;
 }
 
 async fn track_health(
-    location: &Location,
+    tracker: &LeaderTracker,
     recheck: &Notify,
     is_alive: impl Fn(Option<NodeId>) -> bool,
     healthy: &watch::Sender<bool>,
 ) {
     loop {
-        let leader = location.leader();
+        let leader = tracker.leader();
         let now = is_alive(leader);
         healthy.send_if_modified(|was| std::mem::replace(was, now) != now);
         tokio::select! {
-            _ = location.leader_changed(leader) => {}
+            _ = tracker.leader_changed(leader) => {}
             () = recheck.notified() => {}
             () = tokio::time::sleep(RECHECK_INTERVAL), if !now && leader.is_some() => {}
         }
@@ -56,22 +56,22 @@ mod tests {
 
     #[tokio::test]
     async fn health_follows_rapid_leader_changes_and_rechecks() {
-        let (location, recheck) = (Location::new(PartitionId(1), None), Notify::new());
+        let (tracker, recheck) = (LeaderTracker::new(PartitionId(1), None), Notify::new());
         let (healthy, is_up) = (watch::Sender::new(false), AtomicBool::new(true));
         let is_alive = |leader: Option<NodeId>| leader.is_some() && is_up.load(Ordering::Relaxed);
-        let tracking = track_health(&location, &recheck, is_alive, &healthy);
-        let story = async {
+        let tracking = track_health(&tracker, &recheck, is_alive, &healthy);
+        let scenario = async {
             let mut seen = healthy.subscribe();
             let leader = NodeId(1);
-            location.set_leader(leader, 5);
+            tracker.set_leader(leader, 5);
             seen.wait_for(|healthy| *healthy).await.unwrap();
             // The leader is lost, rediscovered and lost again before the task can run.
-            location.clear_leader(leader);
-            location.set_leader(leader, 5);
-            location.clear_leader(leader);
+            tracker.clear_leader(leader);
+            tracker.set_leader(leader, 5);
+            tracker.clear_leader(leader);
             recheck.notify_one();
             seen.wait_for(|healthy| !healthy).await.unwrap();
-            location.set_leader(leader, 5);
+            tracker.set_leader(leader, 5);
             seen.wait_for(|healthy| *healthy).await.unwrap();
             is_up.store(false, Ordering::Relaxed);
             recheck.notify_one();
@@ -79,7 +79,7 @@ mod tests {
         };
         tokio::select! {
             () = tracking => unreachable!("the task never returns"),
-            () = story => {}
+            () = scenario => {}
         }
     }
 }

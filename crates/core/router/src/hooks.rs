@@ -49,7 +49,7 @@ pub trait Watcher: Send + Sync {
     fn arrived(&self, _partition: PartitionId, _arrivals: &[Arrival]) {}
 
     /// This node has become the leader of a partition.
-    fn taken_over(&self, _router: &Router, _group: &Group) {}
+    fn became_leader(&self, _router: &Router, _group: &Group) {}
 
     /// The catalog has changed.
     fn catalog_changed(&self, _router: &Router, _change: CatalogChange) {}

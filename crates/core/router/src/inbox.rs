@@ -75,7 +75,7 @@ impl<T> Inbox<T> {
     }
 
     /// Waits until the queue has `count` items. Returns false if the sender was dropped before that.
-    pub(crate) async fn holds(&mut self, count: usize) -> bool {
+    pub(crate) async fn wait_for_len(&mut self, count: usize) -> bool {
         // As with a channel, a receiver that always finds items must yield to other tasks.
         cooperative(poll_fn(|cx| {
             let mut state = lock(&self.0);
@@ -137,16 +137,17 @@ mod tests {
         let (sender, mut inbox) = bounded(8);
         let wakes = Arc::new(Wakes::default());
         let waker = Waker::from(wakes.clone());
-        let mut holds = |count| pin!(inbox.holds(count)).poll(&mut Context::from_waker(&waker));
-        assert_eq!(holds(3), Poll::Pending);
+        let mut poll_len =
+            |count| pin!(inbox.wait_for_len(count)).poll(&mut Context::from_waker(&waker));
+        assert_eq!(poll_len(3), Poll::Pending);
         for expected in [0, 0, 1, 1] {
             sender.try_send(()).unwrap();
             assert_eq!(wakes.0.load(SeqCst), expected);
         }
-        assert_eq!(holds(5), Poll::Pending);
+        assert_eq!(poll_len(5), Poll::Pending);
         drop(sender);
         assert_eq!(wakes.0.load(SeqCst), 2);
-        assert_eq!([holds(4), holds(5)], [true, false].map(Poll::Ready));
+        assert_eq!([poll_len(4), poll_len(5)], [true, false].map(Poll::Ready));
     }
 
     #[test]
@@ -157,7 +158,7 @@ mod tests {
         assert_eq!(inbox.take(2), [1, 2]);
         sender.try_send(5).unwrap();
         assert_eq!(inbox.take(9), [3, 5]);
-        assert_eq!(inbox.holds(1).now_or_never(), None);
+        assert_eq!(inbox.wait_for_len(1).now_or_never(), None);
     }
 
     #[test]

@@ -17,16 +17,16 @@ const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a request; longer than [`LONG_POLL_TIMEOUT`].
 const RPC_TIMEOUT: Duration = Duration::from_secs(7);
 /// Delay after a response, which limits the polling rate when a member's leadership changes frequently.
-const PAUSE: Duration = Duration::from_millis(20);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const POLL_DELAY: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Tracks which partitions the member at `address` leads, until this node stops or the member leaves.
 pub async fn follow_leaders(router: Router, address: String) {
-    let mut partial = router.is_partial();
+    let mut needs_gossip = router.needs_leader_gossip();
     let mut known_version = 0;
     loop {
         // Cannot fail: `router` owns the sender.
-        let _ = partial.wait_for(|partial| *partial).await;
+        let _ = needs_gossip.wait_for(|needs_gossip| *needs_gossip).await;
         let body = proto::LeadershipRequest { known_version }
             .encode_to_vec()
             .into();
@@ -38,11 +38,11 @@ pub async fn follow_leaders(router: Router, address: String) {
             Ok(Ok(reply)) => {
                 known_version = reply.version;
                 apply(&router, &reply);
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(POLL_DELAY).await;
             }
             _ => {
                 known_version = 0;
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -57,8 +57,8 @@ fn apply(router: &Router, reply: &proto::LeadershipReply) {
         .collect();
     for route in router.routes() {
         match leadership.get(&route.partition().0) {
-            Some(leadership) => route.location.set_leader(node, leadership.term),
-            None => route.location.clear_leader(node),
+            Some(leadership) => route.tracker.set_leader(node, leadership.term),
+            None => route.tracker.clear_leader(node),
         };
         if let Some(leadership) = leadership
             .get(&route.partition().0)
@@ -82,14 +82,14 @@ pub(crate) async fn handle_leadership_request(
     // After a timeout, the unchanged list is returned.
     let _ = tokio::time::timeout(LONG_POLL_TIMEOUT, changed).await;
     let version = *router.leadership_changes().borrow();
-    let hosted = router.hosted();
-    let leadership = hosted
+    let local_groups = router.local_groups();
+    let leadership = local_groups
         .iter()
         .filter(|group| group.leader() == Some(router.node()))
         .map(|group| proto::Leadership {
             partition: group.id().0,
             term: group.status().term,
-            bytes_per_s: router.loads().of(group.id()),
+            bytes_per_s: router.loads().bytes_per_s(group.id()),
         });
     let reply = proto::LeadershipReply {
         node: router.node().0,

@@ -10,14 +10,16 @@ use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::Instant;
 
-use crate::method::{NO_REPLICA, NOT_LEADER, TIER_UNREADABLE, UNKNOWN, UNREADABLE, not_leader};
+use crate::method::{
+    NO_REPLICA, NOT_LEADER, OUTCOME_UNKNOWN, TIER_UNREADABLE, UNREADABLE, not_leader,
+};
 use crate::router::REQUEST_TIMEOUT;
 use crate::{PeerRequest, RouteError, Router};
 
 /// Timeout of one attempt, after which the leader is looked up again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay between two attempts at the same leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The longest wait for a leader before it is looked up again.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -68,8 +70,8 @@ impl Router {
                 }
                 Some(node) => match self.members().peer(node) {
                     Some(peer) => {
-                        let left = deadline.saturating_duration_since(Instant::now());
-                        let timeout = ATTEMPT_TIMEOUT.min(left);
+                        let remaining = deadline.saturating_duration_since(Instant::now());
+                        let timeout = ATTEMPT_TIMEOUT.min(remaining);
                         let call =
                             peer.call(Class::Bulk, method, partition.0, body.clone(), timeout);
                         tokio::select! {
@@ -88,12 +90,12 @@ impl Router {
             if let Some(error) = failure.and_then(final_error) {
                 return Err(error);
             }
-            let pause = if leader.is_none() {
+            let delay = if leader.is_none() {
                 LEADER_WAIT_MAX
             } else {
-                RETRY_PAUSE
+                RETRY_DELAY
             };
-            let until = deadline.min(Instant::now() + pause);
+            let until = deadline.min(Instant::now() + delay);
             // The result does not matter: the leader is looked up again.
             let _ = tokio::time::timeout_at(until, route.leader_changed(leader)).await;
             if Instant::now() >= deadline {
@@ -127,7 +129,7 @@ impl Router {
 fn final_error(error: CallError) -> Option<RouteError> {
     match error {
         CallError::Remote(remote) => match remote.code {
-            NOT_LEADER | UNKNOWN | NO_REPLICA => None,
+            NOT_LEADER | OUTCOME_UNKNOWN | NO_REPLICA => None,
             TIER_UNREADABLE => Some(RouteError::TierUnreadable(remote.message)),
             UNREADABLE => Some(RouteError::Unreadable(remote.message)),
             _ => {

@@ -77,22 +77,23 @@ impl Backoff {
 
 /// The callers of the last proposal, which are expected to send again.
 #[derive(Clone, Copy)]
-struct Expected {
+struct ExpectedCallers {
     /// Their commands, plus those that were already queued when the proposal completed.
     commands: usize,
     responded_at: Instant,
-    took: Duration,
+    latency: Duration,
     is_in_step: bool,
 }
 
-impl Expected {
+impl ExpectedCallers {
     /// The wait of a proposal whose first command arrives at `now`.
     fn wait(self, now: Instant) -> Wait {
-        let mut until = self.responded_at + (self.took / 2).clamp(LINGER_MIN, LINGER_MAX);
+        let mut until = self.responded_at + (self.latency / 2).clamp(LINGER_MIN, LINGER_MAX);
         // A later command is not treated as the first of the returning callers.
-        let back_by = self.responded_at + (2 * self.took).clamp(2 * LINGER_MIN, LINGER_MAX);
-        if self.is_in_step && now < back_by {
-            until = until.max(now + self.took.min(LINGER_MAX));
+        let return_deadline =
+            self.responded_at + (2 * self.latency).clamp(2 * LINGER_MIN, LINGER_MAX);
+        if self.is_in_step && now < return_deadline {
+            until = until.max(now + self.latency.min(LINGER_MAX));
         }
         let commands = self.commands;
         Wait { commands, until }
@@ -106,31 +107,31 @@ pub(crate) struct Linger {
     /// The estimated number of concurrent callers: the peak of batched plus in-flight commands.
     callers: usize,
     /// The estimated minimum commit latency.
-    quickest: Duration,
-    expected: Option<Expected>,
+    fastest_commit: Duration,
+    expected: Option<ExpectedCallers>,
 }
 
 impl Linger {
     /// Whether a single node benefits from overlapping proposals.
     pub(crate) fn overlaps(&self) -> bool {
-        self.quickest < SLOW_COMMIT
+        self.fastest_commit < SLOW_COMMIT
     }
 
     /// Records the commit latency of a proposal of `bytes` bytes.
-    pub(crate) fn record_commit(&mut self, bytes: usize, took: Duration) {
-        self.quickest = if bytes > SMALL_BYTES_MAX {
+    pub(crate) fn record_commit(&mut self, bytes: usize, latency: Duration) {
+        self.fastest_commit = if bytes > SMALL_BYTES_MAX {
             Duration::ZERO
         } else {
-            took.min(self.quickest + SLOW_COMMIT / u32::from(DECAY))
+            latency.min(self.fastest_commit + SLOW_COMMIT / u32::from(DECAY))
         };
     }
 
     /// Records that `completed` commands have just completed, while `waiting` are queued and none is in flight.
-    pub(crate) fn record_responses(&mut self, completed: usize, waiting: usize, took: Duration) {
-        self.expected = Some(Expected {
+    pub(crate) fn record_responses(&mut self, completed: usize, waiting: usize, latency: Duration) {
+        self.expected = Some(ExpectedCallers {
             commands: completed + waiting,
             responded_at: Instant::now(),
-            took,
+            latency,
             is_in_step: waiting == 0 && completed >= IN_STEP_CALLERS_MIN,
         });
     }
@@ -204,12 +205,12 @@ mod tests {
     #[test]
     fn proposals_overlap_unless_all_small_commits_are_slow() {
         let mut linger = Linger::default();
-        for (bytes, took) in [(1, LINGER_MIN), (SMALL_BYTES_MAX + 1, COMMIT)] {
+        for (bytes, latency) in [(1, LINGER_MIN), (SMALL_BYTES_MAX + 1, COMMIT)] {
             linger.record_commit(1, COMMIT);
             assert!(linger.overlaps());
             (0..DECAY).for_each(|_| linger.record_commit(1, COMMIT));
             assert!(!linger.overlaps());
-            linger.record_commit(bytes, took);
+            linger.record_commit(bytes, latency);
             assert!(linger.overlaps());
         }
     }

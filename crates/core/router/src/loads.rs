@@ -10,10 +10,10 @@ use levada_types::PartitionId;
 use crate::Router;
 
 /// Interval between two measurements.
-const MEASURE_EVERY: Duration = Duration::from_secs(2);
+const MEASURE_INTERVAL: Duration = Duration::from_secs(2);
 /// Weight of the newest measurement in the moving average: a short burst counts for little, and a load that has ended
 /// fades within half a minute.
-const NEW_SHARE_PERCENT: u64 = 25;
+const SAMPLE_WEIGHT_PERCENT: u64 = 25;
 
 /// The latest write load of each partition.
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl Loads {
     }
 
     /// A partition's proposal bytes per second, as a moving average.
-    pub fn of(&self, partition: PartitionId) -> u64 {
+    pub fn bytes_per_s(&self, partition: PartitionId) -> u64 {
         self.lock().get(&partition).map_or(0, |f| f.bytes_per_s)
     }
 
@@ -51,9 +51,10 @@ impl Loads {
         let mut by_partition = self.lock();
         let load = by_partition.entry(partition).or_default();
         if let Some(before) = load.applied.replace(applied) {
-            let new = applied.saturating_sub(before) / MEASURE_EVERY.as_secs();
+            let new = applied.saturating_sub(before) / MEASURE_INTERVAL.as_secs();
             let old = load.bytes_per_s;
-            load.bytes_per_s = (new * NEW_SHARE_PERCENT + old * (100 - NEW_SHARE_PERCENT)) / 100;
+            load.bytes_per_s =
+                (new * SAMPLE_WEIGHT_PERCENT + old * (100 - SAMPLE_WEIGHT_PERCENT)) / 100;
         }
     }
 }
@@ -61,8 +62,8 @@ impl Loads {
 /// Measures the load of the local replicas until the node stops.
 pub async fn measure_loads(router: Router) {
     loop {
-        tokio::time::sleep(MEASURE_EVERY).await;
-        for group in router.hosted() {
+        tokio::time::sleep(MEASURE_INTERVAL).await;
+        for group in router.local_groups() {
             router.loads().measure(group.id(), group.applied_bytes());
         }
     }
@@ -77,18 +78,22 @@ mod tests {
         let loads = Loads::default();
         let p = PartitionId(1);
         loads.measure(p, 1 << 40);
-        assert_eq!(loads.of(p), 0, "the first sample is only a baseline");
+        assert_eq!(
+            loads.bytes_per_s(p),
+            0,
+            "the first sample is only a baseline"
+        );
         let mut applied = 1 << 40;
         for _ in 0..20 {
             applied += 2_000_000;
             loads.measure(p, applied);
         }
-        assert!(loads.of(p) > 990_000 && loads.of(p) <= 1_000_000);
+        assert!(loads.bytes_per_s(p) > 990_000 && loads.bytes_per_s(p) <= 1_000_000);
         for _ in 0..20 {
             loads.measure(p, applied);
         }
-        assert!(loads.of(p) < 5_000);
+        assert!(loads.bytes_per_s(p) < 5_000);
         loads.set_reported(p, 7);
-        assert_eq!(loads.of(p), 7);
+        assert_eq!(loads.bytes_per_s(p), 7);
     }
 }

@@ -16,11 +16,11 @@ pub const JOIN: u32 = 68;
 /// Returns a block of records.
 pub const FETCH_BLOCK: u32 = 69;
 /// Returns when the member's local catalog has caught up, which also proves that a majority is available.
-pub const SPARE: u32 = 70;
+pub const CATCH_UP_CATALOG: u32 = 70;
 /// Returns a member's report about itself and the partitions that it leads.
 pub const REPORT: u32 = 71;
 /// Transfers a partition's leadership to another node.
-pub const HAND_OVER: u32 = 72;
+pub const TRANSFER_LEADER: u32 = 72;
 /// Returns whether a node is still a member.
 pub const MEMBERSHIP_STATUS: u32 = 73;
 /// A long poll for the partitions that a member leads.
@@ -28,7 +28,7 @@ pub const LEADERSHIP: u32 = 74;
 /// Returns whether the caller may delete its replica of a partition.
 pub const RELEASE: u32 = 75;
 /// Waits until a queue has messages.
-pub const AWAIT: u32 = 76;
+pub const AWAIT_MESSAGES: u32 = 76;
 /// A step of a backup.
 pub const BACKUP: u32 = 77;
 /// Returns the statistics of queue partitions.
@@ -83,7 +83,7 @@ pub const REPAIR_OBJECT: u32 = 132;
 /// Error code: the node is not the partition's leader.
 pub const NOT_LEADER: u32 = 200;
 /// Error code: the proposal failed after it was submitted, and may still be applied.
-pub const UNKNOWN: u32 = 201;
+pub const OUTCOME_UNKNOWN: u32 = 201;
 /// Error code: the node has no replica of the partition.
 pub const NO_REPLICA: u32 = 202;
 /// Error code: the node is starting, or belongs to another cluster.

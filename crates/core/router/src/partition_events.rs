@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
-use levada_replica::{Group, Leadership, Pending};
+use levada_replica::{Group, Leadership, PendingEvents};
 use levada_types::{PartitionId, Timestamp};
 use tokio::time::Instant;
 
-use crate::partition::Route;
+use crate::route::Route;
 use crate::{CatalogChange, Router};
 
 /// Minimum time between two ticks of one partition. Claims that expire within it share one tick.
-const TICK_PAUSE: Duration = Duration::from_millis(10);
+const TICK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// The longest sleep before the partition's time is read again: it jumps when a suspended machine resumes.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
 
@@ -22,7 +22,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(5);
 const ARRIVALS_OVERLAP: Duration = Duration::from_secs(5);
 
 /// Runs as long as the node has a replica of the partition.
-pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
+pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let partition = group.id();
     let mut known = Leadership::default();
     let mut ticked = Instant::now();
@@ -30,7 +30,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
     // Runs concurrently with other events: a tick takes as long as a commit, or a second if there is no leader.
     let mut ticking = pin!(Fuse::terminated());
     // Reused across iterations, because the loop runs once for each entry.
-    let mut lead_changed = group.lead_changed(known);
+    let mut leadership_changed = group.leadership_changed(known);
     loop {
         // Read from the same watch as `leadership_changed`: the replica's own state may change a moment later, and
         // nothing would wake this loop again.
@@ -43,8 +43,8 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                     router.waiters().wake(*queue, *count);
                     if leading {
                         // A message that was in transit can recreate a deleted subscription's queue.
-                        if queue.subscription().is_some() && router.catalog().is_gone(*queue) {
-                            route.changed.numbers(&[*queue].into());
+                        if queue.subscription().is_some() && router.catalog().is_deleted(*queue) {
+                            route.changed.mark_resources(&[*queue].into());
                         }
                         for watcher in router.watchers() {
                             watcher.claimable(&router, *queue, partition);
@@ -64,7 +64,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                     }
                 }
                 if !pending.outbox.is_empty() {
-                    route.ship.notify_one();
+                    route.outbox_changed.notify_one();
                 }
                 if partition == PartitionId::CATALOG {
                     catalog_changed(&router, &pending);
@@ -77,27 +77,27 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                     router.spawn(async move { records.restore_blocks(&group, pending.unreadable).await });
                 }
             }
-            () = until(&group, due, ticked), if ticking.is_terminated() => {
+            () = sleep_until_due(&group, due, ticked), if ticking.is_terminated() => {
                 ticked = Instant::now();
                 // If the tick fails, the timer remains due and the loop ticks again.
                 ticking.set(route.tick().fuse());
             }
             () = &mut ticking => {}
-            lead = &mut lead_changed => {
-                if [known.leader, lead.leader].contains(&Some(router.node())) {
+            leadership = &mut leadership_changed => {
+                if [known.leader, leadership.leader].contains(&Some(router.node())) {
                     router.shared.leadership.send_modify(|version| *version = version.wrapping_add(1));
                     router.catalog().row_changes().request_rescan();
                     overlap_ends = Instant::now() + ARRIVALS_OVERLAP;
                 }
-                known = lead;
-                lead_changed = group.lead_changed(known);
+                known = leadership;
+                leadership_changed = group.leadership_changed(known);
                 if known.leader == Some(router.node()) {
                     for watcher in router.watchers() {
-                        watcher.taken_over(&router, &group);
+                        watcher.became_leader(&router, &group);
                     }
                 }
-                route.changed.all();
-                route.ship.notify_one();
+                route.changed.mark_all();
+                route.outbox_changed.notify_one();
                 // The new leader may have messages that a poll could not get from the old one.
                 router.waiters().wake_all();
             }
@@ -106,7 +106,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
 }
 
 /// Sleeps until the partition's time reaches `due`, or forever if `due` is `None`.
-async fn until(group: &Group, due: Option<Timestamp>, ticked: Instant) {
+async fn sleep_until_due(group: &Group, due: Option<Timestamp>, ticked: Instant) {
     let Some(due) = due else {
         return std::future::pending().await;
     };
@@ -114,10 +114,10 @@ async fn until(group: &Group, due: Option<Timestamp>, ticked: Instant) {
         tokio::time::sleep(SLEEP_MAX).await;
     }
     let ahead = due - group.now();
-    tokio::time::sleep_until((Instant::now() + ahead).max(ticked + TICK_PAUSE)).await;
+    tokio::time::sleep_until((Instant::now() + ahead).max(ticked + TICK_INTERVAL_MIN)).await;
 }
 
-fn catalog_changed(router: &Router, pending: &Pending) {
+fn catalog_changed(router: &Router, pending: &PendingEvents) {
     let all = pending.catalog_other || pending.replaced;
     let change = CatalogChange {
         members: all,
@@ -132,15 +132,15 @@ fn catalog_changed(router: &Router, pending: &Pending) {
     for route in router.routes() {
         if all {
             route.recheck.notify_one();
-            route.changed.all();
+            route.changed.mark_all();
             continue;
         }
         if pending.catalog_partitions.contains(&route.partition()) {
             route.recheck.notify_one();
-            route.changed.members();
+            route.changed.mark_members();
         }
         if !queues.is_empty() {
-            route.changed.numbers(queues);
+            route.changed.mark_resources(queues);
         }
     }
     for queue in queues {
@@ -148,7 +148,7 @@ fn catalog_changed(router: &Router, pending: &Pending) {
         // partitions.
         if router
             .catalog()
-            .read(|catalog| catalog.is_gone(*queue) || catalog.queue(*queue).is_some())
+            .read(|catalog| catalog.is_deleted(*queue) || catalog.queue(*queue).is_some())
         {
             router.waiters().wake(*queue, u32::MAX);
         }

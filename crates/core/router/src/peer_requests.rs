@@ -9,7 +9,7 @@ use levada_storage::blocks::BlockId;
 use levada_types::boxed;
 use prost::Message as _;
 
-use crate::method::{self, NO_REPLICA, NOT_LEADER, UNKNOWN, UNREADABLE, malformed};
+use crate::method::{self, NO_REPLICA, NOT_LEADER, OUTCOME_UNKNOWN, UNREADABLE, malformed};
 use crate::proposer::{EncodedProposal, propose_at_leader};
 use crate::{PeerRequest, Router, leader_gossip, proto, scrub};
 
@@ -25,7 +25,7 @@ impl Router {
             method::PROPOSE => propose(self, peer_request).await,
             method::FETCH_BLOCK => fetch_block(self, peer_request).await,
             method::BLOCK_COUNTS => crate::full_disk::handle_block_counts(self, peer_request).await,
-            method::SPARE => spare(self).await,
+            method::CATCH_UP_CATALOG => catch_up_catalog(self).await,
             method::LEADERSHIP => {
                 leader_gossip::handle_leadership_request(self, peer_request.body).await
             }
@@ -40,8 +40,8 @@ impl Router {
 async fn propose(router: &Router, peer_request: PeerRequest) -> Result<Bytes, RemoteError> {
     let request = proto::ProposeRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
-    let hosted = router.route(partition).and_then(|route| route.group());
-    let group = hosted.ok_or_else(|| {
+    let local_group = router.route(partition).and_then(|route| route.group());
+    let group = local_group.ok_or_else(|| {
         RemoteError::new(
             NO_REPLICA,
             format!("this node has no replica of {partition}"),
@@ -52,7 +52,7 @@ async fn propose(router: &Router, peer_request: PeerRequest) -> Result<Bytes, Re
     read_proposal(request.proposal.clone()).map_err(malformed)?;
     let encoded = EncodedProposal {
         proposal: request.proposal,
-        joins: request.claims_from.is_empty(),
+        can_batch: request.claims_from.is_empty(),
         claims_from: request.claims_from,
         count: request.commands as usize,
         expires_at_ms: request.expires_at_ms,
@@ -68,13 +68,13 @@ async fn propose(router: &Router, peer_request: PeerRequest) -> Result<Bytes, Re
         Err(error @ ProposeError::NotLeader(_)) => {
             Err(RemoteError::new(NOT_LEADER, error.to_string()))
         }
-        Err(error) => Err(RemoteError::new(UNKNOWN, error.to_string())),
+        Err(error) => Err(RemoteError::new(OUTCOME_UNKNOWN, error.to_string())),
     }
 }
 
 /// Catches up with the catalog's leader, which also proves that a majority is available. A member with a damaged data
 /// directory uses this to check that the cluster works without it.
-async fn spare(router: &Router) -> Result<Bytes, RemoteError> {
+async fn catch_up_catalog(router: &Router) -> Result<Bytes, RemoteError> {
     match router.catch_up_catalog().await {
         Ok(()) => Ok(Bytes::new()),
         Err(error) => Err(RemoteError::new(

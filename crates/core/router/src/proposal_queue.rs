@@ -109,15 +109,15 @@ impl ProposalQueue {
 }
 
 /// A proposal in flight.
-struct Flight {
+struct InFlightProposal {
     /// The number of commands whose callers are likely to submit another one.
     commands: usize,
     bytes: usize,
     sent: Instant,
 }
 
-impl Flight {
-    fn of(jobs: &[Job]) -> Self {
+impl InFlightProposal {
+    fn from_jobs(jobs: &[Job]) -> Self {
         // A consumer follows a claim with a delete, but a delete with a poll, which usually waits outside this queue.
         // Many deletes without claims come from consumers of a backlog, which soon delete again.
         let deletes = jobs.iter().filter(|job| job.command.is_delete()).count();
@@ -135,14 +135,14 @@ impl Flight {
 }
 
 /// Assigns the sequence numbers of a proposal queue, and tracks its proposals in flight.
-struct Numbers {
+struct Sequencer {
     origin: u64,
     next: u64,
-    in_flight: BTreeMap<u64, Flight>,
+    in_flight: BTreeMap<u64, InFlightProposal>,
     unresolved: Unresolved,
 }
 
-impl Numbers {
+impl Sequencer {
     fn new(origin: u64) -> Self {
         Self {
             origin,
@@ -152,10 +152,10 @@ impl Numbers {
         }
     }
 
-    fn take(&mut self, flight: Flight) -> (u64, u64) {
+    fn register(&mut self, proposal: InFlightProposal) -> (u64, u64) {
         let sequence = self.next;
         self.next += 1;
-        self.in_flight.insert(sequence, flight);
+        self.in_flight.insert(sequence, proposal);
         let oldest = self.in_flight.keys().next().copied().unwrap_or(sequence);
         let oldest = self
             .unresolved
@@ -167,14 +167,17 @@ impl Numbers {
     /// Whether another proposal may be sent while the current ones are in flight.
     fn has_capacity(&self, overlap: bool) -> bool {
         let count = self.in_flight.len();
-        let mut flights = self.in_flight.values();
+        let mut proposals = self.in_flight.values();
         count == 0
             || (overlap && count < OVERLAPPING_MAX)
-            || (count < BULK_IN_FLIGHT_MAX && flights.all(Flight::is_bulk))
+            || (count < BULK_IN_FLIGHT_MAX && proposals.all(InFlightProposal::is_bulk))
     }
 
     fn commands_in_flight(&self) -> usize {
-        self.in_flight.values().map(|flight| flight.commands).sum()
+        self.in_flight
+            .values()
+            .map(|proposal| proposal.commands)
+            .sum()
     }
 }
 
@@ -185,42 +188,42 @@ async fn run(
     lingers: bool,
     commands_max: usize,
 ) {
-    let mut numbers = Numbers::new(fresh_origin());
+    let mut sequencer = Sequencer::new(fresh_origin());
     let mut in_flight = FuturesUnordered::new();
     let mut linger = Linger::default();
     let mut backoff = Backoff::default();
     loop {
-        let overlap = lingers && proposer.is_alone() && linger.overlaps();
+        let overlap = lingers && proposer.is_single_node() && linger.overlaps();
         tokio::select! {
             Some(sequence) = in_flight.next() => {
-                if let Some(flight) = numbers.in_flight.remove(&sequence) {
-                    let took = flight.sent.elapsed();
-                    linger.record_commit(flight.bytes, took);
-                    if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
-                        linger.record_responses(flight.commands, queue.len(), took);
+                if let Some(proposal) = sequencer.in_flight.remove(&sequence) {
+                    let latency = proposal.sent.elapsed();
+                    linger.record_commit(proposal.bytes, latency);
+                    if !overlap && !proposal.is_bulk() && sequencer.in_flight.is_empty() {
+                        linger.record_responses(proposal.commands, queue.len(), latency);
                     }
                 }
             }
-            has_job = queue.holds(1), if numbers.has_capacity(overlap) => {
+            has_job = queue.wait_for_len(1), if sequencer.has_capacity(overlap) => {
                 if !has_job {
                     break;
                 }
                 if lingers {
                     let wait = linger.wait(overlap);
-                    let landed = |sequence| {
-                        numbers.in_flight.remove(&sequence);
+                    let on_completed = |sequence| {
+                        sequencer.in_flight.remove(&sequence);
                     };
                     if wait.is_light() {
                         // Requests that have already arrived join the proposal, without the delay of a timer.
                         tokio::task::yield_now().await;
                     }
                     if backoff.should_wait(wait, queue.len()) {
-                        wait_for_batch(&mut queue, wait, &mut in_flight, landed).await;
+                        wait_for_batch(&mut queue, wait, &mut in_flight, on_completed).await;
                         backoff.record(wait, queue.len());
                     }
                 }
                 let mut batch = queue.take(commands_max);
-                linger.record_batch(batch.len(), numbers.commands_in_flight());
+                linger.record_batch(batch.len(), sequencer.commands_in_flight());
                 // Drop commands whose callers were cancelled. A claim in particular would hide messages unnecessarily.
                 batch.retain(|job| !job.reply.is_closed());
                 if batch.is_empty() {
@@ -230,7 +233,7 @@ async fn run(
                     if !jobs.first().is_some_and(Job::can_expire) {
                         append_pending_receives(&proposer, &mut jobs);
                     }
-                    in_flight.push(propose(proposer.clone(), resolver.clone(), jobs, &mut numbers));
+                    in_flight.push(propose(proposer.clone(), resolver.clone(), jobs, &mut sequencer));
                 }
             }
         }
@@ -243,16 +246,16 @@ async fn wait_for_batch<T>(
     queue: &mut Inbox<Job>,
     Wait { commands, until }: Wait,
     in_flight: &mut (impl Stream<Item = T> + Unpin),
-    mut landed: impl FnMut(T),
+    mut on_completed: impl FnMut(T),
 ) {
     let commands = commands.min(PROPOSAL_COMMANDS_MAX);
     if queue.len() >= commands || Instant::now() >= until {
         return;
     }
-    let mut batch_ready = pin!(tokio::time::timeout_at(until, queue.holds(commands)));
+    let mut batch_ready = pin!(tokio::time::timeout_at(until, queue.wait_for_len(commands)));
     loop {
         tokio::select! {
-            Some(completed) = in_flight.next() => landed(completed),
+            Some(completed) = in_flight.next() => on_completed(completed),
             _ = &mut batch_ready => return,
         }
     }
@@ -290,7 +293,7 @@ fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
     if sent.is_empty() || !proposer.has_leader() {
         return;
     }
-    let partition = proposer.location.partition();
+    let partition = proposer.tracker.partition();
     let mut capacity = PROPOSAL_CLAIMS_MAX.saturating_sub(claims_in(jobs));
     for (queue, messages) in sent {
         let offers = proposer
@@ -316,9 +319,9 @@ fn propose(
     proposer: Arc<Proposer>,
     resolver: Resolver,
     jobs: Vec<Job>,
-    numbers: &mut Numbers,
+    sequencer: &mut Sequencer,
 ) -> impl Future<Output = u64> + use<> {
-    let (sequence, acknowledged_through) = numbers.take(Flight::of(&jobs));
+    let (sequence, acknowledged_through) = sequencer.register(InFlightProposal::from_jobs(&jobs));
     let deadline = jobs
         .iter()
         .map(|job| job.deadline)
@@ -328,8 +331,8 @@ fn propose(
     let count = jobs.len();
     let has_receives = jobs.iter().any(|job| job.command.is_receive());
     let attempts: Vec<_> = jobs.iter().map(|job| job.command.has_attempt()).collect();
-    let receives = has_receives.then(|| (numbers.unresolved.clone(), resolver.track()));
-    let origin = numbers.origin;
+    let receives = has_receives.then(|| (sequencer.unresolved.clone(), resolver.track()));
+    let origin = sequencer.origin;
     let mut commands = Vec::with_capacity(count);
     let mut replies = Vec::with_capacity(count);
     let mut claims_from = BTreeSet::new();
@@ -353,7 +356,7 @@ fn propose(
         } else {
             Vec::new()
         },
-        joins: !only_claims && !proposer.is_alone(),
+        can_batch: !only_claims && !proposer.is_single_node(),
         count,
         expires_at_ms,
     };
@@ -451,33 +454,33 @@ mod tests {
     }
 
     /// A sequencer with `proposals` in flight, of which the first `bulk` are bulk proposals.
-    fn numbers(proposals: usize, bulk: usize) -> Numbers {
-        let mut numbers = Numbers::new(1);
+    fn sequencer(proposals: usize, bulk: usize) -> Sequencer {
+        let mut sequencer = Sequencer::new(1);
         for index in 0..proposals {
-            numbers.take(Flight::of(&[job(if index < bulk {
+            sequencer.register(InFlightProposal::from_jobs(&[job(if index < bulk {
                 BULK_BYTES
             } else {
                 1
             })]));
         }
-        numbers
+        sequencer
     }
 
     #[test]
     fn only_bulk_or_overlapping_proposals_are_pipelined() {
         for overlap in [false, true] {
-            assert!(numbers(0, 0).has_capacity(overlap));
-            assert!(numbers(1, 1).has_capacity(overlap));
-            assert!(!numbers(2, 1).has_capacity(overlap));
-            assert!(!numbers(BULK_IN_FLIGHT_MAX, BULK_IN_FLIGHT_MAX).has_capacity(overlap));
+            assert!(sequencer(0, 0).has_capacity(overlap));
+            assert!(sequencer(1, 1).has_capacity(overlap));
+            assert!(!sequencer(2, 1).has_capacity(overlap));
+            assert!(!sequencer(BULK_IN_FLIGHT_MAX, BULK_IN_FLIGHT_MAX).has_capacity(overlap));
         }
         assert!(
-            !numbers(1, 0).has_capacity(false),
+            !sequencer(1, 0).has_capacity(false),
             "new commands join the next proposal"
         );
-        assert!(numbers(1, 0).has_capacity(true));
-        assert!(!Flight::of(&[job(BULK_BYTES / 2), job(1)]).is_bulk());
-        assert!(Flight::of(&[job(BULK_BYTES / 2), job(BULK_BYTES / 2)]).is_bulk());
+        assert!(sequencer(1, 0).has_capacity(true));
+        assert!(!InFlightProposal::from_jobs(&[job(BULK_BYTES / 2), job(1)]).is_bulk());
+        assert!(InFlightProposal::from_jobs(&[job(BULK_BYTES / 2), job(BULK_BYTES / 2)]).is_bulk());
     }
 
     fn wait(commands: usize) -> Wait {
@@ -493,14 +496,14 @@ mod tests {
         jobs.try_send(job(1)).ok();
         let mut in_flight = FuturesUnordered::new();
         in_flight.push(async { jobs.try_send(job(1)).is_ok() });
-        let mut landed = Vec::new();
+        let mut completed = Vec::new();
         let started = Instant::now();
         wait_for_batch(&mut queue, wait(2), &mut in_flight, |sent| {
-            landed.push(sent)
+            completed.push(sent)
         })
         .await;
         assert_eq!((queue.len(), started.elapsed()), (2, Duration::ZERO));
-        assert_eq!(landed, [true]);
+        assert_eq!(completed, [true]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -529,18 +532,22 @@ mod tests {
 
     #[test]
     fn acknowledged_sequence_stops_before_oldest_in_flight_or_unresolved_proposal() {
-        let mut numbers = Numbers::new(1);
-        let flight = || Flight::of(&[]);
-        assert_eq!(numbers.take(flight()), (1, 0));
-        assert_eq!(numbers.take(flight()), (2, 0));
-        numbers.in_flight.remove(&1);
-        assert_eq!(numbers.take(flight()), (3, 1));
-        numbers.in_flight.clear();
-        assert_eq!(numbers.take(flight()), (4, 3));
-        let probe = numbers.unresolved.probe(1, 4, Vec::new());
-        numbers.in_flight.clear();
-        assert_eq!(numbers.take(flight()), (5, 3), "the probe needs the result");
+        let mut sequencer = Sequencer::new(1);
+        let proposal = || InFlightProposal::from_jobs(&[]);
+        assert_eq!(sequencer.register(proposal()), (1, 0));
+        assert_eq!(sequencer.register(proposal()), (2, 0));
+        sequencer.in_flight.remove(&1);
+        assert_eq!(sequencer.register(proposal()), (3, 1));
+        sequencer.in_flight.clear();
+        assert_eq!(sequencer.register(proposal()), (4, 3));
+        let probe = sequencer.unresolved.probe(1, 4, Vec::new());
+        sequencer.in_flight.clear();
+        assert_eq!(
+            sequencer.register(proposal()),
+            (5, 3),
+            "the probe needs the result"
+        );
         drop(probe);
-        assert_eq!(numbers.take(flight()), (6, 4));
+        assert_eq!(sequencer.register(proposal()), (6, 4));
     }
 }

@@ -13,7 +13,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::RouteError;
-use crate::location::Location;
+use crate::leader_tracker::LeaderTracker;
 use crate::members::Members;
 use crate::method;
 use crate::pending_receives::PendingReceives;
@@ -24,7 +24,7 @@ use crate::records::Records;
 /// replaced in less time. A busy leader still has the first attempt, and deduplicates the retry.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between two attempts at the same leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Maximum bytes of stream records that are read from disk into one response; the caller reads the rest itself. A
 /// single record may be this large.
 const ATTACHED_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -39,7 +39,7 @@ pub(crate) struct ProposalResponse {
 /// Sends one partition's proposals to its leader.
 pub(crate) struct Proposer {
     pub(crate) node: NodeId,
-    pub(crate) location: Arc<Location>,
+    pub(crate) tracker: Arc<LeaderTracker>,
     pub(crate) members: Arc<Members>,
     pub(crate) records: Arc<Records>,
     pub(crate) pending_receives: Arc<PendingReceives>,
@@ -55,7 +55,7 @@ pub(crate) struct EncodedProposal {
     /// The number of commands.
     pub(crate) count: usize,
     /// Whether the leader may wait briefly to batch this proposal with small proposals of other queues.
-    pub(crate) joins: bool,
+    pub(crate) can_batch: bool,
     /// The cluster time after which the leader discards the proposal and returns no outcomes.
     pub(crate) expires_at_ms: Option<u64>,
 }
@@ -63,7 +63,7 @@ pub(crate) struct EncodedProposal {
 impl EncodedProposal {
     /// The proposal to send as a retry, which must go through Raft. The first attempt may have claimed every available
     /// message, so the shortcut for empty queues would lose its result. Deduplication returns that result to the retry.
-    fn again(&self) -> Self {
+    fn for_retry(&self) -> Self {
         Self {
             proposal: self.proposal.clone(),
             claims_from: Vec::new(),
@@ -78,14 +78,14 @@ struct NoResponse;
 
 impl Proposer {
     /// Whether this is a single-node cluster.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub(crate) fn is_single_node(&self) -> bool {
         self.members.count() == 1
     }
 
     /// Whether a leader is known and reachable.
     pub(crate) fn has_leader(&self) -> bool {
         let is_up = |node| node == self.node || self.members.state(node) == Some(PeerState::Up);
-        self.location.leader().is_some_and(is_up)
+        self.tracker.leader().is_some_and(is_up)
     }
 
     /// Sends a proposal until it is applied. Gives up at `deadline`, or after a failed attempt when it is `abandoned`.
@@ -95,13 +95,13 @@ impl Proposer {
         deadline: Instant,
         abandoned: &(dyn Fn() -> bool + Sync),
     ) -> Result<ProposalResponse, RouteError> {
-        let again = encoded.again();
+        let retry = encoded.for_retry();
         let mut encoded = encoded;
         loop {
-            let leader = self.location.leader();
+            let leader = self.tracker.leader();
             let attempt = match leader {
-                Some(node) if node == self.node => self.propose_here(encoded).await,
-                Some(node) => self.propose_there(node, encoded, deadline).await,
+                Some(node) if node == self.node => self.propose_locally(encoded).await,
+                Some(node) => self.propose_remotely(node, encoded, deadline).await,
                 None => Err(NoResponse),
             };
             match attempt {
@@ -120,7 +120,7 @@ impl Proposer {
                 Err(NoResponse) => self.wait_for_change(leader, deadline).await,
             }
             if leader.is_some() {
-                encoded = &again;
+                encoded = &retry;
             }
             if Instant::now() >= deadline || abandoned() {
                 return Err(RouteError::Unavailable);
@@ -130,28 +130,28 @@ impl Proposer {
 
     /// Waits briefly for a new leader. The wait is short because the same leader may have recovered.
     async fn wait_for_change(&self, leader: Option<NodeId>, deadline: Instant) {
-        let pause = if leader.is_none() {
+        let delay = if leader.is_none() {
             Duration::from_secs(1)
         } else {
-            RETRY_PAUSE
+            RETRY_DELAY
         };
-        let until = deadline.min(Instant::now() + pause);
+        let until = deadline.min(Instant::now() + delay);
         // The result does not matter: the caller looks the leader up again.
-        let _ = tokio::time::timeout_at(until, self.location.leader_changed(leader)).await;
+        let _ = tokio::time::timeout_at(until, self.tracker.leader_changed(leader)).await;
     }
 
     /// Proposes to this node's own replica.
-    async fn propose_here(
+    async fn propose_locally(
         &self,
         encoded: &EncodedProposal,
     ) -> Result<(Vec<Outcome>, u64), NoResponse> {
-        let group = self.location.group().ok_or(NoResponse)?;
+        let group = self.tracker.group().ok_or(NoResponse)?;
         propose_at_leader(&group, &self.records, encoded)
             .await
             .map_err(|_| NoResponse)
     }
 
-    async fn propose_there(
+    async fn propose_remotely(
         &self,
         leader: NodeId,
         encoded: &EncodedProposal,
@@ -169,14 +169,14 @@ impl Proposer {
         let call = peer.call(
             Class::Request,
             method::PROPOSE,
-            self.location.partition().0,
+            self.tracker.partition().0,
             body,
             timeout,
         );
         // A deposed leader may never respond.
         let reply = tokio::select! {
             reply = call => reply,
-            _ = self.location.leader_changed(Some(leader)) => return Err(NoResponse),
+            _ = self.tracker.leader_changed(Some(leader)) => return Err(NoResponse),
         };
         match reply {
             Ok(body) => match proto::ProposeReply::decode(body) {
@@ -210,10 +210,10 @@ pub(crate) async fn propose_at_leader(
         && group.is_caught_up_leader()
         // A follower may apply an entry before the leader and wake a poll, which would get nothing here and not be
         // woken again.
-        && group.has_applied_its_log()
+        && group.has_applied_whole_log()
         && !any_claimable(group, &encoded.claims_from)
     {
-        return Ok((vec![nothing(); encoded.count], 0));
+        return Ok((vec![empty_receive_outcome(); encoded.count], 0));
     }
     if encoded
         .expires_at_ms
@@ -222,7 +222,7 @@ pub(crate) async fn propose_at_leader(
         return Ok((Vec::new(), 0));
     }
     let mut outcomes = group
-        .propose(encoded.proposal.clone(), encoded.joins)
+        .propose(encoded.proposal.clone(), encoded.can_batch)
         .await?;
     attach_records(group, records, &mut outcomes).await;
     Ok((outcomes, group.applied_index()))
@@ -236,13 +236,13 @@ fn any_claimable(group: &Group, queues: &[u64]) -> bool {
         partition.next_due().is_some_and(|due| due <= now)
             || queues.iter().any(|q| {
                 partition
-                    .claims_of(QueueId(*q))
+                    .view_any_queue(QueueId(*q))
                     .is_none_or(|view| view.claimable_now() || view.in_flight_full)
             })
     })
 }
 
-fn nothing() -> Outcome {
+fn empty_receive_outcome() -> Outcome {
     Outcome {
         kind: Some(outcome::Kind::Receive(ReceiveOutcome::default())),
     }
@@ -256,22 +256,22 @@ async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [O
             continue;
         };
         for claimed in received.claimed.iter_mut().filter(|c| c.record.is_none()) {
-            let is_of_stream = claimed.log != 0;
-            let log = if is_of_stream {
+            let is_stream_record = claimed.log != 0;
+            let log = if is_stream_record {
                 claimed.log
             } else {
                 received.queue
             };
-            if is_of_stream && bytes >= ATTACHED_BYTES_MAX {
+            if is_stream_record && bytes >= ATTACHED_BYTES_MAX {
                 continue;
             }
             let record = records
                 .next_record(group, QueueId(log), claimed.position)
                 .await;
-            if is_of_stream {
+            if is_stream_record {
                 bytes += record.as_ref().map_or(0, |record| record.payload.len());
             }
-            claimed.record = record.filter(|_| !is_of_stream || bytes <= ATTACHED_BYTES_MAX);
+            claimed.record = record.filter(|_| !is_stream_record || bytes <= ATTACHED_BYTES_MAX);
         }
     }
 }

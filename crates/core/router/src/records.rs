@@ -61,9 +61,9 @@ impl Records {
         let location = group.read(|partition| partition.locate(queue, position))?;
         if let Location::Block(block) = location
             && position == block.first
-            && let Some(behind) = group.read(|partition| partition.block_behind(block))
+            && let Some(next_block) = group.read(|partition| partition.block_after(block))
         {
-            self.start_read(block_id(group.id(), behind));
+            self.start_read(block_id(group.id(), next_block));
         }
         self.record_at(group, location, position).await
     }

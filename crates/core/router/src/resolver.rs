@@ -211,7 +211,7 @@ impl Resolver {
 
 async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<QueuedReport>) {
     let (origin, mut sequence) = (fresh_origin(), 0);
-    while inbox.holds(1).await {
+    while inbox.wait_for_len(1).await {
         let batch = inbox.take(PROPOSAL_REPORTS_MAX);
         let format = catalog.read(|partition| partition.format());
         let kinds = batch
@@ -235,7 +235,7 @@ async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<Que
 }
 
 async fn send_probes(proposer: &Proposer, mut inbox: Inbox<(Probe, Resolver, TaskTrackerToken)>) {
-    while inbox.holds(1).await {
+    while inbox.wait_for_len(1).await {
         for (probe, resolver, _pending) in inbox.take(1) {
             let proposal = proto::Proposal {
                 origin: probe.origin,
@@ -259,7 +259,7 @@ async fn propose(proposer: &Proposer, proposal: &proto::Proposal) -> Vec<proto::
         proposal: proposal.encode_to_vec().into(),
         claims_from: Vec::new(),
         count: proposal.commands.len(),
-        joins: false,
+        can_batch: false,
         expires_at_ms: None,
     };
     match proposer
@@ -268,7 +268,7 @@ async fn propose(proposer: &Proposer, proposal: &proto::Proposal) -> Vec<proto::
     {
         Ok(response) => response.outcomes,
         Err(error) => {
-            let partition = proposer.location.partition();
+            let partition = proposer.tracker.partition();
             tracing::warn!(%error, %partition, "failed to release undelivered messages; they may count as received");
             Vec::new()
         }

@@ -21,14 +21,14 @@ use tokio_util::task::TaskTracker;
 use crate::catalog::LocalCatalog;
 use crate::dropped::DropCounters;
 use crate::hooks::{Hooks, Watcher};
+use crate::leader_tracker::LeaderTracker;
 use crate::loads::Loads;
-use crate::location::Location;
 use crate::members::Members;
-use crate::partition::Route;
 use crate::pending_receives::PendingReceives;
 use crate::proposer::Proposer;
 use crate::records::Records;
 use crate::resolver::Resolver;
+use crate::route::Route;
 use crate::waiters::Waiters;
 use crate::{ReplicaTask, RouteError, Supervisor};
 
@@ -40,7 +40,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of requesting the leader's read index.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before retrying a leader that did not respond, unless a new leader becomes known first.
-const LEADER_PAUSE: Duration = Duration::from_millis(50);
+const LEADER_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How long a stopping node waits for the release of undelivered messages: long enough for an election.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -99,7 +99,7 @@ pub(crate) struct Shared {
     pub(crate) leadership: watch::Sender<u64>,
     /// Some partition has no local replica, or should not have one, so its leader must be discovered through
     /// [`crate::leader_gossip`].
-    partial: watch::Sender<bool>,
+    needs_gossip: watch::Sender<bool>,
     pub(crate) hooks: Hooks,
 }
 
@@ -128,7 +128,7 @@ impl Router {
             // Random, because a peer may remember a value from before this node restarted. Never 0, which a peer sends
             // when it has no value.
             leadership: watch::Sender::new(rand::random::<u64>() | 1),
-            partial: watch::Sender::new(false),
+            needs_gossip: watch::Sender::new(false),
             hooks: components.hooks,
         };
         Self {
@@ -201,7 +201,7 @@ impl Router {
     }
 
     /// The Raft groups of which this node has a replica.
-    pub fn hosted(&self) -> Vec<Arc<Group>> {
+    pub fn local_groups(&self) -> Vec<Arc<Group>> {
         self.all_routes()
             .values()
             .filter_map(|route| route.group())
@@ -223,7 +223,10 @@ impl Router {
     pub fn add_route(&self, partition: PartitionId) -> Arc<Route> {
         let proposer = Proposer {
             node: self.node(),
-            location: Arc::new(Location::new(partition, self.replicas().group(partition))),
+            tracker: Arc::new(LeaderTracker::new(
+                partition,
+                self.replicas().group(partition),
+            )),
             members: self.shared.members.clone(),
             records: self.shared.records.clone(),
             pending_receives: self.shared.pending_receives.clone(),
@@ -288,11 +291,11 @@ impl Router {
 
     /// Waits until the catalog's generation differs from `previous`.
     #[boxed]
-    pub async fn catalog_changed(&self, than: u64) {
+    pub async fn catalog_changed(&self, previous: u64) {
         // Cannot fail: `self` owns the sender.
         let _ = self
             .catalog_changes()
-            .wait_for(|generation| *generation != than)
+            .wait_for(|generation| *generation != previous)
             .await;
     }
 
@@ -308,16 +311,18 @@ impl Router {
 
     /// Whether this node must learn leaders from its peers: some partition has no replica here or should have none, or
     /// the replicas cannot store votes.
-    pub fn is_partial(&self) -> watch::Receiver<bool> {
-        self.shared.partial.subscribe()
+    pub fn needs_leader_gossip(&self) -> watch::Receiver<bool> {
+        self.shared.needs_gossip.subscribe()
     }
 
     /// Recomputes [`Self::needs_leader_gossip`].
     pub fn refresh_gossip_need(&self) {
-        self.shared.partial.send_if_modified(|partial| {
-            let was =
-                std::mem::replace(partial, !self.has_all_replicas() || self.is_disk_stalled());
-            was != *partial
+        self.shared.needs_gossip.send_if_modified(|needs_gossip| {
+            let was = std::mem::replace(
+                needs_gossip,
+                !self.has_all_replicas() || self.is_disk_stalled(),
+            );
+            was != *needs_gossip
         });
     }
 
@@ -443,7 +448,7 @@ impl Router {
 
     /// Like [`Self::change`], for a change without a result.
     #[boxed]
-    pub async fn plain_change(&self, kind: catalog::Kind) -> Change<()> {
+    pub async fn change_without_result(&self, kind: catalog::Kind) -> Change<()> {
         Ok(self.change(kind).await?.map(|_| ()))
     }
 
@@ -484,14 +489,14 @@ impl Router {
                 None => None,
             };
             if let Some(index) = index {
-                let left = deadline.saturating_duration_since(Instant::now());
-                return if group.wait_applied(index, left).await {
+                let remaining = deadline.saturating_duration_since(Instant::now());
+                return if group.wait_applied(index, remaining).await {
                     Ok(())
                 } else {
                     Err(RouteError::Unavailable)
                 };
             }
-            let until = deadline.min(Instant::now() + LEADER_PAUSE);
+            let until = deadline.min(Instant::now() + LEADER_RETRY_DELAY);
             // After a timeout, the request is retried even if the leader is unchanged.
             let _ = tokio::time::timeout_at(until, group.leader_changed(leader)).await;
         }
@@ -501,7 +506,7 @@ impl Router {
 
 /// Handles a catalog outcome that the caller did not match. An error is passed through. Any other outcome has the wrong
 /// type for the command, which is a bug, and is logged.
-pub fn unexpected<T>(outcome: Result<catalog_outcome::Kind, CatalogError>) -> Change<T> {
+pub fn unexpected_outcome<T>(outcome: Result<catalog_outcome::Kind, CatalogError>) -> Change<T> {
     match outcome {
         Err(error) => Ok(Err(error)),
         Ok(kind) => {

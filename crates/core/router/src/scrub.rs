@@ -40,7 +40,7 @@ pub struct FetchFailure {
     /// Whether every peer has responded.
     pub has_all_responses: bool,
     /// Why a peer may still have a good copy; `None` if all have reported damage.
-    pub obstacle: Option<String>,
+    pub retry_reason: Option<String>,
 }
 
 pub(crate) fn is_damage(error: &BlockError) -> bool {
@@ -121,9 +121,11 @@ impl Router {
             Some(cached) => Ok(cached.to_vec()),
             None => self.fetch_from_peers(group, id).await,
         };
-        let records = match copy.map_err(|failure| failure.obstacle) {
+        let records = match copy.map_err(|failure| failure.retry_reason) {
             Ok(records) => records,
-            Err(Some(obstacle)) => return Verdict::Damaged(format!("{damage}; {obstacle}")),
+            Err(Some(retry_reason)) => {
+                return Verdict::Damaged(format!("{damage}; {retry_reason}"));
+            }
             Err(None) => return Verdict::Lost(damage.to_string()),
         };
         // The reserve is needed to reclaim space.
@@ -155,7 +157,7 @@ impl Router {
         let status = group.status();
         let mut failure = FetchFailure {
             has_all_responses: true,
-            obstacle: None,
+            retry_reason: None,
         };
         let replicas = status.voters.union(&status.learners).copied();
         for node in replicas.filter(|node| *node != self.node()) {
@@ -168,7 +170,7 @@ impl Router {
                 Err(CallError::Remote(error)) if error.code == method::UNREADABLE => {}
                 Err(error) => {
                     failure.has_all_responses &= matches!(error, CallError::Remote(_));
-                    failure.obstacle =
+                    failure.retry_reason =
                         Some(format!("failed to fetch a copy from node {node}: {error}"));
                 }
             }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 /// Limits the load of a task that panics at every start, which a stored record can cause.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// How long a failure is reported as a problem.
-const REPORTED_FOR: Duration = Duration::from_secs(600);
+const REPORT_DURATION: Duration = Duration::from_secs(600);
 
 /// The failures of one kind of task since the node started.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ pub struct TaskFailures {
 impl TaskFailures {
     /// Whether the task may still be failing.
     pub fn is_recent(&self) -> bool {
-        self.last_at.elapsed() < REPORTED_FOR
+        self.last_at.elapsed() < REPORT_DURATION
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
             .await;
         let failures = supervisor.failures()["flaky"];
         assert_eq!((failures.count, failures.is_recent()), (2, true));
-        sleep(REPORTED_FOR).await;
+        sleep(REPORT_DURATION).await;
         assert!(!failures.is_recent());
     }
 }

@@ -15,7 +15,7 @@ use levada_engine::proto::{Delivered, DropQueue, command, outcome};
 use levada_replica::Group;
 use levada_types::{PartitionId, QueueId};
 
-use crate::partition::Route;
+use crate::route::Route;
 use crate::{RouteError, Router};
 
 /// Maximum number of items in one shipment.
@@ -27,26 +27,26 @@ const SHIPMENT_BYTES: usize = 512 * 1024;
 const ARRIVING_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum number of destinations that are served concurrently. A partition rarely has more, and those with a reachable
 /// leader come first.
-const DESTINATIONS_AT_ONCE: usize = 32;
+const CONCURRENT_DESTINATIONS_MAX: usize = 32;
 /// Delay before a failed shipment is retried.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Runs as long as the node has a replica of the partition.
-pub async fn ship(router: Router, route: Arc<Route>, group: Arc<Group>) {
-    let mut under_way = FuturesUnordered::new();
+pub async fn run_transfers(router: Router, route: Arc<Route>, group: Arc<Group>) {
+    let mut in_flight = FuturesUnordered::new();
     let mut busy: BTreeSet<PartitionId> = BTreeSet::new();
     loop {
         // Read from the same watch by which `partition_events` wakes this loop after an election.
         if group.leader() == Some(router.node()) {
             for destination in sorted_destinations(&router, &group) {
-                if busy.len() < DESTINATIONS_AT_ONCE && busy.insert(destination) {
-                    under_way.push(ship_to(&router, &group, destination));
+                if busy.len() < CONCURRENT_DESTINATIONS_MAX && busy.insert(destination) {
+                    in_flight.push(ship_to(&router, &group, destination));
                 }
             }
         }
         tokio::select! {
-            () = route.ship.notified() => {}
-            Some(destination) = under_way.next() => {
+            () = route.outbox_changed.notified() => {}
+            Some(destination) = in_flight.next() => {
                 busy.remove(&destination);
             }
         }
@@ -68,45 +68,45 @@ async fn ship_to(router: &Router, group: &Group, destination: PartitionId) -> Pa
     // The last item that the destination has applied, and the last one that was acknowledged to the source.
     let (mut arrived, mut acknowledged) = (0, 0);
     while group.leader() == Some(router.node()) {
-        let is_news = arrived > acknowledged;
+        let needs_ack = arrived > acknowledged;
         // The source still accepts sends, so shipping them would fill the destination's disk.
         if !router.has_space(destination) && router.has_space(group.id()) {
-            acknowledge(router, group.id(), destination, arrived, is_news).await;
-            pause().await;
+            acknowledge(router, group.id(), destination, arrived, needs_ack).await;
+            wait_before_retry().await;
             break;
         }
         let Some(shipment) = load(router, group, destination, arrived).await else {
-            pause().await;
+            wait_before_retry().await;
             break;
         };
-        if shipment.through() == 0 && !is_news {
+        if shipment.through() == 0 && !needs_ack {
             break;
         }
         let through = shipment.through().max(arrived);
         let (sent, is_acknowledged) = tokio::join!(
             send(router, destination, shipment),
-            acknowledge(router, group.id(), destination, arrived, is_news),
+            acknowledge(router, group.id(), destination, arrived, needs_ack),
         );
-        if is_news && is_acknowledged {
+        if needs_ack && is_acknowledged {
             acknowledged = arrived;
         }
         match sent {
-            Sent::Arrived => arrived = through,
-            Sent::Incomplete => {}
-            Sent::Failed => {
-                pause().await;
+            SendResult::Arrived => arrived = through,
+            SendResult::Incomplete => {}
+            SendResult::Failed => {
+                wait_before_retry().await;
                 break;
             }
         }
         if !is_acknowledged {
-            pause().await;
+            wait_before_retry().await;
         }
     }
     destination
 }
 
-async fn pause() {
-    tokio::time::sleep(RETRY_PAUSE).await;
+async fn wait_before_retry() {
+    tokio::time::sleep(RETRY_DELAY).await;
 }
 
 /// Builds the next shipment, which is empty if nothing is pending. Returns `None` if its first message cannot be read.
@@ -145,16 +145,16 @@ async fn load(
 }
 
 /// The result of sending a shipment.
-enum Sent {
+enum SendResult {
     Arrived,
     /// Only partly applied; it can be resent immediately.
     Incomplete,
     Failed,
 }
 
-async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> Sent {
+async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> SendResult {
     if shipment.through() == 0 {
-        return Sent::Arrived;
+        return SendResult::Arrived;
     }
     let deliver = command::Kind::Deliver(shipment.into_command());
     match router.write(destination, deliver).await {
@@ -162,10 +162,10 @@ async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> 
             Some(outcome::Kind::Misconfigured(m)) => {
                 configure_queue(router, destination, QueueId(m.queue)).await
             }
-            Some(_) => Sent::Arrived,
-            None => Sent::Failed,
+            Some(_) => SendResult::Arrived,
+            None => SendResult::Failed,
         },
-        Err(_) => Sent::Failed,
+        Err(_) => SendResult::Failed,
     }
 }
 
@@ -175,9 +175,9 @@ async fn acknowledge(
     source: PartitionId,
     destination: PartitionId,
     through: u64,
-    is_news: bool,
+    needs_ack: bool,
 ) -> bool {
-    if !is_news {
+    if !needs_ack {
         return true;
     }
     let delivered = Delivered {
@@ -190,20 +190,20 @@ async fn acknowledge(
 
 /// Configures a queue that the destination does not know. If the queue was deleted, drops it there, so that the
 /// destination skips the messages for it.
-async fn configure_queue(router: &Router, destination: PartitionId, queue: QueueId) -> Sent {
+async fn configure_queue(router: &Router, destination: PartitionId, queue: QueueId) -> SendResult {
     if router.catch_up_catalog().await.is_err() {
-        return Sent::Failed;
+        return SendResult::Failed;
     }
-    let made = match router.configure(queue, destination).await {
+    let result = match router.configure(queue, destination).await {
         Err(RouteError::NoSuchQueue) => {
             tracing::warn!(partition = %destination, %queue, "dropping messages because their destination queue was deleted");
             let drop = command::Kind::DropQueue(DropQueue { queue: queue.0 });
             router.write(destination, drop).await.map(|_| ())
         }
-        made => made,
+        result => result,
     };
-    match made {
-        Ok(()) => Sent::Incomplete,
-        Err(_) => Sent::Failed,
+    match result {
+        Ok(()) => SendResult::Incomplete,
+        Err(_) => SendResult::Failed,
     }
 }

@@ -20,7 +20,7 @@ struct Queue {
     notify: Arc<Notify>,
     count: u32,
     /// Notifies all listeners of every wake-up.
-    heard: Arc<Notify>,
+    wake_ups: Arc<Notify>,
     listeners: u32,
 }
 
@@ -29,7 +29,7 @@ pub struct Listener<'a> {
     waiters: &'a Waiters,
     queue: QueueId,
     /// Notified whenever messages become claimable.
-    pub heard: Arc<Notify>,
+    pub wake_ups: Arc<Notify>,
 }
 
 /// A parked poll. Dropping it removes it from the wait list.
@@ -64,7 +64,7 @@ impl Waiters {
         Listener {
             waiters: self,
             queue,
-            heard: parked.heard.clone(),
+            wake_ups: parked.wake_ups.clone(),
         }
     }
 
@@ -74,7 +74,7 @@ impl Waiters {
         let Some(parked) = queues.get(&queue) else {
             return;
         };
-        parked.heard.notify_waiters();
+        parked.wake_ups.notify_waiters();
         for _ in 0..messages.min(parked.count) {
             parked.notify.notify_one();
         }
@@ -83,7 +83,7 @@ impl Waiters {
     /// Wakes every poll and listener, for example because leadership or a replica has moved.
     pub fn wake_all(&self) {
         for parked in self.lock().values() {
-            parked.heard.notify_waiters();
+            parked.wake_ups.notify_waiters();
             parked.notify.notify_waiters();
         }
     }
@@ -159,10 +159,10 @@ mod tests {
         let queue = QueueId(1);
         let (poll, listener) = (waiters.park(queue), waiters.listen(queue));
         let mut woken = Box::pin(poll.notify.notified());
-        let mut heard = Box::pin(listener.heard.notified());
-        assert!((&mut woken).now_or_never().is_none() && (&mut heard).now_or_never().is_none());
+        let mut notified = Box::pin(listener.wake_ups.notified());
+        assert!((&mut woken).now_or_never().is_none() && (&mut notified).now_or_never().is_none());
         waiters.wake(queue, 1);
-        assert!(woken.now_or_never().is_some() && heard.now_or_never().is_some());
+        assert!(woken.now_or_never().is_some() && notified.now_or_never().is_some());
         drop(poll);
         assert!(!waiters.any(queue) && !waiters.lock().is_empty());
         drop(listener);

@@ -8,20 +8,20 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-use crate::dial::{self, DialError, Opened};
+use crate::active_connection::{ActiveConnection, PeerState, PeerStatus};
+use crate::dial::{self, DialError, OpenedConnection};
 use crate::handshake;
 use crate::limits::{
     BACKOFF_MAX, BACKOFF_MIN, DIRECT_RETRY_MAX, DIRECT_RETRY_MIN, RELAY_DRAIN, SILENCE_MAX,
     STABLE_AFTER,
 };
-use crate::live::{Live, PeerState, Status};
 use crate::peer::{PeerOptions, WeakPeers};
 use crate::proto::Verdict;
 use crate::relay::Tunnel;
 
 /// The task that connects and reconnects to one peer.
 pub(crate) struct ConnectionManager {
-    pub(crate) status: Arc<Status>,
+    pub(crate) status: Arc<PeerStatus>,
     pub(crate) options: PeerOptions,
     pub(crate) peers: WeakPeers,
     /// Notified when a process with the peer's ID has called this node.
@@ -53,11 +53,11 @@ impl ConnectionManager {
                 continue;
             };
             let since = Instant::now();
-            let why = self.stay_connected(opened, &mut direct_retry).await;
+            let reason = self.stay_connected(opened, &mut direct_retry).await;
             if since.elapsed() >= STABLE_AFTER {
                 backoff = Duration::ZERO;
             }
-            tracing::info!(peer = %self.status.address, why, "lost the connection to a peer");
+            tracing::info!(peer = %self.status.address, why = reason, "lost the connection to a peer");
             // A silent peer stays silent until something arrives from it.
             self.status.state.send_if_modified(|state| {
                 let up = *state == PeerState::Up;
@@ -70,7 +70,7 @@ impl ConnectionManager {
     }
 
     /// Makes one attempt to connect, and publishes a failure. `is_overdue` is set after several failed attempts.
-    async fn connect(&self, attempt: usize, is_overdue: bool) -> Option<Opened> {
+    async fn connect(&self, attempt: usize, is_overdue: bool) -> Option<OpenedConnection> {
         let relayed = async {
             sleep(self.options.silence).await;
             self.retry_relays(attempt).await
@@ -108,7 +108,7 @@ impl ConnectionManager {
     }
 
     /// Connects directly. A peer that accepts the connection but sends nothing is reported as silent.
-    async fn dial(&self) -> Result<Opened, DialError> {
+    async fn dial(&self) -> Result<OpenedConnection, DialError> {
         let opening = self.open(self.connect_directly().await?);
         tokio::pin!(opening);
         if let Ok(opened) = timeout(self.options.silence, &mut opening).await {
@@ -124,7 +124,7 @@ impl ConnectionManager {
         dial::connect(&self.status.address, transport, self.options.dial_timeout).await
     }
 
-    async fn open(&self, channel: Channel) -> Result<Opened, DialError> {
+    async fn open(&self, channel: Channel) -> Result<OpenedConnection, DialError> {
         let status = &self.status;
         let rejection = *status.rejection.borrow();
         let peers = self.peers.upgrade();
@@ -144,14 +144,14 @@ impl ConnectionManager {
     }
 
     /// Connects through one member, which `attempt` selects. Returns `None` if there is none.
-    async fn dial_relay(&self, attempt: usize) -> Option<Result<Opened, DialError>> {
+    async fn dial_relay(&self, attempt: usize) -> Option<Result<OpenedConnection, DialError>> {
         let address = &self.status.address;
         let mut relays = self.peers.upgrade()?.relays_to(address);
         let relay = relays.swap_remove(attempt.checked_rem(relays.len())?);
         let limit = self.options.dial_timeout;
         let dial = async {
             let channel = dial::connect(address, Some(Arc::new(Tunnel(relay))), limit).await?;
-            Ok(Opened {
+            Ok(OpenedConnection {
                 is_relayed: true,
                 ..self.open(channel).await?
             })
@@ -164,7 +164,7 @@ impl ConnectionManager {
     }
 
     /// Tries the relays round-robin until one succeeds.
-    async fn retry_relays(&self, mut attempt: usize) -> Opened {
+    async fn retry_relays(&self, mut attempt: usize) -> OpenedConnection {
         loop {
             if let Some(Ok(opened)) = self.dial_relay(attempt).await {
                 return opened;
@@ -175,7 +175,7 @@ impl ConnectionManager {
     }
 
     /// Resolves with a relayed connection, when the peer is silent on the current one but responds through a relay.
-    async fn bypass_silence(&self) -> Opened {
+    async fn bypass_silence(&self) -> OpenedConnection {
         let mut state = self.status.state.subscribe();
         loop {
             // The sender lives in `self`.
@@ -189,7 +189,7 @@ impl ConnectionManager {
     }
 
     /// Resolves with a direct connection, after `delay` at the earliest.
-    async fn retry_directly(&self, delay: Duration) -> Opened {
+    async fn retry_directly(&self, delay: Duration) -> OpenedConnection {
         sleep(delay).await;
         loop {
             let dial = async { self.open(self.connect_directly().await?).await };
@@ -211,7 +211,11 @@ impl ConnectionManager {
     }
 
     /// Uses the connection, and any that replace it, until one breaks. Returns the reason.
-    async fn stay_connected(&self, mut opened: Opened, direct_retry: &mut Duration) -> String {
+    async fn stay_connected(
+        &self,
+        mut opened: OpenedConnection,
+        direct_retry: &mut Duration,
+    ) -> String {
         let (peer, options) = (&self.status.address, &self.options);
         let mut draining = JoinSet::new();
         loop {
@@ -220,10 +224,10 @@ impl ConnectionManager {
                 tracing::warn!(%peer, "cannot reach a peer directly; relaying through another member");
             }
             let (live, mut readers) =
-                Live::start(&self.status, opened.links, opened.remote, is_relayed);
+                ActiveConnection::start(&self.status, opened.links, opened.remote, is_relayed);
             let next = tokio::select! {
                 biased;
-                why = readers.join_next() => Err(why.and_then(Result::ok).unwrap_or_default()),
+                reason = readers.join_next() => Err(reason.and_then(Result::ok).unwrap_or_default()),
                 () = live.watch(options.ping_interval, options.silence) => {
                     Err("the peer stopped responding".to_owned())
                 }
@@ -236,9 +240,9 @@ impl ConnectionManager {
             }
             opened = match next {
                 Ok(opened) => opened,
-                Err(why) => {
+                Err(reason) => {
                     self.status.set_current(None);
-                    return why;
+                    return reason;
                 }
             };
             if !opened.is_relayed {

@@ -18,36 +18,41 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 
-use crate::limits::{CONNECTIONS_MAX, FIRST_LINK_MAX};
+use crate::limits::{CONNECTIONS_MAX, FIRST_LINK_TIMEOUT};
 
 /// The connections of one port.
 pub(crate) struct Connections {
     permits: Arc<Semaphore>,
     /// How long a connection may take to open its first link.
-    first_link_max: Duration,
+    first_link_timeout: Duration,
     /// Connections that have not opened a link yet, in order of arrival. Cancelling the token closes the connection.
-    linkless: Mutex<BTreeMap<u64, CancellationToken>>,
+    without_link: Mutex<BTreeMap<u64, CancellationToken>>,
     next: AtomicU64,
 }
 
 impl Default for Connections {
     fn default() -> Self {
-        Self::new(CONNECTIONS_MAX.min(Budget::current().peers), FIRST_LINK_MAX)
+        Self::new(
+            CONNECTIONS_MAX.min(Budget::current().peers),
+            FIRST_LINK_TIMEOUT,
+        )
     }
 }
 
 impl Connections {
-    pub(crate) fn new(connections_max: usize, first_link_max: Duration) -> Self {
+    pub(crate) fn new(connections_max: usize, first_link_timeout: Duration) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(connections_max)),
-            first_link_max,
-            linkless: Mutex::default(),
+            first_link_timeout,
+            without_link: Mutex::default(),
             next: AtomicU64::default(),
         }
     }
 
-    fn linkless(&self) -> MutexGuard<'_, BTreeMap<u64, CancellationToken>> {
-        self.linkless.lock().unwrap_or_else(PoisonError::into_inner)
+    fn without_link(&self) -> MutexGuard<'_, BTreeMap<u64, CancellationToken>> {
+        self.without_link
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Admits a connection as soon as a permit is available.
@@ -58,8 +63,8 @@ impl Connections {
         };
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let closed = CancellationToken::new();
-        self.linkless().insert(number, closed.clone());
-        let waited = tokio::time::timeout(self.first_link_max, closed.cancelled_owned());
+        self.without_link().insert(number, closed.clone());
+        let waited = tokio::time::timeout(self.first_link_timeout, closed.cancelled_owned());
         Ok(Admitted {
             io,
             expiry: Some(Box::pin(async move {
@@ -76,7 +81,7 @@ impl Connections {
     }
 
     async fn evict_and_acquire(&self) -> io::Result<OwnedSemaphorePermit> {
-        match self.linkless().pop_first() {
+        match self.without_link().pop_first() {
             Some((_, oldest)) => oldest.cancel(),
             None => tracing::warn!("the peer port has reached its connection limit"),
         }
@@ -93,7 +98,7 @@ struct Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.connections.linkless().remove(&self.number);
+        self.connections.without_link().remove(&self.number);
     }
 }
 
@@ -103,9 +108,9 @@ pub(crate) struct Admission(Arc<Entry>);
 
 impl Admission {
     /// Records that the connection has opened a link, which exempts it from the timeout and from eviction.
-    pub(crate) fn has_link(&self) {
+    pub(crate) fn mark_link_opened(&self) {
         if !self.0.has_link.swap(true, Ordering::Relaxed) {
-            self.0.connections.linkless().remove(&self.0.number);
+            self.0.connections.without_link().remove(&self.0.number);
         }
     }
 }

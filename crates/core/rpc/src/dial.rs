@@ -49,7 +49,7 @@ pub(crate) enum DialError {
 }
 
 /// A connection whose links are open.
-pub(crate) struct Opened {
+pub(crate) struct OpenedConnection {
     /// The links and the frames that arrive on each, in the order of [`Class::ALL`].
     pub(crate) links: [(Arc<Link>, Streaming<Frames>); 3],
     /// The peer's run, unless it is an older version.
@@ -89,7 +89,7 @@ pub(crate) async fn open(
     address: &str,
     roster: &Arc<Roster>,
     metadata: MetadataMap,
-) -> Result<Opened, DialError> {
+) -> Result<OpenedConnection, DialError> {
     let client = PeerClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -100,7 +100,7 @@ pub(crate) async fn open(
             return Ok(None);
         };
         roster.receive_verdict(&greeting);
-        match roster.judge_server(address, &greeting, &floors) {
+        match roster.check_server(address, &greeting, &floors) {
             Verdict::Accepted => Ok(Some(greeting)),
             verdict => Err(DialError::Reverted(greeting.sender(), verdict)),
         }
@@ -108,7 +108,7 @@ pub(crate) async fn open(
     let [raft, request, bulk] =
         Class::ALL.map(|class| open_link(client.clone(), roster, class, metadata.clone()));
     match future::try_join3(raft, request, bulk).await {
-        Ok((raft, request, bulk)) => Ok(Opened {
+        Ok((raft, request, bulk)) => Ok(OpenedConnection {
             remote: verify(raft.1.metadata())?.map(|greeting| greeting.sender()),
             links: [raft, request, bulk].map(|(link, response)| (link, response.into_inner())),
             is_relayed: false,

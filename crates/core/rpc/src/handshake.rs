@@ -60,7 +60,7 @@ pub(crate) fn admit(
             Verdict::Duplicate
         }
         (_, Some((run, verdict))) if Some(run) == remote => verdict,
-        (Some(greeting), _) => roster.judge_caller(greeting, at_address == remote),
+        (Some(greeting), _) => roster.check_caller(greeting, at_address == remote),
         (None, _) => Verdict::Accepted,
     };
     let response = greet(peers, remote.map(|remote| (remote, verdict)));

@@ -10,6 +10,7 @@
 //! Invariants: every queue is bounded in frames and in bytes (`limits`); a broken link immediately fails all its calls
 //! and streams; the frame reader never waits for a stream's consumer, so one stream cannot block another.
 
+mod active_connection;
 mod connection_manager;
 mod connections;
 mod dial;
@@ -19,7 +20,6 @@ mod handshake;
 mod identity;
 pub mod limits;
 mod link;
-mod live;
 mod outbox;
 mod peer;
 mod proto;
@@ -32,10 +32,10 @@ mod timeline;
 mod tls;
 mod transport;
 
+pub use active_connection::PeerState;
 pub use error::{CallError, Closed, RemoteError, code};
 pub use handler::{Caller, PeerHandler};
 pub use identity::{Class, Identity};
-pub use live::PeerState;
 pub use peer::{Peer, PeerOptions, Peers};
 pub use roster::{Fence, Roster};
 pub use server::{PeerServer, TransportServer};

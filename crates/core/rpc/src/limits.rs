@@ -11,11 +11,11 @@ pub const ERROR_BYTES_MAX: usize = 16 * 1024;
 
 /// Frames are batched into one HTTP/2 message until their bodies reach this size, so that no message delays the next
 /// one for long.
-pub const GATHER_BYTES: usize = 1024 * 1024;
+pub const BATCH_BYTES: usize = 1024 * 1024;
 /// Maximum number of frames in one HTTP/2 message.
-pub const GATHER_FRAMES_MAX: usize = 1024;
+pub const BATCH_FRAMES_MAX: usize = 1024;
 /// Maximum size of an HTTP/2 message in bytes: a full batch, one more body of maximum size, and the frame headers.
-pub const MESSAGE_BYTES_MAX: usize = BODY_BYTES_MAX + 2 * GATHER_BYTES;
+pub const MESSAGE_BYTES_MAX: usize = BODY_BYTES_MAX + 2 * BATCH_BYTES;
 
 /// Capacity of a link's queue of outgoing frames. A frame takes one unit, and one more for each
 /// [`OUTBOX_UNIT_BYTES`] of its body: 8,192 small frames or 32 MiB, a few times what is sent in a millisecond.
@@ -36,7 +36,7 @@ pub const LINKS_MAX: usize = 1_024;
 pub const CONNECTIONS_MAX: usize = 1_024;
 /// How long a connection may take to open its first link. A peer opens it immediately after connecting, and times out
 /// on its own before this limit.
-pub const FIRST_LINK_MAX: Duration = Duration::from_secs(10);
+pub const FIRST_LINK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The flow control window of one direction of a stream, in units of [`STREAM_UNIT_BYTES`]. Each item takes at least
 /// one unit, so the window holds 256 small items or 4 MiB.
@@ -69,13 +69,13 @@ pub const STABLE_AFTER: Duration = Duration::from_secs(1);
 pub const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A timer that fires more than this late shows that this process was itself paused or starved of CPU, so the peer's
 /// silence is not counted.
-pub const STALL: Duration = Duration::from_millis(150);
+pub const LOCAL_STALL_THRESHOLD: Duration = Duration::from_millis(150);
 /// How long a server waits for its links to end when it is shut down.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The server's HTTP/2 keepalive interval and timeout. It detects and closes connections to dead callers.
 pub const SERVER_KEEPALIVE: Duration = Duration::from_secs(10);
 /// The delay after a failed `accept`. Without it, a process that is out of file descriptors would spin.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Maximum number of runs in a timeline. A peer that has missed more restarts compares only the write counts.
 pub const RUNS_MAX: usize = 16;

@@ -54,11 +54,11 @@ struct OpenStream {
 
 /// Why a stream could not be registered.
 #[derive(Debug)]
-pub(crate) enum NoStream {
+pub(crate) enum OpenStreamError {
     TooMany,
     Ended,
     /// The peer has reused the number of an open stream.
-    Taken,
+    NumberInUse,
 }
 
 impl AsRef<Outbox> for Link {
@@ -86,7 +86,7 @@ impl Link {
     pub(crate) fn register_call(
         &self,
         call: u64,
-    ) -> Result<(oneshot::Receiver<CallResult>, Waiting<'_>), CallError> {
+    ) -> Result<(oneshot::Receiver<CallResult>, CallGuard<'_>), CallError> {
         let (sender, receiver) = oneshot::channel();
         let mut calls = lock(&self.calls);
         if calls.ended {
@@ -96,7 +96,7 @@ impl Link {
             return Err(CallError::Overloaded);
         }
         calls.waiting.insert(call, sender);
-        let waiting = Waiting {
+        let waiting = CallGuard {
             link: self,
             call,
             is_complete: false,
@@ -114,7 +114,7 @@ impl Link {
 
     /// Handles the frame kinds that are the same on both sides. A frame for an unknown call or stream was in flight
     /// when that call or stream ended, and is dropped.
-    pub(crate) fn take(self: &Arc<Self>, kind: FrameKind, frame: Frame) {
+    pub(crate) fn handle_frame(self: &Arc<Self>, kind: FrameKind, frame: Frame) {
         match kind {
             FrameKind::Reply => self.complete_call(frame.call, Ok(frame.body)),
             FrameKind::Error => self.complete_call(frame.call, Err(remote_error(&frame))),
@@ -174,18 +174,18 @@ impl Link {
     pub(crate) fn open_stream(
         self: &Arc<Self>,
         call: u64,
-    ) -> Result<(StreamSender, StreamReceiver), NoStream> {
+    ) -> Result<(StreamSender, StreamReceiver), OpenStreamError> {
         let (inbound, items) = mpsc::channel(STREAM_WINDOW_UNITS as usize);
         let credit = Arc::new(Semaphore::new(STREAM_WINDOW_UNITS as usize));
         let mut streams = lock(&self.streams);
         if streams.ended {
-            return Err(NoStream::Ended);
+            return Err(OpenStreamError::Ended);
         }
         if streams.open.len() >= STREAMS_MAX {
-            return Err(NoStream::TooMany);
+            return Err(OpenStreamError::TooMany);
         }
         if streams.open.contains_key(&call) {
-            return Err(NoStream::Taken);
+            return Err(OpenStreamError::NumberInUse);
         }
         let open = OpenStream {
             inbound: Some(inbound),
@@ -201,18 +201,18 @@ impl Link {
 
     /// Called when the local sender is dropped.
     pub(crate) fn close_stream(&self, call: u64) {
-        let mut open_still = false;
-        self.update(call, |open| open_still = open.credit.take().is_some());
-        if open_still {
+        let mut was_open = false;
+        self.update(call, |open| was_open = open.credit.take().is_some());
+        if was_open {
             let _ = self.outbox.push_small(frame(call, FrameKind::StreamClose));
         }
     }
 
     /// Called when the local receiver is dropped.
     pub(crate) fn stop_stream(&self, call: u64) {
-        let mut open_still = false;
-        self.update(call, |open| open_still = open.inbound.take().is_some());
-        if open_still {
+        let mut was_open = false;
+        self.update(call, |open| was_open = open.inbound.take().is_some());
+        if was_open {
             let _ = self.outbox.push_small(frame(call, FrameKind::StreamStop));
         }
     }
@@ -271,20 +271,20 @@ impl futures::Stream for Outgoing {
 
 /// Guards a call in flight. Dropping it cancels the call, unless the call has completed.
 #[derive(Debug)]
-pub(crate) struct Waiting<'a> {
+pub(crate) struct CallGuard<'a> {
     link: &'a Link,
     call: u64,
     is_complete: bool,
 }
 
-impl Waiting<'_> {
+impl CallGuard<'_> {
     /// Disarms the guard after the response has arrived.
     pub(crate) fn complete(mut self) {
         self.is_complete = true;
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
         if self.is_complete {
             return;
@@ -354,13 +354,13 @@ mod tests {
         let link = Link::new();
         let source = Source(Arc::clone(&link));
         let (response, waiting) = link.register_call(1).expect("registered");
-        link.take(FrameKind::Reply, frame(1, FrameKind::Reply));
+        link.handle_frame(FrameKind::Reply, frame(1, FrameKind::Reply));
         assert_eq!(response.await, Ok(Ok(Bytes::new())));
         waiting.complete();
         let (_response, waiting) = link.register_call(2).expect("registered");
         drop(waiting);
         // A late response is dropped.
-        link.take(FrameKind::Reply, frame(2, FrameKind::Reply));
+        link.handle_frame(FrameKind::Reply, frame(2, FrameKind::Reply));
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await;
         let frames = frames.expect("frames").frames;
         assert_eq!(frames, [frame(2, FrameKind::Cancel)]);
@@ -376,7 +376,7 @@ mod tests {
             ..frame(5, FrameKind::StreamCredit)
         };
         for _ in 0..3 {
-            link.take(FrameKind::StreamCredit, too_much.clone());
+            link.handle_frame(FrameKind::StreamCredit, too_much.clone());
         }
         for _ in 0..STREAM_WINDOW_UNITS {
             sender.send(Bytes::new()).await.expect("sent");
@@ -385,7 +385,7 @@ mod tests {
         assert_eq!(beyond, None);
 
         for _ in 0..=STREAM_WINDOW_UNITS {
-            link.take(FrameKind::StreamItem, frame(5, FrameKind::StreamItem));
+            link.handle_frame(FrameKind::StreamItem, frame(5, FrameKind::StreamItem));
         }
         for _ in 0..STREAM_WINDOW_UNITS {
             assert_eq!(receiver.next().await, Some(Bytes::new()));
@@ -395,7 +395,7 @@ mod tests {
         let frames = frames.expect("frames").frames;
         assert!(frames.contains(&frame(5, FrameKind::StreamStop)));
 
-        link.take(FrameKind::StreamStop, frame(5, FrameKind::StreamStop));
+        link.handle_frame(FrameKind::StreamStop, frame(5, FrameKind::StreamStop));
         assert_eq!(sender.send(Bytes::new()).await, Err(Closed::Ended));
         assert!(lock(&link.streams).open.is_empty());
     }
@@ -406,12 +406,18 @@ mod tests {
         let streams: Vec<_> = (0..STREAMS_MAX as u64)
             .map(|call| link.open_stream(call).expect("opened"))
             .collect();
-        assert!(matches!(link.open_stream(u64::MAX), Err(NoStream::TooMany)));
+        assert!(matches!(
+            link.open_stream(u64::MAX),
+            Err(OpenStreamError::TooMany)
+        ));
         drop(streams);
         assert!(lock(&link.streams).open.is_empty());
         let _open = link.open_stream(1).expect("opened");
-        assert!(matches!(link.open_stream(1), Err(NoStream::Taken)));
+        assert!(matches!(
+            link.open_stream(1),
+            Err(OpenStreamError::NumberInUse)
+        ));
         link.end();
-        assert!(matches!(link.open_stream(2), Err(NoStream::Ended)));
+        assert!(matches!(link.open_stream(2), Err(OpenStreamError::Ended)));
     }
 }

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::limits::{
-    GATHER_BYTES, GATHER_FRAMES_MAX, OUTBOX_FRAMES_MAX, OUTBOX_UNIT_BYTES, OUTBOX_UNITS,
+    BATCH_BYTES, BATCH_FRAMES_MAX, OUTBOX_FRAMES_MAX, OUTBOX_UNIT_BYTES, OUTBOX_UNITS,
 };
 use crate::proto::{Frame, Frames};
 
@@ -147,7 +147,7 @@ impl Outbox {
         }
     }
 
-    fn poll_gather(&self, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
+    fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
         let mut queue = self.lock();
         if queue.state == State::Ended {
             return Poll::Ready(None);
@@ -165,9 +165,9 @@ impl Outbox {
             }
             return Poll::Pending;
         }
-        let mut frames = Vec::with_capacity(queue.frames.len().min(GATHER_FRAMES_MAX));
+        let mut frames = Vec::with_capacity(queue.frames.len().min(BATCH_FRAMES_MAX));
         let (mut bytes, mut units) = (0, 0);
-        while frames.len() < GATHER_FRAMES_MAX && bytes < GATHER_BYTES {
+        while frames.len() < BATCH_FRAMES_MAX && bytes < BATCH_BYTES {
             let Some(queued) = queue.frames.pop_front() else {
                 break;
             };
@@ -196,7 +196,7 @@ pub(crate) struct Source<T: AsRef<Outbox>>(pub(crate) Arc<T>);
 
 impl<T: AsRef<Outbox>> Source<T> {
     pub(crate) fn poll_frames(&self, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
-        self.0.as_ref().as_ref().poll_gather(cx)
+        self.0.as_ref().as_ref().poll_batch(cx)
     }
 }
 
@@ -234,7 +234,7 @@ mod tests {
         outbox.push(reservation, sized(call, bytes)).expect("open");
     }
 
-    async fn gather(source: &Source<Outbox>) -> Option<Vec<u64>> {
+    async fn next_batch(source: &Source<Outbox>) -> Option<Vec<u64>> {
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await?;
         Some(frames.frames.iter().map(|frame| frame.call).collect())
     }
@@ -243,19 +243,19 @@ mod tests {
     async fn frames_are_batched_in_order_up_to_the_limits() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
-        for call in 0..GATHER_FRAMES_MAX as u64 + 2 {
+        for call in 0..BATCH_FRAMES_MAX as u64 + 2 {
             add(&outbox, call, 1);
         }
-        let first = gather(&source).await.expect("frames");
-        assert_eq!(first, (0..GATHER_FRAMES_MAX as u64).collect::<Vec<_>>());
-        assert_eq!(gather(&source).await.expect("frames").len(), 2);
+        let first = next_batch(&source).await.expect("frames");
+        assert_eq!(first, (0..BATCH_FRAMES_MAX as u64).collect::<Vec<_>>());
+        assert_eq!(next_batch(&source).await.expect("frames").len(), 2);
 
         for call in 0..3 {
-            add(&outbox, call, GATHER_BYTES / 2 + 1);
+            add(&outbox, call, BATCH_BYTES / 2 + 1);
         }
-        assert_eq!(gather(&source).await, Some(vec![0, 1]));
-        assert_eq!(gather(&source).await, Some(vec![2]));
-        assert_eq!(gather(&source).now_or_never(), None);
+        assert_eq!(next_batch(&source).await, Some(vec![0, 1]));
+        assert_eq!(next_batch(&source).await, Some(vec![2]));
+        assert_eq!(next_batch(&source).now_or_never(), None);
     }
 
     #[tokio::test]
@@ -272,7 +272,7 @@ mod tests {
             assert!(outbox.reserve(bytes).now_or_never().is_none());
             let mut left = 0;
             while left < fit {
-                left += gather(&source).await.expect("frames").len();
+                left += next_batch(&source).await.expect("frames").len();
             }
             assert_eq!(outbox.capacity.available_permits(), OUTBOX_UNITS);
         }
@@ -292,7 +292,7 @@ mod tests {
         }
         assert!(outbox.push_small(frame(0, FrameKind::Cancel)).is_err());
         assert!(matches!(outbox.try_reserve(0), Err(ReserveError::Ended)));
-        assert_eq!(gather(&source).await, None);
+        assert_eq!(next_batch(&source).await, None);
     }
 
     #[tokio::test]
@@ -302,8 +302,8 @@ mod tests {
         add(&outbox, 1, 1);
         outbox.finish();
         assert!(outbox.push_small(frame(2, FrameKind::Ping)).is_err());
-        assert_eq!(gather(&source).await, Some(vec![1]));
-        assert_eq!(gather(&source).await, None);
+        assert_eq!(next_batch(&source).await, Some(vec![1]));
+        assert_eq!(next_batch(&source).await, None);
 
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));

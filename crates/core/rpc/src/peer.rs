@@ -12,12 +12,12 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::active_connection::{PeerState, PeerStatus};
 use crate::connection_manager::ConnectionManager;
 use crate::error::CallError;
 use crate::identity::{Class, Identity};
 use crate::limits::{BODY_BYTES_MAX, DUPLICATE_WARNING_INTERVAL, RELAYS_MAX};
-use crate::link::{Link, NoStream, frame};
-use crate::live::{PeerState, Status};
+use crate::link::{Link, OpenStreamError, frame};
 use crate::outbox::{Reservation, ReserveError};
 use crate::proto::{Frame, FrameKind, Verdict};
 use crate::roster::{Remote, Roster};
@@ -103,7 +103,7 @@ impl Peers {
         }
         let peer = Peer {
             inner: Arc::new(PeerInner {
-                status: Arc::new(Status::new(address, Arc::clone(self.roster()))),
+                status: Arc::new(PeerStatus::new(address, Arc::clone(self.roster()))),
                 options: self.pool.options.clone(),
                 peers: WeakPeers(Arc::downgrade(&self.pool)),
                 redial: Arc::default(),
@@ -192,7 +192,7 @@ pub struct Peer {
 
 #[derive(Debug)]
 struct PeerInner {
-    status: Arc<Status>,
+    status: Arc<PeerStatus>,
     options: PeerOptions,
     peers: WeakPeers,
     redial: Arc<Notify>,
@@ -316,8 +316,8 @@ impl Peer {
             ..frame(call, FrameKind::StreamOpen)
         };
         let stream = link.open_stream(call).map_err(|error| match error {
-            NoStream::TooMany | NoStream::Taken => CallError::Overloaded,
-            NoStream::Ended => CallError::Unreachable { sent: false },
+            OpenStreamError::TooMany | OpenStreamError::NumberInUse => CallError::Overloaded,
+            OpenStreamError::Ended => CallError::Unreachable { sent: false },
         })?;
         match link.outbox.push(reservation, frame) {
             Ok(()) => Ok(stream),

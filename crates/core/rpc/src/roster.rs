@@ -88,7 +88,7 @@ impl State {
         })
     }
 
-    fn remember(&mut self, node: u64, mut timeline: Timeline) {
+    fn store_timeline(&mut self, node: u64, mut timeline: Timeline) {
         if let Some(known) = self.known.get(&node) {
             timeline.writes = timeline.writes.max(known.writes);
         } else if self.known.len() >= TIMELINES_MAX {
@@ -243,7 +243,7 @@ impl Roster {
     }
 
     /// Checks the process that responded at `address`. `floors` must have been read before the request was sent.
-    pub(crate) fn judge_server(
+    pub(crate) fn check_server(
         &self,
         address: &str,
         greeting: &Greeting,
@@ -256,7 +256,7 @@ impl Roster {
             return verdict;
         }
         if let (Verdict::Accepted, Some(timeline)) = (verdict, &greeting.timeline) {
-            state.remember(node.0, timeline.clone());
+            state.store_timeline(node.0, timeline.clone());
         }
         let side = greeting.accepted_by.iter().chain([&greeting.node]);
         let side = side.filter(|id| **id != self.me.node.0);
@@ -274,7 +274,7 @@ impl Roster {
 
     /// Checks a caller, which may be anywhere on the network. `is_connected` means that its run responds at its
     /// address.
-    pub(crate) fn judge_caller(&self, greeting: &Greeting, is_connected: bool) -> Verdict {
+    pub(crate) fn check_caller(&self, greeting: &Greeting, is_connected: bool) -> Verdict {
         let state = self.lock();
         let Remote { node, run } = greeting.sender();
         let writes = greeting.timeline.as_ref().map_or(0, |now| now.writes);

@@ -20,7 +20,7 @@ use crate::error::{RemoteError, code};
 use crate::handler::{Caller, PeerHandler};
 use crate::identity::Class;
 use crate::limits::{BODY_BYTES_MAX, CALLS_MAX, ERROR_BYTES_MAX, STREAMS_MAX};
-use crate::link::{Link, NoStream, Outgoing, frame};
+use crate::link::{Link, OpenStreamError, Outgoing, frame};
 use crate::outbox::{Ended, Source};
 use crate::peer::Peers;
 use crate::proto::{Frame, FrameKind, Frames};
@@ -30,7 +30,7 @@ use crate::roster::Remote;
 /// The outgoing messages of a served link.
 pub(crate) type Replies = Map<Outgoing, fn(Frames) -> Result<Frames, Status>>;
 
-pub(crate) struct Served {
+pub(crate) struct ServedLink {
     from: Caller,
     /// The caller's run, unless it is an older version.
     remote: Option<Remote>,
@@ -54,7 +54,7 @@ impl Running {
     }
 }
 
-impl Served {
+impl ServedLink {
     pub(crate) fn new(
         from: Caller,
         remote: Option<Remote>,
@@ -105,7 +105,7 @@ impl Served {
                 return Ok(());
             }
             for frame in frames.frames {
-                if self.take(frame).await.is_err() {
+                if self.handle_frame(frame).await.is_err() {
                     return Ok(());
                 }
             }
@@ -113,7 +113,7 @@ impl Served {
         Ok(())
     }
 
-    async fn take(&self, frame: Frame) -> Result<(), Ended> {
+    async fn handle_frame(&self, frame: Frame) -> Result<(), Ended> {
         match frame.kind() {
             FrameKind::Call => self.call(frame).await,
             FrameKind::StreamOpen => self.open(frame).await,
@@ -126,7 +126,7 @@ impl Served {
                 Ok(())
             }
             kind => {
-                self.link.take(kind, frame);
+                self.link.handle_frame(kind, frame);
                 Ok(())
             }
         }
@@ -181,9 +181,9 @@ impl Served {
         };
         let (outbound, inbound) = match self.link.open_stream(call) {
             Ok(stream) => stream,
-            Err(NoStream::Ended) => return Err(Ended),
-            Err(NoStream::Taken) => return Ok(()),
-            Err(NoStream::TooMany) => return self.reject_stream(call).await,
+            Err(OpenStreamError::Ended) => return Err(Ended),
+            Err(OpenStreamError::NumberInUse) => return Ok(()),
+            Err(OpenStreamError::TooMany) => return self.reject_stream(call).await,
         };
         let served = match &self.peers {
             Some(peers) if open.method == relay::METHOD && peers.may_relay_for(self.from.node) => {
@@ -218,7 +218,7 @@ impl Served {
     }
 }
 
-impl Drop for Served {
+impl Drop for ServedLink {
     fn drop(&mut self) {
         let running = std::mem::take(&mut *self.running.lock());
         for task in running.into_values() {

@@ -23,12 +23,12 @@ use crate::handler::{Caller, PeerHandler};
 use crate::handshake;
 use crate::identity::Class;
 use crate::limits::{
-    ACCEPT_PAUSE, CONNECTION_WINDOW_BYTES, HTTP2_FRAME_BYTES_MAX, HTTP2_STREAMS_MAX,
+    ACCEPT_RETRY_DELAY, CONNECTION_WINDOW_BYTES, HTTP2_FRAME_BYTES_MAX, HTTP2_STREAMS_MAX,
     LINK_WINDOW_BYTES, LINKS_MAX, MESSAGE_BYTES_MAX, SERVER_KEEPALIVE, SHUTDOWN_GRACE,
 };
 use crate::proto::Frames;
 use crate::proto::peer_server::{Peer, PeerServer as PeerService};
-use crate::serve::{Replies, Served};
+use crate::serve::{Replies, ServedLink};
 use crate::transport::{Incoming, Transport};
 
 /// A peer port that is bound but not yet serving.
@@ -162,7 +162,7 @@ async fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
             Err(error) => error,
         };
         tracing::warn!(%error, "failed to accept a peer connection");
-        tokio::time::sleep(ACCEPT_PAUSE).await;
+        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
     }
 }
 
@@ -183,14 +183,14 @@ impl Peer for Service {
             None => (None, MetadataMap::new()),
         };
         if let Some(admission) = request.extensions().get::<Admission>() {
-            admission.has_link();
+            admission.mark_link_opened();
         }
         let Ok(permit) = Arc::clone(&self.links).try_acquire_owned() else {
             return Err(Status::resource_exhausted(
                 "too many peer connections are open",
             ));
         };
-        let (served, replies) = Served::new(from, remote, Arc::clone(&self.handler));
+        let (served, replies) = ServedLink::new(from, remote, Arc::clone(&self.handler));
         let ending = self.ending.clone();
         let inbound = request.into_inner();
         tokio::spawn(async move {

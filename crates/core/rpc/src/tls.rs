@@ -37,18 +37,18 @@ impl PeerTls {
     /// The error from rustls, if the configuration is invalid.
     pub fn new(
         name: ServerName<'static>,
-        shown: Arc<CertifiedKey>,
+        presented: Arc<CertifiedKey>,
         authorities: RootCertStore,
     ) -> Result<Self, String> {
         let library = |error: &dyn std::fmt::Display| error.to_string();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let shown = Arc::new(SingleCertAndKey::from(shown));
+        let presented = Arc::new(SingleCertAndKey::from(presented));
         let authorities = Arc::new(authorities);
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(|e| library(&e))?
             .with_root_certificates(Arc::clone(&authorities))
-            .with_client_cert_resolver(Arc::clone(&shown) as _);
+            .with_client_cert_resolver(Arc::clone(&presented) as _);
         let verifier =
             WebPkiClientVerifier::builder_with_provider(authorities, Arc::clone(&provider))
                 .build()
@@ -57,7 +57,7 @@ impl PeerTls {
             .with_safe_default_protocol_versions()
             .map_err(|e| library(&e))?
             .with_client_cert_verifier(verifier)
-            .with_cert_resolver(shown);
+            .with_cert_resolver(presented);
         Ok(Self {
             name,
             connector: TlsConnector::from(Arc::new(client)),
@@ -80,18 +80,18 @@ impl PeerTls {
     /// The stream fails, or the client's certificate is not valid for this cluster.
     pub async fn accept(&self, stream: impl ByteStream) -> io::Result<Connection> {
         let accepted = self.acceptor.accept(stream).await?;
-        let shown = accepted.get_ref().1.peer_certificates();
-        let own = shown.and_then(|chain| chain.first());
-        let is_of_cluster = own.is_some_and(|certificate| {
+        let presented = accepted.get_ref().1.peer_certificates();
+        let own = presented.and_then(|chain| chain.first());
+        let is_member = own.is_some_and(|certificate| {
             let parsed = ParsedCertificate::try_from(certificate);
             parsed.is_ok_and(|parsed| verify_server_name(&parsed, &self.name).is_ok())
         });
-        if !is_of_cluster {
-            let why = format!(
+        if !is_member {
+            let reason = format!(
                 "the peer's certificate is not valid for {}",
                 self.name.to_str()
             );
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));
         }
         Ok(Box::new(accepted))
     }

@@ -40,7 +40,7 @@ fn main() -> io::Result<()> {
     )?;
     let started = Instant::now();
     let log = LogStore::open(&dir.join("log"), LogOptions::default()).map_err(io::Error::other)?;
-    say(&format!("first open {:?}", started.elapsed()))?;
+    print_line(&format!("first open {:?}", started.elapsed()))?;
     report("append 1 KiB, first file", &one_writer(&log, 1)?)?;
     throughput(&log)?;
     report(
@@ -50,18 +50,18 @@ fn main() -> io::Result<()> {
     drop(log);
     let started = Instant::now();
     drop(LogStore::open(&dir.join("log"), LogOptions::default()).map_err(io::Error::other)?);
-    say(&format!("second open {:?}", started.elapsed()))?;
+    print_line(&format!("second open {:?}", started.elapsed()))?;
     blocks(&dir.join("blocks"))?;
     std::fs::remove_dir_all(&dir)
 }
 
-fn say(line: &str) -> io::Result<()> {
+fn print_line(line: &str) -> io::Result<()> {
     writeln!(io::stdout(), "{line}")
 }
 
 fn report(what: &str, times: &[Duration]) -> io::Result<()> {
     let at = |permille: usize| times[(times.len() - 1) * permille / 1_000];
-    say(&format!(
+    print_line(&format!(
         "{what:32} p50 {:?} p99 {:?} p99.9 {:?}",
         at(500),
         at(990),
@@ -112,7 +112,7 @@ fn one_writer(log: &LogStore, first: u64) -> io::Result<Vec<Duration>> {
         }];
         let started = Instant::now();
         let done = Box::new(move |result| {
-            let _gone = tx.send(result);
+            let _ignored = tx.send(result);
         });
         log.append(partition, entries, done);
         rx.recv().map_err(io::Error::other)??;
@@ -137,7 +137,7 @@ fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads:
         let bytes =
             payloads[(index * 31 + u64::from(partition.0) * 257) as usize % payloads.len()].clone();
         let done = Box::new(move |_| {
-            let _gone = give.send(());
+            let _ignored = give.send(());
         });
         log.append(partition, vec![LogEntry { index, bytes }], done);
     }
@@ -161,7 +161,7 @@ fn throughput(log: &LogStore) -> io::Result<()> {
     let took = started.elapsed().as_secs_f64();
     let syncs = log.stats().syncs.load(std::sync::atomic::Ordering::Relaxed) - syncs;
     let total = entries * u64::from(PARTITIONS);
-    say(&format!(
+    print_line(&format!(
         "{PARTITIONS} partitions, 1 KiB: {:.0} entries/s in {syncs} syncs, {} MiB on disk",
         total as f64 / took,
         log.stats()
@@ -187,11 +187,11 @@ fn blocks(dir: &Path) -> io::Result<()> {
     }
     store.sync_all()?;
     let took = started.elapsed().as_secs_f64();
-    say(&format!("{BLOCKS} blocks of 16 KiB written in {took:.2} s"))?;
+    print_line(&format!("{BLOCKS} blocks of 16 KiB written in {took:.2} s"))?;
     drop(store);
     let started = Instant::now();
     let store = BlockStore::open(dir, BlockOptions::default())?;
-    say(&format!("{BLOCKS} blocks found in {:?}", started.elapsed()))?;
+    print_line(&format!("{BLOCKS} blocks found in {:?}", started.elapsed()))?;
     let started = Instant::now();
     let id = BlockId {
         partition: PartitionId(0),
@@ -199,5 +199,5 @@ fn blocks(dir: &Path) -> io::Result<()> {
         first: 160,
     };
     store.read_block(id).map_err(io::Error::other)?;
-    say(&format!("one block read in {:?}", started.elapsed()))
+    print_line(&format!("one block read in {:?}", started.elapsed()))
 }

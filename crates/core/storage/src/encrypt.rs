@@ -26,7 +26,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Bytes of blocks that may wait in memory before they are written.
 const UNWRITTEN_BYTES_MAX: usize = 64 << 20;
 /// Interval between progress log messages.
-const SAY_EVERY: Duration = Duration::from_secs(10);
+const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(10);
 const MIB: u64 = 1 << 20;
 
 /// Creates encrypted copies of a directory's log, blocks and checkpoints.
@@ -44,7 +44,7 @@ pub(crate) fn copy(
         .iter()
         .map(|store_dir| crate::disk::dir_bytes(store_dir))
         .sum::<io::Result<u64>>()?;
-    let free = Space::of(dir)?.free_bytes;
+    let free = Space::for_path(dir)?.free_bytes;
     if free < used {
         return Err(io::Error::other(format!(
             "encrypting the existing data requires {} MiB of free disk space, but only {} MiB is available; free up disk space",
@@ -74,10 +74,10 @@ pub(crate) fn install_copies(dir: &Path, stores: &[PathBuf; 3]) -> io::Result<()
         return Ok(());
     }
     for store_dir in stores {
-        let made = work.join(store_dir.file_name().unwrap_or_default());
-        if made.try_exists()? {
+        let encrypted = work.join(store_dir.file_name().unwrap_or_default());
+        if encrypted.try_exists()? {
             remove_dir(store_dir)?;
-            std::fs::rename(&made, store_dir)?;
+            std::fs::rename(&encrypted, store_dir)?;
             sync_dir(dir)?;
         }
     }
@@ -102,13 +102,13 @@ fn copy_log(from: &Path, to: &Path, cipher: &Arc<Cipher>) -> io::Result<()> {
     let (failed, failures) = channel();
     let done = || {
         let failed = failed.clone();
-        let tell = move |result: io::Result<()>| {
+        let report_error = move |result: io::Result<()>| {
             if let Err(error) = result {
                 // The receiver lives until the log is closed.
                 let _ = failed.send(error);
             }
         };
-        Box::new(tell)
+        Box::new(report_error)
     };
     for partition in old.partitions() {
         new.purge_through(partition, old.floor(partition).saturating_sub(1));
@@ -152,7 +152,7 @@ fn copy_blocks(
     let ids: Vec<_> = partitions
         .flat_map(|partition| old.ids(partition))
         .collect();
-    let mut said = Instant::now();
+    let mut logged_at = Instant::now();
     for (done, id) in ids.iter().enumerate() {
         match old.read_block(*id) {
             Ok(records) => new.put(*id, records.to_vec()),
@@ -166,8 +166,8 @@ fn copy_blocks(
             new.sync_all()?;
         }
         progress((done + 1) * 100 / ids.len());
-        if said.elapsed() > SAY_EVERY {
-            said = Instant::now();
+        if logged_at.elapsed() > PROGRESS_LOG_INTERVAL {
+            logged_at = Instant::now();
             tracing::info!(blocks = done + 1, of = ids.len(), "encrypting");
         }
     }

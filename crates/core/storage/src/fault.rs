@@ -37,7 +37,7 @@ pub enum Fault {
 
 impl Fault {
     /// Whether the fault can occur in this kind of call.
-    fn concerns(self, call: Call) -> bool {
+    fn applies_to(self, call: Call) -> bool {
         match self {
             Self::PowerCut => call != Call::Read,
             Self::SyncError => call == Call::Sync,
@@ -61,7 +61,7 @@ enum Power {
     /// Every call fails.
     Off,
     /// Every change is ignored: the simulated process has died, and only its destructors still run.
-    Gone,
+    Discarding,
 }
 
 /// A change that is not synced, and what it replaced.
@@ -90,7 +90,7 @@ struct State {
     power: Power,
     random: u64,
     armed: Option<(Fault, u64)>,
-    struck: u64,
+    injected_count: u64,
     ignores_syncs: bool,
     paths: HashMap<PathBuf, u64>,
     next_file: u64,
@@ -128,7 +128,7 @@ impl FaultDisk {
             power: Power::On,
             random: seed,
             armed: None,
-            struck: 0,
+            injected_count: 0,
             ignores_syncs: false,
             paths: HashMap::new(),
             next_file: 0,
@@ -150,15 +150,15 @@ impl FaultDisk {
     }
 
     /// The number of faults injected so far.
-    pub fn struck(&self) -> u64 {
-        lock(&self.state).struck
+    pub fn injected_count(&self) -> u64 {
+        lock(&self.state).injected_count
     }
 
     /// Cuts the power now.
     pub fn cut_power(&self) {
         let mut state = lock(&self.state);
         state.power = Power::Off;
-        state.struck += 1;
+        state.injected_count += 1;
     }
 
     /// Whether the power is on.
@@ -169,7 +169,7 @@ impl FaultDisk {
     /// Ignores all further changes and reports success, so that a store's destructors do not fail after a power cut.
     /// Call it before dropping the store, and before [`Self::restore`].
     pub fn ignore_writes(&self) {
-        lock(&self.state).power = Power::Gone;
+        lock(&self.state).power = Power::Discarding;
     }
 
     /// Restores power and retains all changes, synced or not, as if only the process had been killed.
@@ -180,7 +180,7 @@ impl FaultDisk {
     }
 
     /// Stops tracking all files. Must be called after their directory was renamed or emptied.
-    pub fn let_go(&self) {
+    pub fn untrack_files(&self) {
         let mut state = lock(&self.state);
         state.files.clear();
         state.paths.clear();
@@ -193,7 +193,7 @@ impl FaultDisk {
     }
 
     /// Makes syncs work again. The next one also covers the writes of the ignored ones.
-    pub fn heed_syncs(&self) {
+    pub fn honor_syncs(&self) {
         lock(&self.state).ignores_syncs = false;
     }
 
@@ -220,13 +220,13 @@ impl FaultDisk {
 
 /// The seeds for a test: `LEVADA_FAULT_SEEDS=1424` repeats one, and `LEVADA_FAULT_SEEDS=1000..2000` runs a range. The
 /// default is `0..default_count`.
-pub fn seeds(usual: u64) -> Range<u64> {
+pub fn seeds(default_count: u64) -> Range<u64> {
     let requested = std::env::var("LEVADA_FAULT_SEEDS").unwrap_or_default();
     let (from, to) = requested.split_once("..").unwrap_or((&requested, ""));
     match (from.parse::<u64>(), to.parse()) {
         (Ok(from), Ok(to)) => from..to,
         (Ok(one), Err(_)) => one..one + 1,
-        (Err(_), _) => 0..usual,
+        (Err(_), _) => 0..default_count,
     }
 }
 
@@ -249,13 +249,13 @@ impl State {
         z ^ (z >> 31)
     }
 
-    fn below(&mut self, bound: u64) -> u64 {
+    fn random_below(&mut self, bound: u64) -> u64 {
         self.next_random() % bound.max(1)
     }
 
     /// Redoes the changes that reached the disk.
     fn replay(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
-        match self.below(3) {
+        match self.random_below(3) {
             0 => Ok(()),
             1 => self.replay_in_order(file, changes),
             _ => self.replay_sectors(file, changes),
@@ -264,7 +264,7 @@ impl State {
 
     /// Redoes a random prefix of the changes, tears the next one, and loses the rest.
     fn replay_in_order(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
-        let whole = self.below(changes.len() as u64 + 1) as usize;
+        let whole = self.random_below(changes.len() as u64 + 1) as usize;
         for change in &changes[..whole] {
             file.write_at(&change.new, change.offset)?;
             file.truncate(change.new_len)?;
@@ -273,14 +273,14 @@ impl State {
             return Ok(());
         };
         let sectors = (torn.new.len() as u64).div_ceil(SECTOR_BYTES);
-        let retained = (self.below(sectors + 1) * SECTOR_BYTES).min(torn.new.len() as u64);
+        let retained = (self.random_below(sectors + 1) * SECTOR_BYTES).min(torn.new.len() as u64);
         file.write_at(&torn.new[..retained as usize], torn.offset)
     }
 
     /// Restores each sector, and the file length, to an independently chosen version.
     fn replay_sectors(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
         let versions = changes.len() as u64 + 1;
-        let len = match self.below(versions) {
+        let len = match self.random_below(versions) {
             0 => file.size()?,
             n => changes[n as usize - 1].new_len,
         };
@@ -289,7 +289,7 @@ impl State {
             for (at, sector) in change.sectors() {
                 let version = *retained
                     .entry(sector)
-                    .or_insert_with(|| self.below(versions));
+                    .or_insert_with(|| self.random_below(versions));
                 if (n as u64) < version {
                     let offset = change.offset + at.start as u64;
                     file.write_at(&change.new[at], offset)?;
@@ -300,9 +300,9 @@ impl State {
     }
 
     /// The armed fault, if it happens at this call.
-    fn strike(&mut self, call: Call) -> Option<Fault> {
+    fn take_due_fault(&mut self, call: Call) -> Option<Fault> {
         let (fault, calls) = self.armed?;
-        if !fault.concerns(call) {
+        if !fault.applies_to(call) {
             return None;
         }
         if calls > 0 {
@@ -310,7 +310,7 @@ impl State {
             return None;
         }
         self.armed = None;
-        self.struck += 1;
+        self.injected_count += 1;
         Some(fault)
     }
 
@@ -336,7 +336,7 @@ impl FaultDisk {
         let state = lock(&self.state);
         match state.power {
             Power::On => Ok(state),
-            Power::Off | Power::Gone => Err(power_is_off()),
+            Power::Off | Power::Discarding => Err(power_is_off()),
         }
     }
 
@@ -398,9 +398,9 @@ impl FaultFile {
         match state.power {
             Power::On => {}
             Power::Off => return Err(power_is_off()),
-            Power::Gone => return Ok(()),
+            Power::Discarding => return Ok(()),
         }
-        let fault = state.strike(call);
+        let fault = state.take_due_fault(call);
         if fault == Some(Fault::DiskFull) {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -440,12 +440,12 @@ impl DiskFile for FaultFile {
         if state.power != Power::On {
             return Err(power_is_off());
         }
-        let fault = state.strike(Call::Read);
+        let fault = state.take_due_fault(Call::Read);
         let read = self.file.read_at(buf, offset)?;
         match fault {
             Some(Fault::ShortRead) => Ok(read / 2),
             Some(Fault::FlippedRead) if read > 0 => {
-                let bit = state.below(8 * read as u64);
+                let bit = state.random_below(8 * read as u64);
                 buf[(bit / 8) as usize] ^= 1 << (bit % 8);
                 Ok(read)
             }
@@ -479,9 +479,9 @@ impl DiskFile for FaultFile {
             // While unwinding, only destructors run, and an error would make them panic again.
             Power::Off if std::thread::panicking() => return Ok(()),
             Power::Off => return Err(power_is_off()),
-            Power::Gone => return Ok(()),
+            Power::Discarding => return Ok(()),
         }
-        match state.strike(Call::Sync) {
+        match state.take_due_fault(Call::Sync) {
             Some(Fault::PowerCut) => {
                 state.power = Power::Off;
                 return Err(power_is_off());
@@ -553,7 +553,7 @@ mod tests {
         disk.arm(Fault::SyncError, 0);
         assert!(file.sync().is_err());
         file.sync().unwrap();
-        assert_eq!((disk.struck(), disk.disarm()), (4, false));
+        assert_eq!((disk.injected_count(), disk.disarm()), (4, false));
         file.read_at(&mut buf, 0).unwrap();
         assert_eq!(buf, [7; 100]);
     }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::cipher::Cipher;
 use crate::disk::{remove_dir, sync_dir, write_atomically};
 use crate::master::{MasterKeyError, MasterKeys, WrappedKey};
-use crate::{aside, encrypt, private};
+use crate::{encrypt, private, set_aside};
 
 /// The format version that this release writes. A newer one is rejected.
 pub const FORMAT_VERSION: u32 = 1;
@@ -157,12 +157,12 @@ impl DataDir {
         };
         private::create_dir_all(path).map_err(io(path))?;
         let lock = take_lock(path)?;
-        let node = if aside::is_started(path, NODE_FILE).map_err(io(path))? {
+        let node = if set_aside::is_started(path, NODE_FILE).map_err(io(path))? {
             finish_set_aside(path)?.0
         } else {
             match owner(path)? {
                 Some(node) => node,
-                None => make_node(&path.join(NODE_FILE))?,
+                None => create_node(&path.join(NODE_FILE))?,
             }
         };
         for sub in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR] {
@@ -203,7 +203,7 @@ impl DataDir {
         let key = match (&node.encryption, keys) {
             (None, None) => return encrypt::clear(&self.path).map_err(io),
             (None, Some(keys)) => {
-                let (key, wrapped) = keys.make().map_err(locked)?;
+                let (key, wrapped) = keys.generate().map_err(locked)?;
                 let is_new = std::fs::read_dir(&stores[0]).map_err(io)?.next().is_none();
                 if !is_new {
                     encrypt::copy(&self.path, &stores, &Arc::new(Cipher::new(&key)), progress)
@@ -238,10 +238,11 @@ impl DataDir {
     /// Reads a directory's `node.json` without changing or locking anything, even while a node uses it. Returns `None`
     /// if the directory is missing or empty.
     pub fn peek(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
-        let started = aside::is_started(path, NODE_FILE).map_err(|source| DataDirError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        let started =
+            set_aside::is_started(path, NODE_FILE).map_err(|source| DataDirError::Io {
+                path: path.to_owned(),
+                source,
+            })?;
         // While its content is being set aside, the directory belongs to no node.
         if started { Ok(None) } else { owner(path) }
     }
@@ -251,7 +252,7 @@ impl DataDir {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(path)? {
             let entry = entry?;
-            if aside::is_aside(&entry.file_name())
+            if set_aside::is_aside(&entry.file_name())
                 && let Ok(Some(node)) = owner(&entry.path())
             {
                 found.push((entry.path(), node));
@@ -305,7 +306,7 @@ impl DataDir {
     /// Moves all of the node's data into a subdirectory, and returns its path. The directory then belongs to a new
     /// node. If this is interrupted, the next start resumes it.
     pub fn set_aside(self) -> Result<PathBuf, DataDirError> {
-        aside::start(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
+        set_aside::start(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: self.path.clone(),
             source,
         })?;
@@ -404,7 +405,7 @@ fn is_unowned(name: &OsStr) -> bool {
 fn holds_anything_else(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let name = entry?.file_name();
-        if !is_unowned(&name) && name != "node.tmp" && !aside::is_aside(&name) {
+        if !is_unowned(&name) && name != "node.tmp" && !set_aside::is_aside(&name) {
             return Ok(true);
         }
     }
@@ -421,8 +422,8 @@ fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
     match std::fs::read(&node_path) {
         Ok(bytes) => parse(&node_path, &bytes).map(Some),
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            let is_there = path.try_exists().map_err(|e| io(path, e))?;
-            if is_there && holds_anything_else(path).map_err(|e| io(path, e))? {
+            let exists = path.try_exists().map_err(|e| io(path, e))?;
+            if exists && holds_anything_else(path).map_err(|e| io(path, e))? {
                 return Err(DataDirError::Foreign {
                     path: path.to_owned(),
                 });
@@ -443,18 +444,18 @@ fn finish_set_aside(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
     let node = match std::fs::read(&node_path) {
         Ok(bytes) => parse(&node_path, &bytes)?,
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            aside::move_all(path, &is_unowned).map_err(failed)?;
-            make_node(&node_path)?
+            set_aside::move_all(path, &is_unowned).map_err(failed)?;
+            create_node(&node_path)?
         }
         Err(e) => return Err(failed(e)),
     };
-    let aside = aside::end(path).map_err(failed)?;
+    let aside = set_aside::end(path).map_err(failed)?;
     tracing::warn!(aside = %aside.display(), "moved the previous contents of the data directory aside");
     Ok((node, aside))
 }
 
 /// Writes a `node.json` with a new node id.
-fn make_node(path: &Path) -> Result<NodeFile, DataDirError> {
+fn create_node(path: &Path) -> Result<NodeFile, DataDirError> {
     let node = NodeFile {
         format_version: FORMAT_VERSION,
         node_id: rand::random_range(1..=u64::MAX),

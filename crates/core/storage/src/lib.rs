@@ -21,7 +21,6 @@
 //! failed write or sync aborts the process through [`FatalHook`], because the disk's contents are unknown after a
 //! failed fsync.
 
-mod aside;
 pub mod blocks;
 pub mod checkpoint;
 pub mod cipher;
@@ -36,6 +35,7 @@ pub mod master;
 pub mod object;
 pub mod offline;
 pub mod private;
+mod set_aside;
 pub mod space;
 mod system_error;
 mod work;
@@ -53,4 +53,4 @@ pub use log::{Done, LogEntry, LogOpenError, LogOptions, LogStats, LogStore, NODE
 pub use master::{LocalKey, MasterKey, MasterKeyError, MasterKeys, WrappedKey};
 pub use space::{Space, SpaceWatch};
 pub use system_error::is_system_error;
-pub use work::Work;
+pub use work::WorkMode;

@@ -50,13 +50,13 @@ pub enum MasterKeyError {
     Missing(String),
     /// A different master key is configured.
     #[error(
-        "the data is encrypted with the master key {required}, but the configured key is {given}; configure the original key, or set encryption.old_key_file to the original key to rotate to the new one"
+        "the data is encrypted with the master key {required}, but the configured key is {configured}; configure the original key, or set encryption.old_key_file to the original key to rotate to the new one"
     )]
-    Other {
+    WrongKey {
         /// The name of the required key.
         required: String,
         /// The name of the configured key.
-        given: String,
+        configured: String,
     },
     /// The master key is unavailable, or the wrapped key is corrupt.
     #[error("failed to encrypt or decrypt the data key with the master key {name}: {reason}")]
@@ -88,7 +88,7 @@ impl MasterKeys {
     ///
     /// # Errors
     /// The master key is unavailable.
-    pub fn make(&self) -> Result<(DataKey, WrappedKey), MasterKeyError> {
+    pub fn generate(&self) -> Result<(DataKey, WrappedKey), MasterKeyError> {
         let key = Zeroizing::new(rand::random());
         let wrapped = self.wrap(&key)?;
         Ok((key, wrapped))
@@ -141,9 +141,9 @@ impl MasterKeys {
             .into_iter()
             .flatten();
         let master = all.find(|master| master.name() == required);
-        let master = master.ok_or_else(|| MasterKeyError::Other {
+        let master = master.ok_or_else(|| MasterKeyError::WrongKey {
             required: required.clone(),
-            given: keys.current.name().to_owned(),
+            configured: keys.current.name().to_owned(),
         })?;
         let bytes = BASE64_STANDARD.decode(&wrapped.key);
         let key = bytes
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn data_key_unwraps_only_with_its_master_key() {
-        let (key, wrapped) = keys(1, None).make().unwrap();
+        let (key, wrapped) = keys(1, None).generate().unwrap();
         assert_eq!(
             MasterKeys::unwrap(Some(&keys(1, None)), &wrapped),
             Ok(key.clone())
@@ -239,9 +239,9 @@ mod tests {
             MasterKeys::unwrap(Some(&keys(2, Some(1))), &wrapped),
             Ok(key)
         );
-        let said = |keys| MasterKeys::unwrap(keys, &wrapped).unwrap_err().to_string();
-        assert!(said(None).contains("LEVADA_ENCRYPTION_KEY_FILE"));
-        assert!(said(Some(&keys(2, None))).contains("encryption.old_key_file"));
+        let message = |keys| MasterKeys::unwrap(keys, &wrapped).unwrap_err().to_string();
+        assert!(message(None).contains("LEVADA_ENCRYPTION_KEY_FILE"));
+        assert!(message(Some(&keys(2, None))).contains("encryption.old_key_file"));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::identity::LOCK_FILE;
 use crate::{
     BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointStore, Cipher, DataDir,
-    DataDirError, LogOptions, LogStore, MasterKeys, NodeFile, Work, encrypt, private,
+    DataDirError, LogOptions, LogStore, MasterKeys, NodeFile, WorkMode, encrypt, private,
 };
 
 /// A stopped node's directory. No node can start on it while this value exists.
@@ -104,7 +104,7 @@ impl OfflineDir {
         };
         let block_options = BlockOptions {
             cache_bytes: 0,
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..BlockOptions::with_cipher(self.cipher.clone())
         };
         let log = LogStore::open(&log_copy, log_options).map_err(|error| match error {

@@ -20,7 +20,7 @@ pub struct Space {
 
 impl Space {
     /// Queries the file system that contains `path`.
-    pub fn of(path: &Path) -> io::Result<Self> {
+    pub fn for_path(path: &Path) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;
         Ok(Self {
             free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
@@ -91,7 +91,7 @@ impl SpaceWatch {
     }
 
     /// Whether writes are accepted with this much free space.
-    pub fn judge(&mut self, Space { free_bytes, .. }: Space) -> bool {
+    pub fn accepts_writes(&mut self, Space { free_bytes, .. }: Space) -> bool {
         let floor = if self.is_rejecting {
             self.accept_above_bytes
         } else {
@@ -109,10 +109,10 @@ mod tests {
     #[test]
     fn space_is_reported_only_for_existing_paths() {
         let dir = tempfile::tempdir().unwrap();
-        let space = Space::of(dir.path()).unwrap();
+        let space = Space::for_path(dir.path()).unwrap();
         assert!(space.total_bytes >= space.free_bytes);
         assert!(space.total_bytes > 0);
-        assert!(Space::of(&dir.path().join("absent")).is_err());
+        assert!(Space::for_path(&dir.path().join("absent")).is_err());
     }
 
     #[test]
@@ -122,10 +122,10 @@ mod tests {
             total_bytes: 10_000,
         };
         let mut watch = SpaceWatch::new(1_000);
-        assert!(watch.judge(free(1_000)));
-        assert!(!watch.judge(free(999)));
-        assert!(!watch.judge(free(1_249)));
-        assert!(watch.judge(free(1_250)));
-        assert!(watch.judge(free(1_000)));
+        assert!(watch.accepts_writes(free(1_000)));
+        assert!(!watch.accepts_writes(free(999)));
+        assert!(!watch.accepts_writes(free(1_249)));
+        assert!(watch.accepts_writes(free(1_250)));
+        assert!(watch.accepts_writes(free(1_000)));
     }
 }

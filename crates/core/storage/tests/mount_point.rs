@@ -19,14 +19,14 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
         let beside = path.with_file_name("beside");
         let rename_error = std::fs::rename(path, beside).unwrap_err();
         assert_eq!(rename_error.kind(), io::ErrorKind::ResourceBusy);
-        let was = DataDir::open(path).unwrap().node_id();
+        let old_id = DataDir::open(path).unwrap().node_id();
         let aside = DataDir::open(path).unwrap().set_aside().unwrap();
         // The mounted log directory stays, and its contents were set aside inside it.
         let log = path.join("log").join("damaged-1").join("file");
         std::fs::create_dir(aside.join("log")).unwrap();
         std::fs::copy(log, aside.join("log").join("file")).unwrap();
         let new = DataDir::open(path).unwrap();
-        assert_ne!(new.node_id(), was);
+        assert_ne!(new.node_id(), old_id);
         assert_eq!(new.node().cluster_id, None);
         for subdir in DATA_DIRS {
             let moved = std::fs::read_to_string(aside.join(subdir).join("file"));
@@ -34,7 +34,7 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
             assert!(!path.join(subdir).join("file").exists());
         }
         let old_node = std::fs::read_to_string(aside.join("node.json")).unwrap();
-        assert!(old_node.contains(&was.0.to_string()), "{old_node}");
+        assert!(old_node.contains(&old_id.0.to_string()), "{old_node}");
         assert!(aside.join("notes").exists());
         assert!(path.join("lost+found").exists());
         for file in RETAINED_FILES {
@@ -67,8 +67,8 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
         .output();
     match ran {
         Ok(ran) if ran.status.success() => {
-            let said = String::from_utf8_lossy(&ran.stdout);
-            assert!(said.contains("1 passed"), "{said}");
+            let output = String::from_utf8_lossy(&ran.stdout);
+            assert!(output.contains("1 passed"), "{output}");
         }
         Ok(ran) if ran.stdout.is_empty() => {
             let why = String::from_utf8_lossy(&ran.stderr);

@@ -18,7 +18,7 @@ pub use curves::Curve;
 pub use hash::Hash;
 pub use mac::Mac;
 pub use pair::{Kind, Pair, Scheme};
-pub use wrap::unwrapped;
+pub use wrap::unwrap_key;
 
 /// A cryptographic operation failed. The error has no details, because they could leak information about the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -49,7 +49,7 @@ impl<'s> Mac<'s> {
     ///
     /// # Errors
     /// Never fails in practice, because HMAC accepts a secret of any length.
-    pub fn make(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
+    pub fn compute(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
         with_function!(self, message, |state| Ok(state
             .finalize()
             .into_bytes()

@@ -67,7 +67,7 @@ fn hmac_verifies_only_the_original_message() {
     for hash in [Hash::Sha224, Hash::Sha256, Hash::Sha384, Hash::Sha512] {
         let secret = Mac::new_secret(hash);
         let mac = Mac::new(hash, &secret);
-        let code = mac.make(b"hello").unwrap();
+        let code = mac.compute(b"hello").unwrap();
         assert_eq!(code.len(), hash.len());
         assert_eq!(mac.check(b"hello", &code), Ok(()));
         assert_eq!(mac.check(b"hallo", &code), Err(KeyError));

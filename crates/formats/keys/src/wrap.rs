@@ -9,7 +9,7 @@ use crate::{KeyError, Pair};
 ///
 /// # Errors
 /// The input is malformed, or was wrapped for another key pair.
-pub fn unwrapped(pair: &Pair<'_>, with_sha1: bool, wrapped: &[u8]) -> Result<Vec<u8>, KeyError> {
+pub fn unwrap_key(pair: &Pair<'_>, with_sha1: bool, wrapped: &[u8]) -> Result<Vec<u8>, KeyError> {
     let len = pair.modulus_len()?;
     let (key, rest) = wrapped.split_at_checked(len).ok_or(KeyError)?;
     let key = pair.decrypt(with_sha1, key)?;

@@ -9,10 +9,10 @@ mod ebml;
 mod fragment;
 mod header;
 mod input;
-#[cfg(test)]
-pub(crate) mod made;
 mod splitter;
 mod tags;
+#[cfg(test)]
+pub(crate) mod test_support;
 
 pub use cluster::{Frame, frames};
 pub use header::{Header, Kind, Track};

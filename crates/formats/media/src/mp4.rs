@@ -39,13 +39,13 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::matroska::made::{content, element, header};
+    use crate::matroska::test_support::{content, element, header};
     use crate::matroska::{Header, frames};
 
     /// Builds every MP4 output for a stored fragment.
     fn play(header: &[u8], fragment: &Bytes, at_ms: u64) -> Result<usize, Unplayable> {
         let header = Header::parse(header)?;
-        let codecs = Codecs::of(&header)?;
+        let codecs = Codecs::from_header(&header)?;
         let frames = frames(&header, fragment)?;
         let init = init_segment(&codecs).len();
         let segment = media_segment(&codecs, &frames, at_ms, 1).len();
@@ -82,8 +82,8 @@ mod tests {
                 changed[index] = byte;
             }
             let given = header.len() + cluster.len();
-            if let Ok(made) = play(&header, &cluster.into(), at_ms) {
-                prop_assert!(made < 4096 + 64 * given, "{made} bytes of {given}");
+            if let Ok(output_bytes) = play(&header, &cluster.into(), at_ms) {
+                prop_assert!(output_bytes < 4096 + 64 * given, "{output_bytes} bytes of {given}");
             }
         }
     }

@@ -84,7 +84,7 @@ struct Fragment {
 }
 
 /// Splits a file as PutMedia splits a camera's stream.
-fn take_in(file: &Path) -> (Bytes, Vec<Fragment>) {
+fn ingest(file: &Path) -> (Bytes, Vec<Fragment>) {
     let mut splitter = Splitter::new(50 << 20);
     let mut pieces = Vec::new();
     for chunk in std::fs::read(file).expect("the stream").chunks(1400) {
@@ -158,7 +158,7 @@ fn check(name: &str, inputs: &[&str], codecs: &str) {
         "{name}: the source is whole"
     );
 
-    let (header, fragments) = take_in(&source);
+    let (header, fragments) = ingest(&source);
     assert_eq!(fragments.len(), 4, "{name}");
     let same = |written: &str, content: &[Bytes]| {
         let written = directory.join(written);
@@ -181,7 +181,8 @@ fn check(name: &str, inputs: &[&str], codecs: &str) {
         &fragments.iter().flat_map(chunk).collect::<Vec<_>>(),
     );
 
-    let described = Codecs::of(&Header::parse(&header).expect("a header")).expect("known codecs");
+    let described =
+        Codecs::from_header(&Header::parse(&header).expect("a header")).expect("known codecs");
     assert_eq!(
         (described.names().as_str(), described.picture()),
         (codecs, Some((320, 240)))
@@ -207,15 +208,18 @@ fn check(name: &str, inputs: &[&str], codecs: &str) {
         .iter()
         .flat_map(|fragment| clip.data(&fragment.frames));
     let clip = same("clip.mp4", &[vec![clip.head()], data.collect()].concat());
-    let lasts = [
+    let duration = [
         "-show_entries",
         "format=duration",
         "-of",
         "csv=p=0",
         clip.to_str().expect("a path"),
     ];
-    let lasts: f64 = ffmpeg("ffprobe", &lasts).trim().parse().expect("seconds");
-    assert!((3.98..4.08).contains(&lasts), "{name}: {lasts} s");
+    let duration: f64 = ffmpeg("ffprobe", &duration)
+        .trim()
+        .parse()
+        .expect("seconds");
+    assert!((3.98..4.08).contains(&duration), "{name}: {duration} s");
 }
 
 #[test]

@@ -91,13 +91,13 @@ fn main() -> io::Result<()> {
 /// Builds an index with `per_group` subscriptions in each group.
 fn filled(
     count: u32,
-    of_a_group: u32,
+    per_group: u32,
     scope: FilterScope,
     policy: fn(u32) -> String,
 ) -> FilterIndex<u64> {
     let mut index = FilterIndex::new();
     for number in 0..count {
-        if let Ok(policy) = FilterPolicy::parse(&policy(number / of_a_group), scope) {
+        if let Ok(policy) = FilterPolicy::parse(&policy(number / per_group), scope) {
             index.insert(u64::from(number), policy);
         }
     }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use ciborium::tag::Required;
-use levada_wire::protocol::xml::{Moment, XmlWriter};
+use levada_wire::protocol::xml::{XmlTimestamp, XmlWriter};
 use levada_wire::{Encoded, Protocol};
 use serde::{Serialize, Serializer};
 
@@ -134,7 +134,7 @@ fn text(value: &Value) -> Cow<'_, str> {
         Value::Double(f64::NEG_INFINITY) => "-Infinity".into(),
         Value::Double(number) => format!("{number:?}").into(),
         Value::Blob(bytes) => base64_simd::STANDARD.encode_to_string(bytes).into(),
-        Value::Timestamp(time) => Moment(time.as_millis()).to_string().into(),
+        Value::Timestamp(time) => XmlTimestamp(time.as_millis()).to_string().into(),
         Value::Null | Value::List(_) | Value::Map(_) | Value::Structure(_) => "".into(),
     }
 }

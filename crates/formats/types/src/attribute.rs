@@ -44,7 +44,7 @@ pub enum AttributeValue {
 /// The bytes are not an encoded value or item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("failed to decode a stored table item")]
-pub struct NotAnItem;
+pub struct ItemDecodeError;
 
 impl AttributeValue {
     /// The name of its type on the wire.
@@ -79,7 +79,7 @@ impl AttributeValue {
     }
 
     /// Whether it is nested at most [`NESTING_MAX`] levels deep.
-    pub fn is_shallow(&self) -> bool {
+    pub fn is_within_nesting_limit(&self) -> bool {
         self.fits(NESTING_MAX)
     }
 
@@ -100,10 +100,10 @@ impl AttributeValue {
     }
 
     /// Decodes what [`AttributeValue::encode`] returned.
-    pub fn decode(bytes: &[u8]) -> Result<Self, NotAnItem> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, ItemDecodeError> {
         let mut rest = bytes;
         let value = take_value(&mut rest, NESTING_MAX + 1)?;
-        rest.is_empty().then_some(value).ok_or(NotAnItem)
+        rest.is_empty().then_some(value).ok_or(ItemDecodeError)
     }
 }
 
@@ -122,10 +122,10 @@ pub fn encode_item(item: &Item) -> Bytes {
 }
 
 /// Decodes what [`encode_item`] returned.
-pub fn decode_item(bytes: &[u8]) -> Result<Item, NotAnItem> {
+pub fn decode_item(bytes: &[u8]) -> Result<Item, ItemDecodeError> {
     let mut rest = bytes;
     let item = take_map(&mut rest, NESTING_MAX + 1)?;
-    rest.is_empty().then_some(item).ok_or(NotAnItem)
+    rest.is_empty().then_some(item).ok_or(ItemDecodeError)
 }
 
 const TAG_S: u8 = 1;
@@ -206,58 +206,60 @@ fn put_value(out: &mut Vec<u8>, value: &AttributeValue) {
     }
 }
 
-fn take_byte(rest: &mut &[u8]) -> Result<u8, NotAnItem> {
-    rest.try_get_u8().map_err(|_| NotAnItem)
+fn take_byte(rest: &mut &[u8]) -> Result<u8, ItemDecodeError> {
+    rest.try_get_u8().map_err(|_| ItemDecodeError)
 }
 
 /// Reads a length or a count. Every element takes at least one byte, so a count above the remaining bytes is an error.
-fn take_length(rest: &mut &[u8]) -> Result<usize, NotAnItem> {
+fn take_length(rest: &mut &[u8]) -> Result<usize, ItemDecodeError> {
     let mut length = 0_usize;
     for shift in (0..35).step_by(7) {
         let byte = take_byte(rest)?;
         length |= usize::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return (length <= rest.len()).then_some(length).ok_or(NotAnItem);
+            return (length <= rest.len())
+                .then_some(length)
+                .ok_or(ItemDecodeError);
         }
     }
-    Err(NotAnItem)
+    Err(ItemDecodeError)
 }
 
-fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], NotAnItem> {
+fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], ItemDecodeError> {
     let length = take_length(rest)?;
-    let (head, tail) = rest.split_at_checked(length).ok_or(NotAnItem)?;
+    let (head, tail) = rest.split_at_checked(length).ok_or(ItemDecodeError)?;
     *rest = tail;
     Ok(head)
 }
 
-fn take_text(rest: &mut &[u8]) -> Result<String, NotAnItem> {
+fn take_text(rest: &mut &[u8]) -> Result<String, ItemDecodeError> {
     let bytes = take_bytes(rest)?;
     Ok(std::str::from_utf8(bytes)
-        .map_err(|_| NotAnItem)?
+        .map_err(|_| ItemDecodeError)?
         .to_owned())
 }
 
-fn take_number(rest: &mut &[u8]) -> Result<Number, NotAnItem> {
-    let text = std::str::from_utf8(take_bytes(rest)?).map_err(|_| NotAnItem)?;
-    text.parse().map_err(|_| NotAnItem)
+fn take_number(rest: &mut &[u8]) -> Result<Number, ItemDecodeError> {
+    let text = std::str::from_utf8(take_bytes(rest)?).map_err(|_| ItemDecodeError)?;
+    text.parse().map_err(|_| ItemDecodeError)
 }
 
 fn take_all<T, C: FromIterator<T>>(
     rest: &mut &[u8],
-    mut take: impl FnMut(&mut &[u8]) -> Result<T, NotAnItem>,
-) -> Result<C, NotAnItem> {
+    mut take: impl FnMut(&mut &[u8]) -> Result<T, ItemDecodeError>,
+) -> Result<C, ItemDecodeError> {
     let count = take_length(rest)?;
     (0..count).map(|_| take(rest)).collect()
 }
 
-fn take_map(rest: &mut &[u8], levels: usize) -> Result<Item, NotAnItem> {
+fn take_map(rest: &mut &[u8], levels: usize) -> Result<Item, ItemDecodeError> {
     take_all(rest, |rest| {
         Ok((take_text(rest)?, take_value(rest, levels)?))
     })
 }
 
-fn take_value(rest: &mut &[u8], levels: usize) -> Result<AttributeValue, NotAnItem> {
-    let below = levels.checked_sub(1).ok_or(NotAnItem)?;
+fn take_value(rest: &mut &[u8], levels: usize) -> Result<AttributeValue, ItemDecodeError> {
+    let below = levels.checked_sub(1).ok_or(ItemDecodeError)?;
     Ok(match take_byte(rest)? {
         TAG_S => AttributeValue::S(take_text(rest)?),
         TAG_N => AttributeValue::N(take_number(rest)?),
@@ -272,7 +274,7 @@ fn take_value(rest: &mut &[u8], levels: usize) -> Result<AttributeValue, NotAnIt
         })?),
         TAG_L => AttributeValue::L(take_all(rest, |rest| take_value(rest, below))?),
         TAG_M => AttributeValue::M(take_map(rest, below)?),
-        _ => return Err(NotAnItem),
+        _ => return Err(ItemDecodeError),
     })
 }
 
@@ -341,7 +343,10 @@ mod tests {
                 AttributeValue::L(vec![value])
             })
         };
-        assert!(nested(NESTING_MAX).is_shallow() && !nested(NESTING_MAX + 1).is_shallow());
+        assert!(
+            nested(NESTING_MAX).is_within_nesting_limit()
+                && !nested(NESTING_MAX + 1).is_within_nesting_limit()
+        );
         assert!(AttributeValue::decode(&nested(NESTING_MAX).encode()).is_ok());
         assert!(AttributeValue::decode(&nested(NESTING_MAX + 9).encode()).is_err());
     }
@@ -354,7 +359,7 @@ mod tests {
             &[1, 0],
             &[0xff, 0xff, 0xff, 0x7f],
         ] {
-            assert_eq!(decode_item(bytes), Err(NotAnItem));
+            assert_eq!(decode_item(bytes), Err(ItemDecodeError));
         }
     }
 }

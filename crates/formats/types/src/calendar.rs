@@ -23,7 +23,7 @@ pub fn rfc3339_ms(text: &str) -> Option<i64> {
 }
 
 /// Returns the days from 1970-01-01 to a date, or `None` if the date is invalid.
-pub fn days_to(year: i64, month: i64, day: i64) -> Option<i64> {
+pub fn days_since_epoch(year: i64, month: i64, day: i64) -> Option<i64> {
     let (month, day) = (month.try_into().ok()?, day.try_into().ok()?);
     let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day)?;
     Some(date.to_epoch_days().into())
@@ -44,7 +44,7 @@ pub struct BasicTime(
 
 impl BasicTime {
     /// Truncates a timestamp to whole seconds.
-    pub fn of(time: Timestamp) -> Self {
+    pub fn from_timestamp(time: Timestamp) -> Self {
         Self(i64::try_from(time.as_secs()).unwrap_or(i64::MAX / DAY_SECS))
     }
 
@@ -61,7 +61,7 @@ impl BasicTime {
             let all = digits.iter().all(u8::is_ascii_digit);
             all.then(|| digits.iter().fold(0, add))
         };
-        let days = days_to(number(0, 4)?, number(4, 6)?, number(6, 8)?)?;
+        let days = days_since_epoch(number(0, 4)?, number(4, 6)?, number(6, 8)?)?;
         let (hour, minute, second) = (number(9, 11)?, number(11, 13)?, number(13, 15)?);
         let is_time = hour < 24 && minute < 60 && second < 61;
         is_time.then(|| Self(days * DAY_SECS + (hour * 60 + minute) * 60 + second))
@@ -88,8 +88,11 @@ mod tests {
 
     #[test]
     fn out_of_range_dates_are_rejected_or_clamped() {
-        assert_eq!(days_to(2_000, 2, 29).map(date_of), Some((2_000, 2, 29)));
-        assert_eq!(days_to(i64::MAX, 1, 1), None);
+        assert_eq!(
+            days_since_epoch(2_000, 2, 29).map(date_of),
+            Some((2_000, 2, 29))
+        );
+        assert_eq!(days_since_epoch(i64::MAX, 1, 1), None);
         assert!(date_of(i64::MIN).0 < 0 && date_of(i64::MAX).0 > 9_999);
     }
 

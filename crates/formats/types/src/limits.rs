@@ -88,7 +88,7 @@ pub const ON_DEMAND_SHARDS: u32 = 4;
 /// Maximum shard count of an on-demand stream: 200 MiB per second, which is AWS's default.
 pub const ON_DEMAND_SHARDS_MAX: u32 = 200;
 /// Days of daily write peaks that an on-demand stream retains to compute its shard count.
-pub const ON_DEMAND_MEMORY_DAYS: u64 = 30;
+pub const ON_DEMAND_HISTORY_DAYS: u64 = 30;
 /// `GetRecords` calls per shard and second, when AWS's limits are enforced.
 pub const SHARD_READS_PER_S: u32 = 5;
 /// Bytes that `GetRecords` can read per shard and second, when AWS's limits are enforced.

@@ -45,15 +45,15 @@ impl fmt::Display for AccountId {
 /// The text is not 12 digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("an account ID must have 12 digits")]
-pub struct NotAnAccountId;
+pub struct InvalidAccountId;
 
 impl FromStr for AccountId {
-    type Err = NotAnAccountId;
-    fn from_str(s: &str) -> Result<Self, NotAnAccountId> {
+    type Err = InvalidAccountId;
+    fn from_str(s: &str) -> Result<Self, InvalidAccountId> {
         if s.len() == 12 && s.bytes().all(|b| b.is_ascii_digit()) {
-            s.parse().map(Self).map_err(|_| NotAnAccountId)
+            s.parse().map(Self).map_err(|_| InvalidAccountId)
         } else {
-            Err(NotAnAccountId)
+            Err(InvalidAccountId)
         }
     }
 }

@@ -307,7 +307,7 @@ mod tests {
 
     #[test]
     fn numbers_are_formatted_in_plain_notation() {
-        for (written, told) in [
+        for (written, expected) in [
             ("0", "0"),
             ("-0.00", "0"),
             ("007", "7"),
@@ -318,7 +318,7 @@ mod tests {
             ("123456789.000123", "123456789.000123"),
             ("+1e+2", "100"),
         ] {
-            assert_eq!(n(written).to_string(), told, "{written}");
+            assert_eq!(n(written).to_string(), expected, "{written}");
         }
     }
 

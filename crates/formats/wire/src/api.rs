@@ -194,8 +194,9 @@ impl Api {
 
     /// Whether a prefix of `X-Amz-Target` names this API. Some SDKs omit the namespace.
     pub fn is_target(&self, prefix: &str) -> bool {
-        self.target_prefix
-            .is_some_and(|own| own == prefix || own.rsplit('.').next() == Some(prefix))
+        self.target_prefix.is_some_and(|target_prefix| {
+            target_prefix == prefix || target_prefix.rsplit('.').next() == Some(prefix)
+        })
     }
 
     /// The limit of an action's request body.

@@ -9,7 +9,7 @@ use crate::sqs::SqsError;
 
 /// An error that invalidates a whole batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BatchFault<'a> {
+pub enum BatchError<'a> {
     /// The batch has no entries.
     Empty,
     /// The batch has too many entries. Contains the count.
@@ -21,11 +21,11 @@ pub enum BatchFault<'a> {
 }
 
 /// Checks the number of the entries and their ids.
-pub fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(), BatchFault<'a>> {
+pub fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(), BatchError<'a>> {
     match ids.len() {
-        0 => return Err(BatchFault::Empty),
+        0 => return Err(BatchError::Empty),
         1..=BATCH_ENTRIES_MAX => {}
-        count => return Err(BatchFault::TooMany(count)),
+        count => return Err(BatchError::TooMany(count)),
     }
     let mut seen: Vec<&str> = Vec::with_capacity(BATCH_ENTRIES_MAX);
     for id in ids {
@@ -34,10 +34,10 @@ pub fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(), Batc
                 .bytes()
                 .all(|b| b.is_ascii_alphanumeric() || b == b'_' || b == b'-');
         if !ok {
-            return Err(BatchFault::InvalidId(id));
+            return Err(BatchError::InvalidId(id));
         }
         if seen.contains(&id) {
-            return Err(BatchFault::Repeated(id));
+            return Err(BatchError::Repeated(id));
         }
         seen.push(id);
     }

@@ -47,7 +47,7 @@ pub struct AwsError {
 }
 
 /// Advice for applications that also call services on other endpoints.
-const ADDRESS_BY_SERVICE: &str = "Set Levada's endpoint per service (AWS_ENDPOINT_URL_SQS, AWS_ENDPOINT_URL_SNS and so on), because AWS_ENDPOINT_URL applies to all services.";
+const PER_SERVICE_ENDPOINT_HINT: &str = "Set Levada's endpoint per service (AWS_ENDPOINT_URL_SQS, AWS_ENDPOINT_URL_SNS and so on), because AWS_ENDPOINT_URL applies to all services.";
 
 impl AwsError {
     /// Creates an error for which the caller is at fault.
@@ -90,7 +90,7 @@ impl AwsError {
     /// endpoint.
     pub fn unknown_service(name: &str) -> Self {
         Self {
-            message: format!("Levada does not serve {name}. {ADDRESS_BY_SERVICE}").into(),
+            message: format!("Levada does not serve {name}. {PER_SERVICE_ENDPOINT_HINT}").into(),
             ..Self::unknown_operation()
         }
     }
@@ -101,7 +101,7 @@ impl AwsError {
             "com.amazon.coral.service#UnknownOperationException",
             "NotImplemented",
             501,
-            format!("Levada does not serve S3 on this node, because an external object store is configured. To use built-in buckets instead, set s3.built_in = true. {ADDRESS_BY_SERVICE}").into(),
+            format!("Levada does not serve S3 on this node, because an external object store is configured. To use built-in buckets instead, set s3.built_in = true. {PER_SERVICE_ENDPOINT_HINT}").into(),
         )
     }
 

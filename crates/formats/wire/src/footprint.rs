@@ -31,8 +31,8 @@ impl Decoded {
         let (bytes, bytes_max) = match self {
             Self::Flat => return Ok(0),
             Self::CborTree => return Ok((body.len() * CBOR_EXPANSION).min(TREE_BYTES_MAX)),
-            Self::JsonTree => (Counts::of(body).tree_bytes(), TREE_BYTES_MAX),
-            Self::Attributes => (Counts::of(body).attribute_bytes(), ATTRIBUTE_BYTES_MAX),
+            Self::JsonTree => (Counts::scan(body).tree_bytes(), TREE_BYTES_MAX),
+            Self::Attributes => (Counts::scan(body).attribute_bytes(), ATTRIBUTE_BYTES_MAX),
         };
         if bytes > bytes_max {
             let message =

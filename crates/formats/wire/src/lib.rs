@@ -18,7 +18,7 @@ pub mod kinesis;
 pub mod lambda;
 pub mod message;
 pub mod model;
-pub mod printed;
+pub mod opaque_token;
 pub mod protocol;
 mod route;
 pub mod s3;

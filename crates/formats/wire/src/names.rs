@@ -1,7 +1,7 @@
 //! Enums whose variants are spelled as on the wire, and parsing of boolean attribute values.
 
 /// Parses `true` or `false` in any letter case, as AWS does. Python clients send `True`.
-pub fn yes_or_no(text: &str) -> Option<bool> {
+pub fn parse_bool(text: &str) -> Option<bool> {
     if text.eq_ignore_ascii_case("true") {
         Some(true)
     } else if text.eq_ignore_ascii_case("false") {

@@ -51,7 +51,7 @@ pub struct Route {
 
 impl Route {
     /// Routes a request by its head.
-    pub fn of(apis: &[&'static Api], head: &Parts) -> Self {
+    pub fn from_head(apis: &[&'static Api], head: &Parts) -> Self {
         if s3::is_request(head)
             && let Some(api) = scoped(apis, Some("s3"))
             && let Some(rest) = &api.rest_xml
@@ -62,7 +62,7 @@ impl Route {
                 action: (rest.action)(head).ok(),
             };
         }
-        if let Some(route) = Self::of_path(apis, head) {
+        if let Some(route) = Self::from_path(apis, head) {
             return route;
         }
         let Some((prefix, name)) = target(&head.headers) else {
@@ -81,7 +81,7 @@ impl Route {
         }
     }
 
-    fn of_path(apis: &[&'static Api], head: &Parts) -> Option<Self> {
+    fn from_path(apis: &[&'static Api], head: &Parts) -> Option<Self> {
         let path = Some(head.uri.path()).filter(|path| *path != "/")?;
         if let Some((prefix, name)) = rpc_target(path)
             && let Some(api) = find(apis, |api| api.has_rpc_cbor && api.is_target(prefix))
@@ -220,11 +220,13 @@ impl Route {
 
     /// The error for a request without a known action. It names the service if Levada lacks that altogether.
     fn unknown_action(&mut self, apis: &[&'static Api], head: &Parts, form: &Form) -> AwsError {
-        let own = |name| self.api.unknown_action.map(|error| error(name));
+        let service_error = |name| self.api.unknown_action.map(|error| error(name));
         let unsupported = || AwsError::unsupported_action(self.api.signing_name);
         let name = query_action(form);
         let error = match (self.protocol, name) {
-            (_, Some(name)) => own(name).unwrap_or_else(|| AwsError::invalid_action(name)),
+            (_, Some(name)) => {
+                service_error(name).unwrap_or_else(|| AwsError::invalid_action(name))
+            }
             (Protocol::Query | Protocol::QueryJson, _)
                 if head.method == Method::POST || (!form.is_empty() && head.uri.path() == "/") =>
             {
@@ -243,7 +245,7 @@ impl Route {
                 let target = rpc_target(head.uri.path()).or_else(|| target(&head.headers));
                 let (prefix, name) = target.unwrap_or_default();
                 return if self.api.is_target(prefix) {
-                    own(name).unwrap_or_else(unsupported)
+                    service_error(name).unwrap_or_else(unsupported)
                 } else if matches!(prefix, "AmazonSNS" | "") {
                     AwsError::unknown_operation()
                 } else if (prefix, name) == ECR_LOOKUP {
@@ -306,7 +308,7 @@ fn query_api(
     let scoped = scoped(apis, scope).filter(|api| api.query.is_some());
     let by_version = find(apis, |api| match (api.query, version, scoped) {
         (None | Some(Query::ByAction), ..) => false,
-        (Some(Query::ByVersion(own)), Some(version), _) => own == version,
+        (Some(Query::ByVersion(service_error)), Some(version), _) => service_error == version,
         (_, None, Some(scoped)) => scoped == api,
         // SQS and SNS both have AddPermission and RemovePermission.
         (_, None, None) => {

@@ -1,6 +1,6 @@
 //! AWS Signature Version 4: parses a request's credentials and scope, and verifies its signature.
 //!
-//! [`parse`] reads the `Authorization` header, or the query of a presigned URL. [`Signature::terms`] and
+//! [`parse`] reads the `Authorization` header, or the query of a presigned URL. [`Signature::check_params`] and
 //! [`Signature::verify`] validate the result.
 
 mod canonical;
@@ -16,7 +16,7 @@ use crate::error::AwsError;
 
 pub use canonical::Signed;
 pub use s3::ChunkVerifier;
-pub use verify::{SigningKey, Terms};
+pub use verify::{SigningKey, SigningParams};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 

@@ -56,7 +56,7 @@ impl Statements {
 
     /// If `Statement` is a single object, returns the policy with it wrapped in a list, as AWS does. Otherwise returns
     /// `None`.
-    pub fn listed(text: &str) -> Option<String> {
+    pub fn with_statement_list(text: &str) -> Option<String> {
         let document: Value = serde_json::from_str(text).ok()?;
         let is_alone = document.get("Statement")?.is_object();
         is_alone.then(|| Self::parse(text).map(Self::into_text))?

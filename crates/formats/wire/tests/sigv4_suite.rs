@@ -12,12 +12,12 @@ use serde_json::Value;
 /// The directory of the test cases in Cargo's copy of the crate.
 fn suite() -> PathBuf {
     let arguments = ["metadata", "--format-version=1", "--locked"];
-    let told = Command::new(env!("CARGO"))
+    let output = Command::new(env!("CARGO"))
         .args(arguments)
         .output()
         .unwrap();
-    let errors = String::from_utf8_lossy(&told.stderr);
-    let metadata: Value = serde_json::from_slice(&told.stdout).expect(&errors);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect(&errors);
     let mut packages = metadata["packages"].as_array().unwrap().iter();
     let package = packages.find(|package| package["name"] == "aws-sigv4");
     let manifest = package.unwrap()["manifest_path"].as_str().unwrap();
@@ -44,7 +44,7 @@ fn check(request: &str, context: &Value) -> Result<(), String> {
     let now = BasicTime::parse(&text("/timestamp").replace(['-', ':'], "")).unwrap();
     let checked = sigv4::parse(&uri, &headers).and_then(|signature| {
         let signature = signature.unwrap();
-        let terms = signature.terms(&uri, &headers, now)?;
+        let params = signature.check_params(&uri, &headers, now)?;
         let secret = text("/credentials/secret_access_key");
         let key = SigningKey::new(secret, &now.day(), text("/region"), text("/service"));
         let request = Signed {
@@ -54,7 +54,7 @@ fn check(request: &str, context: &Value) -> Result<(), String> {
             body: body.as_bytes(),
             is_streamed: false,
         };
-        signature.verify(&request, &terms, &key, [headers["host"].as_bytes()])
+        signature.verify(&request, &params, &key, [headers["host"].as_bytes()])
     });
     checked
         .map(drop)

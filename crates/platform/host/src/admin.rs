@@ -253,17 +253,17 @@ impl Request {
 }
 
 /// The message counts of each queue's partitions.
-pub type Holds = BTreeMap<QueueId, Vec<QueuePartition>>;
+pub type CountsByQueue = BTreeMap<QueueId, Vec<QueuePartition>>;
 
 /// Sums the message counts of a queue's partitions. `None` if one of them did not report its counts.
-pub fn whole(queue: QueueId, holds: &Holds) -> Option<PartitionStats> {
+pub fn total_counts(queue: QueueId, counts: &CountsByQueue) -> Option<PartitionStats> {
     let mut sum = PartitionStats::default();
-    for queue_partition in holds.get(&queue)? {
+    for queue_partition in counts.get(&queue)? {
         let queue_partition = queue_partition.stats?;
         sum.counts.ready += queue_partition.counts.ready;
         sum.counts.in_flight += queue_partition.counts.in_flight;
         sum.counts.delayed += queue_partition.counts.delayed;
-        sum.taken += queue_partition.taken;
+        sum.accepted += queue_partition.accepted;
         sum.oldest_age_ms = sum.oldest_age_ms.max(queue_partition.oldest_age_ms);
     }
     Some(sum)

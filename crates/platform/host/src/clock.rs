@@ -3,7 +3,7 @@
 use levada_types::calendar::utc;
 
 /// `Tue May 27 23:22:00 UTC 2014`.
-pub fn words(at_ms: u64) -> String {
+pub fn human_readable(at_ms: u64) -> String {
     format(at_ms, "%a %b %d %T UTC %Y")
 }
 
@@ -40,7 +40,7 @@ mod tests {
             (1_401_232_920, "Tue May 27 23:22:00 UTC 2014"),
             (1_735_689_599, "Tue Dec 31 23:59:59 UTC 2024"),
         ] {
-            assert_eq!(words(secs * 1_000), text);
+            assert_eq!(human_readable(secs * 1_000), text);
         }
         assert_eq!(iso(1_401_232_920_999), "2014-05-27T23:22:00Z");
         assert_eq!(iso_ms(1_401_232_920_042), "2014-05-27T23:22:00.042Z");

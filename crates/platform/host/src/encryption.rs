@@ -14,7 +14,7 @@ pub const NO_MASTER_KEY: &str = "Encryption at rest is unavailable because this 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encryption {
     /// They are stored and returned, but have no effect.
-    AsTold,
+    MetadataOnly,
     /// There is no master key. Encryption is reported as off, and cannot be enabled.
     Absent,
     /// There is a master key. The KMS key that the attributes name controls who can write and read.
@@ -23,7 +23,7 @@ pub enum Encryption {
 
 impl Encryption {
     /// Whether a response may report a resource as encrypted.
-    pub fn may_be_claimed(self) -> bool {
+    pub fn may_report_enabled(self) -> bool {
         self != Self::Absent
     }
 }

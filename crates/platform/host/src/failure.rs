@@ -76,7 +76,7 @@ impl From<IdentityError> for Failure {
             Kind::InvalidToken => IamErrorKind::InvalidIdentityToken,
             Kind::ExpiredToken => IamErrorKind::ExpiredToken,
             Kind::InvalidParameter => IamErrorKind::InvalidParameterValue,
-            Kind::NotYet => {
+            Kind::UpgradeInProgress => {
                 return AwsError {
                     message,
                     ..AwsError::service_unavailable()
@@ -96,7 +96,10 @@ impl From<RouteError> for Failure {
 
 impl Failure {
     /// Converts the error of a catalog update. `full` creates the service's error for a full catalog.
-    pub fn of_document(error: DocumentError<AwsError>, full: fn(String) -> AwsError) -> Self {
+    pub fn from_document_error(
+        error: DocumentError<AwsError>,
+        full: fn(String) -> AwsError,
+    ) -> Self {
         match error {
             DocumentError::Rejected(error) => error.into(),
             DocumentError::Route(error) => error.into(),

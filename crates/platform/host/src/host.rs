@@ -245,7 +245,7 @@ impl Host {
     ) -> Result<Encoded, Failure> {
         let apis: Vec<_> = self.services().map(|service| service.api()).collect();
         let (head, body) = request.into_parts();
-        let mut route = Route::of(&apis, &head);
+        let mut route = Route::from_head(&apis, &head);
         let request = route.read(&apis, &head, &body)?;
         let (request_id, budget) = (
             random::uuid().text(),
@@ -300,7 +300,7 @@ impl Host {
         match self.identity.mode() {
             AuthMode::Enforce if self.options.has_master_key => Encryption::Present,
             AuthMode::Enforce => Encryption::Absent,
-            AuthMode::Open | AuthMode::Report => Encryption::AsTold,
+            AuthMode::Open | AuthMode::Report => Encryption::MetadataOnly,
         }
     }
 

@@ -38,7 +38,7 @@ pub const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes of a response that are passed to an HTTP/2 connection at a time: one frame. The connection buffers them until
 /// the client reads them, even after the request has ended.
-pub const H2_PIECE_BYTES_MAX: usize = 16 * 1024;
+pub const H2_CHUNK_BYTES_MAX: usize = 16 * 1024;
 
 /// Bytes of address space that are reserved for a body before it arrives. Physical memory is used only as the buffer
 /// fills.

@@ -5,7 +5,7 @@ use rand::RngExt as _;
 
 /// A random UUID.
 pub fn uuid() -> Uuid {
-    Uuid::of(rand::rng().random())
+    Uuid::from_random_bytes(rand::rng().random())
 }
 
 /// A random number below `count`, or 0 if `count` is 0.

@@ -10,8 +10,8 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use levada_identity::Marks;
-use levada_wire::printed::unquoted;
+use levada_identity::MacKeys;
+use levada_wire::opaque_token::unquoted;
 use ring::hmac;
 
 use crate::host::Host;
@@ -45,12 +45,13 @@ pub struct TokenSigner {
 }
 
 impl TokenSigner {
-    fn new(now_ms: u64, cluster: u64, marks: Option<&Marks>) -> Self {
-        match marks {
+    fn new(now_ms: u64, cluster: u64, mac_keys: Option<&MacKeys>) -> Self {
+        match mac_keys {
             None => Self::from_cluster_id(cluster),
-            Some(marks) => Self {
-                key: marks.tokens.clone(),
-                old: (now_ms < marks.unmarked_until_ms).then(|| Self::from_cluster_id(cluster).key),
+            Some(mac_keys) => Self {
+                key: mac_keys.tokens.clone(),
+                old: (now_ms < mac_keys.accept_unsigned_until_ms)
+                    .then(|| Self::from_cluster_id(cluster).key),
             },
         }
     }
@@ -105,7 +106,7 @@ impl Fields<'_> {
 impl Host {
     /// The signer of this cluster's opaque tokens.
     pub fn token_signer(&self) -> TokenSigner {
-        let marks = self.identity().marks();
-        TokenSigner::new(self.now_ms(), self.broker().cluster(), marks.as_deref())
+        let mac_keys = self.identity().mac_keys();
+        TokenSigner::new(self.now_ms(), self.broker().cluster(), mac_keys.as_deref())
     }
 }

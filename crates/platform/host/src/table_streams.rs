@@ -36,7 +36,7 @@ pub struct Cause<'a> {
 
 impl<'a> Cause<'a> {
     /// The cause of a record of any stream.
-    pub fn of(record: &'a Record) -> Self {
+    pub fn from_record(record: &'a Record) -> Self {
         let (span, trace) = record
             .message_id
             .split_at_checked(SPAN_BYTES)
@@ -94,7 +94,7 @@ impl TableStream {
 
     /// The stream with this ID in the local catalog.
     pub fn with_id(broker: &Broker, id: u64) -> Option<Self> {
-        Self::new(broker.numbered_stream(id)?)
+        Self::new(broker.stream_by_id(id)?)
     }
 
     /// The streams of a region or of one table, including closed ones and those of Kinesis destinations. Those of a table are in

@@ -22,7 +22,7 @@ pub enum Holder {
 
 impl Holder {
     /// The name of this kind in error messages.
-    const fn word(self) -> &'static str {
+    const fn noun(self) -> &'static str {
         match self {
             Self::User => "user",
             Self::Group => "group",
@@ -221,7 +221,7 @@ impl Transaction<'_> {
             (None, None) => {
                 let message = format!(
                     "The {} with name {name} does not have a permissions boundary.",
-                    holder.word()
+                    holder.noun()
                 );
                 return Err(IdentityError::new(Kind::NoSuchEntity, message));
             }
@@ -269,5 +269,5 @@ impl Transaction<'_> {
 }
 
 fn no_inline(holder: Holder, policy: &str) -> IdentityError {
-    IdentityError::not_found(&format!("{} policy", holder.word()), policy)
+    IdentityError::not_found(&format!("{} policy", holder.noun()), policy)
 }

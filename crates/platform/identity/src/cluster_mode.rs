@@ -43,13 +43,13 @@ impl Mode {
     }
 
     /// The explicitly set mode. An unknown mode from a later version counts as `enforce`.
-    pub(crate) fn given(&self) -> Option<AuthMode> {
-        (self.mode != UNGIVEN).then(|| self.mode.parse().unwrap_or(AuthMode::Enforce))
+    pub(crate) fn explicit(&self) -> Option<AuthMode> {
+        (self.mode != UNSET).then(|| self.mode.parse().unwrap_or(AuthMode::Enforce))
     }
 
     /// Since when callers have been authenticated. `None` in `open` mode.
-    pub(crate) fn closed_since(&self) -> Option<u64> {
-        let mode = self.given().unwrap_or_default();
+    pub(crate) fn authenticating_since(&self) -> Option<u64> {
+        let mode = self.explicit().unwrap_or_default();
         (mode != AuthMode::Open).then_some(self.since_ms)
     }
 }
@@ -57,27 +57,27 @@ impl Mode {
 const MODE: &str = "mode";
 /// The stored value of a new cluster whose mode was not set. A cluster that predates auth modes has no row at all: its
 /// callers have no keys, and must not be locked out.
-const UNGIVEN: &str = "ungiven";
+const UNSET: &str = "ungiven";
 
 /// Returns the effective mode, and the value to store in the catalog if it must change.
-fn judge(
+fn resolve_mode(
     stored: Option<&Mode>,
     setting: ModeSetting,
     is_blank: bool,
-    held: Option<AuthMode>,
+    previous: Option<AuthMode>,
 ) -> (AuthMode, Option<&'static str>) {
-    if let Some(given) = stored.and_then(Mode::given) {
-        return (given, None);
+    if let Some(explicit) = stored.and_then(Mode::explicit) {
+        return (explicit, None);
     }
-    let mode = match (setting.said, setting.is_reachable) {
-        (Some(said), _) => said,
+    let mode = match (setting.configured, setting.is_reachable) {
+        (Some(configured), _) => configured,
         (None, false) => {
             let is_new = stored.is_none() && is_blank;
-            return (AuthMode::Open, is_new.then_some(UNGIVEN));
+            return (AuthMode::Open, is_new.then_some(UNSET));
         }
-        (None, true) => match held {
+        (None, true) => match previous {
             // A cluster retains the mode that it used during its upgrade.
-            Some(held) => held,
+            Some(previous) => previous,
             None if stored.is_some() || is_blank => AuthMode::Enforce,
             None => AuthMode::Report,
         },
@@ -88,9 +88,9 @@ fn judge(
 impl ModeSetting {
     /// The catalog values that give a new cluster its auth mode.
     pub fn initial_values(self) -> Vec<ValueWrite> {
-        let (_, word) = judge(None, self, true, None);
+        let (_, mode_name) = resolve_mode(None, self, true, None);
         let row = Mode {
-            mode: word.unwrap_or(UNGIVEN).to_owned(),
+            mode: mode_name.unwrap_or(UNSET).to_owned(),
             since_ms: 0,
         };
         vec![ValueWrite {
@@ -114,7 +114,7 @@ impl Identity {
                 // The catalog is current, but full or in an old format. A failed write does not affect the choice.
                 Err(IdentityError::Rejected { .. }) => {
                     let (mode, _) =
-                        self.read_here(AccountId::DEFAULT, now_ms, |t| self.choose_mode(t));
+                        self.read_local(AccountId::DEFAULT, now_ms, |t| self.choose_mode(t));
                     break (mode, false);
                 }
                 // The cluster has no majority yet.
@@ -128,12 +128,12 @@ impl Identity {
     fn choose_mode(&self, transaction: &Transaction<'_>) -> (AuthMode, Option<&'static str>) {
         // A cluster in a format without values predates auth modes, even if it is empty.
         let is_blank = self.broker.has_values() && self.broker.is_blank();
-        let held = self.settled.get().copied();
-        judge(
+        let previous = self.settled.get().copied();
+        resolve_mode(
             Mode::load(transaction).as_ref(),
             self.setting,
             is_blank,
-            held,
+            previous,
         )
     }
 
@@ -141,9 +141,9 @@ impl Identity {
     async fn store_mode(&self, now_ms: u64) -> Result<AuthMode, IdentityError> {
         self.change(AccountId::DEFAULT, now_ms, |transaction| {
             transaction.secret();
-            let (mode, word) = self.choose_mode(transaction);
-            if let Some(word) = word {
-                let mode = word.to_owned();
+            let (mode, mode_name) = self.choose_mode(transaction);
+            if let Some(mode_name) = mode_name {
+                let mode = mode_name.to_owned();
                 let since_ms = now_ms;
                 transaction.put(MODE, &Mode { mode, since_ms });
             }
@@ -166,13 +166,13 @@ impl Identity {
 
     /// The effective auth mode.
     pub fn mode(&self) -> AuthMode {
-        let held = || self.settled.get().copied();
-        let given = self.mode_of_cluster().or_else(held);
-        given.unwrap_or_else(|| self.setting.assumed())
+        let previous = || self.settled.get().copied();
+        let explicit = self.stored_mode().or_else(previous);
+        explicit.unwrap_or_else(|| self.setting.assumed())
     }
 
     /// The mode that is stored in the catalog, if one was set.
-    pub fn mode_of_cluster(&self) -> Option<AuthMode> {
+    pub fn stored_mode(&self) -> Option<AuthMode> {
         self.cache().mode
     }
 
@@ -198,19 +198,22 @@ mod tests {
     use super::*;
     use AuthMode::{Enforce, Open, Report};
 
-    fn judged(
-        word: Option<&str>,
-        said: Option<AuthMode>,
+    fn resolve(
+        mode_name: Option<&str>,
+        configured: Option<AuthMode>,
         is_reachable: bool,
         is_blank: bool,
     ) -> (AuthMode, Option<&'static str>) {
-        let stored = word.map(|word| Mode {
-            mode: word.to_owned(),
+        let stored = mode_name.map(|mode_name| Mode {
+            mode: mode_name.to_owned(),
             since_ms: 0,
         });
-        judge(
+        resolve_mode(
             stored.as_ref(),
-            ModeSetting { said, is_reachable },
+            ModeSetting {
+                configured,
+                is_reachable,
+            },
             is_blank,
             None,
         )
@@ -234,47 +237,50 @@ mod tests {
             }
         }
         let mode = Mode::load(&Transaction::new(&Corrupt, AccountId::DEFAULT, 0));
-        assert_eq!(mode.unwrap().given(), Some(Enforce));
+        assert_eq!(mode.unwrap().explicit(), Some(Enforce));
     }
 
     #[test]
     fn new_cluster_defaults_to_open_only_if_unreachable_from_other_machines() {
-        assert_eq!(judged(None, None, false, true), (Open, Some("ungiven")));
-        assert_eq!(judged(None, None, true, true), (Enforce, Some("enforce")));
+        assert_eq!(resolve(None, None, false, true), (Open, Some("ungiven")));
+        assert_eq!(resolve(None, None, true, true), (Enforce, Some("enforce")));
         // The cluster started on loopback only, and later becomes reachable from other machines.
-        assert_eq!(judged(Some("ungiven"), None, false, false), (Open, None));
+        assert_eq!(resolve(Some("ungiven"), None, false, false), (Open, None));
         assert_eq!(
-            judged(Some("ungiven"), None, true, false),
+            resolve(Some("ungiven"), None, true, false),
             (Enforce, Some("enforce"))
         );
-        assert_eq!(judged(None, Some(Open), true, true), (Open, Some("open")));
+        assert_eq!(resolve(None, Some(Open), true, true), (Open, Some("open")));
     }
 
     #[test]
     fn cluster_that_predates_auth_modes_does_not_default_to_enforce() {
-        assert_eq!(judged(None, None, false, false), (Open, None));
-        assert_eq!(judged(None, None, true, false), (Report, Some("report")));
+        assert_eq!(resolve(None, None, false, false), (Open, None));
+        assert_eq!(resolve(None, None, true, false), (Report, Some("report")));
         let reachable = ModeSetting {
-            said: None,
+            configured: None,
             is_reachable: true,
         };
         assert_eq!(
-            judge(None, reachable, true, Some(Report)),
+            resolve_mode(None, reachable, true, Some(Report)),
             (Report, Some("report"))
         );
     }
 
     #[test]
     fn stored_mode_overrides_configured_mode() {
-        for (word, mode) in [
+        for (mode_name, mode) in [
             ("open", Open),
             ("report", Report),
             ("enforce", Enforce),
             ("stricter", Enforce),
         ] {
-            for said in [None, Some(Open), Some(Enforce)] {
+            for configured in [None, Some(Open), Some(Enforce)] {
                 for is_reachable in [false, true] {
-                    assert_eq!(judged(Some(word), said, is_reachable, false), (mode, None));
+                    assert_eq!(
+                        resolve(Some(mode_name), configured, is_reachable, false),
+                        (mode, None)
+                    );
                 }
             }
         }

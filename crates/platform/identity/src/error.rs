@@ -33,7 +33,7 @@ pub enum Kind {
     /// An identity provider's token has expired.
     ExpiredToken,
     /// The cluster is being upgraded, and some members do not support IAM entities yet.
-    NotYet,
+    UpgradeInProgress,
 }
 
 /// Why an IAM or STS operation failed.

@@ -18,7 +18,7 @@ use crate::limits::{CACHED_PRINCIPALS_BYTES_MAX, CACHED_PRINCIPALS_MAX, CHANGE_A
 use crate::mode::{AuthMode, ModeSetting};
 use crate::principal::{Actor, Principal};
 use crate::resolved_roles::ResolvedRole;
-use crate::secrets::Marks;
+use crate::secrets::MacKeys;
 use crate::transaction::{Transaction, Values};
 
 /// The timeout for catching up with the catalog's leader, for example after an unknown access key.
@@ -26,9 +26,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a node confirms that its local catalog is current, and how long it trusts that catalog without a
 /// confirmation. After that, a key's permissions may have been revoked.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(5);
-const TRUSTED_FOR: Duration = Duration::from_secs(30);
+const CATALOG_AGE_MAX: Duration = Duration::from_secs(30);
 /// Under `enforce`, how often a node renews its [`Lease`].
-const RENEW_EVERY: Duration = Duration::from_secs(1);
+const LEASE_RENEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A configured access key for the root of the default account.
 #[derive(Clone, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub(crate) struct Cache {
     /// The version of the catalog values that the cache was built from.
     version: u64,
     pub(crate) mode: Option<AuthMode>,
-    marks: Option<Arc<Marks>>,
+    mac_keys: Option<Arc<MacKeys>>,
     principals: HashMap<String, Arc<Principal>>,
     /// By account and name.
     roles: HashMap<(AccountId, String), Arc<ResolvedRole>>,
@@ -143,11 +143,11 @@ impl Identity {
         now_ms: u64,
     ) -> Result<Option<Arc<Principal>>, RouteError> {
         self.catch_up_coalesced().await?;
-        Ok(self.known(access_key, token, now_ms))
+        Ok(self.lookup_local(access_key, token, now_ms))
     }
 
     /// Resolves an access key in the local catalog. A temporary key needs its session token.
-    pub fn known(
+    pub fn lookup_local(
         &self,
         access_key: &str,
         token: Option<&str>,
@@ -203,7 +203,7 @@ impl Identity {
             }
             cache.version
         };
-        let role = Arc::new(self.read_here(account, 0, |account| account.resolve_role(name)));
+        let role = Arc::new(self.read_local(account, 0, |account| account.resolve_role(name)));
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         if cache.version == version {
             cache.reserve(name.len() + role.memory_bytes());
@@ -214,13 +214,13 @@ impl Identity {
 
     /// The current state of a principal that was looked up earlier. None if its key, user or role is inactive or deleted.
     pub fn refresh(&self, principal: &Principal, now_ms: u64) -> Option<Arc<Principal>> {
-        let current = self.known(&principal.access_key, principal.token.as_deref(), now_ms);
+        let current = self.lookup_local(&principal.access_key, principal.token.as_deref(), now_ms);
         current.filter(|current| current.secret == principal.secret)
     }
 
     /// The keys that sign receipt handles and tokens. `None` until the cluster has a secret.
-    pub fn marks(&self) -> Option<Arc<Marks>> {
-        self.cache().marks.clone()
+    pub fn mac_keys(&self) -> Option<Arc<MacKeys>> {
+        self.cache().mac_keys.clone()
     }
 
     /// The cache, which is rebuilt if a catalog value has changed.
@@ -239,14 +239,14 @@ impl Identity {
         let values = CatalogValues(&self.broker);
         let transaction = Transaction::new(&values, AccountId::DEFAULT, 0);
         let mode = Mode::load(&transaction);
-        let secret = transaction.known_secret();
-        let closed_since = mode.as_ref().and_then(Mode::closed_since);
+        let secret = transaction.find_secret();
+        let authenticating_since = mode.as_ref().and_then(Mode::authenticating_since);
         if cache.version != version {
             *cache = Cache {
                 version,
-                mode: mode.and_then(|mode| mode.given()),
-                marks: secret
-                    .and_then(|secret| secret.marks(closed_since))
+                mode: mode.and_then(|mode| mode.explicit()),
+                mac_keys: secret
+                    .and_then(|secret| secret.mac_keys(authenticating_since))
                     .map(Arc::new),
                 ..Cache::default()
             };
@@ -282,7 +282,7 @@ impl Identity {
     /// Whether this node has recently confirmed its catalog with the leader. If not, it may accept keys that have been
     /// revoked.
     pub fn is_current(&self) -> bool {
-        self.lease.catalog_age() < TRUSTED_FOR
+        self.lease.catalog_age() < CATALOG_AGE_MAX
     }
 
     /// Whether this node's catalog has every acknowledged revocation. Contacts the leader only if the node's lease has
@@ -310,7 +310,7 @@ impl Identity {
 
     /// Periodically confirms that the local catalog is current. Runs for the lifetime of the node.
     #[boxed]
-    pub async fn stay_current(&self) {
+    pub async fn run_catch_up_loop(&self) {
         loop {
             let started = Instant::now();
             if self.broker.catch_up_catalog().await.is_ok() {
@@ -318,7 +318,7 @@ impl Identity {
             }
             let is_enforced = self.mode() == AuthMode::Enforce;
             tokio::time::sleep(if is_enforced {
-                RENEW_EVERY
+                LEASE_RENEW_INTERVAL
             } else {
                 CATCH_UP_INTERVAL
             })
@@ -327,7 +327,7 @@ impl Identity {
     }
 
     /// Reads an account's identities from the local catalog, without contacting the leader.
-    pub fn read_here<T>(
+    pub fn read_local<T>(
         &self,
         account: AccountId,
         now_ms: u64,
@@ -390,7 +390,7 @@ impl Identity {
         }
         if !self.broker.has_values() {
             return Err(IdentityError::new(
-                Kind::NotYet,
+                Kind::UpgradeInProgress,
                 "The cluster is being upgraded. Users and policies cannot be changed until one hour after the last node is upgraded.",
             ));
         }

@@ -43,7 +43,7 @@ pub use keys::NewKey;
 pub use mode::{AuthMode, ModeSetting};
 pub use policies::{PolicyRef, PolicyScope};
 pub use principal::{Actor, Principal};
-pub use principals::{Bearer, HeldPolicy};
+pub use principals::{HeldPolicy, PrincipalPolicies};
 pub use providers::{WebSession, provider_arn};
 pub use resolved_roles::ResolvedRole;
 pub use roles::NewRole;
@@ -51,8 +51,10 @@ pub use rows::{
     AccessKey, AccountSettings, Grants, Group, InstanceProfile, PasswordPolicy, Policy,
     PolicyVersion, Provider, Role, Row, User,
 };
-pub use secrets::Marks;
+pub use secrets::MacKeys;
 pub use service_roles::service_role;
 pub use service_sessions::{STS_CONDITION_KEYS, ServiceSession};
-pub use sessions::{Session, SessionRequest, SessionToken, assume_unproved, unverified_token};
+pub use sessions::{
+    Session, SessionRequest, SessionToken, assume_role_unauthenticated, unverified_token,
+};
 pub use transaction::{Page, Paging, Transaction, Values};

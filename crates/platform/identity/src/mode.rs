@@ -40,7 +40,7 @@ impl fmt::Display for AuthMode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ModeSetting {
     /// The configured mode.
-    pub said: Option<AuthMode>,
+    pub configured: Option<AuthMode>,
     /// Whether other machines can reach the node. A cluster defaults to `open` only if they cannot.
     pub is_reachable: bool,
 }
@@ -49,8 +49,8 @@ impl ModeSetting {
     /// The mode that applies to operators until the cluster's mode is known, because a node without a majority must
     /// remain operable.
     pub fn assumed(self) -> AuthMode {
-        match (self.said, self.is_reachable) {
-            (Some(said), _) => said,
+        match (self.configured, self.is_reachable) {
+            (Some(configured), _) => configured,
             (None, true) => AuthMode::Enforce,
             (None, false) => AuthMode::Open,
         }
@@ -62,7 +62,7 @@ impl FromStr for AuthMode {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let text = text.trim();
-        let is_it = |mode: &Self| mode.as_str().eq_ignore_ascii_case(text);
-        Self::ALL.into_iter().find(is_it).ok_or(())
+        let is_match = |mode: &Self| mode.as_str().eq_ignore_ascii_case(text);
+        Self::ALL.into_iter().find(is_match).ok_or(())
     }
 }

@@ -39,7 +39,7 @@ impl PolicyRef {
         }
     }
 
-    fn of(account: AccountId, policy: &Policy) -> Self {
+    fn new(account: AccountId, policy: &Policy) -> Self {
         Self(format!("{account}:policy{}{}", policy.path, policy.name))
     }
 
@@ -55,11 +55,8 @@ impl PolicyRef {
 
     /// Its IAM path, such as `/` or `/team/`.
     pub fn path(&self) -> &str {
-        let behind = self
-            .0
-            .split_once(":policy")
-            .map_or("", |(_, behind)| behind);
-        behind.rfind('/').map_or("/", |end| &behind[..=end])
+        let rest = self.0.split_once(":policy").map_or("", |(_, rest)| rest);
+        rest.rfind('/').map_or("/", |end| &rest[..=end])
     }
 
     /// Whether it is an AWS managed policy.
@@ -110,12 +107,12 @@ impl Transaction<'_> {
             return builtin::policy(policy);
         }
         let row = self.find::<Policy>(policy.name())?;
-        (PolicyRef::of(self.account, &row) == *policy).then_some(row)
+        (PolicyRef::new(self.account, &row) == *policy).then_some(row)
     }
 
     /// The reference to one of this account's policies.
     pub fn ref_of(&self, policy: &Policy) -> PolicyRef {
-        PolicyRef::of(self.account, policy)
+        PolicyRef::new(self.account, policy)
     }
 
     /// Looks up a managed policy.

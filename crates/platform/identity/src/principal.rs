@@ -12,7 +12,7 @@ use ring::hmac;
 use crate::limits::{CACHED_ALLOWS_MAX, CACHED_SIGNING_KEYS_MAX};
 
 /// Prefixes the input of [`Principal::mac`], so that the result cannot be used as a request signature.
-const MARKED: &[u8] = b"marked by levada\n";
+const MAC_PREFIX: &[u8] = b"marked by levada\n";
 
 /// The kind of principal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -213,16 +213,16 @@ impl Principal {
     /// Whether `secret` is its secret access key, compared in constant time.
     pub fn has_secret(&self, secret: &str) -> bool {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-        let mark = hmac::sign(&key, MARKED);
+        let mark = hmac::sign(&key, MAC_PREFIX);
         let own = hmac::Key::new(hmac::HMAC_SHA256, self.secret.as_bytes());
-        hmac::verify(&own, MARKED, mark.as_ref()).is_ok()
+        hmac::verify(&own, MAC_PREFIX, mark.as_ref()).is_ok()
     }
 
     /// The HMAC of a text under this key's secret, by which the text can be authenticated later.
-    pub fn mark(&self, text: &str) -> [u8; 32] {
+    pub fn mac(&self, text: &str) -> [u8; 32] {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.secret.as_bytes());
         let mut context = hmac::Context::with_key(&key);
-        context.update(MARKED);
+        context.update(MAC_PREFIX);
         context.update(text.as_bytes());
         let mut mark = [0; 32];
         mark.copy_from_slice(context.sign().as_ref());

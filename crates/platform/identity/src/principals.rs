@@ -15,12 +15,12 @@ use crate::sessions::SessionToken;
 use crate::transaction::Transaction;
 
 /// The root's permissions, as the identity policy of sessions that the root issues.
-const EVERYTHING: &str =
+const ALLOW_ALL_POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 
 /// A principal without a key, with its policies listed by name.
 #[derive(Debug)]
-pub struct Bearer {
+pub struct PrincipalPolicies {
     /// The principal.
     pub principal: Principal,
     /// Its policies.
@@ -66,9 +66,9 @@ impl Transaction<'_> {
     ///
     /// # Errors
     /// No such principal exists.
-    pub fn bearer(&self, name: &str) -> Result<Bearer, IdentityError> {
+    pub fn principal_policies(&self, name: &str) -> Result<PrincipalPolicies, IdentityError> {
         if name == "root" {
-            return Ok(Bearer {
+            return Ok(PrincipalPolicies {
                 principal: Principal::new(self.account, Actor::Root, String::new()),
                 policies: Vec::new(),
             });
@@ -103,7 +103,7 @@ impl Transaction<'_> {
                 return Err(IdentityError::new(Kind::InvalidInput, message));
             }
         };
-        Ok(Bearer {
+        Ok(PrincipalPolicies {
             principal,
             policies,
         })
@@ -142,7 +142,8 @@ impl Transaction<'_> {
         let Some(user) = &key.user else {
             return Some(Principal::new(account, Actor::Root, key.secret));
         };
-        self.of_account(account).principal_of_user(user, key.secret)
+        self.for_account(account)
+            .principal_of_user(user, key.secret)
     }
 
     fn principal_of_user(&self, name: &str, secret: String) -> Option<Principal> {
@@ -164,7 +165,7 @@ impl Transaction<'_> {
     /// The principal of a temporary key. `None` if its user or role was deleted.
     pub(crate) fn principal_of_session(&self, token: &SessionToken) -> Option<Principal> {
         let account: AccountId = token.account.parse().ok()?;
-        let own = self.of_account(account);
+        let own = self.for_account(account);
         let secret = token.secret.clone();
         let mut principal = match (&token.role, &token.user) {
             (Some(role), _) => {
@@ -173,7 +174,7 @@ impl Transaction<'_> {
             }
             (None, Some(user)) if user.is_empty() => {
                 let mut principal = Principal::new(account, Actor::Root, secret);
-                principal.identity.push(parsed(EVERYTHING));
+                principal.identity.push(parsed(ALLOW_ALL_POLICY));
                 principal
             }
             (None, Some(user)) => {

@@ -217,7 +217,7 @@ impl Transaction<'_> {
         };
         let claims = web_tokens::read(token).map_err(to_error)?;
         let (account, name) = parse_role_arn(request.role_arn).ok_or_else(denied)?;
-        let of_account = self.of_account(account);
+        let of_account = self.for_account(account);
         let issuer = name_of(&claims.iss);
         let provider = of_account.find::<Provider>(issuer).ok_or_else(|| {
             invalid(format!(

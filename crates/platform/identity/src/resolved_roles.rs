@@ -121,7 +121,7 @@ impl Transaction<'_> {
 
     /// At the limit, evicts the oldest record, preferably of a role that had no `Deny`.
     fn evict_deleted_role(&mut self) {
-        let rows = self.below::<DeletedRole>("", DELETED_ROLES_MAX);
+        let rows = self.list_by_prefix::<DeletedRole>("", DELETED_ROLES_MAX);
         let is_full = rows.len() == DELETED_ROLES_MAX;
         let oldest = rows
             .into_iter()

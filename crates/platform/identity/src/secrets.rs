@@ -13,7 +13,7 @@ use crate::transaction::Transaction;
 const ROW_NAME: &str = "sessions";
 /// How long handles and tokens that were issued without the secret are still accepted: the longest time that a message
 /// can be in flight.
-const TAKEN_WITHOUT_MS: u64 = 12 * 3_600_000;
+const UNSIGNED_GRACE_MS: u64 = 12 * 3_600_000;
 
 /// The cluster's secret.
 #[derive(Default, Serialize, Deserialize)]
@@ -31,15 +31,15 @@ impl Row for ClusterSecret {
 
 /// The HMAC keys for handles and tokens that clients send back.
 #[derive(Clone, Debug)]
-pub struct Marks {
+pub struct MacKeys {
     /// For receipt handles of messages.
     pub receipts: hmac::Key,
     /// For stream tokens, such as shard iterators.
     pub tokens: hmac::Key,
     /// Whether new receipt handles are signed. Without authentication, a forged handle gains nothing.
-    pub are_given: bool,
+    pub is_signing_enabled: bool,
     /// Until when handles and tokens without these signatures are accepted, in milliseconds since the epoch.
-    pub unmarked_until_ms: u64,
+    pub accept_unsigned_until_ms: u64,
 }
 
 impl Transaction<'_> {
@@ -56,26 +56,26 @@ impl Transaction<'_> {
     }
 
     /// The cluster's secret, if it has one.
-    pub(crate) fn known_secret(&self) -> Option<ClusterSecret> {
+    pub(crate) fn find_secret(&self) -> Option<ClusterSecret> {
         self.find(ROW_NAME)
     }
 }
 
 impl ClusterSecret {
     /// Derives the HMAC keys. `authenticating_since` is when the cluster started to authenticate callers, if it does.
-    pub(crate) fn marks(&self, closed_since: Option<u64>) -> Option<Marks> {
+    pub(crate) fn mac_keys(&self, authenticating_since: Option<u64>) -> Option<MacKeys> {
         let secret = BASE64_STANDARD.decode(&self.key).ok()?;
         let secret = hmac::Key::new(hmac::HMAC_SHA256, &secret);
         let key = |purpose: &[u8]| {
             let own = hmac::sign(&secret, purpose);
             hmac::Key::new(hmac::HMAC_SHA256, own.as_ref())
         };
-        Some(Marks {
+        Some(MacKeys {
             receipts: key(b"levada receipt handles"),
             tokens: key(b"levada stream tokens"),
-            are_given: closed_since.is_some(),
-            unmarked_until_ms: closed_since.map_or(u64::MAX, |since| {
-                since.max(self.made_ms).saturating_add(TAKEN_WITHOUT_MS)
+            is_signing_enabled: authenticating_since.is_some(),
+            accept_unsigned_until_ms: authenticating_since.map_or(u64::MAX, |since| {
+                since.max(self.made_ms).saturating_add(UNSIGNED_GRACE_MS)
             }),
         })
     }

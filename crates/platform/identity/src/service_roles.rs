@@ -109,9 +109,9 @@ fn name_of(service: &str) -> String {
         || {
             let words = service.trim_end_matches(".amazonaws.com");
             let capital = |word: &str| {
-                let mut letters = word.chars();
-                let first = letters.next().map(|c| c.to_ascii_uppercase());
-                first.into_iter().chain(letters).collect::<String>()
+                let mut chars = word.chars();
+                let first = chars.next().map(|c| c.to_ascii_uppercase());
+                first.into_iter().chain(chars).collect::<String>()
             };
             words.split(['.', '-']).map(capital).collect()
         },

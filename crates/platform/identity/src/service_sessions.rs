@@ -92,7 +92,7 @@ impl Transaction<'_> {
             account.to_string(),
             source_arn.split(':').nth(3).unwrap_or_default(),
         );
-        let mut context = Context::of_service(
+        let mut context = Context::for_service(
             service,
             (&owner, region),
             (&owner, source_arn),

@@ -35,7 +35,7 @@ const SOURCE_IDENTITY: &str = "aws:SourceIdentity";
 
 /// The policy of a session without permissions. It allows only what every caller may do. A `Deny` would also override
 /// resource policies that name the session.
-const NOTHING: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:GetCallerIdentity","Resource":"*"}}"#;
+const EMPTY_SESSION_POLICY: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:GetCallerIdentity","Resource":"*"}}"#;
 
 /// The content of a session token.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ pub struct Session {
 impl Session {
     /// Credentials for when authentication is off. The access key selects the account: it is the 12-digit account ID,
     /// or a random key for the `default` account.
-    pub fn unproved(account: AccountId, default: AccountId, secs: u32, now_ms: u64) -> Self {
+    pub fn unauthenticated(account: AccountId, default: AccountId, secs: u32, now_ms: u64) -> Self {
         let access_key = if account == default {
             ids::temporary_key()
         } else {
@@ -113,7 +113,7 @@ pub fn unverified_token(account: AccountId, actor: &Actor) -> String {
 ///
 /// # Errors
 /// The ARN is not a role's.
-pub fn assume_unproved(
+pub fn assume_role_unauthenticated(
     request: SessionRequest<'_>,
     default: AccountId,
     now_ms: u64,
@@ -125,7 +125,7 @@ pub fn assume_unproved(
         ..Role::default()
     };
     let secs = request.secs.unwrap_or(SESSION_SECS_DEFAULT);
-    let session = Session::unproved(account, default, secs, now_ms);
+    let session = Session::unauthenticated(account, default, secs, now_ms);
     Ok((role, account, session))
 }
 
@@ -157,7 +157,7 @@ pub struct SessionRequest<'a> {
 
 impl Transaction<'_> {
     /// A transaction over the same values for another account.
-    pub fn of_account(&self, account: AccountId) -> Transaction<'_> {
+    pub fn for_account(&self, account: AccountId) -> Transaction<'_> {
         Transaction::new(self.values(), account, self.now_ms)
     }
 
@@ -190,7 +190,10 @@ impl Transaction<'_> {
         }
         let (account, name) = account_and_name(request.role_arn)?;
         // An unauthorized caller must not learn whether the role exists.
-        let role = self.of_account(account).role(&name).map_err(|_| denied())?;
+        let role = self
+            .for_account(account)
+            .role(&name)
+            .map_err(|_| denied())?;
         let names = [caller.arn(partition), caller.principal_arn(partition)];
         // The lookup ignores letter case and path, so policies are evaluated against the role's stored ARN.
         let arn = format!(
@@ -231,16 +234,16 @@ impl Transaction<'_> {
             Actor::Session { .. } => role.session_secs_max.min(CHAINED_SECS_MAX),
             _ => role.session_secs_max,
         };
-        let handed_on = |key: &String| {
-            let is_it = |transitive_key: &String| transitive_key.eq_ignore_ascii_case(key);
-            caller.transitive.iter().any(is_it)
+        let is_transitive = |key: &String| {
+            let is_match = |transitive_key: &String| transitive_key.eq_ignore_ascii_case(key);
+            caller.transitive.iter().any(is_match)
         };
         let named = request.tags.iter().map(|(key, _)| key);
-        if named.chain(request.transitive).any(handed_on) {
+        if named.chain(request.transitive).any(is_transitive) {
             let message = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
             return Err(IdentityError::new(Kind::InvalidParameter, message));
         }
-        let inherited = caller.tags.iter().filter(|(key, _)| handed_on(key));
+        let inherited = caller.tags.iter().filter(|(key, _)| is_transitive(key));
         let tags: Vec<_> = request.tags.iter().chain(inherited).cloned().collect();
         let transitive = [request.transitive, &caller.transitive].concat();
         let request = SessionRequest {
@@ -303,7 +306,7 @@ impl Transaction<'_> {
                 "SessionPolicySize",
             )?;
         }
-        let own = self.of_account(account);
+        let own = self.for_account(account);
         for arn in request.policy_arns {
             let mut policy = own.policy(arn)?;
             let version = policy.versions.remove(&policy.default_version);
@@ -348,7 +351,7 @@ impl Transaction<'_> {
         reject_temporary_key(caller, "GetFederationToken")?;
         let mut policies = self.session_policies(caller.account, request)?;
         if policies.is_empty() {
-            policies.push(NOTHING.to_owned());
+            policies.push(EMPTY_SESSION_POLICY.to_owned());
         }
         let user = match &caller.actor {
             Actor::User { name, .. } => name.clone(),
@@ -385,7 +388,7 @@ impl Transaction<'_> {
 
     /// Decrypts a session token. `None` unless this cluster issued it.
     pub(crate) fn decrypt_token(&self, token: &str) -> Option<SessionToken> {
-        decrypt(&self.known_secret()?, token)
+        decrypt(&self.find_secret()?, token)
     }
 }
 

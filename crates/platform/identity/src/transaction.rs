@@ -50,7 +50,7 @@ pub struct Page<T> {
 
 impl<T> Page<T> {
     /// A page of `items`, which are sorted by `key`. Without a limit it has all that follow the marker.
-    pub fn of_sorted(
+    pub fn from_sorted(
         items: impl IntoIterator<Item = T>,
         paging: Paging<'_>,
         key: impl Fn(&T) -> String,
@@ -72,7 +72,7 @@ impl<T> Page<T> {
     }
 
     /// A single page with all items.
-    pub(crate) fn whole(items: Vec<T>) -> Self {
+    pub(crate) fn single(items: Vec<T>) -> Self {
         Self {
             items,
             marker: None,
@@ -144,8 +144,8 @@ impl<'a> Transaction<'a> {
     /// Like [`Self::find`], but distinguishes an unreadable row from a missing one.
     pub(crate) fn try_find<T: Row>(&self, name: &str) -> Option<Result<T, RouteError>> {
         let name = self.value_name::<T>(name);
-        let is_it = |write: &&ValueWrite| write.kind == T::KIND && write.name == name;
-        let value = match self.writes.iter().find(is_it) {
+        let is_match = |write: &&ValueWrite| write.kind == T::KIND && write.name == name;
+        let value = match self.writes.iter().find(is_match) {
             Some(written) => written.value.clone(),
             None => {
                 let found = self.values.get(T::KIND, &name);
@@ -199,7 +199,7 @@ impl<'a> Transaction<'a> {
                 .values
                 .page(T::KIND, &prefix, after.as_deref(), PAGE_MAX);
             let Some((last, _)) = page.last() else {
-                return Page::whole(items);
+                return Page::single(items);
             };
             after = Some(last.clone());
             for (name, value) in page {
@@ -222,7 +222,11 @@ impl<'a> Transaction<'a> {
 impl Transaction<'_> {
     /// Up to `max` of the account's rows whose names start with `prefix`, ordered by name, without this transaction's
     /// writes. An unreadable row is logged, and returned as an error.
-    pub fn below<T: Row>(&self, prefix: &str, max: usize) -> Vec<Result<T, IdentityError>> {
+    pub fn list_by_prefix<T: Row>(
+        &self,
+        prefix: &str,
+        max: usize,
+    ) -> Vec<Result<T, IdentityError>> {
         let prefix = self.value_name::<T>(prefix);
         let values = self.values.page(T::KIND, &prefix, None, max);
         let read = |(name, value): (String, Bytes)| Ok(decode_row(T::KIND, &name, &value)?);
@@ -234,19 +238,19 @@ impl Transaction<'_> {
         &self,
         name_of: impl Fn(&T) -> &str,
         predicate: impl Fn(&T) -> bool,
-        shown: impl Fn(T) -> S,
+        convert: impl Fn(T) -> S,
     ) -> Vec<S> {
         let mut all = Vec::new();
-        let mut behind = None;
+        let mut last_name = None;
         loop {
             let paging = Paging {
-                marker: behind.as_deref(),
+                marker: last_name.as_deref(),
                 max: Some(PAGE_MAX),
             };
             let page = self.list(paging, &name_of, &predicate);
-            all.extend(page.items.into_iter().map(&shown));
-            behind = page.marker;
-            if behind.is_none() {
+            all.extend(page.items.into_iter().map(&convert));
+            last_name = page.marker;
+            if last_name.is_none() {
                 return all;
             }
         }
@@ -259,7 +263,7 @@ pub(crate) fn page_of<'n>(
     paging: Paging<'_>,
 ) -> Page<String> {
     let max = Some(paging.max());
-    Page::of_sorted(names.cloned(), Paging { max, ..paging }, String::clone)
+    Page::from_sorted(names.cloned(), Paging { max, ..paging }, String::clone)
 }
 
 #[cfg(test)]
@@ -285,7 +289,7 @@ mod tests {
     #[test]
     fn unreadable_row_is_reported() {
         let values = Contended(Cell::new(1));
-        let rows = Transaction::new(&values, AccountId::DEFAULT, 0).below::<Role>("", 1);
+        let rows = Transaction::new(&values, AccountId::DEFAULT, 0).list_by_prefix::<Role>("", 1);
         assert!(matches!(
             rows[..],
             [Err(IdentityError::Route(RouteError::Unreadable(_)))]

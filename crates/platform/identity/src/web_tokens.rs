@@ -13,7 +13,7 @@ use serde::Deserialize;
 /// The maximum number of a provider's keys. It normally has two during a rotation.
 const KEYS_MAX: usize = 32;
 /// How far a provider's clock may be ahead, in seconds.
-const CLOCK_SECS_MAX: u64 = 300;
+const CLOCK_SKEW_SECS_MAX: u64 = 300;
 
 /// A token's claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -144,7 +144,7 @@ pub(crate) fn verify(token: &str, key_set: &str, now_ms: u64) -> Result<(), Toke
         return Err(TokenError::Invalid);
     }
     let (claims, now) = (read(token)?, now_ms / 1_000);
-    if now >= claims.exp || claims.nbf > now + CLOCK_SECS_MAX {
+    if now >= claims.exp || claims.nbf > now + CLOCK_SKEW_SECS_MAX {
         return Err(TokenError::Expired);
     }
     Ok(())

@@ -34,8 +34,8 @@ impl Values for Map {
         max: usize,
     ) -> Vec<(String, Bytes)> {
         let map = self.0.borrow();
-        let of_kind = map.iter().filter(|((of, name), _)| {
-            of == kind
+        let of_kind = map.iter().filter(|((row_kind, name), _)| {
+            row_kind == kind
                 && name.starts_with(prefix)
                 && after.is_none_or(|after| name.as_str() > after)
         });
@@ -97,18 +97,18 @@ fn kind_of<T>(result: Result<T, IdentityError>) -> Option<Kind> {
 fn user_can_be_deleted_only_without_dependents() {
     let map = Map::default();
     let tags = [("team".to_owned(), "a".to_owned())];
-    map.change(|of| of.create_user("Ada", "/", None, &tags))
+    map.change(|tx| tx.create_user("Ada", "/", None, &tags))
         .unwrap();
     // Names are case-insensitive.
-    let again = map.change(|of| of.create_user("ada", "/", None, &[]));
+    let again = map.change(|tx| tx.create_user("ada", "/", None, &[]));
     assert_eq!(kind_of(again), Some(Kind::EntityAlreadyExists));
-    map.change(|of| of.create_group("dev", "/")).unwrap();
-    map.change(|of| of.add_to_group("dev", "Ada")).unwrap();
-    let key = map.change(|of| of.create_key(Some("Ada"))).unwrap();
-    map.change(|of| of.put_inline(Holder::User, "Ada", "send", SENDS))
+    map.change(|tx| tx.create_group("dev", "/")).unwrap();
+    map.change(|tx| tx.add_to_group("dev", "Ada")).unwrap();
+    let key = map.change(|tx| tx.create_key(Some("Ada"))).unwrap();
+    map.change(|tx| tx.put_inline(Holder::User, "Ada", "send", SENDS))
         .unwrap();
-    map.change(|of| {
-        of.attach(
+    map.change(|tx| {
+        tx.attach(
             Holder::User,
             "Ada",
             "arn:aws:iam::aws:policy/ReadOnlyAccess",
@@ -117,58 +117,58 @@ fn user_can_be_deleted_only_without_dependents() {
     .unwrap();
     let stays = || {
         assert_eq!(
-            kind_of(map.change(|of| of.delete_user("Ada"))),
+            kind_of(map.change(|tx| tx.delete_user("Ada"))),
             Some(Kind::DeleteConflict)
         )
     };
     stays();
-    map.change(|of| of.delete_key(Some("Ada"), &key.id))
+    map.change(|tx| tx.delete_key(Some("Ada"), &key.id))
         .unwrap();
     stays();
-    map.change(|of| of.remove_from_group("dev", "Ada")).unwrap();
+    map.change(|tx| tx.remove_from_group("dev", "Ada")).unwrap();
     stays();
-    map.change(|of| of.delete_inline(Holder::User, "Ada", "send"))
+    map.change(|tx| tx.delete_inline(Holder::User, "Ada", "send"))
         .unwrap();
     stays();
-    map.change(|of| {
-        of.detach(
+    map.change(|tx| {
+        tx.detach(
             Holder::User,
             "Ada",
             "arn:aws:iam::aws:policy/ReadOnlyAccess",
         )
     })
     .unwrap();
-    map.change(|of| of.delete_user("Ada")).unwrap();
-    map.change(|of| of.delete_group("dev")).unwrap();
+    map.change(|tx| tx.delete_user("Ada")).unwrap();
+    map.change(|tx| tx.delete_group("dev")).unwrap();
     assert!(map.0.borrow().is_empty(), "{:?}", map.0.borrow().keys());
 }
 
 #[test]
 fn renamed_user_retains_keys_and_groups() {
     let map = Map::default();
-    map.change(|of| of.create_user("ada", "/", None, &[]))
+    map.change(|tx| tx.create_user("ada", "/", None, &[]))
         .unwrap();
-    map.change(|of| of.create_group("dev", "/")).unwrap();
-    map.change(|of| of.add_to_group("dev", "ada")).unwrap();
-    let key = map.change(|of| of.create_key(Some("ada"))).unwrap();
-    map.change(|of| of.update_user("ada", Some("lovelace"), Some("/math/")))
+    map.change(|tx| tx.create_group("dev", "/")).unwrap();
+    map.change(|tx| tx.add_to_group("dev", "ada")).unwrap();
+    let key = map.change(|tx| tx.create_key(Some("ada"))).unwrap();
+    map.change(|tx| tx.update_user("ada", Some("lovelace"), Some("/math/")))
         .unwrap();
     assert_eq!(
-        kind_of(map.read(|of| of.user("ada"))),
+        kind_of(map.read(|tx| tx.user("ada"))),
         Some(Kind::NoSuchEntity)
     );
     assert_eq!(
-        map.read(|of| of.key(&key.id)).unwrap().user.as_deref(),
+        map.read(|tx| tx.key(&key.id)).unwrap().user.as_deref(),
         Some("lovelace")
     );
     let (_, users) = map
-        .read(|of| of.users_of_group("dev", Paging::default()))
+        .read(|tx| tx.users_of_group("dev", Paging::default()))
         .unwrap();
     assert_eq!(users.items[0].path, "/math/");
-    map.change(|of| of.update_group("dev", Some("ops"), None))
+    map.change(|tx| tx.update_group("dev", Some("ops"), None))
         .unwrap();
     let groups = map
-        .read(|of| of.groups_of_user("lovelace", Paging::default()))
+        .read(|tx| tx.groups_of_user("lovelace", Paging::default()))
         .unwrap();
     assert_eq!(groups.items[0].name, "ops");
 }
@@ -176,11 +176,11 @@ fn renamed_user_retains_keys_and_groups() {
 #[test]
 fn commit_fails_after_concurrent_change() {
     let map = Map::default();
-    map.change(|of| of.create_user("ada", "/", None, &[]))
+    map.change(|tx| tx.create_user("ada", "/", None, &[]))
         .unwrap();
     let mut first = Transaction::new(&map, AccountId::DEFAULT, 7);
     first.create_key(Some("ada")).unwrap();
-    map.change(|of| of.create_key(Some("ada"))).unwrap();
+    map.change(|tx| tx.create_key(Some("ada"))).unwrap();
     assert!(
         !map.write(first.into_writes()),
         "the other key would be lost"
@@ -190,17 +190,17 @@ fn commit_fails_after_concurrent_change() {
 #[test]
 fn transaction_reads_its_own_writes() {
     let map = Map::default();
-    let first = map.change(|of| of.create_key(None)).unwrap().id;
-    let second = map.change(|of| {
-        of.delete_key(None, &first)?;
-        of.create_key(None)
+    let first = map.change(|tx| tx.create_key(None)).unwrap().id;
+    let second = map.change(|tx| {
+        tx.delete_key(None, &first)?;
+        tx.create_key(None)
     });
     let second = second.unwrap().id;
-    let third = map.change(|of| {
-        of.delete_key(None, &second)?;
-        of.create_key(None)
+    let third = map.change(|tx| {
+        tx.delete_key(None, &second)?;
+        tx.create_key(None)
     });
-    let stored = map.read(|of| of.keys(None)).unwrap();
+    let stored = map.read(|tx| tx.keys(None)).unwrap();
     assert_eq!(stored.len(), 1);
     assert_eq!(stored[0].0, third.unwrap().id);
 }
@@ -208,47 +208,47 @@ fn transaction_reads_its_own_writes() {
 #[test]
 fn policy_usage_counts_and_limits_are_enforced() {
     let map = Map::default();
-    map.change(|of| of.create_user("ada", "/", None, &[]))
+    map.change(|tx| tx.create_user("ada", "/", None, &[]))
         .unwrap();
-    map.change(|of| of.create_policy("send", "/q/", SENDS, None, &[]))
+    map.change(|tx| tx.create_policy("send", "/q/", SENDS, None, &[]))
         .unwrap();
     let arn = "arn:aws:iam::000000000000:policy/q/send";
     for wrong in [
         "arn:aws:iam::000000000000:policy/send",
         "arn:aws:iam::aws:policy/None",
     ] {
-        let attached = map.change(|of| of.attach(Holder::User, "ada", wrong));
+        let attached = map.change(|tx| tx.attach(Holder::User, "ada", wrong));
         assert_eq!(kind_of(attached), Some(Kind::NoSuchEntity), "{wrong}");
     }
-    let broken = map.change(|of| of.attach(Holder::User, "ada", "no arn at all, but long"));
+    let broken = map.change(|tx| tx.attach(Holder::User, "ada", "no arn at all, but long"));
     assert_eq!(kind_of(broken), Some(Kind::Validation));
-    map.change(|of| of.attach(Holder::User, "ada", arn))
+    map.change(|tx| tx.attach(Holder::User, "ada", arn))
         .unwrap();
-    map.change(|of| of.attach(Holder::User, "ada", arn))
+    map.change(|tx| tx.attach(Holder::User, "ada", arn))
         .unwrap();
-    map.change(|of| of.set_boundary(Holder::User, "ada", Some(arn)))
+    map.change(|tx| tx.set_boundary(Holder::User, "ada", Some(arn)))
         .unwrap();
-    let row = map.read(|of| of.policy(arn)).unwrap();
+    let row = map.read(|tx| tx.policy(arn)).unwrap();
     assert_eq!((row.attachments, row.boundaries), (1, 1));
     for _ in 0..4 {
-        map.change(|of| of.create_version(arn, SENDS, true))
+        map.change(|tx| tx.create_version(arn, SENDS, true))
             .unwrap();
     }
     assert_eq!(
-        kind_of(map.change(|of| of.create_version(arn, SENDS, true))),
+        kind_of(map.change(|tx| tx.create_version(arn, SENDS, true))),
         Some(Kind::LimitExceeded)
     );
     assert_eq!(
-        kind_of(map.change(|of| of.delete_version(arn, "v5"))),
+        kind_of(map.change(|tx| tx.delete_version(arn, "v5"))),
         Some(Kind::DeleteConflict)
     );
-    map.change(|of| of.delete_version(arn, "v1")).unwrap();
+    map.change(|tx| tx.delete_version(arn, "v1")).unwrap();
     assert_eq!(
-        kind_of(map.read(|of| of.version(arn, "v1"))),
+        kind_of(map.read(|tx| tx.version(arn, "v1"))),
         Some(Kind::NoSuchEntity)
     );
-    let own = map.read(|of| {
-        of.policies(
+    let own = map.read(|tx| {
+        tx.policies(
             PolicyScope::Own,
             &|policy| policy.attachments > 0,
             Paging::default(),
@@ -260,7 +260,7 @@ fn policy_usage_counts_and_limits_are_enforced() {
 #[test]
 fn invalid_policy_documents_are_rejected() {
     let map = Map::default();
-    map.change(|of| of.create_user("ada", "/", None, &[]))
+    map.change(|tx| tx.create_user("ada", "/", None, &[]))
         .unwrap();
     for (document, words) in [
         ("{", "Syntax errors in policy."),
@@ -276,7 +276,7 @@ fn invalid_policy_documents_are_rejected() {
         (r#"{"principal": "*"}"#, "Syntax errors in policy."),
         (r#"{"Resources": "*"}"#, "Syntax errors in policy."),
     ] {
-        let put = map.change(|of| of.put_inline(Holder::User, "ada", "p", document));
+        let put = map.change(|tx| tx.put_inline(Holder::User, "ada", "p", document));
         assert_eq!(put.unwrap_err().to_string(), words);
     }
     let role = |trust| NewRole {
@@ -285,18 +285,18 @@ fn invalid_policy_documents_are_rejected() {
         trust,
         ..NewRole::default()
     };
-    let broken = map.change(|of| of.create_role(role("{")));
+    let broken = map.change(|tx| tx.create_role(role("{")));
     assert_eq!(
         broken.unwrap_err().to_string(),
         "This policy contains invalid Json"
     );
-    let made = map.change(|of| of.create_role(role(TRUST))).unwrap();
-    assert_eq!((made.session_secs_max, made.id.len()), (3_600, 21));
+    let created = map.change(|tx| tx.create_role(role(TRUST))).unwrap();
+    assert_eq!((created.session_secs_max, created.id.len()), (3_600, 21));
     let long = format!(
         r#"{{"Statement": {{"Effect": "Allow", "Action": "{}", "Resource": "*"}}}}"#,
         "a".repeat(2_048)
     );
-    let put = map.change(|of| of.put_inline(Holder::User, "ada", "p", &long));
+    let put = map.change(|tx| tx.put_inline(Holder::User, "ada", "p", &long));
     assert_eq!(kind_of(put), Some(Kind::LimitExceeded));
 }
 
@@ -304,18 +304,18 @@ fn invalid_policy_documents_are_rejected() {
 fn pagination_returns_every_user_once() {
     let map = Map::default();
     for n in 0..7 {
-        map.change(|of| of.create_user(&format!("u{n}"), "/", None, &[]))
+        map.change(|tx| tx.create_user(&format!("u{n}"), "/", None, &[]))
             .unwrap();
     }
     // The row that lists the root's keys must not appear as a user.
-    map.change(|of| of.create_key(None)).unwrap();
+    map.change(|tx| tx.create_key(None)).unwrap();
     let (mut names, mut marker) = (Vec::new(), None::<String>);
     loop {
         let paging = Paging {
             marker: marker.as_deref(),
             max: Some(3),
         };
-        let page = map.read(|of| of.users("/", paging));
+        let page = map.read(|tx| tx.users("/", paging));
         names.extend(page.items.into_iter().map(|user| user.name));
         marker = page.marker;
         if marker.is_none() {

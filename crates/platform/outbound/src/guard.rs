@@ -41,13 +41,13 @@ pub enum Allowed {
 /// The error for text that is neither a network nor a host name.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("`{0}` is not an IP address, a CIDR range such as 10.0.0.0/8, or a host name")]
-pub struct NotAllowed(String);
+pub struct ParseAllowedError(String);
 
 impl FromStr for Allowed {
-    type Err = NotAllowed;
+    type Err = ParseAllowedError;
 
-    fn from_str(text: &str) -> Result<Self, NotAllowed> {
-        let reject = || NotAllowed(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, ParseAllowedError> {
+        let reject = || ParseAllowedError(text.to_owned());
         if let Ok(address) = text.parse::<IpAddr>() {
             return Ok(Self::Network(address.into()));
         }
@@ -160,7 +160,7 @@ impl Guard {
         let mut admitted = Vec::new();
         let mut rejected = None;
         for address in found {
-            match self.judge(host, address, origin) {
+            match self.check_address(host, address, origin) {
                 Ok(()) if admitted.len() < ADDRESSES_MAX => admitted.push(address),
                 Ok(()) => {}
                 Err(why) => rejected = Some((address.ip(), why)),
@@ -178,7 +178,12 @@ impl Guard {
     }
 
     /// Checks that a connection to an address is allowed. The error is the category of the address.
-    pub fn judge(&self, host: &str, to: SocketAddr, origin: Origin) -> Result<(), &'static str> {
+    pub fn check_address(
+        &self,
+        host: &str,
+        to: SocketAddr,
+        origin: Origin,
+    ) -> Result<(), &'static str> {
         if origin == Origin::Operator {
             return Ok(());
         }
@@ -196,9 +201,9 @@ impl Guard {
                 .allow
                 .iter()
                 .any(|allowed| allowed.has_address(ip));
-            let is_laptop = self.settings.allow_loopback && ip.is_loopback();
-            if !is_listed && !is_laptop {
-                special(ip).map_or(Ok(()), Err)?;
+            let is_allowed_loopback = self.settings.allow_loopback && ip.is_loopback();
+            if !is_listed && !is_allowed_loopback {
+                special_purpose(ip).map_or(Ok(()), Err)?;
             }
         }
         Ok(())
@@ -251,7 +256,7 @@ fn forms(ip: IpAddr) -> Vec<IpAddr> {
 }
 
 /// The special purpose of an address, if it has one (IANA's registries of special-purpose addresses).
-fn special(ip: IpAddr) -> Option<&'static str> {
+fn special_purpose(ip: IpAddr) -> Option<&'static str> {
     match ip {
         IpAddr::V4(v4) => special_v4(v4),
         IpAddr::V6(v6) => special_v6(v6),
@@ -297,8 +302,8 @@ fn special_v6(ip: Ipv6Addr) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn judge(settings: GuardSettings, host: &str, to: &str) -> Result<(), &'static str> {
-        Guard::new(settings).judge(host, to.parse().unwrap(), Origin::User)
+    fn check_address(settings: GuardSettings, host: &str, to: &str) -> Result<(), &'static str> {
+        Guard::new(settings).check_address(host, to.parse().unwrap(), Origin::User)
     }
 
     #[test]
@@ -311,7 +316,11 @@ mod tests {
             "[64:ff9b::101:101]:443",
             "[2002:101:101::1]:80",
         ] {
-            assert_eq!(judge(GuardSettings::default(), "h", good), Ok(()), "{good}");
+            assert_eq!(
+                check_address(GuardSettings::default(), "h", good),
+                Ok(()),
+                "{good}"
+            );
         }
         for bad in [
             "0.0.0.0:80",
@@ -347,7 +356,10 @@ mod tests {
             "[64:ff9b:1::7f00:1]:80",
             "[2002:a9fe:a9fe::]:80",
         ] {
-            assert!(judge(GuardSettings::default(), "h", bad).is_err(), "{bad}");
+            assert!(
+                check_address(GuardSettings::default(), "h", bad).is_err(),
+                "{bad}"
+            );
         }
     }
 
@@ -358,10 +370,10 @@ mod tests {
             ..GuardSettings::default()
         };
         for good in ["127.0.0.1:80", "[::1]:80", "[::ffff:127.0.0.1]:80"] {
-            assert_eq!(judge(laptop(), "localhost", good), Ok(()), "{good}");
+            assert_eq!(check_address(laptop(), "localhost", good), Ok(()), "{good}");
         }
         for bad in ["0.0.0.0:80", "[::]:80", "10.0.0.1:80", "169.254.169.254:80"] {
-            assert!(judge(laptop(), "localhost", bad).is_err(), "{bad}");
+            assert!(check_address(laptop(), "localhost", bad).is_err(), "{bad}");
         }
     }
 
@@ -384,7 +396,11 @@ mod tests {
             ("hooks.internal", "172.16.0.1:80"),
             ("HOOKS.internal.", "172.16.0.1:80"),
         ] {
-            assert_eq!(judge(settings(), host, good), Ok(()), "{host} {good}");
+            assert_eq!(
+                check_address(settings(), host, good),
+                Ok(()),
+                "{host} {good}"
+            );
         }
         for (host, bad) in [
             ("a", "10.2.0.1:80"),
@@ -392,7 +408,10 @@ mod tests {
             ("x.hooks.internal", "172.16.0.1:80"),
             ("a", "[fc00::1]:80"),
         ] {
-            assert!(judge(settings(), host, bad).is_err(), "{host} {bad}");
+            assert!(
+                check_address(settings(), host, bad).is_err(),
+                "{host} {bad}"
+            );
         }
         let all: Allowed = "0.0.0.0/0".parse().unwrap();
         assert!(all.has_address("10.0.0.1".parse().unwrap()));
@@ -418,19 +437,19 @@ mod tests {
             "[::ffff:203.0.113.7]:4566",
         ] {
             assert_eq!(
-                judge(settings(), "me", bad),
+                check_address(settings(), "me", bad),
                 Err("a port of this cluster"),
                 "{bad}"
             );
         }
-        assert_eq!(judge(settings(), "me", "127.0.0.1:4567"), Ok(()));
-        assert_eq!(judge(settings(), "me", "203.0.113.8:4566"), Ok(()));
+        assert_eq!(check_address(settings(), "me", "127.0.0.1:4567"), Ok(()));
+        assert_eq!(check_address(settings(), "me", "203.0.113.8:4566"), Ok(()));
         let guard = Guard::new(settings());
         let newcomer: SocketAddr = "203.0.113.8:4566".parse().unwrap();
         guard.set_members([newcomer.ip()].into());
-        assert!(guard.judge("me", newcomer, Origin::User).is_err());
+        assert!(guard.check_address("me", newcomer, Origin::User).is_err());
         guard.set_members(BTreeSet::new());
-        assert!(guard.judge("me", newcomer, Origin::User).is_ok());
+        assert!(guard.check_address("me", newcomer, Origin::User).is_ok());
     }
 
     #[tokio::test]

@@ -67,8 +67,8 @@ fn digest(
         // The `-sess` variants are rarely used.
         Some(_) => return None,
     };
-    let of_user = hash(&format!("{name}:{realm}:{password}"));
-    let of_request = hash(&format!("POST:{uri}"));
+    let user_hash = hash(&format!("{name}:{realm}:{password}"));
+    let request_hash = hash(&format!("POST:{uri}"));
     const COUNT: &str = "00000001";
     let qop = match get("qop") {
         None => None,
@@ -76,9 +76,9 @@ fn digest(
         Some(_) => return None,
     };
     let response = match qop {
-        None => hash(&format!("{of_user}:{nonce}:{of_request}")),
+        None => hash(&format!("{user_hash}:{nonce}:{request_hash}")),
         Some(qop) => hash(&format!(
-            "{of_user}:{nonce}:{COUNT}:{client_nonce}:{qop}:{of_request}"
+            "{user_hash}:{nonce}:{COUNT}:{client_nonce}:{qop}:{request_hash}"
         )),
     };
     let mut text = format!(

@@ -14,7 +14,7 @@ use crate::report::Report;
 use crate::sockets::{EndpointHealth, on_behalf_of};
 
 /// The error for a function that neither the cluster nor an external endpoint can run.
-pub const NO_FUNCTION_HERE: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
+pub const FUNCTION_NOT_FOUND: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
 
 /// One invocation of a function.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl Invocation {
     #[boxed]
     pub async fn send(&self, client: &Client, base: &Endpoint, health: EndpointHealth) -> Report {
         let Some(endpoint) = address(&self.function_arn, base) else {
-            return Report::never(None, NO_FUNCTION);
+            return Report::permanent_failure(None, INVALID_FUNCTION_ARN);
         };
         let called = client.call(self.request(&endpoint, "Event", health));
         on_behalf_of(self.account(), called)
@@ -44,7 +44,7 @@ impl Invocation {
     /// A description of the failed invocation or the function's error.
     #[boxed]
     pub async fn invoke_sync(&self, client: &Client, base: &Endpoint) -> Result<Bytes, String> {
-        let endpoint = address(&self.function_arn, base).ok_or(NO_FUNCTION)?;
+        let endpoint = address(&self.function_arn, base).ok_or(INVALID_FUNCTION_ARN)?;
         let request = self.request(&endpoint, "RequestResponse", EndpointHealth::Healthy);
         let called = client.call_within(request, FUNCTION_TIME_MAX, FUNCTION_RESPONSE_BYTES_MAX);
         let response = on_behalf_of(self.account(), called)
@@ -54,8 +54,8 @@ impl Invocation {
         if response.status.is_success() && !has_failed {
             return Ok(response.body);
         }
-        let said: String = response.text().chars().take(DETAIL_BYTES_MAX).collect();
-        Err(format!("{}: {said}", response.status))
+        let text: String = response.text().chars().take(DETAIL_BYTES_MAX).collect();
+        Err(format!("{}: {text}", response.status))
     }
 
     /// The function's owner, whose sockets an invocation uses.
@@ -83,7 +83,7 @@ impl Invocation {
             origin: Origin::Operator,
             health,
             version: Version::Http1,
-            party: None,
+            identity_key: None,
             method: Method::POST,
             headers,
             body: self.payload.clone(),
@@ -91,7 +91,7 @@ impl Invocation {
     }
 }
 
-const NO_FUNCTION: &str = "the endpoint is not the ARN of a function";
+const INVALID_FUNCTION_ARN: &str = "the endpoint is not the ARN of a function";
 
 /// Returns the function's `Invoke` URL.
 fn address(arn: &str, base: &Endpoint) -> Option<Endpoint> {

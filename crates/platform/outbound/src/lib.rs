@@ -7,10 +7,10 @@
 extern crate self as levada_outbound;
 
 mod client;
-mod fair;
+mod fair_semaphore;
 mod guard;
-pub mod handover;
 mod http_auth;
+pub mod in_doubt;
 mod lambda;
 pub mod limits;
 #[cfg(test)]
@@ -24,11 +24,11 @@ pub use self::client::{
     BadUrl, Call, CallError, CallResponse, Client, ClientSettings, ConnectError, Endpoint, Roots,
     TlsSettingsError, Transport, Version,
 };
-pub use self::fair::{FairPermit, FairSemaphore};
-pub use self::guard::{Allowed, Guard, GuardSettings, NoAddress, NotAllowed, Origin};
-pub use self::lambda::{Invocation, NO_FUNCTION_HERE};
+pub use self::fair_semaphore::{FairPermit, FairSemaphore};
+pub use self::guard::{Allowed, Guard, GuardSettings, NoAddress, Origin, ParseAllowedError};
+pub use self::lambda::{FUNCTION_NOT_FOUND, Invocation};
 pub use self::post::HttpPost;
-pub use self::report::{Fate, Report, Verdict};
+pub use self::report::{EndpointAction, Report, Verdict};
 pub use self::sockets::{EndpointHealth, NoSocket, Permit, Sockets, on_behalf_of};
 
 /// The outbound connections that a node's services share.

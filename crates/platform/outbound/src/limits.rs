@@ -9,12 +9,12 @@ pub const SOCKET_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Delay before the host's next address is tried in parallel (RFC 8305, section 5).
 pub const ADDRESS_HEAD_START: Duration = Duration::from_millis(250);
 /// Ping interval of an HTTP/2 connection, whether active or idle.
-pub const PING_EVERY: Duration = Duration::from_secs(60);
+pub const PING_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout of a ping. Pings usually close a dead connection before a request needs it.
 pub const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// If a pooled connection ends this soon after a request was written to it, the server had most likely closed it before
 /// the request arrived.
-pub const CROSSING_TIME_MAX: Duration = Duration::from_secs(1);
+pub const STALE_CONNECTION_WINDOW: Duration = Duration::from_secs(1);
 /// Maximum `Retry-After` that is honored: the longest delay that a delivery policy can have.
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 /// Maximum number of response bytes to read. The connection of a longer response is closed.

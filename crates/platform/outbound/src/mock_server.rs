@@ -26,7 +26,7 @@ use levada_outbound::{Guard, GuardSettings};
 
 /// A recorded request.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct RecordedRequest {
     /// The 1-based number of the request's connection.
     pub(crate) connection: usize,
     pub(crate) method: String,
@@ -35,7 +35,7 @@ pub(crate) struct Seen {
     pub(crate) body: Bytes,
 }
 
-impl Seen {
+impl RecordedRequest {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
@@ -68,45 +68,47 @@ impl Reply {
     }
 }
 
-pub(crate) struct StandIn {
+pub(crate) struct MockServer {
     pub(crate) address: SocketAddr,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    seen: Arc<Mutex<Vec<RecordedRequest>>>,
     connections: Arc<AtomicUsize>,
     _task: AbortOnDropHandle<()>,
 }
 
-type Handler = Arc<dyn Fn(&Seen) -> Reply + Send + Sync>;
+type Handler = Arc<dyn Fn(&RecordedRequest) -> Reply + Send + Sync>;
 
 /// The server's HTTP version.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Speaks {
+pub(crate) enum HttpVersion {
     Http1,
     Http2,
 }
 
-impl StandIn {
-    pub(crate) async fn plain(handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static) -> Self {
-        Self::start(Speaks::Http1, None, Arc::new(handler)).await
+impl MockServer {
+    pub(crate) async fn plain(
+        handler: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
+    ) -> Self {
+        Self::start(HttpVersion::Http1, None, Arc::new(handler)).await
     }
 
     /// HTTP/2 without TLS, and without negotiation.
     pub(crate) async fn plain_http2(
-        handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
     ) -> Self {
-        Self::start(Speaks::Http2, None, Arc::new(handler)).await
+        Self::start(HttpVersion::Http2, None, Arc::new(handler)).await
     }
 
     pub(crate) async fn tls(
-        speaks: Speaks,
+        version: HttpVersion,
         identity: &Identity,
         client_root: Option<&CertificateDer<'static>>,
-        handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
     ) -> Self {
-        let acceptor = identity.acceptor(speaks, client_root);
-        Self::start(speaks, Some(acceptor), Arc::new(handler)).await
+        let acceptor = identity.acceptor(version, client_root);
+        Self::start(version, Some(acceptor), Arc::new(handler)).await
     }
 
-    async fn start(speaks: Speaks, tls: Option<TlsAcceptor>, handler: Handler) -> Self {
+    async fn start(version: HttpVersion, tls: Option<TlsAcceptor>, handler: Handler) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let seen = Arc::new(Mutex::new(Vec::new()));
@@ -121,11 +123,11 @@ impl StandIn {
                     (Arc::clone(&handler), Arc::clone(&seen_too), tls.clone());
                 serving.spawn(async move {
                     match tls {
-                        None => serve(speaks, connection, stream, seen, handler).await,
+                        None => serve(version, connection, stream, seen, handler).await,
                         Some(tls) => {
                             // A client that does not trust the certificate disconnects here.
                             if let Ok(stream) = tls.accept(stream).await {
-                                serve(speaks, connection, stream, seen, handler).await;
+                                serve(version, connection, stream, seen, handler).await;
                             }
                         }
                     }
@@ -149,7 +151,7 @@ impl StandIn {
         format!("https://localhost:{}{path}", self.address.port())
     }
 
-    pub(crate) fn seen(&self) -> Vec<Seen> {
+    pub(crate) fn requests(&self) -> Vec<RecordedRequest> {
         self.seen.lock().unwrap().clone()
     }
 
@@ -159,10 +161,10 @@ impl StandIn {
 }
 
 async fn serve(
-    speaks: Speaks,
+    version: HttpVersion,
     connection: usize,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    seen: Arc<Mutex<Vec<RecordedRequest>>>,
     handler: Handler,
 ) {
     let service = service_fn(move |request| {
@@ -171,12 +173,12 @@ async fn serve(
     });
     let io = TokioIo::new(stream);
     // The result does not matter: clients may disconnect in any way.
-    match speaks {
-        Speaks::Http1 => {
+    match version {
+        HttpVersion::Http1 => {
             let builder = hyper::server::conn::http1::Builder::new();
             let _ = builder.serve_connection(io, service).await;
         }
-        Speaks::Http2 => {
+        HttpVersion::Http2 => {
             let builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
             let _ = builder.serve_connection(io, service).await;
         }
@@ -186,14 +188,14 @@ async fn serve(
 async fn respond(
     connection: usize,
     request: Request<Incoming>,
-    seen: &Mutex<Vec<Seen>>,
+    seen: &Mutex<Vec<RecordedRequest>>,
     handler: &Handler,
-) -> Response<Outflow> {
+) -> Response<MockBody> {
     let (parts, body) = request.into_parts();
     let Ok(body) = body.collect().await else {
-        return Response::new(Outflow::Whole(None));
+        return Response::new(MockBody::Whole(None));
     };
-    let request = Seen {
+    let request = RecordedRequest {
         connection,
         method: parts.method.to_string(),
         uri: parts.uri.to_string(),
@@ -203,10 +205,10 @@ async fn respond(
     seen.lock().unwrap().push(request.clone());
     match handler(&request) {
         Reply::Hang => std::future::pending().await,
-        Reply::Endless => Response::new(Outflow::Endless),
-        Reply::Stalled => Response::new(Outflow::Stalled(Some(Bytes::from_static(b"x")))),
+        Reply::Endless => Response::new(MockBody::Endless),
+        Reply::Stalled => Response::new(MockBody::Stalled(Some(Bytes::from_static(b"x")))),
         Reply::Whole(status, headers, body) => {
-            let mut response = Response::new(Outflow::Whole(Some(Bytes::from(body))));
+            let mut response = Response::new(MockBody::Whole(Some(Bytes::from(body))));
             *response.status_mut() = StatusCode::from_u16(status).unwrap();
             for (name, value) in headers {
                 response.headers_mut().append(name, value.parse().unwrap());
@@ -216,13 +218,13 @@ async fn respond(
     }
 }
 
-enum Outflow {
+enum MockBody {
     Whole(Option<Bytes>),
     Stalled(Option<Bytes>),
     Endless,
 }
 
-impl Body for Outflow {
+impl Body for MockBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -252,18 +254,18 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) fn new() -> Self {
-        let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+        let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         Self {
-            certificate: made.cert.der().clone(),
-            certificate_pem: made.cert.pem(),
-            key_pem: made.signing_key.serialize_pem(),
-            key: made.signing_key.serialize_der(),
+            certificate: generated.cert.der().clone(),
+            certificate_pem: generated.cert.pem(),
+            key_pem: generated.signing_key.serialize_pem(),
+            key: generated.signing_key.serialize_der(),
         }
     }
 
     pub(crate) fn acceptor(
         &self,
-        speaks: Speaks,
+        version: HttpVersion,
         client_root: Option<&CertificateDer<'static>>,
     ) -> TlsAcceptor {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -286,9 +288,9 @@ impl Identity {
         let mut config = builder
             .with_single_cert(vec![self.certificate.clone()], key)
             .unwrap();
-        config.alpn_protocols = match speaks {
-            Speaks::Http1 => vec![b"http/1.1".to_vec()],
-            Speaks::Http2 => vec![b"h2".to_vec()],
+        config.alpn_protocols = match version {
+            HttpVersion::Http1 => vec![b"http/1.1".to_vec()],
+            HttpVersion::Http2 => vec![b"h2".to_vec()],
         };
         TlsAcceptor::from(Arc::new(config))
     }
@@ -304,7 +306,7 @@ pub(crate) fn client(trusted: &[&Identity]) -> Client {
 }
 
 /// A client that may connect to loopback addresses and has a short timeout.
-pub(crate) fn hasty_client() -> Client {
+pub(crate) fn short_timeout_client() -> Client {
     let settings = GuardSettings {
         allow_loopback: true,
         ..GuardSettings::default()

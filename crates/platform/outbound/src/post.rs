@@ -41,7 +41,7 @@ impl HttpPost {
             origin: Origin::User,
             health,
             version: Version::Http1,
-            party: None,
+            identity_key: None,
             method: Method::POST,
             headers,
             body,

@@ -14,23 +14,23 @@ pub enum Verdict {
     /// A transient failure; the endpoint does not have the message. Retry according to the policy.
     Retry,
     /// The endpoint may have the message without having confirmed it. Retry, but not immediately.
-    Unsure,
+    InDoubt,
     /// A retry would fail in the same way, so give up immediately.
-    Never,
+    PermanentFailure,
     /// No attempt was made. Retry without counting an attempt.
     NotTried,
 }
 
 /// The update that a push platform's response requires for the platform endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Fate {
+pub enum EndpointAction {
     /// No update.
     #[default]
     Unchanged,
     /// Set its `Enabled` to false: the app was uninstalled.
     Disable,
     /// Set its `Token` to this one.
-    Replace(String),
+    ReplaceToken(String),
 }
 
 /// The result of one attempt.
@@ -39,7 +39,7 @@ pub struct Report {
     /// The outcome for the message.
     pub verdict: Verdict,
     /// The required update of the platform endpoint.
-    pub fate: Fate,
+    pub endpoint_action: EndpointAction,
     /// The HTTP or SMTP status code of the response.
     pub status: Option<u16>,
     /// The delay that the endpoint requested before the next call.
@@ -60,8 +60,8 @@ impl Report {
     }
 
     /// The attempt failed permanently.
-    pub fn never(status: Option<u16>, detail: impl fmt::Display) -> Self {
-        Self::new(Verdict::Never, status, detail)
+    pub fn permanent_failure(status: Option<u16>, detail: impl fmt::Display) -> Self {
+        Self::new(Verdict::PermanentFailure, status, detail)
     }
 
     /// There was no attempt.
@@ -71,8 +71,8 @@ impl Report {
 
     /// Sets the required update of the platform endpoint.
     #[must_use]
-    pub fn with_fate(mut self, fate: Fate) -> Self {
-        self.fate = fate;
+    pub fn with_endpoint_action(mut self, endpoint_action: EndpointAction) -> Self {
+        self.endpoint_action = endpoint_action;
         self
     }
 
@@ -87,10 +87,10 @@ impl Report {
     pub fn new(verdict: Verdict, status: Option<u16>, detail: impl fmt::Display) -> Self {
         Self {
             verdict,
-            fate: Fate::Unchanged,
+            endpoint_action: EndpointAction::Unchanged,
             status,
             wait: None,
-            detail: clipped(&without_passwords(&detail.to_string())),
+            detail: sanitize(&without_passwords(&detail.to_string())),
         }
     }
 }
@@ -117,7 +117,7 @@ fn without_passwords(text: &str) -> Cow<'_, str> {
 }
 
 /// Truncates a text, and replaces control characters with spaces to protect logs and terminals.
-fn clipped(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     let mut output = String::new();
     for c in text.chars() {
         let c = if c.is_control() { ' ' } else { c };
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn credentials_are_removed_from_urls() {
-        for (text, shown) in [
+        for (text, expected) in [
             ("no URL @ all", "no URL @ all"),
             ("to http://a:b@c/d@e: no", "to http://c/d@e: no"),
             ("http://x, https://u:p@[::1]:8", "http://x, https://[::1]:8"),
@@ -143,10 +143,10 @@ mod tests {
             ("a://://u@", "a://://"),
             ("ü://é:ß@ö", "ü://ö"),
         ] {
-            assert_eq!(Report::never(None, text).detail, shown);
+            assert_eq!(Report::permanent_failure(None, text).detail, expected);
         }
         let long = format!("http://{}:secret@host/", "u".repeat(DETAIL_BYTES_MAX));
-        assert_eq!(Report::never(None, long).detail, "http://host/");
+        assert_eq!(Report::permanent_failure(None, long).detail, "http://host/");
     }
 
     #[test]

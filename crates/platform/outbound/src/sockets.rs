@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use levada_types::{AccountId, boxed};
 use thiserror::Error;
 
-use crate::fair::{FairPermit, FairSemaphore};
+use crate::fair_semaphore::{FairPermit, FairSemaphore};
 use crate::limits::{SOCKET_WAIT_MAX, SOCKETS_FAILING_MAX, SOCKETS_MAX, SOCKETS_PER_HOST_MAX};
 
 tokio::task_local! {
@@ -71,9 +71,9 @@ impl Sockets {
                 EndpointHealth::Healthy => None,
                 EndpointHealth::Failing => Some(self.failing.acquire(account, 1).await),
             };
-            let of_host = self.of_host(host).acquire(account, 1).await;
+            let host_permit = self.host_semaphore(host).acquire(account, 1).await;
             Permit {
-                _permits: (failing, of_host, self.all.acquire(account, 1).await),
+                _permits: (failing, host_permit, self.all.acquire(account, 1).await),
             }
         });
         acquired.await.map_err(|_| NoSocket)
@@ -84,7 +84,7 @@ impl Sockets {
         self.all.held()
     }
 
-    fn of_host(&self, host: &str) -> FairSemaphore {
+    fn host_semaphore(&self, host: &str) -> FairSemaphore {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(semaphore) = hosts.get(host) {
             return semaphore.clone();

@@ -33,7 +33,7 @@ pub trait Routes: Send + Sync + 'static {
     const NAME: &'static str;
     /// Whether a successor starts while a stopped worker finishes its deliveries. Such workers also stop as soon as the
     /// node begins to shut down.
-    const HANDS_OVER: bool = false;
+    const OVERLAPS_SUCCESSOR: bool = false;
 
     /// The routes that the changed rows define.
     fn keys(&self, changes: &Changes) -> Vec<Self::Key>;
@@ -77,7 +77,7 @@ pub async fn reconcile<R: Routes>(broker: &Broker, routes: R) -> Infallible {
         let changes = tokio::select! {
             changes = feed.next(RESCAN_INTERVAL) => changes,
             () = reconciler.rescan.notified() => Changes::All,
-            () = broker.shutdown().started(), if R::HANDS_OVER && !is_stopping => {
+            () = broker.shutdown().started(), if R::OVERLAPS_SUCCESSOR && !is_stopping => {
                 is_stopping = true;
                 Changes::All
             }
@@ -125,7 +125,7 @@ impl<R: Routes> Reconciler<'_, R> {
 
     /// Starts, updates or stops one worker. Returns whether the route was loaded, which can take long.
     fn update(&mut self, key: &R::Key) -> bool {
-        let is_stopping = R::HANDS_OVER && self.broker.shutdown().has_started();
+        let is_stopping = R::OVERLAPS_SUCCESSOR && self.broker.shutdown().has_started();
         let known = self.index.dependencies.get(key);
         if let Some(watch) = self.workers.get(key) {
             if is_stopping {
@@ -139,7 +139,7 @@ impl<R: Routes> Reconciler<'_, R> {
                     self.index.insert(key, current);
                     return true;
                 }
-                None if R::HANDS_OVER => self.workers.detach(key),
+                None if R::OVERLAPS_SUCCESSOR => self.workers.detach(key),
                 None => return false,
             }
         } else if known.is_some_and(|known| known.are_current(self.broker)) {

@@ -36,7 +36,7 @@ pub struct Failures {
 
 impl Failures {
     /// Failed deliveries, the last of which ended with `error`.
-    pub fn of(count: u32, age: Duration, error: &DeliveryError) -> Self {
+    pub fn from_error(count: u32, age: Duration, error: &DeliveryError) -> Self {
         Self {
             count,
             age,
@@ -185,7 +185,7 @@ impl RetryPolicy {
             let age = since.elapsed();
             let Ok(delay) = self.next(Failures {
                 is_permanent: false,
-                ..Failures::of(count, age, error)
+                ..Failures::from_error(count, age, error)
             }) else {
                 break;
             };

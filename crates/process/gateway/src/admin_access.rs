@@ -21,14 +21,14 @@ use crate::admin_scope;
 use crate::front::Gateway;
 use crate::options::{AdminCallers, GatewayOptions};
 use levada_host::Caller;
-use levada_host::auth::secrets::is_same;
+use levada_host::auth::secrets::constant_time_eq;
 use levada_host::web::response::{self, HttpResponse};
 
 const PREFIX: &str = "/_levada/";
 const JSON: &str = "application/json";
 const OUTBOX: &str = "/_levada/outbox";
 /// Headers that show that a request came through a proxy or from a web page.
-const NOT_FROM_HERE: [HeaderName; 4] = [
+const PROXY_OR_BROWSER_HEADERS: [HeaderName; 4] = [
     HeaderName::from_static("x-real-ip"),
     header::FORWARDED,
     HeaderName::from_static("x-forwarded-for"),
@@ -38,7 +38,7 @@ const NOT_FROM_HERE: [HeaderName; 4] = [
 /// The header with the token that permits backups, and nothing else, from other machines.
 pub const BACKUP_TOKEN: HeaderName = HeaderName::from_static("x-levada-backup-token");
 /// The name prefix of backup operations.
-const OF_BACKUPS: &str = "backup/";
+const BACKUP_PREFIX: &str = "backup/";
 
 /// The header with the token from the node's data directory.
 pub const OPERATOR_TOKEN: HeaderName = HeaderName::from_static("x-levada-operator-token");
@@ -69,10 +69,10 @@ pub(crate) async fn operator(
         caller: None,
         body: body.clone(),
     };
-    let is_sent = |token: &str| is_in(token, &OPERATOR_TOKEN, &head.headers);
+    let is_sent = |token: &str| has_token(token, &OPERATOR_TOKEN, &head.headers);
     let backups = gateway.options.backup_token.as_ref();
-    let is_backup = name.starts_with(OF_BACKUPS)
-        && backups.is_some_and(|token| is_in(&token.0, &BACKUP_TOKEN, &head.headers));
+    let is_backup = name.starts_with(BACKUP_PREFIX)
+        && backups.is_some_and(|token| has_token(&token.0, &BACKUP_TOKEN, &head.headers));
     if is_backup || gateway.operator_token().is_some_and(is_sent) {
         return Ok(unrestricted());
     }
@@ -94,10 +94,11 @@ pub(crate) async fn operator(
         _ => return Ok(unrestricted()),
     }
     let claim = gateway.claim(head).await;
-    let proved = claim.and_then(|claim| claim.prove(gateway, head, Some(body), SIGNED_FOR));
-    let proved = proved.map_err(|error| must_prove(&error))?;
-    let principal = proved.ok_or_else(|| must_prove(&AwsError::missing_authentication_token()))?;
-    let caller = Caller::of(
+    let proved = claim.and_then(|claim| claim.prove(gateway, head, Some(body), SIGNING_NAME));
+    let proved = proved.map_err(|error| authentication_error(&error))?;
+    let principal =
+        proved.ok_or_else(|| authentication_error(&AwsError::missing_authentication_token()))?;
+    let caller = Caller::from_request(
         &head.uri,
         &head.headers,
         None,
@@ -105,7 +106,7 @@ pub(crate) async fn operator(
         is_tls,
         peer.ip(),
     );
-    let caller = caller.proved(principal, false);
+    let caller = caller.authenticated_as(principal, false);
     match admin_scope::authorize(gateway, &caller, name, body) {
         Ok(body) => Ok(Authorized {
             caller: Some(caller),
@@ -136,9 +137,9 @@ pub(crate) fn must_wait_for_mode(gateway: &Gateway, name: &str) -> bool {
 }
 
 /// The service name in the signatures of admin operations.
-const SIGNED_FOR: &str = "levada";
+const SIGNING_NAME: &str = "levada";
 
-fn must_prove(error: &AwsError) -> HttpResponse {
+fn authentication_error(error: &AwsError) -> HttpResponse {
     let why = error.message.lines().next().unwrap_or_default();
     response::json_error(
         StatusCode::FORBIDDEN,
@@ -149,20 +150,20 @@ fn must_prove(error: &AwsError) -> HttpResponse {
 }
 
 /// Whether `header` contains `token`. The comparison takes constant time.
-fn is_in(token: &str, header: &HeaderName, headers: &HeaderMap) -> bool {
+fn has_token(token: &str, header: &HeaderName, headers: &HeaderMap) -> bool {
     let sent = headers.get(header);
-    is_same(token, sent.map_or(&[][..], |value| value.as_bytes()))
+    constant_time_eq(token, sent.map_or(&[][..], |value| value.as_bytes()))
 }
 
 /// The addresses from which this operation is allowed. A valid backup token allows backups from any address.
-pub(crate) fn callers_of(
+pub(crate) fn allowed_callers(
     options: &GatewayOptions,
     name: &str,
     headers: &HeaderMap,
 ) -> AdminCallers {
     let token = options.backup_token.as_ref();
-    if name.starts_with(OF_BACKUPS)
-        && token.is_some_and(|token| is_in(&token.0, &BACKUP_TOKEN, headers))
+    if name.starts_with(BACKUP_PREFIX)
+        && token.is_some_and(|token| has_token(&token.0, &BACKUP_TOKEN, headers))
     {
         AdminCallers::All
     } else {
@@ -171,7 +172,7 @@ pub(crate) fn callers_of(
 }
 
 /// The operation that a path names.
-pub(crate) fn name_of(path: &str) -> Option<&str> {
+pub(crate) fn operation_name(path: &str) -> Option<&str> {
     path.strip_prefix(PREFIX)
 }
 
@@ -179,18 +180,18 @@ pub(crate) fn name_of(path: &str) -> Option<&str> {
 /// from the outbox. Returns `None` for other paths.
 pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
     if let Some(page) = gateway.page(head.uri.path()) {
-        return Some(match may_not_read(gateway, source, head).await {
+        return Some(match check_read_access(gateway, source, head).await {
             Some(rejection) => rejection,
             None => page,
         });
     }
-    let (name, question) = view_of(&head.uri)?;
+    let (name, query) = view_operation(&head.uri)?;
     Some(
-        match who_may_not(gateway.options.admin_callers, source.0, &head.headers) {
+        match check_source(gateway.options.admin_callers, source.0, &head.headers) {
             Some(rejection) => response::closing(rejection),
             None => match operator(gateway, source, head, &Bytes::new(), name).await {
                 Err(rejection) => rejection,
-                Ok(_) => to_http_response(gateway.operate(name, None, question).await),
+                Ok(_) => to_http_response(gateway.operate(name, None, query).await),
             },
         },
     )
@@ -198,11 +199,15 @@ pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Opt
 
 /// Returns an error response if the caller may not read metrics and status while authentication is enforced. Local
 /// callers always may; remote ones need the metrics token or a user's access key.
-async fn may_not_read(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
-    let is_here = who_may_not(AdminCallers::Loopback, source.0, &head.headers).is_none();
+async fn check_read_access(
+    gateway: &Gateway,
+    source: Source,
+    head: &Parts,
+) -> Option<HttpResponse> {
+    let is_here = check_source(AdminCallers::Loopback, source.0, &head.headers).is_none();
     let token = gateway.options.metrics_token.as_ref();
     let is_token = token.is_some_and(|token| {
-        is_in(
+        has_token(
             &format!("Bearer {}", token.0),
             &header::AUTHORIZATION,
             &head.headers,
@@ -224,9 +229,9 @@ pub(crate) fn to_http_response(response: AdminResponse) -> HttpResponse {
 }
 
 /// The operation that a GET stands for, and its body.
-fn view_of(uri: &Uri) -> Option<(&'static str, Bytes)> {
+fn view_operation(uri: &Uri) -> Option<(&'static str, Bytes)> {
     let behind = uri.path().strip_prefix(OUTBOX)?;
-    let (name, question) = match behind.strip_prefix('/') {
+    let (name, query) = match behind.strip_prefix('/') {
         Some(id) if !id.is_empty() => ("outbox/show", json!({ "id": id })),
         None if !behind.is_empty() => return None,
         _ => {
@@ -235,7 +240,7 @@ fn view_of(uri: &Uri) -> Option<(&'static str, Bytes)> {
             ("outbox/list", Value::Object(pairs.collect()))
         }
     };
-    Some((name, question.to_string().into()))
+    Some((name, query.to_string().into()))
 }
 
 /// Returns an error response if the request's source or content type does not permit admin operations.
@@ -247,7 +252,7 @@ pub(crate) fn check_access(
     let is_json = headers
         .get(header::CONTENT_TYPE)
         .is_some_and(|value| value.as_bytes().starts_with(JSON.as_bytes()));
-    who_may_not(callers, peer, headers).or_else(|| {
+    check_source(callers, peer, headers).or_else(|| {
         (!is_json).then(|| {
             response::json_error(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -258,7 +263,7 @@ pub(crate) fn check_access(
 }
 
 /// The same check without the content type, for requests that have no body.
-fn who_may_not(
+fn check_source(
     callers: AdminCallers,
     peer: SocketAddr,
     headers: &HeaderMap,
@@ -271,7 +276,10 @@ fn who_may_not(
                 "admin operations are accepted only from localhost; run the command on the node, or set admin.callers to \"all\" if only operators can reach this port",
             );
         }
-        if NOT_FROM_HERE.iter().any(|name| headers.contains_key(name)) {
+        if PROXY_OR_BROWSER_HEADERS
+            .iter()
+            .any(|name| headers.contains_key(name))
+        {
             return forbidden(
                 "admin requests from a proxy or a browser are not accepted; connect to the node directly",
             );
@@ -320,8 +328,8 @@ mod tests {
             403
         );
         assert_eq!(status(All, there, &[json, passed_on]), 200);
-        assert_eq!(name_of("/_levada/cluster/add"), Some("cluster/add"));
-        assert_eq!(name_of("/"), None);
+        assert_eq!(operation_name("/_levada/cluster/add"), Some("cluster/add"));
+        assert_eq!(operation_name("/"), None);
     }
 
     #[test]
@@ -343,7 +351,7 @@ mod tests {
             (None, "backup/begin", "", Loopback),
         ] {
             assert_eq!(
-                callers_of(&options(requested), name, &sent(token)),
+                allowed_callers(&options(requested), name, &sent(token)),
                 callers,
                 "{name} {token}"
             );
@@ -354,10 +362,10 @@ mod tests {
     #[test]
     fn outbox_urls_map_to_view_operations() {
         let view = |uri: &'static str| {
-            let (name, body) = view_of(&Uri::from_static(uri))?;
+            let (name, body) = view_operation(&Uri::from_static(uri))?;
             Some((name, String::from_utf8(body.to_vec()).unwrap()))
         };
-        let list = |question: &str| Some(("outbox/list", question.to_owned()));
+        let list = |query: &str| Some(("outbox/list", query.to_owned()));
         assert_eq!(view("/_levada/outbox"), list("{}"));
         assert_eq!(view("/_levada/outbox/"), list("{}"));
         let after = list(r#"{"after":"1/a"}"#);

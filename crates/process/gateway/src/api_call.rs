@@ -23,7 +23,7 @@ use tracing::error;
 
 use crate::audit::Pending;
 use crate::authentication::Claim;
-use crate::connection::{Connection, Terms};
+use crate::connection::{Connection, ConnectionInfo};
 use crate::front::Gateway;
 use crate::metrics::Outcome;
 use crate::quotas;
@@ -39,7 +39,7 @@ const READ_PREFIXES: [&str; 5] = ["Describe", "Get", "List", "Lookup", "Simulate
 pub(crate) struct Client<'a> {
     pub(crate) connection: &'a Connection,
     pub(crate) address: IpAddr,
-    pub(crate) terms: Terms,
+    pub(crate) info: ConnectionInfo,
     pub(crate) body_budget: RequestBudget<'a>,
     pub(crate) response_budget: RequestBudget<'a>,
 }
@@ -52,15 +52,15 @@ impl Client<'_> {
         head: &Parts,
         signature: Option<&Signature>,
     ) -> Caller {
-        Caller::of(
+        Caller::from_request(
             &head.uri,
             &head.headers,
             signature,
             &gateway.options.shared,
-            self.terms.is_tls,
+            self.info.is_tls,
             self.address,
         )
-        .at(self.terms.local)
+        .at(self.info.local)
     }
 }
 
@@ -88,7 +88,7 @@ pub(crate) async fn handle(
             }
         };
     let request = call.route.read(&gateway.apis, &head, &body.bytes);
-    if let (Ok(Claim::Early), Err(error)) = (&claim, &request) {
+    if let (Ok(Claim::BeforeStartup), Err(error)) = (&claim, &request) {
         return call.fail(error.clone().into()).await;
     }
     let caller = call.authenticate(client, &head, &body.bytes, claim);
@@ -201,7 +201,7 @@ impl<'a> Call<'a> {
     fn new(gateway: &'a Gateway, head: &Parts, budget: RequestBudget<'a>) -> Self {
         Self {
             gateway,
-            route: Route::of(&gateway.apis, head),
+            route: Route::from_head(&gateway.apis, head),
             id: random::uuid().text(),
             budget,
             started: Instant::now(),
@@ -253,7 +253,7 @@ impl<'a> Call<'a> {
             claim.prove(gateway, head, is_hashed.then_some(body), api.signing_name)
         }) {
             Ok(None) => Ok(caller),
-            Ok(Some(principal)) => Ok(caller.proved(principal, is_reported)),
+            Ok(Some(principal)) => Ok(caller.authenticated_as(principal, is_reported)),
             // A link needs no signature. The routed action decides, because a header or the path overrides the URL's `Action`.
             Err(error)
                 if api.links.contains(&action)
@@ -268,7 +268,7 @@ impl<'a> Call<'a> {
                     Ok(caller)
                 }
                 _ => {
-                    gateway.metrics().count_unproved();
+                    gateway.metrics().count_authentication_failure();
                     Err(error)
                 }
             },
@@ -337,7 +337,10 @@ impl<'a> Call<'a> {
 
     fn check_authorized(&self, caller: &Caller) -> Result<(), Failure> {
         let action = self.route.action_name();
-        if caller.proof().is_some_and(|proof| !proof.is_judged()) {
+        if caller
+            .proof()
+            .is_some_and(|proof| !proof.is_policy_evaluated())
+        {
             error!(request_id = %self.id, action, "internal error: the service handled a request without an authorization check");
             return Err(AwsError::access_denied("").into());
         }
@@ -395,9 +398,9 @@ impl<'a> Call<'a> {
             .then(|| crc32fast::hash(&encoded.body));
         let mut response = response::encoded(encoded, &self.id);
         if let Some(crc32) = crc32 {
-            response = response::checked(response, crc32);
+            response = response::with_crc32(response, crc32);
         }
-        self.metered(response::holding(response, share))
+        self.metered(response::with_memory_share(response, share))
     }
 }
 
@@ -405,8 +408,8 @@ fn body_error(error: BodyError, bytes_max: usize) -> AwsError {
     match error {
         BodyError::TooLong => AwsError::request_entity_too_large(bytes_max),
         BodyError::TooSlow => AwsError::request_timeout(),
-        BodyError::CutOff => AwsError::serialization("The request body is incomplete."),
-        BodyError::TooMany => AwsError::throttling(),
+        BodyError::Incomplete => AwsError::serialization("The request body is incomplete."),
+        BodyError::MemoryExhausted => AwsError::throttling(),
     }
 }
 

@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use tracing::{error, info};
 
 use crate::options::GatewayOptions;
-use record::{Call, End, OPERATED, shortened};
+use record::{ADMIN_EVENT_SOURCE, Call, End, shortened};
 
 /// Bytes that are buffered while the file cannot be written. Beyond this limit, denials are no longer recorded.
 const UNWRITTEN_BYTES_MAX: usize = 1024 * 1024;
@@ -184,12 +184,12 @@ impl Audit {
         claimed: Option<&Caller>,
         signature: Option<&Signature>,
         request_id: &UuidText,
-        by_hand: bool,
+        is_manual: bool,
     ) -> Pending {
         let action = route.action_name();
         let called = (route.api.signing_name, Cow::Borrowed(action));
         let is_change = route.api.is_audited(action)
-            || (by_hand && !READ_PREFIXES.iter().any(|verb| action.starts_with(verb)));
+            || (is_manual && !READ_PREFIXES.iter().any(|verb| action.starts_with(verb)));
         let mut call = Call {
             address: claimed.and_then(Caller::address),
             region: claimed.map(|caller| caller.region.clone()),
@@ -214,7 +214,7 @@ impl Audit {
     }
 
     /// Records an operation before it runs (`Ok`), or its denial (`Err`). Either variant of `operator` holds the caller, if known.
-    pub(crate) async fn operated(
+    pub(crate) async fn record_operation(
         self: &Arc<Self>,
         name: &str,
         of_service: Option<&AdminOperation>,
@@ -225,7 +225,7 @@ impl Audit {
         let request_id = random::uuid().text();
         let is_change = of_service.is_some_and(|operation| operation.is_change)
             || (name != BACKUP_FETCH && OPERATIONS.iter().any(|start| name.starts_with(start)));
-        let called = (OPERATED, Cow::Owned(shortened(name)));
+        let called = (ADMIN_EVENT_SOURCE, Cow::Owned(shortened(name)));
         let call = Call {
             address: Some(peer.to_canonical()),
             ..Call::new(called, is_change, head, body, None)

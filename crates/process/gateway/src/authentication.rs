@@ -11,7 +11,7 @@ use levada_identity::{AuthMode, Identity, Principal};
 use levada_types::Timestamp;
 use levada_types::calendar::BasicTime;
 use levada_wire::AwsError;
-use levada_wire::sigv4::{self, Signature, Signed, Terms};
+use levada_wire::sigv4::{self, Signature, Signed, SigningParams};
 
 use crate::front::Gateway;
 
@@ -19,9 +19,9 @@ use crate::front::Gateway;
 #[derive(Debug)]
 pub(crate) enum Claim {
     /// Authentication is off.
-    Taken,
+    Unchecked,
     /// The request arrived before the cluster's auth mode was known. It gets a 503, unless its action is unknown.
-    Early,
+    BeforeStartup,
     /// It names a key of this cluster.
     Named(Box<Named>),
     /// The request would be rejected if authentication were enforced.
@@ -32,7 +32,7 @@ pub(crate) enum Claim {
 #[derive(Debug)]
 pub(crate) struct Named {
     signature: Signature,
-    terms: Terms,
+    terms: SigningParams,
     principal: Arc<Principal>,
     /// A wrong signature is only reported.
     is_reported: bool,
@@ -50,13 +50,13 @@ impl Gateway {
             .filter(|identity| identity.is_settled());
         let Some(identity) = settled else {
             return match self.options.auth.assumed() {
-                AuthMode::Open => Ok(Claim::Early),
+                AuthMode::Open => Ok(Claim::BeforeStartup),
                 _ => Err(AwsError::service_unavailable()),
             };
         };
         let mode = identity.mode();
         if mode == AuthMode::Open {
-            return Ok(Claim::Taken);
+            return Ok(Claim::Unchecked);
         }
         if mode == AuthMode::Enforce && !identity.confirm_current().await {
             return Err(AwsError::service_unavailable());
@@ -78,8 +78,8 @@ impl Gateway {
         let Some(signature) = sigv4::parse(&head.uri, &head.headers)? else {
             return Err(AwsError::missing_authentication_token());
         };
-        let now = BasicTime::of(Timestamp::from_millis(now_ms));
-        let terms = signature.terms(&head.uri, &head.headers, now)?;
+        let now = BasicTime::from_timestamp(Timestamp::from_millis(now_ms));
+        let terms = signature.check_params(&head.uri, &head.headers, now)?;
         let (key, token) = (&signature.access_key, terms.token.as_deref());
         let principal = find_principal(identity, key, token, now_ms).await?;
         Ok(Claim::Named(Box::new(Named {
@@ -115,7 +115,7 @@ pub(crate) async fn find_principal(
     token: Option<&str>,
     now_ms: u64,
 ) -> Result<Arc<Principal>, AwsError> {
-    let found = match identity.known(key, token, now_ms) {
+    let found = match identity.lookup_local(key, token, now_ms) {
         Some(known) => Some(known),
         None => {
             let found = identity.lookup(key, token, now_ms).await;
@@ -134,7 +134,7 @@ impl Claim {
     pub(crate) fn signature(&self) -> Option<&Signature> {
         match self {
             Self::Named(named) => Some(&named.signature),
-            Self::Taken | Self::Early | Self::Reported(_) => None,
+            Self::Unchecked | Self::BeforeStartup | Self::Reported(_) => None,
         }
     }
 
@@ -143,7 +143,7 @@ impl Claim {
         match self {
             Self::Named(named) => named.is_reported,
             Self::Reported(_) => true,
-            Self::Taken | Self::Early => false,
+            Self::Unchecked | Self::BeforeStartup => false,
         }
     }
 
@@ -160,8 +160,8 @@ impl Claim {
         service: &str,
     ) -> Result<Option<Arc<Principal>>, AwsError> {
         match self {
-            Self::Taken => Ok(None),
-            Self::Early => Err(AwsError::service_unavailable()),
+            Self::Unchecked => Ok(None),
+            Self::BeforeStartup => Err(AwsError::service_unavailable()),
             Self::Reported(error) => Err(error),
             Self::Named(named) => named.prove(gateway, head, body, service).map(Some),
         }
@@ -182,7 +182,7 @@ impl Named {
             principal,
             ..
         } = self;
-        signature.is_for(service)?;
+        signature.check_service(service)?;
         let request = Signed {
             method: &head.method,
             uri: &head.uri,

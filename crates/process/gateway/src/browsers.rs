@@ -33,7 +33,7 @@ const ALLOW_PRIVATE_NETWORK: HeaderName =
     HeaderName::from_static("access-control-allow-private-network");
 
 /// The response headers that SDKs read, beyond those that browsers expose by default.
-const SHOWN: &str = "content-range, date, etag, smithy-protocol, x-amz-crc32, x-amz-request-id, x-amzn-query-error, x-amzn-requestid, x-amzn-trace-id";
+const EXPOSED_HEADERS: &str = "content-range, date, etag, smithy-protocol, x-amz-crc32, x-amz-request-id, x-amzn-query-error, x-amzn-requestid, x-amzn-trace-id";
 
 /// An allowed CORS origin: `https://app.example.com`, or `*` for all.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,19 +44,19 @@ pub struct Origin(String);
 #[error(
     "invalid origin: expected a scheme, a host and an optional port, such as https://app.example.com"
 )]
-pub struct NotAnOrigin;
+pub struct InvalidOrigin;
 
 impl FromStr for Origin {
-    type Err = NotAnOrigin;
+    type Err = InvalidOrigin;
 
     /// Normalizes as browsers do: lower case, no trailing slash and no default port.
-    fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
+    fn from_str(text: &str) -> Result<Self, InvalidOrigin> {
         let text = text.trim().to_ascii_lowercase();
         if text == "*" {
             return Ok(Self(text));
         }
         let text = text.strip_suffix('/').unwrap_or(&text);
-        let (scheme, rest) = text.split_once("://").ok_or(NotAnOrigin)?;
+        let (scheme, rest) = text.split_once("://").ok_or(InvalidOrigin)?;
         let own_port = match scheme {
             "http" => ":80",
             "https" => ":443",
@@ -65,7 +65,7 @@ impl FromStr for Origin {
         let rest = rest.strip_suffix(own_port).unwrap_or(rest);
         let is_clean = !rest.contains(|c: char| c.is_whitespace() || "/?#@,*".contains(c));
         if scheme.is_empty() || rest.is_empty() || !is_clean {
-            return Err(NotAnOrigin);
+            return Err(InvalidOrigin);
         }
         Ok(Self(format!("{scheme}://{rest}")))
     }
@@ -96,7 +96,7 @@ impl Browsers {
     }
 
     /// The request's origin, if it is one of the configured origins.
-    pub(crate) fn named(&self, headers: &HeaderMap) -> Option<HeaderValue> {
+    pub(crate) fn configured_origin(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         if self.origins.is_empty() {
             return None;
         }
@@ -109,14 +109,14 @@ impl Browsers {
     /// clients.
     pub(crate) fn rejection_reason(&self, head: &Parts, is_tls: bool) -> Option<String> {
         let headers = &head.headers;
-        if !is_browser(head) || self.named(headers).is_some() {
+        if !is_browser(head) || self.configured_origin(headers).is_some() {
             return None;
         }
-        self.judge(head, is_tls)
+        self.check_origin(head, is_tls)
     }
 
     #[cold]
-    fn judge(&self, head: &Parts, is_tls: bool) -> Option<String> {
+    fn check_origin(&self, head: &Parts, is_tls: bool) -> Option<String> {
         let text = |name: HeaderName| {
             let value = head.headers.get(name);
             value.map(|value| value.to_str().unwrap_or("").to_ascii_lowercase())
@@ -166,7 +166,7 @@ impl Browsers {
             return None;
         }
         let origin = head.headers.get(header::ORIGIN)?;
-        if self.named(&head.headers).is_none() {
+        if self.configured_origin(&head.headers).is_none() {
             let origin = String::from_utf8_lossy(origin.as_bytes());
             let why = format!(
                 "cross-origin requests from {origin} are not allowed; to allow them, add the origin to http.cors_origins\n"
@@ -223,18 +223,18 @@ pub(crate) fn is_own_page(head: &Parts, public_url: Option<&str>) -> bool {
 }
 
 /// Whether a reverse proxy reports that its client used TLS.
-pub(crate) fn came_by_tls(head: &Parts) -> bool {
+pub(crate) fn is_forwarded_https(head: &Parts) -> bool {
     let scheme = head.headers.get(FORWARDED_PROTO);
     scheme.is_some_and(|scheme| scheme.as_bytes().eq_ignore_ascii_case(b"https"))
 }
 
 /// Adds the CORS headers that let a page of `origin` read the response.
-pub(crate) fn show(response: &mut HttpResponse, origin: HeaderValue) {
+pub(crate) fn add_cors_headers(response: &mut HttpResponse, origin: HeaderValue) {
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(
         header::ACCESS_CONTROL_EXPOSE_HEADERS,
-        HeaderValue::from_static(SHOWN),
+        HeaderValue::from_static(EXPOSED_HEADERS),
     );
     headers.insert(header::VARY, HeaderValue::from_static("origin"));
 }
@@ -260,7 +260,7 @@ fn is_link(head: &Parts) -> bool {
 mod tests {
     use http::Request;
 
-    use levada_host::web::hostnames::may_be_told;
+    use levada_host::web::hostnames::is_safe_for_links;
 
     use super::*;
 
@@ -437,7 +437,7 @@ mod tests {
             "192.168.1.5:4566",
             "203.0.113.7:4566",
         ] {
-            assert!(may_be_told(ours, local), "{ours}");
+            assert!(is_safe_for_links(ours, local), "{ours}");
         }
         for strangers in [
             "",
@@ -448,7 +448,7 @@ mod tests {
             "localhost:80@evil.example",
             "localhost/evil.example",
         ] {
-            assert!(!may_be_told(strangers, local), "{strangers}");
+            assert!(!is_safe_for_links(strangers, local), "{strangers}");
         }
     }
 

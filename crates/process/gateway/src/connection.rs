@@ -16,7 +16,7 @@ use crate::limits::{
     CONNECTION_BODIES_BYTES_MAX, CONNECTION_RESPONSES_BYTES_MAX, FIRST_BYTE_SECS_MAX,
     HEAD_READ_SECS_MAX, IDLE_SECS_MAX, WRITE_STALL_SECS_MAX, connections_per_address,
 };
-use crate::slots::payer;
+use crate::slots::address_group;
 use levada_host::quotas::ConnectionPermit;
 use levada_host::web::memory::{Memory, RequestBudget, memory};
 
@@ -47,12 +47,12 @@ pub(crate) struct Connection {
     is_over_quota: AtomicBool,
     /// `1.2` or `1.3`, after a TLS handshake.
     pub(crate) tls_version: OnceLock<&'static str>,
-    terms: Terms,
+    info: ConnectionInfo,
 }
 
 /// The fixed properties of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Terms {
+pub(crate) struct ConnectionInfo {
     /// Whether it uses TLS.
     pub(crate) is_tls: bool,
     /// Whether it exceeds the connection limits, and so may only make health checks.
@@ -73,7 +73,7 @@ impl Clock {
 }
 
 impl Connection {
-    fn new(clock: Arc<Clock>, terms: Terms) -> Self {
+    fn new(clock: Arc<Clock>, info: ConnectionInfo) -> Self {
         let since = AtomicU32::new(clock.now());
         Self {
             clock,
@@ -88,13 +88,13 @@ impl Connection {
             quota_permit: Mutex::new(None),
             tls_version: OnceLock::new(),
             is_over_quota: AtomicBool::new(false),
-            terms,
+            info,
         }
     }
 
     /// The connection's fixed properties.
-    pub(crate) const fn terms(&self) -> Terms {
-        self.terms
+    pub(crate) const fn info(&self) -> ConnectionInfo {
+        self.info
     }
 
     /// The memory budget for a request body, which also counts against that of the process.
@@ -236,15 +236,19 @@ impl Connections {
     /// Whether another connection from this address is within the limits.
     pub(crate) fn has_capacity(&self, from: IpAddr, total_max: usize) -> bool {
         let table = self.lock();
-        let own = table.by_address.get(&payer(from)).copied().unwrap_or(0);
+        let own = table
+            .by_address
+            .get(&address_group(from))
+            .copied()
+            .unwrap_or(0);
         table.open.len() < total_max && own < connections_per_address(total_max)
     }
 
     /// Registers a new connection. It stays in the table until [`Self::leave`].
-    pub(crate) fn enter(&self, from: IpAddr, terms: Terms) -> (Key, Arc<Connection>) {
+    pub(crate) fn enter(&self, from: IpAddr, info: ConnectionInfo) -> (Key, Arc<Connection>) {
         let key = self.next.fetch_add(1, Ordering::Relaxed);
-        let connection = Arc::new(Connection::new(Arc::clone(&self.clock), terms));
-        let address = payer(from);
+        let connection = Arc::new(Connection::new(Arc::clone(&self.clock), info));
+        let address = address_group(from);
         let entry = Entry {
             connection: Arc::clone(&connection),
             address,
@@ -338,7 +342,7 @@ mod tests {
     fn connection() -> Arc<Connection> {
         Arc::new(Connection::new(
             Arc::new(Clock::default()),
-            Terms::default(),
+            ConnectionInfo::default(),
         ))
     }
 
@@ -366,7 +370,7 @@ mod tests {
     #[tokio::test]
     async fn a_silent_connection_times_out_after_a_number_of_sweeps() {
         let connections = Connections::new();
-        let (key, _) = connections.enter(IpAddr::from([10, 0, 0, 1]), Terms::default());
+        let (key, _) = connections.enter(IpAddr::from([10, 0, 0, 1]), ConnectionInfo::default());
         let task = tokio::spawn(std::future::pending::<()>());
         connections.set_task(key, task.abort_handle());
         for _ in 0..FIRST_BYTE_SECS_MAX {
@@ -382,11 +386,11 @@ mod tests {
         let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let mut open = Vec::new();
         while connections.has_capacity(one, 100) {
-            open.push(connections.enter(one, Terms::default()).0);
+            open.push(connections.enter(one, ConnectionInfo::default()).0);
         }
         assert_eq!(open.len(), 75);
         while connections.has_capacity(other, 100) {
-            open.push(connections.enter(other, Terms::default()).0);
+            open.push(connections.enter(other, ConnectionInfo::default()).0);
         }
         assert_eq!(connections.len(), 100);
         open.into_iter().for_each(|key| connections.leave(key));

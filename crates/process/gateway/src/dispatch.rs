@@ -27,33 +27,33 @@ pub(crate) async fn handle(
     let in_flight = connection.start_request(is_h2);
     let (head, body) = request.into_parts();
     let is_head = head.method == Method::HEAD;
-    let terms = connection.terms();
+    let info = connection.info();
     let is_s3 = s3::is_request(&head);
-    let is_public = !terms.is_for_health
+    let is_public = !info.is_for_health
         && !is_s3
         && endpoints::find(gateway, &head).is_some_and(|found| found.endpoint.allows_any_origin);
     // A public endpoint sets its own CORS headers, and the console has none.
     let has_cors = is_s3 || !(is_public || console::is_for(head.uri.path()));
     let origin = has_cors
-        .then(|| gateway.browsers.named(&head.headers))
+        .then(|| gateway.browsers.configured_origin(&head.headers))
         .flatten();
     let mut response = match (!is_public)
-        .then(|| gateway.handle_by_head(&head, terms, is_s3))
+        .then(|| gateway.handle_by_head(&head, info, is_s3))
         .flatten()
     {
         Some(response) => response,
         None => dispatch(gateway, connection, peer, head, body, is_h2, is_s3).await,
     };
     if let Some(origin) = origin {
-        browsers::show(&mut response, origin);
+        browsers::add_cors_headers(&mut response, origin);
     }
     if is_head {
-        response = response::head_of(response);
+        response = response::without_body(response);
     }
     if is_h2 {
-        response = response::in_frames(response, streams::record_progress);
+        response = response::chunked_for_h2(response, streams::record_progress);
     }
-    response::of_request(response, in_flight)
+    response::with_request_guard(response, in_flight)
 }
 
 /// Rare handlers are boxed: otherwise every request's future would be as large as the largest.
@@ -73,14 +73,14 @@ async fn dispatch(
     let client = Client {
         connection,
         address: peer.ip(),
-        terms: connection.terms(),
+        info: connection.info(),
         body_budget: connection.body_budget(&gateway.process.bodies, is_h2),
         response_budget: connection.response_budget(&gateway.process.responses, is_h2),
     };
     if is_s3 {
         return Box::pin(api_call::s3::handle(gateway, client, head, body)).await;
     }
-    let source = (peer, client.terms.is_tls);
+    let source = (peer, client.info.is_tls);
     if reset::is_for(gateway, &head) {
         return Box::pin(reset::handle(
             gateway,
@@ -97,9 +97,9 @@ async fn dispatch(
         return view;
     }
     if head.method == Method::POST
-        && let Some(name) = admin_access::name_of(head.uri.path())
+        && let Some(name) = admin_access::operation_name(head.uri.path())
     {
-        let callers = admin_access::callers_of(&gateway.options, name, &head.headers);
+        let callers = admin_access::allowed_callers(&gateway.options, name, &head.headers);
         return match admin_access::check_access(callers, peer, &head.headers) {
             Some(rejection) => response::closing(rejection),
             None => {
@@ -155,7 +155,7 @@ async fn operate(
             .map(|ok| ok.caller.as_ref())
             .map_err(|_| None);
         audit
-            .operated(
+            .record_operation(
                 name,
                 gateway.admin_operation(name),
                 request,
@@ -172,8 +172,14 @@ async fn operate(
             if let (403, Some(audit)) = (response.status, &gateway.audit) {
                 let operation = gateway.admin_operation(name);
                 let denied = Err(caller.as_ref());
-                Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), denied))
-                    .await;
+                Box::pin(audit.record_operation(
+                    name,
+                    operation,
+                    (head, &body),
+                    source.0.ip(),
+                    denied,
+                ))
+                .await;
             }
             affinity::with_node_id(gateway, admin_access::to_http_response(response))
         }

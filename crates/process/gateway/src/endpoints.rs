@@ -80,7 +80,7 @@ impl Authenticator for SignedRequest<'_> {
                 let principal =
                     claim.prove(self.gateway, self.head, Some(body), self.signing_name)?;
                 let principal = principal.ok_or_else(AwsError::missing_authentication_token)?;
-                Ok((caller.proved(principal, false), access_key))
+                Ok((caller.authenticated_as(principal, false), access_key))
             });
             Ok(verify)
         })

@@ -81,7 +81,7 @@ impl Gateway {
     }
 
     /// Permits admin operations for callers that send this token. Only the first call has an effect.
-    pub fn trust_operators_with(&self, token: String) {
+    pub fn set_operator_token(&self, token: String) {
         let _ = self.operator_token.set(token);
     }
 
@@ -90,7 +90,7 @@ impl Gateway {
     }
 
     /// Enables the console. Only the first call has an effect.
-    pub fn show(&self, console: Arc<dyn Console>) {
+    pub fn enable_console(&self, console: Arc<dyn Console>) {
         let _ = self.console.set(console);
     }
 

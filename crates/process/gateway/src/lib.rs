@@ -34,8 +34,8 @@ mod welcome;
 
 pub use admin::{Admin, AdminResponse, Operation};
 pub use admin_access::{BACKUP_TOKEN, OPERATOR_TOKEN};
-pub use browsers::{NotAnOrigin, Origin};
-pub use console::{Console, ConsoleError, ConsoleResponse, Desk, Visit, Visitor};
+pub use browsers::{InvalidOrigin, Origin};
+pub use console::{Console, ConsoleApi, ConsoleError, ConsoleResponse, PageRequest, Visitor};
 pub use front::Gateway;
 pub use levada_identity::{AuthMode, ModeSetting, RootKey};
 pub use listener::{Listening, bind, listen, serve_stream};

@@ -58,7 +58,7 @@ pub const H2_STREAMS_MAX: u32 = 1_024;
 pub const H2_HEAD_BYTES_MAX: u32 = HEAD_BYTES_MAX as u32;
 
 /// The interval between checks of the timeouts above. They count these checks, so it must be one second.
-pub const SWEEP_PERIOD: Duration = Duration::from_secs(1);
+pub const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Connections that the kernel queues until they are accepted, unless `net.core.somaxconn` is lower. Further clients
 /// wait a second or more to retry. Tokio's default of 128 is less than the clients that reconnect together after a
@@ -66,7 +66,7 @@ pub const SWEEP_PERIOD: Duration = Duration::from_secs(1);
 pub const ACCEPT_BACKLOG: u32 = 4_096;
 
 /// The delay after `accept` fails, for example for lack of file descriptors, to avoid a busy loop.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Time for requests to finish before a development node is reset.
 pub const RESET_DRAIN_MAX: Duration = Duration::from_secs(2);

@@ -22,13 +22,13 @@ use tokio::task::JoinHandle;
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, warn};
 
-use crate::connection::{Connection, Connections, Key, Terms};
+use crate::connection::{Connection, ConnectionInfo, Connections, Key};
 use crate::dispatch;
 use crate::front::Gateway;
 use crate::limits::{
-    ACCEPT_BACKLOG, ACCEPT_PAUSE, H2_HEAD_BYTES_MAX, H2_STREAMS_MAX, HANDSHAKE_MAX, HANDSHAKES_MAX,
-    HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX, REJECTION_LOG_INTERVAL,
-    SWEEP_PERIOD, connections_max,
+    ACCEPT_BACKLOG, ACCEPT_RETRY_DELAY, H2_HEAD_BYTES_MAX, H2_STREAMS_MAX, HANDSHAKE_MAX,
+    HANDSHAKES_MAX, HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX,
+    REJECTION_LOG_INTERVAL, SWEEP_INTERVAL, connections_max,
 };
 use crate::slots::{Slot, SlotPool};
 use crate::streams::Streams;
@@ -90,9 +90,11 @@ pub async fn serve_stream<S: AsyncRead + AsyncWrite + Unpin + 'static>(
     peer: SocketAddr,
 ) {
     let port = Port::new(gateway);
-    let (key, connection) = port.connections.enter(peer.ip(), Terms::default());
+    let (key, connection) = port.connections.enter(peer.ip(), ConnectionInfo::default());
     port.gateway.metrics().connection_opened();
-    Leave { port, key }.serve(stream, connection, peer).await;
+    ConnectionGuard { port, key }
+        .serve(stream, connection, peer)
+        .await;
 }
 
 fn http_builder() -> auto::Builder<Streams> {
@@ -171,7 +173,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>, tls: Option<Arc<Tls>>) {
             Ok((stream, _)) if check_socket(&stream).is_err() => {
                 drop(stream);
                 port.gateway.metrics().connection_rejected();
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
             Ok((stream, peer)) => port.admit(stream, peer, tls.as_ref()),
             // The peer disconnected while it was queued, so accept the next one without a delay.
@@ -182,31 +184,31 @@ async fn accept(listener: TcpListener, port: Arc<Port>, tls: Option<Arc<Tls>>) {
                 ) => {}
             Err(e) => {
                 warn!(error = %e, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
 }
 
 async fn sweep(port: Arc<Port>) {
-    let mut ticks = tokio::time::interval(SWEEP_PERIOD);
+    let mut ticks = tokio::time::interval(SWEEP_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let metrics = port.gateway.metrics();
-    let (mut told, mut told_at) = (0, None::<Instant>);
+    let (mut logged, mut logged_at) = (0, None::<Instant>);
     loop {
         ticks.tick().await;
         let cut_off = port.connections.sweep();
         (0..cut_off).for_each(|_| metrics.connection_overdue());
         let rejected = metrics.connections_rejected();
-        if rejected > told && told_at.is_none_or(|at| at.elapsed() >= REJECTION_LOG_INTERVAL) {
+        if rejected > logged && logged_at.is_none_or(|at| at.elapsed() >= REJECTION_LOG_INTERVAL) {
             warn!(
-                refused = rejected - told,
+                refused = rejected - logged,
                 open = port.connections.len(),
                 limit = connections_max(),
                 open_files_limit = Budget::current().limit,
                 "connections were refused: the total or per-address connection limit was reached, which depends on the limit on open files"
             );
-            (told, told_at) = (rejected, Some(Instant::now()));
+            (logged, logged_at) = (rejected, Some(Instant::now()));
         }
     }
 }
@@ -241,21 +243,21 @@ impl Port {
             debug!(%peer, error = %e, "failed to set TCP_NODELAY; closing the connection");
             return;
         }
-        let terms = Terms {
+        let info = ConnectionInfo {
             is_tls: tls.is_some(),
             is_for_health: !has_capacity,
             local: stream.local_addr().ok(),
         };
-        let (key, connection) = self.connections.enter(peer.ip(), terms);
+        let (key, connection) = self.connections.enter(peer.ip(), info);
         self.gateway.metrics().connection_opened();
-        let leave = Leave {
+        let leave = ConnectionGuard {
             port: Arc::clone(self),
             key,
         };
         let served = async move {
             match handshake {
                 Some(Some((tls, handshake))) => {
-                    if let Some(stream) = leave.shake_hands(&tls, handshake, stream, peer).await {
+                    if let Some(stream) = leave.tls_handshake(&tls, handshake, stream, peer).await {
                         let is_current = stream.get_ref().1.protocol_version()
                             == Some(rustls::ProtocolVersion::TLSv1_3);
                         let _ = connection
@@ -269,14 +271,14 @@ impl Port {
         };
         let task = match for_health {
             None => tokio::spawn(served),
-            Some(slot) => tokio::spawn(briefly(slot, served)),
+            Some(slot) => tokio::spawn(serve_until_displaced(slot, served)),
         };
         self.connections.set_task(key, task.abort_handle());
     }
 }
 
 /// Serves a connection beyond the limits until it times out or another connection takes its slot.
-async fn briefly(mut slot: Slot, served: impl Future<Output = ()>) {
+async fn serve_until_displaced(mut slot: Slot, served: impl Future<Output = ()>) {
     tokio::select! {
         () = served => {}
         _ = &mut slot.displaced => {}
@@ -285,14 +287,14 @@ async fn briefly(mut slot: Slot, served: impl Future<Output = ()>) {
 }
 
 /// Removes the connection from the table, however its task ends.
-struct Leave {
+struct ConnectionGuard {
     port: Arc<Port>,
     key: Key,
 }
 
-impl Leave {
+impl ConnectionGuard {
     /// Performs the TLS handshake. Fails if it times out, the listener drains, or another connection takes its slot.
-    async fn shake_hands(
+    async fn tls_handshake(
         &self,
         tls: &Tls,
         mut under_way: Slot,
@@ -373,7 +375,7 @@ impl Leave {
     }
 }
 
-impl Drop for Leave {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.port.connections.leave(self.key);
         self.port.gateway.metrics().connection_closed();

@@ -73,7 +73,7 @@ pub struct RequestMetrics {
     connections_rejected: AtomicU64,
     connections_overdue: AtomicU64,
     handshakes_failed: AtomicU64,
-    unproved: AtomicU64,
+    authentication_failures: AtomicU64,
 }
 
 impl RequestMetrics {
@@ -136,13 +136,13 @@ impl RequestMetrics {
     }
 
     /// Counts a call that failed authentication.
-    pub(crate) fn count_unproved(&self) {
-        self.unproved.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn count_authentication_failure(&self) {
+        self.authentication_failures.fetch_add(1, Ordering::Relaxed);
     }
 
     /// The number of calls rejected for an invalid access key or signature since the start.
-    pub fn unproved(&self) -> u64 {
-        self.unproved.load(Ordering::Relaxed)
+    pub fn authentication_failures(&self) -> u64 {
+        self.authentication_failures.load(Ordering::Relaxed)
     }
 
     /// Connections that are open now.

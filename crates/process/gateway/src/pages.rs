@@ -8,7 +8,7 @@ use levada_wire::AwsError;
 use levada_wire::Route;
 
 use crate::admin_access;
-use crate::connection::Terms;
+use crate::connection::ConnectionInfo;
 use crate::console;
 use crate::front::Gateway;
 use crate::welcome;
@@ -20,7 +20,7 @@ impl Gateway {
     pub(crate) fn handle_by_head(
         &self,
         head: &Parts,
-        terms: Terms,
+        info: ConnectionInfo,
         is_s3: bool,
     ) -> Option<HttpResponse> {
         // A bucket can be named `health` or `metrics`.
@@ -29,7 +29,7 @@ impl Gateway {
         let health = is_reading
             .then(|| self.health(path, head.uri.query()))
             .flatten();
-        if terms.is_for_health {
+        if info.is_for_health {
             let too_many = || response::page(StatusCode::SERVICE_UNAVAILABLE, TEXT, TOO_MANY);
             return Some(response::closing(health.unwrap_or_else(too_many)));
         }
@@ -45,12 +45,12 @@ impl Gateway {
             return Some(welcome::page(
                 head,
                 &self.options,
-                terms.is_tls,
+                info.is_tls,
                 ready,
                 is_open,
             ));
         }
-        if let Some(why) = self.browsers.rejection_reason(head, terms.is_tls) {
+        if let Some(why) = self.browsers.rejection_reason(head, info.is_tls) {
             return Some(response::closing(rejection_response(self, head, why)));
         }
         // If authentication is enforced, these pages are served later, after an access check.
@@ -103,7 +103,7 @@ const TOO_MANY: &str =
 
 /// An error response in the caller's protocol.
 fn rejection_response(gateway: &Gateway, head: &Parts, why: String) -> HttpResponse {
-    if admin_access::name_of(head.uri.path()).is_some() {
+    if admin_access::operation_name(head.uri.path()).is_some() {
         return response::json_error(StatusCode::FORBIDDEN, &why);
     }
     if console::is_for(head.uri.path()) {
@@ -111,6 +111,6 @@ fn rejection_response(gateway: &Gateway, head: &Parts, why: String) -> HttpRespo
     }
     let request_id = random::uuid().text();
     let error = AwsError::access_denied(why);
-    let encoded = Route::of(&gateway.apis, head).encode_error(&error, request_id.as_str());
+    let encoded = Route::from_head(&gateway.apis, head).encode_error(&error, request_id.as_str());
     response::encoded(encoded, &request_id)
 }

@@ -48,26 +48,26 @@ impl SlotPool {
 
     /// Acquires a slot for an address. Returns `None` if the pool is full and no address has at least two more slots.
     pub(crate) fn take(self: &Arc<Self>, from: IpAddr) -> Option<Slot> {
-        let address = payer(from);
+        let address = address_group(from);
         let mut table = self.lock();
         // Require a lead of two, so that the evicted address still has at least as many slots afterwards.
         if table.count >= self.max && !table.evict_for(address, 2) {
             return None;
         }
-        Some(self.give(table, address))
+        Some(self.allocate(table, address))
     }
 
     /// Acquires a slot unconditionally. If the pool is full, evicts the oldest slot of the address with the most.
     pub(crate) fn take_from_oldest(self: &Arc<Self>, from: IpAddr) -> Slot {
-        let address = payer(from);
+        let address = address_group(from);
         let mut table = self.lock();
         if table.count >= self.max {
             table.evict_for(address, 0);
         }
-        self.give(table, address)
+        self.allocate(table, address)
     }
 
-    fn give(self: &Arc<Self>, mut table: MutexGuard<'_, Table>, address: IpAddr) -> Slot {
+    fn allocate(self: &Arc<Self>, mut table: MutexGuard<'_, Table>, address: IpAddr) -> Slot {
         let (slot, displaced) = oneshot::channel();
         let number = table.next;
         table.next += 1;
@@ -124,7 +124,7 @@ impl Drop for Slot {
 }
 
 /// The address that a client is counted under: its IPv4 address, or its IPv6 prefix.
-pub(crate) fn payer(from: IpAddr) -> IpAddr {
+pub(crate) fn address_group(from: IpAddr) -> IpAddr {
     match from.to_canonical() {
         IpAddr::V6(address) => {
             let bits = address.to_bits() >> V6_PREFIX_BITS << V6_PREFIX_BITS;
@@ -200,8 +200,8 @@ mod tests {
 
     #[test]
     fn ipv6_addresses_are_grouped_by_prefix() {
-        assert_eq!(payer(ip("2001:db8:1:2:3::4")), ip("2001:db8:1:2::"));
-        assert_eq!(payer(ip("::ffff:10.0.0.1")), ip("10.0.0.1"));
-        assert_eq!(payer(ip("10.0.0.1")), ip("10.0.0.1"));
+        assert_eq!(address_group(ip("2001:db8:1:2:3::4")), ip("2001:db8:1:2::"));
+        assert_eq!(address_group(ip("::ffff:10.0.0.1")), ip("10.0.0.1"));
+        assert_eq!(address_group(ip("10.0.0.1")), ip("10.0.0.1"));
     }
 }

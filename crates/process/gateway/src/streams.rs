@@ -15,7 +15,7 @@ use crate::limits::WRITE_STALL_SECS_MAX;
 
 tokio::task_local! {
     /// Whether the client has read part of the response since the last check.
-    static HAS_MOVED: Cell<bool>;
+    static HAS_PROGRESSED: Cell<bool>;
 }
 
 /// The executor for the requests of HTTP/2 connections.
@@ -28,14 +28,14 @@ where
     F::Output: Send,
 {
     fn execute(&self, stream: F) {
-        tokio::spawn(HAS_MOVED.scope(Cell::new(false), until_stalled(stream)));
+        tokio::spawn(HAS_PROGRESSED.scope(Cell::new(false), until_stalled(stream)));
     }
 }
 
 /// Records that hyper polled the next chunk of a response, so the client has read the earlier ones. Has no effect
 /// outside an HTTP/2 request's task.
 pub(crate) fn record_progress() {
-    let _ = HAS_MOVED.try_with(|moved| moved.set(true));
+    let _ = HAS_PROGRESSED.try_with(|moved| moved.set(true));
 }
 
 /// Runs a request until it completes, or until the client has not read the response for too long. Dropping the request
@@ -49,7 +49,7 @@ async fn until_stalled(stream: impl Future) {
         if stream.as_mut().poll(cx).is_ready() {
             return Poll::Ready(());
         }
-        if HAS_MOVED.with(Cell::take) {
+        if HAS_PROGRESSED.with(Cell::take) {
             let end = Instant::now() + STALL_MAX;
             match &mut timer {
                 Some(timer) => timer.as_mut().reset(end),
@@ -72,7 +72,7 @@ mod tests {
 
     async fn seconds(stream: impl Future) -> u64 {
         let started = Instant::now();
-        HAS_MOVED
+        HAS_PROGRESSED
             .scope(Cell::new(false), until_stalled(stream))
             .await;
         started.elapsed().as_secs()

@@ -64,7 +64,7 @@ pub enum TlsError {
     #[error(
         "the private key in {path} cannot be used ({error}); supported key types are RSA (2048 bits or more), ECDSA (P-256 or P-384) and Ed25519"
     )]
-    Unfit {
+    UnsupportedKey {
         /// The file.
         path: PathBuf,
         /// The error from rustls.
@@ -74,7 +74,7 @@ pub enum TlsError {
     #[error(
         "the private key in {key} does not match the certificate in {certificate}; the server certificate must be the first in that file"
     )]
-    NotAPair {
+    KeyMismatch {
         /// The certificate's file.
         certificate: PathBuf,
         /// The key's file.
@@ -89,11 +89,11 @@ pub enum TlsError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Validity {
     /// It is valid.
-    Good,
+    Valid,
     /// It is not valid yet.
-    NotYet,
+    NotYetValid,
     /// It has expired.
-    Ended,
+    Expired,
 }
 
 /// A TLS acceptor with a certificate and key that can be reloaded from their files.
@@ -101,7 +101,7 @@ pub struct Tls {
     certificate: PathBuf,
     key: PathBuf,
     acceptor: TlsAcceptor,
-    shown: Arc<Shown>,
+    resolver: Arc<CertificateResolver>,
 }
 
 impl std::fmt::Debug for Tls {
@@ -115,7 +115,7 @@ impl std::fmt::Debug for Tls {
 
 /// Provides the current certificate to new handshakes.
 #[derive(Debug)]
-struct Shown(RwLock<Pair>);
+struct CertificateResolver(RwLock<Pair>);
 
 /// A certificate with its key, and a digest of both files.
 #[derive(Clone, Debug)]
@@ -124,13 +124,13 @@ struct Pair {
     digest: [u8; 32],
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.pair().certified)
     }
 }
 
-impl Shown {
+impl CertificateResolver {
     fn pair(&self) -> Pair {
         // Nothing panics while the pair is replaced.
         self.0
@@ -143,17 +143,20 @@ impl Shown {
 impl Tls {
     /// Loads the certificate chain and the key. Blocks on the disk.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
-        let shown = Arc::new(Shown(RwLock::new(read_pair(certificate, key)?)));
+        let resolver = Arc::new(CertificateResolver(RwLock::new(read_pair(
+            certificate,
+            key,
+        )?)));
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
-            .with_cert_resolver(Arc::<Shown>::clone(&shown));
+            .with_cert_resolver(Arc::<CertificateResolver>::clone(&resolver));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Self {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
             acceptor: TlsAcceptor::from(Arc::new(config)),
-            shown,
+            resolver,
         })
     }
 
@@ -161,25 +164,29 @@ impl Tls {
     /// Blocks on the disk.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let pair = read_pair(&self.certificate, &self.key)?;
-        let mut shown = self.shown.0.write().unwrap_or_else(PoisonError::into_inner);
-        let is_other = shown.digest != pair.digest;
-        *shown = pair;
+        let mut resolver = self
+            .resolver
+            .0
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        let is_other = resolver.digest != pair.digest;
+        *resolver = pair;
         Ok(is_other)
     }
 
     /// Checks the certificate's validity period. Host names and issuers are not checked.
     pub fn validity(&self, at: SystemTime) -> Validity {
-        let pair = self.shown.pair();
+        let pair = self.resolver.pair();
         let since = at.duration_since(SystemTime::UNIX_EPOCH);
         let at = UnixTime::since_unix_epoch(since.unwrap_or(Duration::ZERO));
-        match judge(&pair.certified.cert, at) {
+        match verify_chain(&pair.certified.cert, at) {
             Err(rustls::Error::InvalidCertificate(
                 CertificateError::Expired | CertificateError::ExpiredContext { .. },
-            )) => Validity::Ended,
+            )) => Validity::Expired,
             Err(rustls::Error::InvalidCertificate(
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
-            )) => Validity::NotYet,
-            _ => Validity::Good,
+            )) => Validity::NotYetValid,
+            _ => Validity::Valid,
         }
     }
 
@@ -194,7 +201,7 @@ fn provider() -> Arc<CryptoProvider> {
 }
 
 /// Verifies the chain as a client that trusts its last certificate would. The leaf's validity period is checked first.
-fn judge(chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), rustls::Error> {
+fn verify_chain(chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), rustls::Error> {
     let (Some(own), Some(last)) = (chain.first(), chain.last()) else {
         return Ok(());
     };
@@ -203,10 +210,10 @@ fn judge(chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), rustls::Error
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider())
         .build()
         .map_err(|e| rustls::Error::General(e.to_string()))?;
-    let anybody =
+    let any_name =
         ServerName::try_from("localhost").map_err(|e| rustls::Error::General(e.to_string()))?;
     verifier
-        .verify_server_cert(own, chain.get(1..).unwrap_or(&[]), &anybody, &[], at)
+        .verify_server_cert(own, chain.get(1..).unwrap_or(&[]), &any_name, &[], at)
         .map(|_| ())
 }
 
@@ -254,7 +261,7 @@ fn read_pair(certificate: &Path, key: &Path) -> Result<Pair, TlsError> {
     let signing = provider()
         .key_provider
         .load_private_key(private)
-        .map_err(|e| TlsError::Unfit {
+        .map_err(|e| TlsError::UnsupportedKey {
             path: key.to_owned(),
             error: e.to_string(),
         })?;
@@ -262,7 +269,7 @@ fn read_pair(certificate: &Path, key: &Path) -> Result<Pair, TlsError> {
     match certified.keys_match() {
         Ok(()) | Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {}
         Err(rustls::Error::InconsistentKeys(_)) => {
-            return Err(TlsError::NotAPair {
+            return Err(TlsError::KeyMismatch {
                 certificate: certificate.to_owned(),
                 key: key.to_owned(),
             });
@@ -336,7 +343,7 @@ mod tests {
         Tls::load(&dir.join("c"), &dir.join("k"))
     }
 
-    fn said(dir: &Path) -> String {
+    fn load_error(dir: &Path) -> String {
         load(dir).unwrap_err().to_string()
     }
 
@@ -351,41 +358,49 @@ mod tests {
 
         std::fs::write(&k, &good_c).unwrap();
         assert!(
-            said(path).contains("k contains no private key"),
+            load_error(path).contains("k contains no private key"),
             "{}",
-            said(path)
+            load_error(path)
         );
         std::fs::write(
             &k,
             "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
         )
         .unwrap();
-        assert!(said(path).contains("k is encrypted"), "{}", said(path));
+        assert!(
+            load_error(path).contains("k is encrypted"),
+            "{}",
+            load_error(path)
+        );
         std::fs::write(&k, KeyPair::generate().unwrap().serialize_pem()).unwrap();
         assert!(
-            said(path).contains("does not match the certificate"),
+            load_error(path).contains("does not match the certificate"),
             "{}",
-            said(path)
+            load_error(path)
         );
         std::fs::write(
             &k,
             "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n",
         )
         .unwrap();
-        assert!(said(path).contains("k cannot be used"), "{}", said(path));
+        assert!(
+            load_error(path).contains("k cannot be used"),
+            "{}",
+            load_error(path)
+        );
         std::fs::write(&k, &good_k).unwrap();
 
         std::fs::write(&c, &good_k).unwrap();
         assert!(
-            said(path).contains("c contains no certificate"),
+            load_error(path).contains("c contains no certificate"),
             "{}",
-            said(path)
+            load_error(path)
         );
         std::fs::write(&c, &good_c[..good_c.len() / 2]).unwrap();
         assert!(
-            said(path).contains("c is not a valid PEM file"),
+            load_error(path).contains("c is not a valid PEM file"),
             "{}",
-            said(path)
+            load_error(path)
         );
         std::fs::write(
             &c,
@@ -393,23 +408,31 @@ mod tests {
         )
         .unwrap();
         assert!(
-            said(path).contains("c is not a valid PEM file"),
+            load_error(path).contains("c is not a valid PEM file"),
             "{}",
-            said(path)
+            load_error(path)
         );
         std::fs::remove_file(&c).unwrap();
-        assert!(said(path).starts_with("cannot read "), "{}", said(path));
+        assert!(
+            load_error(path).starts_with("cannot read "),
+            "{}",
+            load_error(path)
+        );
         std::fs::write(&c, vec![b'x'; 2 * 1024 * 1024]).unwrap();
-        assert!(said(path).contains("larger than 1 MiB"), "{}", said(path));
+        assert!(
+            load_error(path).contains("larger than 1 MiB"),
+            "{}",
+            load_error(path)
+        );
     }
 
     #[test]
     fn validity_follows_the_certificate_dates() {
         let now = SystemTime::now();
         let tls = load(files(DAY).path()).unwrap();
-        assert_eq!(tls.validity(now), Validity::Good);
-        assert_eq!(tls.validity(now + 2 * DAY), Validity::Ended);
-        assert_eq!(tls.validity(now - DAY), Validity::NotYet);
+        assert_eq!(tls.validity(now), Validity::Valid);
+        assert_eq!(tls.validity(now + 2 * DAY), Validity::Expired);
+        assert_eq!(tls.validity(now - DAY), Validity::NotYetValid);
     }
 
     #[test]
@@ -417,16 +440,16 @@ mod tests {
         let dir = files(DAY);
         let tls = load(dir.path()).unwrap();
         assert!(!tls.reload().unwrap(), "nothing has changed");
-        let old = tls.shown.pair().digest;
+        let old = tls.resolver.pair().digest;
         std::fs::write(
             dir.path().join("k"),
             KeyPair::generate().unwrap().serialize_pem(),
         )
         .unwrap();
         assert!(tls.reload().is_err());
-        assert_eq!(tls.shown.pair().digest, old);
+        assert_eq!(tls.resolver.pair().digest, old);
         write(dir.path(), DAY);
         assert!(tls.reload().unwrap());
-        assert_ne!(tls.shown.pair().digest, old);
+        assert_ne!(tls.resolver.pair().digest, old);
     }
 }

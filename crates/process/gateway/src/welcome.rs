@@ -35,7 +35,7 @@ pub(crate) fn page(
         Some(url) => url.clone(),
         None => format!("{scheme}://{}", host.unwrap_or("localhost:4566")),
     };
-    let (state, told) = match ready {
+    let (state, message) = match ready {
         Ok(()) => ("ready", "This node is ready.".to_owned()),
         Err(why) => ("waiting", format!("This node is not ready yet: {why}.")),
     };
@@ -57,7 +57,7 @@ pub(crate) fn page(
         .replace("{account}", &options.shared.default_account.to_string())
         .replace("{region}", options.shared.default_region.as_str())
         .replace("{state}", state)
-        .replace("{told}", &escaped(&told))
+        .replace("{told}", &escaped(&message))
         .replace("{endpoint}", &escaped(&endpoint));
     let mut response = response::page(StatusCode::OK, "text/html; charset=utf-8", html);
     let headers = response.headers_mut();

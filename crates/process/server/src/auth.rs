@@ -29,11 +29,11 @@ const STORE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const PREFIX: &str = "auth/";
 
 /// Creates a new operator token at each start.
-pub(crate) fn let_operators_in(gateway: &Gateway, config: &Config) {
+pub(crate) fn create_operator_token(gateway: &Gateway, config: &Config) {
     let token = levada_types::hex(&rand::random::<[u8; 32]>());
     let file = config.data_dir.join(OPERATOR_TOKEN_FILE);
     match write_private(&file, &format!("{token}\n")) {
-        Ok(()) => gateway.trust_operators_with(token),
+        Ok(()) => gateway.set_operator_token(token),
         Err(error) => {
             warn!(file = %file.display(), %error, "failed to write the admin token file; admin commands will need an access key")
         }
@@ -66,7 +66,7 @@ pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     }
     if mode == AuthMode::Enforce
         && config.root_key.is_none()
-        && let Err(error) = make_first_key(host, config).await
+        && let Err(error) = create_initial_root_key(host, config).await
     {
         warn!(%error, "failed to create the initial root access key; run `levada auth root-key` on this machine to create one");
     }
@@ -81,20 +81,20 @@ pub(crate) async fn retry_storing_mode(host: &Host) {
 }
 
 /// Creates the initial key, if the root of the default account has none.
-async fn make_first_key(host: &Host, config: &Config) -> Result<(), IdentityError> {
-    let made = host
+async fn create_initial_root_key(host: &Host, config: &Config) -> Result<(), IdentityError> {
+    let created = host
         .identity()
-        .change(config.account, host.now_ms(), |of| {
-            let has_none = of.keys(None)?.is_empty();
-            has_none.then(|| of.create_key(None)).transpose()
+        .change(config.account, host.now_ms(), |tx| {
+            let has_none = tx.keys(None)?.is_empty();
+            has_none.then(|| tx.create_key(None)).transpose()
         })
         .await?;
-    let Some(made) = made else {
+    let Some(created) = created else {
         return Ok(());
     };
     let text = format!(
         "[default]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
-        made.id, made.key.secret
+        created.id, created.key.secret
     );
     let file = config.data_dir.join(ROOT_KEY_FILE);
     match write_private(&file, &text) {
@@ -176,9 +176,7 @@ async fn run(
                     .await
                     .map_err(|e| e.to_string())?;
             }
-            let mode = identity
-                .mode_of_cluster()
-                .map(|mode| mode.as_str().to_owned());
+            let mode = identity.stored_mode().map(|mode| mode.as_str().to_owned());
             Ok(json!(Mode { mode }))
         }
         "auth/root-key" => {
@@ -188,22 +186,22 @@ async fn run(
                     .parse()
                     .map_err(|_| format!("invalid account ID {account:?}: expected 12 digits"))?,
             };
-            let made = identity
-                .change(account, now_ms, |of| of.create_key(None))
+            let created = identity
+                .change(account, now_ms, |tx| tx.create_key(None))
                 .await;
-            let made = made.map_err(|e| e.to_string())?;
+            let created = created.map_err(|e| e.to_string())?;
             Ok(json!(RootKey {
                 account: account.to_string(),
-                access_key_id: made.id,
-                secret_access_key: made.key.secret
+                access_key_id: created.id,
+                secret_access_key: created.key.secret
             }))
         }
         "auth/issuer" => {
             let missing = |what: &str| format!("operation {name} requires {what}");
             let url = request.url.as_deref().ok_or_else(|| missing("a url"))?;
             let keys = request.keys.as_deref().ok_or_else(|| missing("keys"))?;
-            let trust = |of: &mut Transaction<'_>| {
-                let provider = of.trust_provider(url, keys, request.audiences.clone())?;
+            let trust = |tx: &mut Transaction<'_>| {
+                let provider = tx.trust_provider(url, keys, request.audiences.clone())?;
                 Ok::<_, IdentityError>(provider_arn("aws", default, &provider.url()))
             };
             let arn = identity.change(default, now_ms, trust).await;

@@ -51,7 +51,7 @@ async fn start(
             Some(wrapped) => wrapped,
             None => {
                 operator
-                    .init_backup_key(with_keys(keys, MasterKeys::make).await?.1)
+                    .init_backup_key(with_keys(keys, MasterKeys::generate).await?.1)
                     .await?
             }
         };

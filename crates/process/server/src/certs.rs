@@ -31,7 +31,7 @@ pub enum CertsError {
     },
     /// Generating a certificate or parsing the authority's key failed.
     #[error("failed to create a certificate: {0}")]
-    Unmade(#[from] rcgen::Error),
+    Generation(#[from] rcgen::Error),
     /// The file exists, and is never overwritten.
     #[error("{0} already exists; remove the file to create a new certificate")]
     Exists(PathBuf),
@@ -48,13 +48,13 @@ pub fn create(
     name: &str,
     days: u32,
 ) -> Result<Vec<PathBuf>, CertsError> {
-    let good_for = Duration::from_secs(u64::from(days) * 86_400);
+    let validity = Duration::from_secs(u64::from(days) * 86_400);
     let (ca, ca_key) = (directory.join(CA), directory.join(CA_KEY));
     std::fs::create_dir_all(directory).map_err(|error| CertsError::File {
         path: directory.to_owned(),
         error,
     })?;
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     let key = if ca_key.exists() {
         let pem = std::fs::read_to_string(&ca_key).map_err(|error| CertsError::File {
             path: ca_key.clone(),
@@ -63,40 +63,40 @@ pub fn create(
         KeyPair::from_pem(&pem)?
     } else {
         let key = KeyPair::generate()?;
-        let certificate = of_authority(good_for)?.self_signed(&key)?;
+        let certificate = authority_params(validity)?.self_signed(&key)?;
         write(&ca_key, &key.serialize_pem(), 0o600)?;
         write(&ca, &certificate.pem(), 0o644)?;
-        made.extend([ca, ca_key]);
+        created.extend([ca, ca_key]);
         key
     };
     // Signing needs only the authority's name and key, which are the same as when it was created.
-    let authority = Issuer::new(of_authority(good_for)?, key);
+    let authority = Issuer::new(authority_params(validity)?, key);
     for node in nodes {
         let (certificate, private) = (
             directory.join(format!("{node}.pem")),
             directory.join(format!("{node}.key")),
         );
         let key = KeyPair::generate()?;
-        let signed = of_node(node, name, good_for)?.signed_by(&key, &authority)?;
+        let signed = node_params(node, name, validity)?.signed_by(&key, &authority)?;
         write(&private, &key.serialize_pem(), 0o600)?;
         write(&certificate, &signed.pem(), 0o644)?;
-        made.extend([certificate, private]);
+        created.extend([certificate, private]);
     }
-    Ok(made)
+    Ok(created)
 }
 
 /// Makes a certificate valid for `validity` from now.
-pub(crate) fn good_from_now(params: &mut CertificateParams, good_for: Duration) {
+pub(crate) fn set_validity(params: &mut CertificateParams, validity: Duration) {
     // rcgen uses another crate's time type, so the current time is computed from the Unix epoch.
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
     params.not_before = now - BACKDATE;
-    params.not_after = now + good_for;
+    params.not_after = now + validity;
 }
 
-fn of_authority(good_for: Duration) -> Result<CertificateParams, rcgen::Error> {
+fn authority_params(validity: Duration) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
-    good_from_now(&mut params, good_for);
+    set_validity(&mut params, validity);
     let name = "Levada, authority of a cluster's nodes";
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -105,9 +105,13 @@ fn of_authority(good_for: Duration) -> Result<CertificateParams, rcgen::Error> {
 }
 
 /// A node both opens and accepts connections, so its certificate is valid for clients and servers.
-fn of_node(node: &str, name: &str, good_for: Duration) -> Result<CertificateParams, rcgen::Error> {
+fn node_params(
+    node: &str,
+    name: &str,
+    validity: Duration,
+) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(vec![name.to_owned()])?;
-    good_from_now(&mut params, good_for);
+    set_validity(&mut params, validity);
     params.distinguished_name.push(DnType::CommonName, node);
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

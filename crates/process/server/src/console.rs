@@ -4,9 +4,9 @@ use std::future::Future;
 use std::pin::Pin;
 
 use levada_console::{
-    ApiRequest, DocumentFuture, Documents, PageError, Request, ResponseFuture, Scope, Who,
+    ApiRequest, DocumentFuture, Documents, PageError, Request, ResponseFuture, Scope, Viewer,
 };
-use levada_gateway::{ConsoleError, ConsoleResponse, Desk, Visit, Visitor};
+use levada_gateway::{ConsoleApi, ConsoleError, ConsoleResponse, PageRequest, Visitor};
 use serde_json::Value;
 
 /// The console of this node.
@@ -22,8 +22,8 @@ impl Console {
 impl levada_gateway::Console for Console {
     fn handle<'a>(
         &'a self,
-        visit: Visit,
-        desk: Desk<'a>,
+        visit: PageRequest,
+        api: ConsoleApi<'a>,
     ) -> Pin<Box<dyn Future<Output = ConsoleResponse> + Send + 'a>> {
         Box::pin(async move {
             let request = Request {
@@ -32,9 +32,9 @@ impl levada_gateway::Console for Console {
                 query: visit.query,
                 form: visit.form,
                 who: match visit.visitor {
-                    Visitor::Anybody => Who::Anybody,
-                    Visitor::User(arn) => Who::User(arn),
-                    Visitor::Stranger(why) => Who::Stranger(why),
+                    Visitor::Anonymous => Viewer::Anonymous,
+                    Visitor::User(arn) => Viewer::User(arn),
+                    Visitor::Stranger(why) => Viewer::Stranger(why),
                 },
                 token: visit.token,
                 scope: Scope {
@@ -43,7 +43,7 @@ impl levada_gateway::Console for Console {
                 },
                 endpoint: visit.endpoint,
             };
-            let response = self.0.handle(&request, &ConsoleBackend(desk)).await;
+            let response = self.0.handle(&request, &ConsoleBackend(api)).await;
             ConsoleResponse {
                 status: response.status,
                 content_type: response.content_type,
@@ -56,7 +56,7 @@ impl levada_gateway::Console for Console {
 }
 
 /// Executes the console's requests on behalf of the current visitor.
-struct ConsoleBackend<'d>(Desk<'d>);
+struct ConsoleBackend<'d>(ConsoleApi<'d>);
 
 impl Documents for ConsoleBackend<'_> {
     fn fetch<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {

@@ -71,24 +71,24 @@ mod tests {
     #[test]
     fn greeting_contains_ready_to_run_commands() {
         let config = Config::load(None, |_| None).unwrap();
-        let said = greeting(&config, "127.0.0.1:4566".parse().unwrap(), AuthMode::Open);
+        let message = greeting(&config, "127.0.0.1:4566".parse().unwrap(), AuthMode::Open);
         assert!(
-            said.contains("--endpoint-url http://127.0.0.1:4566 sqs"),
-            "{said}"
+            message.contains("--endpoint-url http://127.0.0.1:4566 sqs"),
+            "{message}"
         );
-        assert!(said.contains("  Console  http://127.0.0.1:4566/console (read-only;"));
+        assert!(message.contains("  Console  http://127.0.0.1:4566/console (read-only;"));
         assert!(
-            said.contains("/levada-data\n") && said.contains("Inspect  levada queues list\n"),
-            "{said}"
+            message.contains("/levada-data\n") && message.contains("Inspect  levada queues list\n"),
+            "{message}"
         );
-        let said = greeting(&config, "0.0.0.0:80".parse().unwrap(), AuthMode::Enforce);
+        let message = greeting(&config, "0.0.0.0:80".parse().unwrap(), AuthMode::Enforce);
         assert!(
-            said.contains("queues list --endpoint http://127.0.0.1:80\n"),
-            "{said}"
+            message.contains("queues list --endpoint http://127.0.0.1:80\n"),
+            "{message}"
         );
         assert!(
-            said.contains("_FILE=\"") && said.contains("/levada-data/root-key\" AWS_DEFAULT"),
-            "{said}"
+            message.contains("_FILE=\"") && message.contains("/levada-data/root-key\" AWS_DEFAULT"),
+            "{message}"
         );
     }
 }

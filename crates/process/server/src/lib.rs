@@ -49,7 +49,7 @@ mod trace;
 mod transports;
 
 pub use certs::{CertsError, create as create_certificates};
-pub use config::{Config, ConfigError, PEER_NAME_DEFAULT, Peers, Spoken};
+pub use config::{Config, ConfigError, OptionOverride, PEER_NAME_DEFAULT, Peers};
 pub use in_process::serve_in_process;
 pub use logs::{start_logs, warn_of_unknown_variables};
 pub use peer_tls::PeerTlsError;

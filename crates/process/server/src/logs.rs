@@ -22,7 +22,7 @@ pub fn start_logs(log: &Log) -> Result<(), ConfigError> {
     let directives = directives(&log.filter);
     let filter = EnvFilter::try_new(&directives).map_err(|e| {
         let expected = "a level (error, warn, info, debug, trace) or directives such as levada=debug,openraft=info";
-        ConfigError::Together(format!("log.level or LEVADA_LOG is {:?}: expected {expected} ({e})", log.filter))
+        ConfigError::Inconsistent(format!("log.level or LEVADA_LOG is {:?}: expected {expected} ({e})", log.filter))
     })?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -34,7 +34,7 @@ pub fn start_logs(log: &Log) -> Result<(), ConfigError> {
             .try_init(),
         LogFormat::Json => lines.json().flatten_event(true).try_init(),
     };
-    started.map_err(|e| ConfigError::Together(format!("failed to initialize logging: {e}")))?;
+    started.map_err(|e| ConfigError::Inconsistent(format!("failed to initialize logging: {e}")))?;
     if is_module(&log.filter) {
         let levels = LEVELS.join(", ");
         tracing::warn!(
@@ -47,15 +47,15 @@ pub fn start_logs(log: &Log) -> Result<(), ConfigError> {
 
 /// Warns about `LEVADA_*` variables that are not settings.
 pub fn warn_of_unknown_variables() {
-    if let Some(said) = config::unknown_variables(config::variables()) {
-        tracing::warn!("{said}");
+    if let Some(message) = config::unknown_variables(config::variables()) {
+        tracing::warn!("{message}");
     }
 }
 
 /// Builds the filter directives. Dependencies log much that is useless to an operator: openraft, for example, logs a
 /// replica's shutdown as an error. Levada's crates log the events that matter.
 fn directives(filter: &str) -> String {
-    const BELOW: &str = "error,openraft=off";
+    const DEPENDENCY_FILTER: &str = "error,openraft=off";
     let filter = RENAMED_CRATES
         .iter()
         .fold(filter.trim().to_ascii_lowercase(), |filter, (old, new)| {
@@ -63,10 +63,10 @@ fn directives(filter: &str) -> String {
         });
     match filter.as_str() {
         // The spelling of Python and syslog.
-        "warning" => format!("{BELOW},levada=warn"),
-        level if LEVELS.contains(&level) => format!("{BELOW},levada={level}"),
+        "warning" => format!("{DEPENDENCY_FILTER},levada=warn"),
+        level if LEVELS.contains(&level) => format!("{DEPENDENCY_FILTER},levada={level}"),
         // A misspelt level must not silence the rest.
-        module if is_module(module) => format!("{BELOW},levada=info,{module}=trace"),
+        module if is_module(module) => format!("{DEPENDENCY_FILTER},levada=info,{module}=trace"),
         _ => filter,
     }
 }

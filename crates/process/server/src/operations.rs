@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::{backup, cluster, report};
-use levada_cluster::backup::Seen;
+use levada_cluster::backup::TransferWatermarks;
 use levada_cluster::master::MasterKeys;
 use levada_cluster::{ClusterReport, NodeReport, OperationError, Operator, PartitionReport};
 use levada_gateway::{AdminResponse, Operation};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::{backups, config, status};
 
 /// Attempts of an operation that races with a membership change.
-const TRIES_MAX: usize = 3;
+const ATTEMPTS_MAX: usize = 3;
 
 /// The parameters of an operation. Each operation uses a subset.
 #[derive(Debug, Default, Deserialize)]
@@ -72,8 +72,8 @@ pub(crate) fn operate(
         }
         let mut outcome = run(&operator, &status, &name, &request).await;
         // A node that announces its address also changes the membership. Each attempt reads the membership again.
-        for _ in 1..TRIES_MAX {
-            if !matches!(outcome, Some(Err(OperationError::Raced))) {
+        for _ in 1..ATTEMPTS_MAX {
+            if !matches!(outcome, Some(Err(OperationError::Conflict))) {
                 break;
             }
             outcome = run(&operator, &status, &name, &request).await;
@@ -122,8 +122,8 @@ async fn begin_backup(
 
 /// Creates a backup key: in plaintext for the writer, and wrapped for a restore.
 async fn backup_key(keys: MasterKeys) -> Result<backup::DataKey, String> {
-    let made = tokio::task::spawn_blocking(move || keys.make()).await;
-    let (key, wrapped) = made
+    let created = tokio::task::spawn_blocking(move || keys.generate()).await;
+    let (key, wrapped) = created
         .map_err(|e| e.to_string())?
         .map_err(|e| e.to_string())?;
     Ok(backup::DataKey {
@@ -189,7 +189,7 @@ async fn run(
             }
             "cluster/partitions" => {
                 let count = request.count.ok_or_else(|| missing("a count"))?;
-                let before = operator.raise_partitions(count).await?;
+                let before = operator.increase_partitions(count).await?;
                 json!(cluster::PartitionCount {
                     before,
                     partitions: count
@@ -205,7 +205,7 @@ async fn run(
                     applied_index: opened.applied_index,
                     rows: opened.rows,
                     blocks: opened.blocks,
-                    transfers: transfers(opened.seen)
+                    transfers: transfers(opened.watermarks)
                 })
             }
             "backup/close" => {
@@ -238,7 +238,7 @@ async fn read(operator: &Operator, request: &Request) -> AdminResponse {
     }
 }
 
-fn transfers(seen: Seen) -> backup::Transfers {
+fn transfers(seen: TransferWatermarks) -> backup::Transfers {
     backup::Transfers {
         acknowledged: seen.acknowledged,
         applied: seen.applied,
@@ -263,7 +263,7 @@ fn report(operator: &Operator, report: &ClusterReport) -> report::Report {
     report::Report {
         blocked_repairs,
         partition_count: report.partition_count,
-        unfinished: report.unfinished(),
+        unfinished: report.pending_work(),
         members: members.collect(),
         partitions: partitions.collect(),
         backups: backups::last(operator),
@@ -337,7 +337,7 @@ fn partition(id: PartitionId, partition: &PartitionReport) -> report::PartitionR
 
 fn status_of(error: &OperationError) -> u16 {
     match error {
-        OperationError::Rejected(_) | OperationError::Raced => 409,
+        OperationError::Rejected(_) | OperationError::Conflict => 409,
         OperationError::Unknown(_) => 404,
         OperationError::Unavailable(_) => 503,
     }

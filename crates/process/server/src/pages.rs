@@ -95,7 +95,7 @@ impl Pages {
     }
 
     /// Records that the auth mode is confirmed, so that callers can be admitted.
-    pub(crate) fn let_callers_in(&self) {
+    pub(crate) fn admit_callers(&self) {
         self.admits_callers.store(true, Ordering::SeqCst);
     }
 

@@ -24,11 +24,11 @@ use crate::tls;
 /// Concurrent peer handshakes. Further connections wait to be accepted.
 const HANDSHAKES_MAX: usize = 128;
 /// The timeout of a handshake.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections that wait to be served.
 const ACCEPTED_MAX: usize = 64;
 /// The delay after a failed accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The first byte of a TLS connection: the type of a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -102,7 +102,7 @@ impl PeerTlsFiles {
     }
 
     /// Finishes the handshake of a peer that has connected.
-    async fn greet(&self, stream: TcpStream) -> io::Result<Connection> {
+    async fn accept_handshake(&self, stream: TcpStream) -> io::Result<Connection> {
         stream.set_nodelay(true)?;
         if self.settings.allow_plain {
             let mut first = [0];
@@ -160,14 +160,14 @@ async fn accept(
                 Ok(connected) => connected,
                 Err(error) => {
                     warn!(%error, "failed to accept a peer connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
             },
         };
         let (tls, accepted) = (Arc::clone(&tls), accepted.clone());
         tokio::spawn(async move {
-            match tokio::time::timeout(HANDSHAKE_MAX, tls.greet(stream)).await {
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept_handshake(stream)).await {
                 Ok(Ok(connection)) => drop(accepted.send(Ok(connection)).await),
                 Ok(Err(error)) => warn!(%from, %error, "rejected a connection to peers.listen"),
                 Err(_elapsed) => {
@@ -210,13 +210,13 @@ mod tests {
         }
     }
 
-    fn make(directory: &Path, nodes: &[&str], name: &str) {
+    fn create_certs(directory: &Path, nodes: &[&str], name: &str) {
         let nodes: Vec<String> = nodes.iter().map(|node| (*node).to_owned()).collect();
         certs::create(directory, &nodes, name, 10).unwrap();
     }
 
     /// Listens with `listens`, connects with `dials`, and returns whether a byte arrives.
-    async fn talk(listens: &Settings, dials: &Settings) -> bool {
+    async fn can_connect(listens: &Settings, dials: &Settings) -> bool {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = port.local_addr().unwrap();
         drop(port);
@@ -238,7 +238,7 @@ mod tests {
             std::future::pending::<Option<u8>>().await
         };
         tokio::select! {
-            heard = dialled => heard == Some(b'x'),
+            received = dialled => received == Some(b'x'),
             _ = served => false,
         }
     }
@@ -246,19 +246,19 @@ mod tests {
     #[tokio::test]
     async fn only_certificates_of_cluster_nodes_are_accepted() {
         let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        make(own.path(), &["a", "b"], PEER_NAME_DEFAULT);
-        make(own.path(), &["guest"], "some-application");
-        make(other.path(), &["c"], PEER_NAME_DEFAULT);
-        let of = |node| settings(own.path(), own.path(), node);
-        let (a, b, guest) = (of("a"), of("b"), of("guest"));
-        assert!(talk(&a, &b).await);
+        create_certs(own.path(), &["a", "b"], PEER_NAME_DEFAULT);
+        create_certs(own.path(), &["guest"], "some-application");
+        create_certs(other.path(), &["c"], PEER_NAME_DEFAULT);
+        let settings_for = |node| settings(own.path(), own.path(), node);
+        let (a, b, guest) = (settings_for("a"), settings_for("b"), settings_for("guest"));
+        assert!(can_connect(&a, &b).await);
         assert!(
-            !talk(&a, &guest).await,
+            !can_connect(&a, &guest).await,
             "signed by the same authority, but for another name"
         );
-        assert!(!talk(&guest, &a).await);
+        assert!(!can_connect(&guest, &a).await);
         let stranger = settings(other.path(), other.path(), "c");
-        assert!(!talk(&a, &stranger).await);
+        assert!(!can_connect(&a, &stranger).await);
         // Both authorities are trusted during a rotation.
         let both = own.path().join("both.pem");
         let text = |path: &Path| std::fs::read_to_string(path.join("ca.pem")).unwrap();
@@ -271,19 +271,19 @@ mod tests {
             ca: both,
             ..stranger
         };
-        assert!(talk(&a, &moved).await);
+        assert!(can_connect(&a, &moved).await);
     }
 
     #[tokio::test]
     async fn plaintext_peer_is_accepted_only_with_allow_plain() {
         let dir = tempfile::tempdir().unwrap();
-        make(dir.path(), &["a"], PEER_NAME_DEFAULT);
+        create_certs(dir.path(), &["a"], PEER_NAME_DEFAULT);
         let strict = settings(dir.path(), dir.path(), "a");
-        let mild = Settings {
+        let permissive = Settings {
             allow_plain: true,
             ..strict.clone()
         };
-        for (settings, is_let_in) in [(strict, false), (mild, true)] {
+        for (settings, is_let_in) in [(strict, false), (permissive, true)] {
             let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             let address = port.local_addr().unwrap();
             drop(port);
@@ -305,14 +305,14 @@ mod tests {
     #[test]
     fn certificate_is_reloaded_when_its_files_change() {
         let dir = tempfile::tempdir().unwrap();
-        make(dir.path(), &["a"], PEER_NAME_DEFAULT);
+        create_certs(dir.path(), &["a"], PEER_NAME_DEFAULT);
         let settings = settings(dir.path(), dir.path(), "a");
         let tls = PeerTlsFiles::load(&settings).unwrap();
         assert!(!tls.reload().unwrap());
         std::fs::remove_file(&settings.key).unwrap();
         assert!(tls.reload().is_err());
         std::fs::remove_file(&settings.certificate).unwrap();
-        make(dir.path(), &["a"], PEER_NAME_DEFAULT);
+        create_certs(dir.path(), &["a"], PEER_NAME_DEFAULT);
         assert!(tls.reload().unwrap());
         let again = certs::create(dir.path(), &["a".to_owned()], PEER_NAME_DEFAULT, 10);
         assert!(again.unwrap_err().to_string().contains("already exists"));

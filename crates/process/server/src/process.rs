@@ -91,8 +91,8 @@ pub(crate) fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if cfg!(target_os = "macos") {
-        let most = limit.maximum.unwrap_or(MACOS_OPEN_FILES_MAX);
-        limit.current = Some(most.min(MACOS_OPEN_FILES_MAX));
+        let max = limit.maximum.unwrap_or(MACOS_OPEN_FILES_MAX);
+        limit.current = Some(max.min(MACOS_OPEN_FILES_MAX));
     }
     if let Err(e) = setrlimit(Resource::Nofile, limit) {
         tracing::warn!(error = %e, "failed to raise the open file limit");

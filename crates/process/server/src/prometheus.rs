@@ -84,7 +84,7 @@ pub(crate) fn page(
         "levada_auth_refused_total",
         "counter",
         "Requests rejected because of a missing or invalid access key or signature",
-        requests.unproved(),
+        requests.authentication_failures(),
     );
     page.single(
         "levada_auth_reported_total",

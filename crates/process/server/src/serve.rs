@@ -38,9 +38,9 @@ use crate::{auth, doctor, function_host, greeting, process, restart, services, s
 /// How long requests in flight may take to finish after a stop signal.
 const DRAIN_MAX: Duration = Duration::from_secs(4);
 /// How often a starting node checks whether it is ready.
-const READY_POLL: Duration = Duration::from_millis(10);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a start waits for other nodes before it logs the reason.
-const WAIT_UNSAID_MAX: Duration = Duration::from_secs(5);
+const START_WAIT_LOG_DELAY: Duration = Duration::from_secs(5);
 /// How long a call waits for a node that is starting: as long as it would wait for a partition without a leader.
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long a removed node with `peers.rejoin` waits for its supervisor's signal. Exiting first would kill a pod's preStop hook.
@@ -155,7 +155,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         .as_ref()
         .map(|tiering| tiering.open(&config.s3));
     let tier = tier.transpose().map_err(ServeError::Tiering)?;
-    let ways = Transports::open(&config, None).await?;
+    let transports = Transports::open(&config, None).await?;
     let (listening, reset_socket) = listen(&config, &gateway, certificate.as_ref())?;
     let peers = config.peers.as_ref().map_or("none", |peers| &peers.address);
     let http = listening.local_address();
@@ -167,7 +167,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         &gateway,
         &config,
         http,
-        (&ways, environment),
+        (&transports, environment),
         audit_records,
         started_at,
     ));
@@ -252,7 +252,7 @@ pub(crate) fn create_gateway(
     );
     let gateway = Arc::new(gateway);
     if config.console.enabled {
-        gateway.show(Arc::new(Console::new(config.console.changes)));
+        gateway.enable_console(Arc::new(Console::new(config.console.changes)));
     }
     (pages, gateway, audit_records)
 }
@@ -299,7 +299,7 @@ pub(crate) async fn run(
     gateway: &Arc<Gateway>,
     config: &Config,
     http: SocketAddr,
-    (ways, environment): (&Transports, Environment),
+    (transports, environment): (&Transports, Environment),
     audit_records: Option<mpsc::Receiver<Bytes>>,
     started_at: Instant,
 ) -> ServeError {
@@ -307,7 +307,7 @@ pub(crate) async fn run(
         Ok(loader) => loader,
         Err(reason) => return ServeError::Startup(reason),
     };
-    let node = match say_if_it_waits(config, pages, start(config, environment)).await {
+    let node = match log_if_slow(config, pages, start(config, environment)).await {
         Ok(node) => node,
         Err(StartError::Listen { address, error }) => {
             return cannot_listen(address, error, "peers.listen");
@@ -338,8 +338,8 @@ pub(crate) async fn run(
         broker: broker.clone(),
         signer,
         stacks: stacks.clone(),
-        exit: ways.exit_settings(),
-        senders: ways.senders(),
+        egress: transports.exit_settings(),
+        senders: transports.senders(),
         audit_records,
     });
     let host = Host::new(
@@ -347,7 +347,7 @@ pub(crate) async fn run(
         gateway.process.clone(),
         broker,
         identity,
-        ways.senders().transports,
+        transports.senders().transports,
         services,
     );
     host.tracer.set_first_run(node.is_first_run());
@@ -373,7 +373,7 @@ pub(crate) async fn run(
     // Not earlier, because a client may send requests as soon as it sees that the node is ready.
     pages.put_node(node, Arc::clone(&host));
     // The token does not wait for a majority, because a node without one needs an operator most.
-    auth::let_operators_in(gateway, config);
+    auth::create_operator_token(gateway, config);
     let supervisor = host.broker().supervisor();
     let workers = host.services().map(|service| {
         let worker = supervisor.run(service.api().signing_name, &host, move |host| {
@@ -386,14 +386,16 @@ pub(crate) async fn run(
         .map(|exporter| supervisor.run("trace-export", &host, move |host| exporter.run(host)));
     let serving = async {
         tokio::join!(
-            has_time.then(|()| be_ready(pages, &host, config, http, started_at)),
-            supervisor.run("identity", &host, |host| host.identity().stay_current()),
+            has_time.then(|()| wait_until_ready(pages, &host, config, http, started_at)),
+            supervisor.run("identity", &host, |host| host
+                .identity()
+                .run_catch_up_loop()),
             supervisor.run("quotas", &host, |host| host.quotas.run()),
             supervisor.run("delivery-status", &host, |host| host.deliveries.run()),
             supervisor.run("time-zones", &host, |host| time_zones.follow(host)),
             join_all(workers),
             OptionFuture::from(export),
-            ways.follow(|| pages.peer_addresses()),
+            transports.follow(|| pages.peer_addresses()),
         )
     };
     tokio::select! {
@@ -406,13 +408,13 @@ pub(crate) async fn run(
 }
 
 /// Logs once what a slow start is waiting for, so that it does not appear to hang.
-async fn say_if_it_waits<T>(config: &Config, pages: &Pages, start: impl Future<Output = T>) -> T {
+async fn log_if_slow<T>(config: &Config, pages: &Pages, start: impl Future<Output = T>) -> T {
     let Some(peers) = &config.peers else {
         return start.await;
     };
     let mut start = std::pin::pin!(start);
     loop {
-        if let Ok(started) = tokio::time::timeout(WAIT_UNSAID_MAX, &mut start).await {
+        if let Ok(started) = tokio::time::timeout(START_WAIT_LOG_DELAY, &mut start).await {
             return started;
         }
         if pages.start_phase() == StartPhase::WaitingForPeers {
@@ -459,9 +461,9 @@ async fn follow_peers(peer_tls: Option<Arc<PeerTlsFiles>>) -> Infallible {
 /// Starts the node. A removed node that may rejoin starts with an empty directory.
 async fn start(config: &Config, environment: Environment) -> Result<Node, StartError> {
     let options = node_options(config);
-    let may_come_back = config.peers.as_ref().is_some_and(|peers| peers.rejoin);
+    let may_rejoin = config.peers.as_ref().is_some_and(|peers| peers.rejoin);
     match Node::start_in(environment.clone(), options.clone()).await {
-        Err(StartError::Removed(farewell)) if may_come_back => {
+        Err(StartError::Removed(farewell)) if may_rejoin => {
             warn!("{farewell}");
             warn!(
                 "peers.rejoin is set: clearing the data directory and requesting to rejoin the cluster"
@@ -474,7 +476,7 @@ async fn start(config: &Config, environment: Environment) -> Result<Node, StartE
 }
 
 /// Waits until the node is ready, and then notifies the services.
-async fn be_ready(
+async fn wait_until_ready(
     pages: &Pages,
     host: &Host,
     config: &Config,
@@ -483,12 +485,12 @@ async fn be_ready(
 ) {
     let (broker, identity) = (host.broker(), host.identity());
     let is_mode_stored = auth::settle(host, config).await;
-    pages.let_callers_in();
+    pages.admit_callers();
     while pages.ready().is_err() || broker.catch_up_catalog().await.is_err() {
-        tokio::time::sleep(READY_POLL).await;
+        tokio::time::sleep(READY_POLL_INTERVAL).await;
     }
     if config.encryption.is_none() {
-        info!("{}", doctor::IN_CLEAR);
+        info!("{}", doctor::UNENCRYPTED_NOTICE);
     }
     info!(
         after_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
@@ -549,7 +551,7 @@ fn node_options(config: &Config) -> NodeOptions {
 
 fn mode_setting(config: &Config) -> ModeSetting {
     ModeSetting {
-        said: config.auth,
+        configured: config.auth,
         is_reachable: config.is_reachable,
     }
 }

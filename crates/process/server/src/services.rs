@@ -11,7 +11,7 @@ use levada_flink::{Cluster, FlinkError, SqlGateway};
 use levada_host::Service;
 use levada_host::buckets::ObjectLocation;
 use levada_s3::ExternalStore;
-use levada_sns::deliver::{ExitSettings, NodeSigner};
+use levada_sns::deliver::{EgressSettings, NodeSigner};
 use levada_wire::Api;
 use tokio::sync::mpsc;
 use tracing::error;
@@ -30,7 +30,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) broker: Broker,
     pub(crate) signer: NodeSigner,
     pub(crate) stacks: Arc<levada_cloudformation::CloudFormation>,
-    pub(crate) exit: ExitSettings,
+    pub(crate) egress: EgressSettings,
     pub(crate) senders: levada_sns::transport::Senders,
     pub(crate) audit_records: Option<mpsc::Receiver<Bytes>>,
 }
@@ -85,7 +85,7 @@ fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {
         signer: Arc::new(setup.signer.clone()),
         signs_for_queues: setup.config.delivery.sign_for_queues,
         has_peers: setup.config.peers.is_some(),
-        exit: setup.exit,
+        egress: setup.egress,
         senders: setup.senders.clone(),
     }));
     // A strong reference would form a cycle through the service's broker.

@@ -21,7 +21,7 @@ use crate::{certs, files};
 /// How often the files are reloaded. Platforms renew a certificate days before the old one expires.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 /// A self-signed certificate is valid for ten years, because it is never renewed.
-const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 86_400);
+const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// Why TLS cannot be set up.
 #[derive(Debug, Error)]
@@ -31,11 +31,11 @@ pub enum TlsStartError {
     Files(#[from] TlsError),
     /// A self-signed certificate is configured, but only one of its two files exists.
     #[error(
-        "{there} exists but {missing} does not; restore the missing file, or remove the existing one to generate a new self-signed certificate"
+        "{existing} exists but {missing} does not; restore the missing file, or remove the existing one to generate a new self-signed certificate"
     )]
-    HalfThere {
+    IncompletePair {
         /// The existing file.
-        there: PathBuf,
+        existing: PathBuf,
         /// The missing file.
         missing: PathBuf,
     },
@@ -49,7 +49,7 @@ pub enum TlsStartError {
     },
     /// A self-signed certificate cannot be generated.
     #[error("failed to create a self-signed certificate: {0}")]
-    Unmade(#[from] rcgen::Error),
+    Generation(#[from] rcgen::Error),
 }
 
 /// Loads the server certificate. With `self_signed`, a missing certificate is generated first.
@@ -58,15 +58,15 @@ pub(crate) fn start(
     public_url: Option<&str>,
 ) -> Result<levada_gateway::Tls, TlsStartError> {
     if tls.self_signed {
-        make_if_missing(tls, public_url)?;
+        create_if_missing(tls, public_url)?;
     }
     let loaded = levada_gateway::Tls::load(&tls.certificate, &tls.key)?;
     match loaded.validity(SystemTime::now()) {
-        Validity::Good => {}
-        Validity::NotYet => {
+        Validity::Valid => {}
+        Validity::NotYetValid => {
             warn!(certificate = %tls.certificate.display(), "the TLS certificate is not yet valid; clients will reject it");
         }
-        Validity::Ended => {
+        Validity::Expired => {
             warn!(certificate = %tls.certificate.display(), "the TLS certificate has expired; clients will reject it");
         }
     }
@@ -90,49 +90,49 @@ pub(crate) fn follow(
 
 /// Reloads a certificate's files periodically. `recipients` identifies the certificate in the log.
 pub(crate) async fn reload_periodically<E: Display + Send + 'static>(
-    whom: &str,
+    recipients: &str,
     mut hangup: Option<Signal>,
     reload: impl Fn() -> Result<bool, E> + Clone + Send + 'static,
 ) -> Infallible {
     let mut ticks = tokio::time::interval(RELOAD_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     ticks.tick().await;
-    let mut told = String::new();
+    let mut last_error = String::new();
     loop {
         let is_requested = tokio::select! {
             _ = ticks.tick() => false,
-            () = hung_up(hangup.as_mut()) => true,
+            () = wait_for_sighup(hangup.as_mut()) => true,
         };
         // The disk may be slow.
         let reloaded = tokio::task::spawn_blocking(reload.clone()).await;
         let Ok(reloaded) = reloaded else { continue };
         match reloaded {
-            Ok(true) => info!("reloaded the TLS certificate for {whom}"),
+            Ok(true) => info!("reloaded the TLS certificate for {recipients}"),
             Ok(false) if is_requested => info!("the TLS certificate files have not changed"),
             Ok(false) => {}
             // Logs an error once, instead of at every interval until it is fixed.
-            Err(e) if is_requested || told != e.to_string() => {
-                warn!(whom, error = %e, "failed to reload the TLS certificate; still using the previous one");
-                told = e.to_string();
+            Err(e) if is_requested || last_error != e.to_string() => {
+                warn!(whom = recipients, error = %e, "failed to reload the TLS certificate; still using the previous one");
+                last_error = e.to_string();
                 continue;
             }
             Err(_) => continue,
         }
-        told.clear();
+        last_error.clear();
     }
 }
 
-async fn hung_up(signal: Option<&mut Signal>) {
+async fn wait_for_sighup(signal: Option<&mut Signal>) {
     match signal {
         Some(signal) => drop(signal.recv().await),
         None => std::future::pending().await,
     }
 }
 
-fn make_if_missing(tls: &Tls, public_url: Option<&str>) -> Result<(), TlsStartError> {
+fn create_if_missing(tls: &Tls, public_url: Option<&str>) -> Result<(), TlsStartError> {
     let (certificate, key) = (&tls.certificate, &tls.key);
-    let half = |there: &Path, missing: &Path| TlsStartError::HalfThere {
-        there: there.to_owned(),
+    let half = |existing: &Path, missing: &Path| TlsStartError::IncompletePair {
+        existing: existing.to_owned(),
         missing: missing.to_owned(),
     };
     match (certificate.exists(), key.exists()) {
@@ -183,7 +183,7 @@ fn names(listen: SocketAddr, public_url: Option<&str>) -> Vec<String> {
 fn self_signed(names: Vec<String>) -> Result<(String, String), rcgen::Error> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::new(names)?;
-    certs::good_from_now(&mut params, GOOD_FOR);
+    certs::set_validity(&mut params, VALIDITY);
     params
         .distinguished_name
         .push(DnType::CommonName, "Levada, self-signed");
@@ -227,12 +227,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let tls = at(dir.path());
         let loaded = start(&tls, Some("https://queues.example.com:4443")).unwrap();
-        let made = std::fs::read(&tls.certificate).unwrap();
+        let created = std::fs::read(&tls.certificate).unwrap();
         start(&tls, None).unwrap();
-        assert_eq!(std::fs::read(&tls.certificate).unwrap(), made);
-        let in_years = SystemTime::now() + GOOD_FOR;
-        assert_eq!(loaded.validity(in_years - BACKDATE), Validity::Good);
-        assert_eq!(loaded.validity(in_years + BACKDATE), Validity::Ended);
+        assert_eq!(std::fs::read(&tls.certificate).unwrap(), created);
+        let in_years = SystemTime::now() + VALIDITY;
+        assert_eq!(loaded.validity(in_years - BACKDATE), Validity::Valid);
+        assert_eq!(loaded.validity(in_years + BACKDATE), Validity::Expired);
         let mode = std::os::unix::fs::PermissionsExt::mode(
             &std::fs::metadata(&tls.key).unwrap().permissions(),
         );
@@ -245,10 +245,10 @@ mod tests {
         let tls = at(dir.path());
         start(&tls, None).unwrap();
         std::fs::remove_file(&tls.key).unwrap();
-        let said = start(&tls, None).unwrap_err().to_string();
+        let error_text = start(&tls, None).unwrap_err().to_string();
         assert!(
-            said.contains("c.pem exists but") && said.contains("k.pem does not"),
-            "{said}"
+            error_text.contains("c.pem exists but") && error_text.contains("k.pem does not"),
+            "{error_text}"
         );
     }
 

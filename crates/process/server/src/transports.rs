@@ -11,7 +11,7 @@ use levada_outbound::{
     BadUrl, Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets,
     TlsSettingsError, Transport,
 };
-use levada_sns::deliver::ExitSettings;
+use levada_sns::deliver::EgressSettings;
 use levada_sns::transport::{
     MailSettings, MailSettingsError, Mailer, Push, PushAddresses, Senders, SmsBody, SmsGateway,
     SmsSettings, SmsSettingsError,
@@ -54,7 +54,7 @@ pub enum TransportsError {
 #[derive(Clone, Debug)]
 pub(crate) struct Transports {
     senders: Senders,
-    exit: ExitSettings,
+    egress: EgressSettings,
     guard: Arc<Guard>,
 }
 
@@ -98,13 +98,13 @@ impl Transports {
                 function_endpoint: lambda.map(Endpoint::parse).transpose()?,
             },
         };
-        let exit = ExitSettings {
-            has_platforms: delivery.push != PushAddresses::default(),
+        let exit = EgressSettings {
+            has_push_addresses: delivery.push != PushAddresses::default(),
             stores_copies: delivery.keep_copies,
         };
         Ok(Self {
             senders,
-            exit,
+            egress: exit,
             guard,
         })
     }
@@ -123,8 +123,8 @@ impl Transports {
     }
 
     /// The settings that select where messages are sent.
-    pub(crate) fn exit_settings(&self) -> ExitSettings {
-        self.exit
+    pub(crate) fn exit_settings(&self) -> EgressSettings {
+        self.egress
     }
 }
 

@@ -48,7 +48,7 @@ async fn list(scope: &Scope, engine: Option<&Engine>, request: &Request) -> Valu
         applications: rows
             .iter()
             .zip(lags)
-            .map(|(row, lag)| shown(row, lag))
+            .map(|(row, lag)| to_admin_model(row, lag))
             .collect(),
         after: last
     })
@@ -71,7 +71,7 @@ async fn show(scope: &Scope, engine: Option<&Engine>, name: &str) -> Result<Valu
         Some(code) => code.read(&scope.broker, &key).await?,
         None => bytes::Bytes::new(),
     };
-    let application = shown(&row, lag_ms(engine, &row).await);
+    let application = to_admin_model(&row, lag_ms(engine, &row).await);
     let snapshots = row.snapshots.iter().map(|snapshot| model::Snapshot {
         name: snapshot.name.clone(),
         status: snapshot.status.name().to_owned(),
@@ -104,7 +104,7 @@ async fn lag_ms(engine: Option<&Engine>, row: &Application) -> Option<u64> {
     tokio::time::timeout(LAG_WAIT_MAX, lag_query).await.ok()?
 }
 
-fn shown(row: &Application, lag_ms: Option<u64>) -> model::Application {
+fn to_admin_model(row: &Application, lag_ms: Option<u64>) -> model::Application {
     model::Application {
         name: row.name.clone(),
         status: ApplicationStatus::from(row.status).name().to_owned(),

@@ -16,8 +16,8 @@ use crate::shapes::{self, ApplicationDetail, ApplicationStatus, ConfigurationTyp
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<Application>(),
-    Provider::of::<LoggingOption>(),
+    Provider::new::<Application>(),
+    Provider::new::<LoggingOption>(),
 ];
 
 /// The service's limit.

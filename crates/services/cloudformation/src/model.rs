@@ -229,7 +229,7 @@ pub(crate) struct Blob {
 }
 
 impl Blob {
-    pub(crate) fn of(text: &str) -> Self {
+    pub(crate) fn from_text(text: &str) -> Self {
         Self {
             digest: digest(text),
             bytes: text.len(),

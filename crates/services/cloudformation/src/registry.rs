@@ -14,7 +14,10 @@ pub(crate) struct Registry(BTreeMap<&'static str, Provider>);
 
 impl Registry {
     pub(crate) fn new(providers: &[Provider]) -> Self {
-        let placeholders = [Provider::of::<CdkMetadata>(), Provider::of::<Repository>()];
+        let placeholders = [
+            Provider::new::<CdkMetadata>(),
+            Provider::new::<Repository>(),
+        ];
         Self(
             providers
                 .iter()

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use levada_broker::Before;
+use levada_broker::Precondition;
 use levada_host::stacks::Physical;
 use levada_host::web::body;
 use levada_host::web::endpoint::EndpointRequest;
@@ -85,7 +85,7 @@ async fn accept(host: &Host, request: EndpointRequest<'_>) -> Result<bool, Failu
     else {
         return Ok(false);
     };
-    let (store, responses) = (Store::of(host), Group::responses(lease));
+    let (store, responses) = (Store::new(host), Group::responses(lease));
     if store.get(&responses, secret).await?.is_none() {
         return Ok(false);
     }
@@ -98,7 +98,7 @@ async fn accept(host: &Host, request: EndpointRequest<'_>) -> Result<bool, Failu
         Err(_) => return Err(levada_broker::RouteError::Overloaded.into()),
     };
     store
-        .commit(&[responses.write(secret, Some(response), Before::Value(PENDING))])
+        .commit(&[responses.write(secret, Some(response), Precondition::Value(PENDING))])
         .await?;
     Ok(true)
 }

@@ -21,7 +21,7 @@ const ROLE_SESSION_SECS: u32 = 12 * 3_600;
 const READ_PREFIXES: [&[u8]; 3] = [b"Describe", b"Get", b"List"];
 
 impl Requester {
-    pub(crate) fn of(host: &Host, caller: &Caller) -> Self {
+    pub(crate) fn new(host: &Host, caller: &Caller) -> Self {
         let key = caller.principal().map(|principal| principal.lookup_key());
         Self {
             access_key: key.map(|(access_key, _)| access_key.to_owned()),
@@ -59,7 +59,8 @@ impl Requester {
             })
             .await;
         let name = role_arn.rsplit('/').next().unwrap_or_default();
-        let exists = identity.read_here(stack.account, host.now_ms(), |iam| iam.role(name).is_ok());
+        let exists =
+            identity.read_local(stack.account, host.now_ms(), |iam| iam.role(name).is_ok());
         match session {
             Ok(session) => Ok(Self {
                 access_key: Some(session.access_key),
@@ -123,9 +124,9 @@ impl<'a> StackSession<'a> {
         match requester
             .access_key
             .as_ref()
-            .and_then(|key| identity.known(key, token, self.host.now_ms()))
+            .and_then(|key| identity.lookup_local(key, token, self.host.now_ms()))
         {
-            Some(principal) => Ok(caller.proved(principal, mode == AuthMode::Report)),
+            Some(principal) => Ok(caller.authenticated_as(principal, mode == AuthMode::Report)),
             None if mode == AuthMode::Report => Ok(caller),
             None => Err(AwsError::access_denied(
                 "The credentials or role of this stack operation are no longer valid.",

@@ -24,7 +24,7 @@ impl Taggable for Tagging {
         Box::pin(async move {
             let (mut tagged, mut after) = (Vec::new(), after.map(str::to_owned));
             while tagged.len() < limit {
-                let (stacks, next) = Store::of(host)
+                let (stacks, next) = Store::new(host)
                     .list(caller, after.as_deref(), false)
                     .await?;
                 tagged.extend(stacks.into_iter().map(|stack| Tagged {

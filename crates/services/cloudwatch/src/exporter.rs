@@ -123,7 +123,7 @@ mod tests {
             let labels = |n: usize| std::array::from_fn(|_| format!("{n:width$}"));
             let mut state = State::default();
             for n in [0, 1, 0].into_iter().chain(2..=capacity) {
-                state.add(labels(n), &Point::of(3.0, 1.0));
+                state.add(labels(n), &Point::from_samples(3.0, 1.0));
             }
             assert_eq!(state.totals.len(), capacity);
             assert_eq!(state.by_last_update.len(), capacity);

@@ -70,7 +70,7 @@ const fn members(set: StatisticSet) -> [f64; 4] {
 /// The values provide the distribution for percentiles. The statistic set, if any, provides the other statistics.
 fn point(sample: &CustomSample) -> Option<Point> {
     let counts = sample.counts.iter().copied().chain(std::iter::repeat(1.0));
-    let distribution = Point::of_all(sample.values.iter().copied().zip(counts));
+    let distribution = Point::from_weighted_values(sample.values.iter().copied().zip(counts));
     let Some(set) = sample.statistics else {
         return distribution;
     };

@@ -72,7 +72,7 @@ impl Point {
     }
 
     /// `count` samples of one value.
-    pub fn of(value: f64, count: f64) -> Self {
+    pub fn from_samples(value: f64, count: f64) -> Self {
         Self {
             count,
             sum: value * count,
@@ -83,10 +83,10 @@ impl Point {
     }
 
     /// Aggregates pairs of value and count. Returns `None` if there are none.
-    pub fn of_all(values: impl IntoIterator<Item = (f64, f64)>) -> Option<Self> {
+    pub fn from_weighted_values(values: impl IntoIterator<Item = (f64, f64)>) -> Option<Self> {
         let mut values = values
             .into_iter()
-            .map(|(value, count)| Self::of(value, count));
+            .map(|(value, count)| Self::from_samples(value, count));
         let first = values.next()?;
         Some(values.fold(first, |mut all, one| {
             all.merge(&one);
@@ -302,7 +302,7 @@ impl FromStr for Statistic {
 mod tests {
     use super::*;
 
-    fn near(actual: f64, expected: f64) {
+    fn assert_close(actual: f64, expected: f64) {
         assert!(
             (actual - expected).abs() <= expected.abs() * 0.011 + 1e-9,
             "{actual} is not {expected}"
@@ -311,7 +311,8 @@ mod tests {
 
     #[test]
     fn statistics_of_a_hundred_values_match_expected_results() {
-        let point = Point::of_all((1..=100).map(|value| (f64::from(value), 1.0))).unwrap();
+        let point =
+            Point::from_weighted_values((1..=100).map(|value| (f64::from(value), 1.0))).unwrap();
         for (text, expected) in [
             ("SampleCount", 100.0),
             ("Average", 50.5),
@@ -328,7 +329,7 @@ mod tests {
             ("PR(:50.5)", 50.0),
             ("IQM", 50.5),
         ] {
-            near(point.statistic(&text.parse().unwrap()), expected);
+            assert_close(point.statistic(&text.parse().unwrap()), expected);
         }
         for text in ["", "p101", "median", "p", "tm(1)", "average"] {
             assert_eq!(text.parse::<Statistic>(), Err(InvalidStatistic), "{text}");
@@ -337,17 +338,18 @@ mod tests {
 
     #[test]
     fn merging_equal_values_stays_exact_and_needs_no_buckets() {
-        let mut point = Point::of(7.25, 3.0);
-        point.merge(&Point::of(7.25, 2.0));
+        let mut point = Point::from_samples(7.25, 3.0);
+        point.merge(&Point::from_samples(7.25, 2.0));
         assert!(point.buckets.is_empty());
         assert_eq!(point.statistic(&Statistic::Percentile(90.0)), 7.25);
-        point.merge(&Point::of(-3.0, 1.0));
+        point.merge(&Point::from_samples(-3.0, 1.0));
         assert_eq!(
             (point.count, point.minimum, point.maximum),
             (6.0, -3.0, 7.25)
         );
-        near(point.statistic(&Statistic::Percentile(10.0)), -3.0);
-        let weight = Point::of_all((0..5_000).map(|n| (1.1_f64.powi(n % 700), 1.0))).unwrap();
+        assert_close(point.statistic(&Statistic::Percentile(10.0)), -3.0);
+        let weight =
+            Point::from_weighted_values((0..5_000).map(|n| (1.1_f64.powi(n % 700), 1.0))).unwrap();
         assert!(weight.buckets.len() <= BUCKETS_MAX);
     }
 }

@@ -13,9 +13,9 @@ use crate::shapes::{Dimension, MetricDataQuery};
 
 /// The resource types of CloudWatch.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<Alarm>(),
-    Provider::of::<CompositeAlarm>(),
-    Provider::of::<Dashboard>(),
+    Provider::new::<Alarm>(),
+    Provider::new::<CompositeAlarm>(),
+    Provider::new::<Dashboard>(),
 ];
 
 const NAME_LEN_MAX: usize = 255;

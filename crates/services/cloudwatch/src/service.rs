@@ -140,7 +140,10 @@ impl Service for CloudWatch {
 
 impl ports::Metrics for CloudWatch {
     fn record(&self, metric: Metric<'_>, value: f64, count: f64) {
-        let (now_ms, point) = (self.metrics.broker.now_ms(), Point::of(value, count));
+        let (now_ms, point) = (
+            self.metrics.broker.now_ms(),
+            Point::from_samples(value, count),
+        );
         self.metrics.record(&metric.into(), now_ms, &point);
     }
 
@@ -150,7 +153,8 @@ impl ports::Metrics for CloudWatch {
         series.dimensions.extend(dimensions.iter().map(owned));
         series.dimensions.sort_unstable();
         let now_ms = self.metrics.broker.now_ms();
-        self.metrics.record(&series, now_ms, &Point::of(value, 1.0));
+        self.metrics
+            .record(&series, now_ms, &Point::from_samples(value, 1.0));
     }
 
     fn put<'a>(&'a self, caller: &'a Caller, samples: Vec<CustomSample>) -> Pending<'a, usize> {

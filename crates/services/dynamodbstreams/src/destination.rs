@@ -115,7 +115,7 @@ impl Destination {
         let reader = StreamReader {
             id: id.clone(),
             stream,
-            owner: RouteKind::TableDestination.of(self.stream.stream.account),
+            owner: RouteKind::TableDestination.for_account(self.stream.stream.account),
             service: SENDER.service,
             arn: self.table_arn.clone(),
         };
@@ -159,7 +159,7 @@ impl Destination {
         };
         Record {
             key: Some(record.group.clone()),
-            span: Cause::of(record).span,
+            span: Cause::from_record(record).span,
             ..Record::new(serde_json::to_vec(&change).unwrap_or_default())
         }
     }

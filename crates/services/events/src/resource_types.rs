@@ -17,11 +17,11 @@ use crate::shapes::{DeadLetterConfig, Target};
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<ApiDestination>(),
-    Provider::of::<Connection>(),
-    Provider::of::<EventBus>(),
-    Provider::of::<EventBusPolicy>(),
-    Provider::of::<Rule>(),
+    Provider::new::<ApiDestination>(),
+    Provider::new::<Connection>(),
+    Provider::new::<EventBus>(),
+    Provider::new::<EventBusPolicy>(),
+    Provider::new::<Rule>(),
 ];
 
 const RULE_NAME_LEN_MAX: usize = 64;

@@ -1,7 +1,7 @@
 //! Reports buses, rules and the backlogs of their targets to the topology page and the health checks.
 
 use levada_host::Host;
-use levada_host::admin::whole;
+use levada_host::admin::total_counts;
 use levada_host::delivery::Route;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node};
 use levada_types::AccountId;
@@ -60,7 +60,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Graph {
                 ..host.edge(&route)
             };
             if let Some(queue) = retry_queue::find(broker, account, &target.uuid)
-                && let Some(total) = whole(queue.id, &parts)
+                && let Some(total) = total_counts(queue.id, &parts)
             {
                 edge.backlog = Some(total.counts.ready + total.counts.in_flight);
                 edge.oldest_age_ms = total.oldest_age_ms;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Admission, Broker, Counted, Put, RouteError, Stream, StreamRecord};
+use levada_broker::{Admission, Broker, Put, RouteError, SampleKind, Stream, StreamRecord};
 use levada_engine::proto::{StreamRow, StreamStatus};
 use levada_host::trace::StepKind;
 use levada_host::{Caller, Host};
@@ -111,8 +111,8 @@ pub(crate) async fn put(
     let sampler = host.tracer.sampler(caller, key.account, &|| key.arn());
     let spans = sampler.map_or_else(Vec::new, |sampler| sampler.start_records(&mut records));
     let results = broker.put_records(&buffer, records).await?;
-    broker.count_at(Counted::Taken, key, count as u64);
-    broker.count_at(Counted::TakenBytes, key, bytes as u64);
+    broker.count_by_name(SampleKind::Ingested, key, count as u64);
+    broker.count_by_name(SampleKind::IngestedBytes, key, bytes as u64);
     let record_ids = results.into_iter().map(|result| match result {
         Put::Stored {
             opened_at,

@@ -18,7 +18,7 @@ use crate::service::API;
 use crate::shapes::{self, BufferingHints, DestinationSettings, ErrorKind, S3DestinationUpdate};
 
 /// The resource types that stacks can deploy.
-pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<DeliveryStream>()];
+pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<DeliveryStream>()];
 
 /// Firehose's limit.
 const NAME_LEN_MAX: usize = 64;

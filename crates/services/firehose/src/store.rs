@@ -219,7 +219,8 @@ impl Stores {
     ) -> Result<Bytes, (String, bool)> {
         let (store, endpoint) = self.open(bucket).map_err(|reason| (reason, false))?;
         let failed = |error: object_store::Error| {
-            let is_retryable = ErrorResponse::of(&error).is_none_or(ErrorResponse::is_transient);
+            let is_retryable =
+                ErrorResponse::from_error(&error).is_none_or(ErrorResponse::is_transient);
             (
                 describe_error(endpoint.as_deref().unwrap_or("AWS"), &error),
                 is_retryable,
@@ -265,7 +266,7 @@ impl Stores {
         )
         .await;
         put.map(drop).map_err(|error| WriteError {
-            kind: WriteErrorKind::of(&error),
+            kind: WriteErrorKind::from_error(&error),
             message: describe_error(endpoint.as_deref().unwrap_or("AWS"), &error),
         })
     }
@@ -282,7 +283,8 @@ impl Stores {
         match transfer(0, store.get_opts(&path, options)).await {
             Ok(found) if found.meta.size == size as u64 => Stored::Yes,
             Err(error)
-                if ErrorResponse::of(&error).is_some_and(|response| response.status == 404) =>
+                if ErrorResponse::from_error(&error)
+                    .is_some_and(|response| response.status == 404) =>
             {
                 Stored::No
             }
@@ -379,8 +381,8 @@ pub(crate) enum WriteErrorKind {
 }
 
 impl WriteErrorKind {
-    fn of(error: &object_store::Error) -> Self {
-        let Some(response) = ErrorResponse::of(error) else {
+    fn from_error(error: &object_store::Error) -> Self {
+        let Some(response) = ErrorResponse::from_error(error) else {
             return Self::NoResponse;
         };
         // Stores invent their own codes, such as `XMinioAdminBucketQuotaExceeded`. A match retains the records.
@@ -466,7 +468,10 @@ mod tests {
         };
         transfer(128 << 20, ten_minutes()).await.unwrap();
         let error = transfer(1 << 20, ten_minutes()).await.unwrap_err();
-        assert_eq!(WriteErrorKind::of(&error), WriteErrorKind::NoResponse);
+        assert_eq!(
+            WriteErrorKind::from_error(&error),
+            WriteErrorKind::NoResponse
+        );
     }
 
     #[tokio::test]
@@ -499,12 +504,12 @@ mod tests {
         );
         // The listener is closed after this.
         server.await.unwrap();
-        let gone = put_error(&address).await;
+        let unreachable_error = put_error(&address).await;
         assert!(
-            gone.starts_with(&format!(
+            unreachable_error.starts_with(&format!(
                 "failed to reach http://{address}: Connection refused"
             )),
-            "{gone}"
+            "{unreachable_error}"
         );
     }
 }

@@ -19,7 +19,7 @@ pub(crate) struct ErrorResponse {
 
 impl ErrorResponse {
     /// The response that caused an error of a client with [`TypedErrors`].
-    pub(crate) fn of(error: &object_store::Error) -> Option<&Self> {
+    pub(crate) fn from_error(error: &object_store::Error) -> Option<&Self> {
         successors(Some(error as &dyn Error), |error| (*error).source())
             .find_map(|error| error.downcast_ref())
     }

@@ -9,7 +9,7 @@ use crate::service::API;
 use crate::shapes::{DatabaseInput, TableInput};
 
 /// The resource types that stacks can deploy.
-pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<Database>(), Provider::of::<Table>()];
+pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Database>(), Provider::new::<Table>()];
 
 /// Glue's limit.
 const NAME_LEN_MAX: usize = 255;

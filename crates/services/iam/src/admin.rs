@@ -72,7 +72,7 @@ async fn explain(host: &Host, own: AccountId, request: &Request) -> Result<Value
     }
     let (account, name) = split_principal(who, own);
     let identity = host.identity();
-    let entity = identity.read(account, host.now_ms(), |tx| tx.bearer(name));
+    let entity = identity.read(account, host.now_ms(), |tx| tx.principal_policies(name));
     let entity = entity.await.map_err(|error| error.to_string())?;
     if arn != "*" && !(arn.starts_with("arn:") && arn.split(':').count() >= 6) {
         return Err(format!("{arn} is not a resource: expected an ARN or *"));
@@ -86,7 +86,7 @@ async fn explain(host: &Host, own: AccountId, request: &Request) -> Result<Value
         ),
     };
     let caller = Caller::internal(account, region);
-    let caller = caller.proved(Arc::new(entity.principal), false);
+    let caller = caller.authenticated_as(Arc::new(entity.principal), false);
     let source = account.to_string();
     let check = AccessRequest {
         action,
@@ -126,7 +126,7 @@ async fn explain(host: &Host, own: AccountId, request: &Request) -> Result<Value
         is_allowed: decision.is_ok(),
         denial: decision
             .err()
-            .map(|denial| denial.words(action).trim_start().to_owned()),
+            .map(|denial| denial.message_suffix(action).trim_start().to_owned()),
         policies,
     }))
 }

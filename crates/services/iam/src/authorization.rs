@@ -77,7 +77,7 @@ pub(crate) fn authorize(call: &Call, request: &Request, target: Target<'_>) -> R
     };
     access.permit(caller, check)?;
     if let Some(entity) = action.strip_prefix("Create") {
-        access.permit_first_tags(caller, &format!("iam:Tag{entity}"), &resource.arn)?;
+        access.permit_tag_on_create(caller, &format!("iam:Tag{entity}"), &resource.arn)?;
     }
     if let Request::AddRoleToInstanceProfile(input) = request {
         let role = resolve(call, Target::Role(&input.role_name));

@@ -36,7 +36,7 @@ impl Rebinding {
     }
 
     /// Returns the replacement that the request needs, if any.
-    pub(crate) fn of(call: &Call, request: &Request) -> Option<Self> {
+    pub(crate) fn for_request(call: &Call, request: &Request) -> Option<Self> {
         let user = |name| {
             let user = call.tx.user(name).ok()?;
             Some((call.arn("user", &user.path, &user.name), user.id))

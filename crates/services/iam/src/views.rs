@@ -40,7 +40,7 @@ pub(crate) fn tags(tags: BTreeMap<String, String>) -> Vec<shapes::Tag> {
 }
 
 pub(crate) fn tag_page(all: BTreeMap<String, String>, paging: Paging<'_>) -> Page<shapes::Tag> {
-    Page::of_sorted(tags(all), paging, |tag| tag.key.clone())
+    Page::from_sorted(tags(all), paging, |tag| tag.key.clone())
 }
 
 /// Lists omit tags, and other responses omit an empty set.

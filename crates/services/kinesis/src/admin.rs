@@ -110,7 +110,7 @@ fn shard_usage(ends: Option<&ShardEnds>, at_ms: u64) -> model::Shard {
     let bytes = ends.and_then(|ends| {
         let retained = u128::from(ends.next.saturating_sub(ends.horizon));
         let ever = u128::from(ends.next.saturating_sub(1)).max(1);
-        u64::try_from(u128::from(ends.bytes_taken) * retained / ever).ok()
+        u64::try_from(u128::from(ends.bytes_written) * retained / ever).ok()
     });
     let newest = ends.and_then(|ends| ends.newest_at);
     model::Shard {
@@ -140,7 +140,7 @@ mod tests {
         let ends = ShardEnds {
             horizon: 61,
             next: 101,
-            bytes_taken: 5_000,
+            bytes_written: 5_000,
             ..ShardEnds::default()
         };
         let shard = shard_usage(Some(&ends), 9);

@@ -52,7 +52,7 @@ impl Service for Kinesis {
                     let share = cx.budget.wait_for(response.size_hint()).await;
                     let share = share.map_err(|_| actions::too_many_reads())?;
                     let encoded = response.encode(cx.protocol);
-                    claims.hand_over().await;
+                    claims.confirm().await;
                     Ok(Response::Reserved(encoded, share))
                 }
             }

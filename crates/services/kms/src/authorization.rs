@@ -89,7 +89,7 @@ impl Call<'_> {
     /// Whether the caller is the owner's root, and no Deny can apply.
     pub(crate) fn is_unrestricted(&self, key: &Key) -> bool {
         let access = &self.host.access;
-        access.is_free(self.caller, self.owner, Some(&key.policy))
+        access.is_implicitly_allowed(self.caller, self.owner, Some(&key.policy))
     }
 
     /// The ARNs by which a grant can name the caller: its own, and a session's role.
@@ -124,14 +124,14 @@ impl Call<'_> {
         };
         let (access, caller) = (&self.host.access, self.caller);
         access.check(caller, Some(policy), request)?;
-        if caller.is_reported() || caller.principal().is_none_or(|caller| caller.is_root()) {
+        if caller.is_report_only() || caller.principal().is_none_or(|caller| caller.is_root()) {
             return Ok(());
         }
-        let policy = access.policies.parsed(policy).ok_or(Denial::NOT_OPENED)?;
+        let policy = access.policies.parsed(policy).ok_or(Denial::NOT_SHARED)?;
         let evaluate = |request: &iam::Request<'_>| policy.evaluate(request).outcome;
         match access.with_request(caller, request, evaluate) {
             Outcome::Allow => Ok(()),
-            _ => Err(Denial::NOT_OPENED),
+            _ => Err(Denial::NOT_SHARED),
         }
     }
 
@@ -161,7 +161,10 @@ impl Call<'_> {
             keys: &[],
             tags: None,
         };
-        let result = self.host.access.permit_too(self.caller, None, request);
+        let result = self
+            .host
+            .access
+            .permit_dependent_action(self.caller, None, request);
         result.map_err(as_kms_error)
     }
 

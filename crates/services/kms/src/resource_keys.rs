@@ -33,7 +33,7 @@ pub(crate) fn check(
         let error = ErrorKind::NotFound.error(format!("Invalid arn {}", call.region));
         return Err(KeyProblem::NotFound.with(error));
     }
-    host.identity().read_here(call.owner, host.now_ms(), |tx| {
+    host.identity().read_local(call.owner, host.now_ms(), |tx| {
         let key = call.find_key(tx, key_use.key);
         let key = key.map_err(|error| KeyProblem::NotFound.with(error))?;
         if key.is_managed {

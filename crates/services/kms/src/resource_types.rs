@@ -14,7 +14,7 @@ use crate::service::{API, Kms};
 use crate::shapes::Action;
 
 /// The resource types of KMS.
-pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<Key>(), Provider::of::<Alias>()];
+pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Key>(), Provider::new::<Alias>()];
 
 /// A key has no name, so this tag identifies it if the response to `CreateKey` is lost.
 const TOKEN_TAG: &str = "levada:stack-token";
@@ -252,7 +252,7 @@ impl ResourceType for Alias {
         let exists = cx
             .host
             .identity()
-            .read_here(cx.account, cx.host.now_ms(), |tx| {
+            .read_local(cx.account, cx.host.now_ms(), |tx| {
                 call.find_alias(tx, &self.alias_name).is_ok()
             });
         Ok(exists.then(|| Physical::new(&self.alias_name)))

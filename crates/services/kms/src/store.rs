@@ -16,7 +16,7 @@ pub(crate) fn list_keys(tx: &Transaction<'_>, region: &str, paging: Paging<'_>) 
 pub(crate) fn grants(tx: &Transaction<'_>, key: &Key) -> Vec<Result<Grant, IdentityError>> {
     match key.grant_count {
         0 => Vec::new(),
-        _ => tx.below(&Grant::row_name(key, ""), GRANTS_MAX),
+        _ => tx.list_by_prefix(&Grant::row_name(key, ""), GRANTS_MAX),
     }
 }
 

@@ -133,7 +133,7 @@ fn selected_mappings(
     request: &Request,
 ) -> Result<Vec<Mapping>, ViewError> {
     let source = request.source.as_deref();
-    let mut mappings = Mapping::of_function(broker, key);
+    let mut mappings = Mapping::for_function(broker, key);
     mappings.retain(|mapping| source.is_none_or(|arn| mapping.source_arn == arn));
     if mappings.is_empty() {
         let (name, source) = (&key.name, source.unwrap_or("any queue or stream"));
@@ -175,7 +175,7 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
     let pending = EventQueue::Pending.count(broker, &key).await.ok();
     let undelivered = EventQueue::Undelivered.count(broker, &key).await.ok();
     let status = fetch_status(broker, &key).await.ok();
-    let mappings = Mapping::of_function(broker, &key);
+    let mappings = Mapping::for_function(broker, &key);
     let backlogs = join_all(mappings.iter().map(|mapping| backlog(host, mapping))).await;
     let stats = status.as_ref().map(|status| status.stats);
     let results = status.unwrap_or_default().results;

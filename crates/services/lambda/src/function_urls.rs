@@ -82,8 +82,8 @@ pub(crate) async fn serve(
         Err(error) => {
             let status = match error {
                 BodyError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
-                BodyError::TooMany => StatusCode::TOO_MANY_REQUESTS,
-                BodyError::TooSlow | BodyError::CutOff => StatusCode::BAD_REQUEST,
+                BodyError::MemoryExhausted => StatusCode::TOO_MANY_REQUESTS,
+                BodyError::TooSlow | BodyError::Incomplete => StatusCode::BAD_REQUEST,
             };
             return closing(response::error((
                 status,
@@ -200,5 +200,6 @@ fn authorize(host: &Host, caller: &Caller, resolved: &Resolved) -> Result<(), Aw
         keys: &[(URL_AUTH_TYPE_KEY, "AWS_IAM")],
         tags: Some(&function.tags),
     };
-    host.access.permit_by(caller, policy.as_deref(), request)
+    host.access
+        .permit_with_policy(caller, policy.as_deref(), request)
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_host::{Host, ports};
-use levada_outbound::{Invocation, NO_FUNCTION_HERE};
+use levada_outbound::{FUNCTION_NOT_FOUND, Invocation};
 
 use crate::dispatch::dispatcher::Dispatcher;
 use crate::format::new_id;
@@ -33,7 +33,7 @@ impl ports::Functions for Dispatcher {
                     .outbound
                     .function_endpoint
                     .as_ref()
-                    .ok_or(NO_FUNCTION_HERE)?;
+                    .ok_or(FUNCTION_NOT_FOUND)?;
                 let invocation = Invocation {
                     function_arn: arn.to_owned(),
                     payload: event,

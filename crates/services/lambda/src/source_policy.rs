@@ -57,7 +57,7 @@ pub(super) fn authorize_source(
         return check(&source, "sqs:DeleteMessage", grant);
     }
     let (Some(stream), Some(arn)) = (
-        broker.numbered_stream(mapping.source_id),
+        broker.stream_by_id(mapping.source_id),
         Arn::parse(&mapping.source_arn),
     ) else {
         return Ok(());

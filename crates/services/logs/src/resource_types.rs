@@ -15,11 +15,11 @@ use crate::store::streams;
 
 /// The resource types of CloudWatch Logs.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<LogGroup>(),
-    Provider::of::<LogStream>(),
-    Provider::of::<SubscriptionFilter>(),
-    Provider::of::<metric_filter::MetricFilter>(),
-    Provider::of::<ResourcePolicy>(),
+    Provider::new::<LogGroup>(),
+    Provider::new::<LogStream>(),
+    Provider::new::<SubscriptionFilter>(),
+    Provider::new::<metric_filter::MetricFilter>(),
+    Provider::new::<ResourcePolicy>(),
 ];
 
 const NAME_LEN_MAX: usize = 512;

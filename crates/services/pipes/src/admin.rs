@@ -7,7 +7,7 @@ use levada_admin_model::common::LastError;
 use levada_admin_model::pipes::{Pipe, PipeDetails, PipeList, State};
 use levada_broker::{Document as _, decode_row};
 use levada_host::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError, whole,
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError, total_counts,
 };
 use levada_host::auth::access::AccessRequest;
 use levada_host::delivery::{RECURSION, Source};
@@ -211,12 +211,12 @@ async fn backlogs(host: &Host, rows: &[PipeRow]) -> Vec<Option<Backlog>> {
     let meter = LagMeter::new(host.broker());
     let (holds, streams) = join(
         timeout(BACKLOG_TIMEOUT, host.broker().queue_stats(&distinct)),
-        join_all(rows.iter().map(|row| of_stream(host, &meter, row))),
+        join_all(rows.iter().map(|row| stream_backlog(host, &meter, row))),
     )
     .await;
     let holds = holds.unwrap_or_default();
     let of_queues = queues.into_iter().map(|queue| {
-        let holds = whole(queue?.id, &holds)?;
+        let holds = total_counts(queue?.id, &holds)?;
         Some(Backlog {
             records: holds.counts.ready + holds.counts.in_flight,
             oldest_age_ms: holds.oldest_age_ms,
@@ -228,7 +228,7 @@ async fn backlogs(host: &Host, rows: &[PipeRow]) -> Vec<Option<Backlog>> {
         .collect()
 }
 
-async fn of_stream(host: &Host, meter: &LagMeter, row: &PipeRow) -> Option<Backlog> {
+async fn stream_backlog(host: &Host, meter: &LagMeter, row: &PipeRow) -> Option<Backlog> {
     row.source(host).ok()?;
     let lag = timeout(BACKLOG_TIMEOUT, consumers::lag(meter, row));
     let lag = lag.await.ok()??;

@@ -42,7 +42,7 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    pub(crate) fn of_message(row: &PipeRow, mut message: Message, json: String) -> Self {
+    pub(crate) fn from_message(row: &PipeRow, mut message: Message, json: String) -> Self {
         Self {
             id: message.message_id,
             json,
@@ -63,13 +63,13 @@ impl Event {
         }
     }
 
-    pub(crate) fn of_record(
+    pub(crate) fn from_record(
         row: &PipeRow,
         table: Option<&TableStream>,
         shard: &ShardRow,
         record: &Record,
     ) -> Self {
-        let cause = Cause::of(record);
+        let cause = Cause::from_record(record);
         let common = Self {
             key: Some(record.group.clone()),
             is_ordered: true,

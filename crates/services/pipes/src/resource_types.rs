@@ -11,7 +11,7 @@ use crate::model::SERVICE;
 use crate::shapes::{PipeEnrichmentParameters, PipeSourceParameters, PipeTargetParameters};
 
 /// The resource types that stacks can deploy.
-pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<Pipe>()];
+pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Pipe>()];
 
 const NAME_LEN_MAX: usize = 64;
 

@@ -70,9 +70,11 @@ pub(crate) fn permit(
                 keys,
                 tags: Some(&tags),
             };
-            Ok(host
-                .access
-                .permit_by(caller, policy.filter(|_| !ignores_policy), request)?)
+            Ok(host.access.permit_with_policy(
+                caller,
+                policy.filter(|_| !ignores_policy),
+                request,
+            )?)
         }
         // A worker only reads. Its writes are deliveries.
         BucketActor::Worker { account, role } => {

@@ -178,7 +178,7 @@ mod tests {
         })
     }
 
-    fn only(body: &Value, are_keys_plain: bool) -> Value {
+    fn normalize_single(body: &Value, are_keys_plain: bool) -> Value {
         let events = normalize(body.to_string().as_bytes(), "eu-west-1", are_keys_plain, 0);
         let events = events.unwrap().unwrap();
         assert_eq!(events.buckets, ["photos"]);
@@ -195,7 +195,7 @@ mod tests {
             ("aws:s3", "a/red+flower%26%2B.jpg", false),
         ] {
             let posted = json!({ "EventName": "s3:ObjectCreated:Put", "Key": "x", "Records": [record(source, key)] });
-            let record = only(&posted, are_keys_plain);
+            let record = normalize_single(&posted, are_keys_plain);
             assert_eq!(
                 record["s3"]["object"]["key"], "a/red+flower%26%2B.jpg",
                 "{source}"

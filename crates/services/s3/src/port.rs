@@ -73,7 +73,7 @@ impl Buckets for S3 {
                 keys: &[("s3:ResourceAccount", &caller.account.to_string())],
                 tags: None,
             };
-            Ok(host.access.permit_too(caller, None, request)?)
+            Ok(host.access.permit_dependent_action(caller, None, request)?)
         })
     }
 }

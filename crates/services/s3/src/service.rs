@@ -148,7 +148,7 @@ impl Service for S3 {
                 response.body().size_hint().lower() as usize,
                 is_read_only(&request.method),
             );
-            Ok(response::holding(
+            Ok(response::with_memory_share(
                 response,
                 share.map_err(|_| AwsError::throttling())?,
             ))

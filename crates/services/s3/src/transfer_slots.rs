@@ -38,7 +38,7 @@ impl TransferSlots {
 
     /// Waits for one of the account's reserved slots, or for a shared one.
     pub(crate) async fn acquire(&self, account: AccountId) -> Result<Slot, AcquireError> {
-        let AccountSlots { total, reserved } = self.of(account);
+        let AccountSlots { total, reserved } = self.for_account(account);
         let account = total.acquire_owned().await?;
         let share = tokio::select! {
             biased;
@@ -52,7 +52,7 @@ impl TransferSlots {
     }
 
     /// Also removes the entries of idle accounts.
-    fn of(&self, account: AccountId) -> AccountSlots {
+    fn for_account(&self, account: AccountId) -> AccountSlots {
         let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
         accounts.retain(|_, slots| Arc::strong_count(&slots.total) > 1);
         let slots = accounts.entry(account).or_insert_with(|| AccountSlots {

@@ -10,7 +10,7 @@ use http::request::Parts;
 use http::{Method, StatusCode, header};
 use hyper::body::Incoming;
 use levada_host::auth::resource::Arn;
-use levada_host::auth::secrets::is_same;
+use levada_host::auth::secrets::constant_time_eq;
 use levada_host::delivery::{Grant, Route};
 use levada_host::quotas::QuotaExceeded;
 use levada_host::web::body;
@@ -141,7 +141,7 @@ fn check_token(
         .get(header::AUTHORIZATION)
         .map(|value| value.as_bytes());
     let sent = sent.map(|sent| sent.strip_prefix(BEARER.as_bytes()).unwrap_or(sent));
-    if is_same(&expected.0, sent.unwrap_or(query_token.as_bytes())) {
+    if constant_time_eq(&expected.0, sent.unwrap_or(query_token.as_bytes())) {
         return Ok(());
     }
     forbidden(

@@ -56,7 +56,7 @@ async fn search(reader: Reader<'_>, scope: &Scope, text: &str) -> Result<Schedul
     for region in &Timers::regions(&scope.broker, TIMER_KIND, scope.account) {
         let reader = Reader { region, ..reader };
         let is_elsewhere = |arn: &Arn<'_>| arn.account != scope.account || arn.region != *region;
-        if !is_part_of_name(name)
+        if !is_name_substring(name)
             || arn.as_ref().is_some_and(is_elsewhere)
             || reader.authorize_list(group).is_err()
         {
@@ -88,7 +88,7 @@ fn group_prefix(group: Option<&str>) -> String {
     group.map(|group| format!("{group}/")).unwrap_or_default()
 }
 
-fn is_part_of_name(text: &str) -> bool {
+fn is_name_substring(text: &str) -> bool {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     !text.is_empty() && text.bytes().all(is_valid)
 }
@@ -206,7 +206,7 @@ impl<'a> Reader<'a> {
         if !after.starts_with(SCAN_CURSOR) {
             let (prefixes, limits) = (self.prefixes(group, text), (limit + 1, limit));
             let entries = listing::with_prefixes(self.timers(), prefixes, after, limits).await?;
-            if !entries.is_empty() || !after.is_empty() || !is_part_of_name(text) {
+            if !entries.is_empty() || !after.is_empty() || !is_name_substring(text) {
                 let after = None;
                 return Ok(Page { entries, after }.truncated(limit));
             }
@@ -254,7 +254,10 @@ impl<'a> Reader<'a> {
         self.authorize("scheduler:GetSchedule", group, name)?;
         let key = self.key(group).timer_key(name);
         let missing = || scope.missing("schedule", &key);
-        let store = self.timers().store(&key).filter(|_| is_part_of_name(group));
+        let store = self
+            .timers()
+            .store(&key)
+            .filter(|_| is_name_substring(group));
         let timer = Blob {
             key: key.clone(),
             ..Blob::default()

@@ -11,8 +11,10 @@ use crate::model::{DEFAULT_GROUP, SERVICE};
 use crate::shapes::{FlexibleTimeWindow, Target};
 
 /// The resource types that stacks can deploy.
-pub static RESOURCE_TYPES: &[Provider] =
-    &[Provider::of::<Schedule>(), Provider::of::<ScheduleGroup>()];
+pub static RESOURCE_TYPES: &[Provider] = &[
+    Provider::new::<Schedule>(),
+    Provider::new::<ScheduleGroup>(),
+];
 
 const NAME_LEN_MAX: usize = 64;
 

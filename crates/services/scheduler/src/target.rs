@@ -41,7 +41,7 @@ impl<'a> Invocation<'a> {
         attempt: u32,
     ) -> Self {
         let schedule_arn = group.schedule_arn(&schedule.settings.name);
-        let id = Uuid::of(hash(
+        let id = Uuid::from_random_bytes(hash(
             format!("{schedule_arn} {} {scheduled_ms}", schedule.created_ms).as_bytes(),
         ));
         Self {

@@ -292,7 +292,7 @@ pub(crate) fn function_event(payload: String) -> Result<Record, String> {
     compact(&payload).map_err(|error| {
         format!(
             "JSON syntax error in the function's input: {}",
-            error.described(&payload)
+            error.message_with_location(&payload)
         )
     })?;
     Ok(Record::new(payload))

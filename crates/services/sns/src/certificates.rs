@@ -2,7 +2,7 @@
 //! even after that node is removed.
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, PutResult, RouteError};
+use levada_broker::{Broker, Precondition, PutResult, RouteError};
 
 const KIND: &str = "certificate";
 
@@ -10,7 +10,7 @@ const KIND: &str = "certificate";
 pub(crate) async fn publish(broker: &Broker, name: &str, pem: String) -> Result<(), RouteError> {
     // `Changed` means that the certificate is already stored, because its name is derived from its content.
     match broker
-        .put_shared(KIND, name, pem.into(), &Before::Nothing)
+        .put_shared(KIND, name, pem.into(), &Precondition::Absent)
         .await?
     {
         PutResult::Done | PutResult::Changed => Ok(()),

@@ -22,11 +22,11 @@ const CONCURRENT_PAGES_MAX: usize = 8;
 /// While this many queues wait for a push worker, fan-outs slow down, because each such queue takes memory.
 const WAITING_QUEUES_MAX: usize = 8_192;
 /// The pause between pages while push workers are behind. It is not indefinite, because other topics may be the cause.
-const SLOW_PAUSE: Duration = Duration::from_secs(2);
+const BACKPRESSURE_DELAY: Duration = Duration::from_secs(2);
 /// The pause while outboxes drain.
-const SHORT_PAUSE: Duration = Duration::from_millis(20);
+const DRAIN_DELAY: Duration = Duration::from_millis(20);
 /// The pause after an error, or while the topic's owner is over its quota.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct FanOuts<'a> {
     pub(crate) host: &'a Host,
@@ -64,7 +64,7 @@ impl FanOuts<'_> {
             let pages = stream::iter(pending).map(|one| async move {
                 let pause = self.step(&one).await.unwrap_or_else(|error| {
                     warn!(topic = one.topic, %error, "failed to send a published message to its next subscriptions; will retry");
-                    RETRY_PAUSE
+                    RETRY_DELAY
                 });
                 (key(&one), Instant::now() + pause)
             });
@@ -81,7 +81,7 @@ impl FanOuts<'_> {
     async fn step(&self, pending: &PendingFanOut) -> Result<Duration, RouteError> {
         let broker = self.host.broker();
         if !broker.has_capacity_for_page(pending.partition) {
-            return Ok(SHORT_PAUSE);
+            return Ok(DRAIN_DELAY);
         }
         let record = broker.fan_out_record(pending).await?;
         let mut size = self
@@ -98,13 +98,13 @@ impl FanOuts<'_> {
                 Ok(true)
                     if has_pushes && self.waiting.load(Ordering::Relaxed) > WAITING_QUEUES_MAX =>
                 {
-                    return Ok(SLOW_PAUSE);
+                    return Ok(BACKPRESSURE_DELAY);
                 }
                 Ok(true) => return Ok(Duration::ZERO),
-                Ok(false) => return Ok(RETRY_PAUSE),
+                Ok(false) => return Ok(RETRY_DELAY),
                 // Fewer copies may fit. A single copy needs no reservation, so it would always pass.
                 Err(_) if size > 2 => size = (size / 8).max(2),
-                Err(_) => return Ok(RETRY_PAUSE),
+                Err(_) => return Ok(RETRY_DELAY),
             }
         }
     }

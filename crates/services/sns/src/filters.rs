@@ -20,7 +20,8 @@ use serde_json::Value;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 use crate::codec::{
-    FilterPolicyScope, MessageAttributeMap, Messages, SubscriptionAttributes, SubscriptionProtocol,
+    FilterPolicyScope, MessageAttributeMap, MessageTexts, SubscriptionAttributes,
+    SubscriptionProtocol,
 };
 
 /// The cost of comparing a subscription with its previous version, in equivalent policy bytes.
@@ -47,11 +48,11 @@ pub(crate) async fn check(
 }
 
 /// Returns the subscribers whose filter policies match a message.
-pub(crate) async fn narrowed(
+pub(crate) async fn matching_subscribers(
     expressions: &Expressions,
     subscribers: &Arc<Subscribers>,
     attributes: &MessageAttributeMap,
-    texts: &Messages<'_>,
+    texts: &MessageTexts<'_>,
 ) -> Result<Result<Arc<Subscribers>, WorkLimitExceeded>, RouteError> {
     let policies = policies_of(expressions, subscribers).await?;
     if policies.index.is_unfiltered() {
@@ -70,13 +71,13 @@ pub(crate) async fn narrowed(
     }))
 }
 
-/// Like [`narrowed`], without an index. The message is already acknowledged, so a policy that exceeds the work limit
+/// Like [`matching_subscribers`], without an index. The message is already acknowledged, so a policy that exceeds the work limit
 /// counts as a match.
-pub(crate) async fn narrowed_page(
+pub(crate) async fn matching_page(
     expressions: &Expressions,
     page: &Subscribers,
     attributes: &MessageAttributeMap,
-    texts: &Messages<'_>,
+    texts: &MessageTexts<'_>,
 ) -> Subscribers {
     let (filtered, mut matching): (Vec<_>, Vec<_>) = page
         .subscriptions
@@ -120,12 +121,12 @@ async fn policies_of(
         .extension::<Arc<RwLock<Policies>>>()
         .ok_or(RouteError::Unavailable)?;
     let policies = cached.clone().read_owned().await;
-    if policies.are_of(subscribers) {
+    if policies.is_current(subscribers) {
         return Ok(policies);
     }
     drop(policies);
     let mut policies = cached.write_owned().await;
-    if !policies.are_of(subscribers) {
+    if !policies.is_current(subscribers) {
         let texts = subscribers
             .subscriptions
             .iter()
@@ -154,7 +155,7 @@ struct Policies {
 }
 
 impl Policies {
-    fn are_of(&self, subscribers: &Subscribers) -> bool {
+    fn is_current(&self, subscribers: &Subscribers) -> bool {
         self.version == Some(subscribers.topic.row.version)
     }
 
@@ -163,16 +164,16 @@ impl Policies {
         let mut before = std::mem::take(&mut self.rows).into_iter().peekable();
         for subscription in &subscribers.subscriptions {
             let row = &subscription.row;
-            while let Some(gone) = before.next_if(|old| old.number < row.number) {
-                self.index.remove(&gone.number);
+            while let Some(removed) = before.next_if(|old| old.number < row.number) {
+                self.index.remove(&removed.number);
             }
             let same = before.next_if(|old| old.number == row.number);
             if !same.is_some_and(|old| Arc::ptr_eq(&old, row)) {
                 self.index.insert(row.number, policy_of(row));
             }
         }
-        for gone in before {
-            self.index.remove(&gone.number);
+        for removed in before {
+            self.index.remove(&removed.number);
         }
         let rows = subscribers.subscriptions.iter();
         self.rows = rows.map(|one| one.row.clone()).collect();
@@ -184,7 +185,7 @@ impl Policies {
     fn matching(
         &self,
         attributes: &MessageAttributeMap,
-        texts: &Messages<'_>,
+        texts: &MessageTexts<'_>,
         budget: &Budget,
     ) -> Vec<u64> {
         let attributes = filter_attributes(attributes);
@@ -200,7 +201,7 @@ impl Policies {
         numbers
     }
 
-    fn gets_text(&self, number: u64, text: &str, texts: &Messages<'_>) -> bool {
+    fn gets_text(&self, number: u64, text: &str, texts: &MessageTexts<'_>) -> bool {
         let index = self.rows.binary_search_by_key(&number, |row| row.number);
         let row = index.ok().and_then(|index| self.rows.get(index));
         row.is_some_and(|row| texts.for_key(&row.protocol) == text)
@@ -237,7 +238,7 @@ pub(crate) fn passes(policy: &FilterPolicy, record: &Record, budget: &Budget) ->
 pub(crate) fn mismatch(
     row: &Row,
     attributes: &MessageAttributeMap,
-    texts: &Messages<'_>,
+    texts: &MessageTexts<'_>,
     budget: &Budget,
 ) -> Option<Mismatch> {
     budget

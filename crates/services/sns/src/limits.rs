@@ -31,7 +31,7 @@ pub(crate) const SIGNING_CORES_DIVISOR: usize = 2;
 /// this many messages apart.
 pub(crate) const CACHED_SIGNATURES_MAX: usize = 32_768;
 /// Maximum number of concurrent replays on a node. Each reads up to 1 MiB at a time.
-pub(crate) const REPLAYS_AT_ONCE_MAX: usize = 32;
+pub(crate) const CONCURRENT_REPLAYS_MAX: usize = 32;
 
 /// Maximum number of messages in one replay step. Its command has a destination of about 200 bytes for each.
 pub(crate) const REPLAY_STEP_MESSAGES_MAX: usize = 500;
@@ -44,14 +44,14 @@ pub(crate) const REPLAY_STEP_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) const REPLAY_WAITING_ITEMS_MAX: usize = 20_000;
 
 /// How often a blocked replay checks whether it can continue.
-pub(crate) const REPLAY_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The delay before a failed replay step is retried.
-pub(crate) const REPLAY_RETRY_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const REPLAY_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The maximum assumed skew between a message's publish timestamp and the partition's timestamp, which come from
 /// different nodes.
-pub(crate) const REPLAY_CLOCKS_APART_MS: u64 = 60_000;
+pub(crate) const REPLAY_CLOCK_SKEW_MS: u64 = 60_000;
 
 /// The retry delay of an attempt that got no socket.
 pub(crate) const SOCKET_BUSY_DELAY: Duration = Duration::from_secs(5);
@@ -63,7 +63,7 @@ pub(crate) const DELIVERY_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// them.
 pub(crate) const CLAIM_TIME_MIN: Duration = levada_worker::LEASE;
 /// How often claims are renewed: after a failed renewal there is time for another one.
-pub(crate) const CLAIM_RENEWED_EVERY: Duration = levada_worker::LEASE_RENEWAL;
+pub(crate) const CLAIM_RENEWAL_INTERVAL: Duration = levada_worker::LEASE_RENEWAL;
 /// The minimum delay before an in-doubt message is resent to a receiver that cannot detect duplicates. Later delays
 /// equal the time since the first attempt.
 pub(crate) const REPEAT_WAIT_MIN: Duration = Duration::from_secs(300);
@@ -71,17 +71,17 @@ pub(crate) const REPEAT_WAIT_MIN: Duration = Duration::from_secs(300);
 pub(crate) const REPEAT_SPAN_MAX: Duration = Duration::from_secs(6 * 3_600);
 /// Timeout for connecting to the mail server, across all its addresses. The SMTP timeouts below follow RFC 5321,
 /// section 4.5.3.2.
-pub(crate) const MAIL_CONNECT_MAX: Duration = Duration::from_secs(30);
+pub(crate) const MAIL_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of the greeting, and of each command without a specific timeout.
-pub(crate) const MAIL_COMMAND_MAX: Duration = Duration::from_secs(300);
+pub(crate) const MAIL_COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout of the reply to DATA.
-pub(crate) const MAIL_DATA_MAX: Duration = Duration::from_secs(120);
+pub(crate) const MAIL_DATA_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for sending the message body, which is short.
-pub(crate) const MAIL_TEXT_MAX: Duration = Duration::from_secs(180);
+pub(crate) const MAIL_BODY_TIMEOUT: Duration = Duration::from_secs(180);
 /// Timeout of the reply to the message body. A shorter one would cause duplicate emails.
-pub(crate) const MAIL_END_MAX: Duration = Duration::from_secs(600);
+pub(crate) const MAIL_END_OF_DATA_TIMEOUT: Duration = Duration::from_secs(600);
 /// Timeout of the reply to QUIT, which is ignored.
-pub(crate) const MAIL_QUIT_MAX: Duration = Duration::from_secs(2);
+pub(crate) const MAIL_QUIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of platform credentials whose tokens and connections are cached.
 pub(crate) const CREDENTIALS_MAX: usize = 256;
 /// Maximum number of deliveries in flight for one subscription.
@@ -89,18 +89,18 @@ pub(crate) const IN_FLIGHT_MAX: usize = 32;
 /// Maximum number of deliveries in flight to a failing endpoint.
 pub(crate) const IN_FLIGHT_FAILING_MAX: usize = 1;
 /// Failures in a row after which an endpoint counts as failing.
-pub(crate) const FAILURES_TO_FAILING: u32 = 3;
+pub(crate) const FAILURE_THRESHOLD: u32 = 3;
 /// Maximum number of messages in one claim, which is one command.
 pub(crate) const CLAIM_MAX: usize = 10;
 /// The first pause between two messages to a failing endpoint; it doubles with each failure.
-pub(crate) const FAILING_PAUSE_MIN: Duration = Duration::from_millis(50);
+pub(crate) const FAILING_DELAY_MIN: Duration = Duration::from_millis(50);
 /// The longest such pause. A dead endpoint costs one attempt a second, and its recovery is noticed within a second.
-pub(crate) const FAILING_PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const FAILING_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The delay after a failed inbox request.
-pub(crate) const INBOX_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const INBOX_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum attempts to report an outcome to an inbox. They take about ten seconds, enough to find a new leader. After
 /// that, the claim expires and the message is resent.
-pub(crate) const SETTLE_TRIES: u32 = 8;
+pub(crate) const SETTLE_ATTEMPTS_MAX: u32 = 8;
 /// How long deliveries may continue after shutdown starts.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The size of the RSA signing key, as in AWS's certificates. Older validators do not support elliptic curves.
@@ -108,7 +108,7 @@ pub(crate) const SIGNING_KEY_BITS: usize = 2048;
 /// How far a self-signed certificate is backdated, for validators whose clocks are behind.
 pub(crate) const CERTIFICATE_BACKDATE: Duration = Duration::from_secs(86_400);
 /// The validity period of the certificate. It is never renewed, and most validators check only the key.
-pub(crate) const CERTIFICATE_GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 86_400);
+pub(crate) const CERTIFICATE_VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// Maximum size of a push payload. The highest limit of a supported platform is 5 KiB (Apple VoIP); AWS allows 8 KiB,
 /// for Baidu.
 pub(crate) const PUSH_PAYLOAD_BYTES_MAX: usize = 8 * 1024;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, PutResult, RouteError};
+use levada_broker::{Broker, Precondition, PutResult, RouteError};
 use levada_wire::message::Uuid;
 use sha2::{Digest as _, Sha256};
 
@@ -72,7 +72,7 @@ pub(crate) fn read(value: &[u8]) -> Result<Attributes, RouteError> {
 }
 
 /// Encodes attributes to store them.
-pub(crate) fn written(attributes: &Attributes) -> Bytes {
+pub(crate) fn encode(attributes: &Attributes) -> Bytes {
     serde_json::to_vec(attributes).unwrap_or_default().into()
 }
 
@@ -106,7 +106,7 @@ pub(crate) enum Changed {
     /// Nothing had to be changed.
     Same,
     /// The entry does not exist.
-    NotThere,
+    NotFound,
     /// The store is full, or the value is too large.
     Full,
 }
@@ -120,16 +120,16 @@ pub(crate) async fn change(
 ) -> Result<Changed, RouteError> {
     for _ in 0..CHANGE_ATTEMPTS_MAX {
         let Some(before) = broker.get_shared(kind, name).await? else {
-            return Ok(Changed::NotThere);
+            return Ok(Changed::NotFound);
         };
         let mut attributes = read(&before)?;
         edit(&mut attributes);
-        let after = written(&attributes);
+        let after = encode(&attributes);
         if after == before {
             return Ok(Changed::Same);
         }
         let put = broker
-            .put_shared(kind, name, after, &Before::Value(before))
+            .put_shared(kind, name, after, &Precondition::Value(before))
             .await?;
         match put {
             PutResult::Done => return Ok(Changed::Done),
@@ -166,7 +166,7 @@ pub(crate) fn endpoint_id(
 }
 
 /// Whether an application or endpoint is enabled, which it is by default.
-pub(crate) fn is_on(attributes: &Attributes) -> bool {
+pub(crate) fn is_enabled(attributes: &Attributes) -> bool {
     attributes
         .get(ENABLED)
         .is_none_or(|value| !value.eq_ignore_ascii_case("false"))
@@ -177,7 +177,7 @@ pub(crate) async fn find_platform_endpoint(
     broker: &Broker,
     arn: &PlatformEndpointArn,
 ) -> Result<Option<PlatformEndpoint>, RouteError> {
-    let Some(mut own) = endpoint(broker, arn).await? else {
+    let Some(mut attributes) = endpoint(broker, arn).await? else {
         return Ok(None);
     };
     let Some(application) = application(broker, &arn.application).await? else {
@@ -185,8 +185,8 @@ pub(crate) async fn find_platform_endpoint(
     };
     Ok(Some(PlatformEndpoint {
         arn: arn.clone(),
-        is_enabled: is_on(&own) && is_on(&application),
-        token: own.remove(TOKEN).unwrap_or_default(),
+        is_enabled: is_enabled(&attributes) && is_enabled(&application),
+        token: attributes.remove(TOKEN).unwrap_or_default(),
         application,
     }))
 }
@@ -239,9 +239,9 @@ mod tests {
     #[test]
     fn enabled_defaults_to_true() {
         let with = |value: &str| Attributes::from([(ENABLED.to_owned(), value.to_owned())]);
-        assert!(is_on(&Attributes::new()) && is_on(&with("true")));
-        assert!(!is_on(&with("false")) && !is_on(&with("False")));
+        assert!(is_enabled(&Attributes::new()) && is_enabled(&with("true")));
+        assert!(!is_enabled(&with("false")) && !is_enabled(&with("False")));
         let attributes = with("true");
-        assert_eq!(read(&written(&attributes)).unwrap(), attributes);
+        assert_eq!(read(&encode(&attributes)).unwrap(), attributes);
     }
 }

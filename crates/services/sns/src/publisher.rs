@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use levada_broker::{
-    Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Subscribers, Topic,
+    Broker, DropReason, Outgoing, PublishError, RouteError, SampleKind, Subscribers, Topic,
 };
 use levada_engine::proto::Published;
 use levada_host::{Caller, Host};
@@ -21,10 +21,10 @@ use levada_wire::message::{StoredNotification, Uuid};
 
 use self::trace::Routing;
 use crate::admission::admit;
-use crate::codec::{self, Messages, SnsError, TopicAttributes, TopicFacts};
-use crate::forms::{Form, Forms};
+use crate::codec::{self, MessageTexts, SnsError, TopicAttributes, TopicFacts};
 use crate::limits::PUBLISH_ATTEMPTS_MAX;
 use crate::topic::attributes_for_publishing;
+use crate::variants::{Variant, Variants};
 use crate::{filters, recipients};
 
 /// The `SenderId` of messages that topics send to queues. AWS uses one of its own IAM users per region; this is one of
@@ -35,7 +35,7 @@ pub(crate) const SENDER_ID: &str = "AIDAIT2UOQQY3AUEKVGXU";
 #[derive(Debug)]
 pub(crate) struct Message<'a> {
     outgoing: codec::Outgoing<'a>,
-    texts: Messages<'a>,
+    texts: MessageTexts<'a>,
     id: Uuid,
     /// Whether another node may publish it too, under the same id.
     is_once: bool,
@@ -57,7 +57,7 @@ impl<'a> Message<'a> {
         Ok(Self {
             texts: outgoing.messages()?,
             outgoing,
-            id: Uuid::of(rand::random()),
+            id: Uuid::from_random_bytes(rand::random()),
             is_once: false,
             deduplication_id,
             time_ms,
@@ -70,7 +70,7 @@ impl<'a> Message<'a> {
     pub(crate) fn once(self, topic: u64) -> Self {
         let named = format!("{topic} {}", self.outgoing.message);
         Self {
-            id: Uuid::of(hash(named.as_bytes())),
+            id: Uuid::from_random_bytes(hash(named.as_bytes())),
             is_once: true,
             ..self
         }
@@ -128,12 +128,12 @@ impl Publisher<'_> {
                 .broker
                 .subscribers(topic)
                 .ok_or(RouteError::NoSuchTopic)?;
-            let of_topic = attributes_for_publishing(&subscribers.topic.row);
+            let topic_attributes = attributes_for_publishing(&subscribers.topic.row);
             let (mut matches, mut copies) = (Vec::with_capacity(messages.len()), 0);
             let mut tally = Tally::default();
             for message in messages {
                 let attributes = message.outgoing.attributes;
-                let selected = match filters::narrowed(
+                let selected = match filters::matching_subscribers(
                     &self.host.expressions,
                     &subscribers,
                     attributes,
@@ -163,7 +163,7 @@ impl Publisher<'_> {
             );
             for (index, (message, selected)) in messages.iter().zip(matches).enumerate() {
                 let (mut copies, errors) = self
-                    .addressed(&selected, &of_topic, message, &mut tally)
+                    .build_outgoing(&selected, &topic_attributes, message, &mut tally)
                     .await?;
                 if let Some(&Some(span)) = spans.get(index) {
                     copies.span = Some(span.context);
@@ -188,7 +188,7 @@ impl Publisher<'_> {
                     self.count(&subscribers.topic, messages, &tally);
                     let duplicates = published.iter().filter(|one| one.duplicate);
                     self.broker.count_each(
-                        Counted::DeduplicatedByTopic,
+                        SampleKind::DeduplicatedByTopic,
                         topic,
                         duplicates.map(|_| 1),
                     );
@@ -235,13 +235,13 @@ impl Publisher<'_> {
         let topic = topic.row.topic;
         for message in messages {
             let bytes = message.outgoing.message.len();
-            self.broker.count(Counted::PublishedBytes, topic, bytes);
+            self.broker.count(SampleKind::PublishedBytes, topic, bytes);
         }
         for (counted, messages) in [
-            (Counted::Notified, tally.delivered),
-            (Counted::NotNotified, tally.failed),
-            (Counted::Redriven, tally.redriven),
-            (Counted::FilteredOut, tally.filtered_out),
+            (SampleKind::Notified, tally.delivered),
+            (SampleKind::NotNotified, tally.failed),
+            (SampleKind::Redriven, tally.redriven),
+            (SampleKind::FilteredOut, tally.filtered_out),
         ] {
             if messages > 0 {
                 self.broker.count(counted, topic, messages);
@@ -250,24 +250,24 @@ impl Publisher<'_> {
     }
 
     /// Resolves a message's destinations and builds their variants. Also returns the subscriptions that get no copy.
-    async fn addressed(
+    async fn build_outgoing(
         &self,
         subscribers: &Subscribers,
-        of_topic: &TopicAttributes,
+        topic_attributes: &TopicAttributes,
         message: &Message<'_>,
         tally: &mut Tally,
     ) -> Result<(Outgoing, BTreeMap<usize, bool>), RouteError> {
         let topic = &subscribers.topic;
-        let archives = of_topic.archive_retention_days.is_some();
-        let mut forms = Forms::new(&message.texts, archives);
+        let archives = topic_attributes.archive_retention_days.is_some();
+        let mut variants = Variants::new(&message.texts, archives);
         let attributes = message.outgoing.attributes.len();
-        let found = recipients::of(self.host, subscribers, attributes, &mut forms).await?;
+        let found = recipients::resolve(self.host, subscribers, attributes, &mut variants).await?;
         self.denied.fetch_add(found.denied, Ordering::Relaxed);
         tally.delivered += found.delivered;
         tally.redriven += found.redriven;
         tally.failed += found.failed;
-        let version = of_topic.signature_version();
-        let forms = forms.all.iter();
+        let version = topic_attributes.signature_version();
+        let variants = variants.all.iter();
         let copies = Outgoing {
             message_id: message.id.0,
             group: message.outgoing.group_id.unwrap_or_default().to_owned(),
@@ -275,8 +275,8 @@ impl Publisher<'_> {
                 .deduplication_id
                 .as_ref()
                 .map(|id| hash(id.as_bytes())),
-            variants: forms
-                .map(|form| self.stored_form(topic, message, form, version))
+            variants: variants
+                .map(|variant| self.encode_variant(topic, message, variant, version))
                 .collect(),
             destinations: found.destinations,
             span: None,
@@ -285,19 +285,19 @@ impl Publisher<'_> {
     }
 
     /// Encodes a variant for storage, with its envelope fields if any subscription needs them.
-    fn stored_form(
+    fn encode_variant(
         &self,
         topic: &Topic,
         message: &Message<'_>,
-        form: &Form<'_>,
+        variant: &Variant<'_>,
         version: u8,
     ) -> Bytes {
-        let notification = form
+        let notification = variant
             .has_notification
-            .then(|| self.notification(topic, message, form, version));
+            .then(|| self.notification(topic, message, variant, version));
         let mut stored = crate::codec::published(
             &message.outgoing,
-            form.text,
+            variant.text,
             SENDER_ID,
             message.deduplication_id.as_deref(),
             notification,
@@ -312,7 +312,7 @@ impl Publisher<'_> {
         &self,
         topic: &Topic,
         message: &Message<'_>,
-        form: &Form<'_>,
+        variant: &Variant<'_>,
         version: u8,
     ) -> StoredNotification {
         StoredNotification {
@@ -321,7 +321,7 @@ impl Publisher<'_> {
             subject: message.outgoing.subject.map(str::to_owned),
             time_ms: message.time_ms,
             base_url: self.base_url.to_owned(),
-            is_platforms: form.is_platform_payload,
+            is_platform_payload: variant.is_platform_payload,
             // AWS does not sign the messages of FIFO topics. The others are signed on delivery.
             signature_version: if topic.is_fifo() { 0 } else { version.into() },
             ..StoredNotification::default()

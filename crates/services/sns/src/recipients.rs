@@ -13,9 +13,9 @@ use levada_types::{AccountId, QueueArn, QueueId, QueueName, Region};
 use levada_wire::message::StoredMessage;
 
 use crate::codec::{PlatformEndpointArn, SubscriptionAttributes, SubscriptionProtocol};
-use crate::forms::{Forms, TextFor};
 use crate::queue_policy::{SENDER, VerdictCache};
 use crate::subscription_arn;
+use crate::variants::{TextFor, Variants};
 
 /// Subscriptions resolved between yields, so that a large topic does not block a runtime thread.
 const SUBSCRIPTIONS_PER_YIELD: usize = 1_024;
@@ -40,16 +40,16 @@ struct Recipient {
     protocol: SubscriptionProtocol,
     /// The platform, for a platform endpoint.
     platform: Option<Box<str>>,
-    dead_letters: Option<QueueKey>,
+    dead_letter_queue: Option<QueueKey>,
     /// The cached verdicts of the queues' policies.
     queue_policy: VerdictCache,
-    dead_letters_policy: VerdictCache,
+    dead_letter_policy: VerdictCache,
     /// The suffix that turns the stored message into this subscription's envelope; empty for raw delivery.
     suffix: Bytes,
 }
 
 impl Recipient {
-    fn of(topic: &Topic, row: &Subscription) -> Self {
+    fn new(topic: &Topic, row: &Subscription) -> Self {
         let attributes = SubscriptionAttributes::from_stored(&row.to_row().attributes);
         // None for a protocol that only a newer version knows.
         let protocol = SubscriptionProtocol::from_name(&row.protocol);
@@ -62,11 +62,11 @@ impl Recipient {
         let is_application = protocol == Some(SubscriptionProtocol::Application);
         let platform =
             is_application.then(|| PlatformEndpointArn::parse(&row.endpoint, "Endpoint"));
-        let dead_letters = attributes.redrive_policy.as_ref();
+        let dead_letter_queue = attributes.redrive_policy.as_ref();
         let suffix = if attributes.is_raw() {
             Bytes::new()
         } else {
-            StoredMessage::document_suffix(&subscription_arn::of(topic, row), topic.is_fifo())
+            StoredMessage::document_suffix(&subscription_arn::from_row(topic, row), topic.is_fifo())
         };
         Self {
             target,
@@ -74,9 +74,10 @@ impl Recipient {
             platform: platform
                 .and_then(Result::ok)
                 .map(|arn| arn.application.platform),
-            dead_letters: dead_letters.map(|policy| key_of(policy.dead_letter_target.clone())),
+            dead_letter_queue: dead_letter_queue
+                .map(|policy| key_of(policy.dead_letter_target.clone())),
             queue_policy: VerdictCache::default(),
-            dead_letters_policy: VerdictCache::default(),
+            dead_letter_policy: VerdictCache::default(),
             suffix,
         }
     }
@@ -104,24 +105,24 @@ fn key_of(arn: QueueArn) -> QueueKey {
 
 /// Resolves the destinations of a message that has `attributes` attributes, and adds their variants to `variants`. If a
 /// subscribed queue was deleted or its policy denies the topic, the subscription's dead-letter queue gets the message.
-pub(crate) async fn of(
+pub(crate) async fn resolve(
     host: &Host,
     subscribers: &Subscribers,
     attributes: usize,
-    forms: &mut Forms<'_>,
-) -> Result<Found, RouteError> {
-    let mut found = find(host, subscribers, attributes, forms).await;
+    variants: &mut Variants<'_>,
+) -> Result<Recipients, RouteError> {
+    let mut found = find(host, subscribers, attributes, variants).await;
     if found.missing + found.denied > 0 {
         // The local catalog must be current before a queue counts as missing or denied.
         host.broker().catch_up_catalog().await?;
-        found = find(host, subscribers, attributes, forms).await;
+        found = find(host, subscribers, attributes, variants).await;
     }
     record_status(host, subscribers, &found).await;
     Ok(found)
 }
 
 /// Records the subscriptions whose queues get no copy, and those that have recovered.
-async fn record_status(host: &Host, subscribers: &Subscribers, found: &Found) {
+async fn record_status(host: &Host, subscribers: &Subscribers, found: &Recipients) {
     let source = subscribers.topic.arn();
     if found.errors.is_empty() && !host.deliveries.has_failures(&source) {
         return;
@@ -156,7 +157,7 @@ Ok(_) => ErrorKind::Invalid.error(format!("A raw message can have at most {MESSA
 
 /// The destinations that were resolved from the local catalog.
 #[derive(Default)]
-pub(crate) struct Found {
+pub(crate) struct Recipients {
     pub(crate) destinations: Vec<Destination>,
     /// Number of subscriptions whose queues do not exist.
     missing: u64,
@@ -176,15 +177,15 @@ async fn find(
     host: &Host,
     subscribers: &Subscribers,
     attributes: usize,
-    forms: &mut Forms<'_>,
-) -> Found {
-    let mut found = Found::default();
+    variants: &mut Variants<'_>,
+) -> Recipients {
+    let mut found = Recipients::default();
     let (broker, topic, now_ms) = (host.broker(), &subscribers.topic, host.now_ms());
     for (index, subscription) in subscribers.subscriptions.iter().enumerate() {
         if (index + 1).is_multiple_of(SUBSCRIPTIONS_PER_YIELD) {
             tokio::task::yield_now().await;
         }
-        let recipient = subscription.derived(|row| Recipient::of(topic, row));
+        let recipient = subscription.derived(|row| Recipient::new(topic, row));
         let Some((recipient, target)) = recipient.and_then(|of| Some((of, of.target.as_ref()?)))
         else {
             continue;
@@ -208,15 +209,15 @@ async fn find(
         }
         let queue = queue.filter(|_| fits && !is_closed);
         let has_failed = queue.is_none();
-        let queue = queue.or_else(|| dead_letters(host, topic, recipient));
+        let queue = queue.or_else(|| dead_letter_queue(host, topic, recipient));
         found.delivered += usize::from(!has_failed && !is_pushed);
         found.failed += usize::from(has_failed);
         found.redriven += usize::from(has_failed && queue.is_some());
         let Some(queue) = queue else {
             continue;
         };
-        let variant = forms.index_of(recipient.text_for());
-        forms.need(variant, is_pushed || !recipient.is_raw());
+        let variant = variants.index_of(recipient.text_for());
+        variants.require_envelope(variant, is_pushed || !recipient.is_raw());
         found.destinations.push(Destination {
             subscription: subscription.row.number,
             replay: subscription.row.replay,
@@ -237,29 +238,30 @@ pub(crate) fn queue_of(
     row: &Subscription,
     attributes: usize,
 ) -> Option<Arc<Queue>> {
-    let recipient = Recipient::of(topic, row);
-    let own = match &recipient.target {
+    let recipient = Recipient::new(topic, row);
+    let subscribed = match &recipient.target {
         Some(Target::Queue(key)) if recipient.fits(attributes) => host.broker().known_queue(key),
         _ => None,
     };
-    own.filter(|queue| {
-        recipient
-            .queue_policy
-            .may_send(&host.access, topic, queue, host.now_ms())
-    })
-    .or_else(|| dead_letters(host, topic, &recipient))
+    subscribed
+        .filter(|queue| {
+            recipient
+                .queue_policy
+                .may_send(&host.access, topic, queue, host.now_ms())
+        })
+        .or_else(|| dead_letter_queue(host, topic, &recipient))
 }
 
 /// Returns the subscription's dead-letter queue, if it accepts the message. A FIFO queue accepts only messages of FIFO
 /// topics, because it requires a group.
-fn dead_letters(host: &Host, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
+fn dead_letter_queue(host: &Host, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
     let queue = host
         .broker()
-        .known_queue(recipient.dead_letters.as_ref()?)?;
+        .known_queue(recipient.dead_letter_queue.as_ref()?)?;
     let is_fit = !queue.settings.fifo || topic.is_fifo();
     (is_fit
         && recipient
-            .dead_letters_policy
+            .dead_letter_policy
             .may_send(&host.access, topic, &queue, host.now_ms()))
     .then_some(queue)
 }

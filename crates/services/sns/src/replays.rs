@@ -18,16 +18,16 @@ use levada_worker::Supervisor;
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
 
-use crate::codec::{Messages, ReplayPolicy, SubscriptionAttributes};
-use crate::forms::Forms;
+use crate::codec::{MessageTexts, ReplayPolicy, SubscriptionAttributes};
 use crate::limits::{
-    REPLAY_CLOCKS_APART_MS, REPLAY_PAUSE, REPLAY_RETRY_PAUSE, REPLAY_STEP_BYTES_MAX,
-    REPLAY_STEP_MESSAGES_MAX, REPLAY_WAITING_ITEMS_MAX, REPLAYS_AT_ONCE_MAX,
+    CONCURRENT_REPLAYS_MAX, REPLAY_CLOCK_SKEW_MS, REPLAY_POLL_INTERVAL, REPLAY_RETRY_DELAY,
+    REPLAY_STEP_BYTES_MAX, REPLAY_STEP_MESSAGES_MAX, REPLAY_WAITING_ITEMS_MAX,
 };
+use crate::variants::Variants;
 use crate::{filters, recipients};
 
 /// Runs the replays of the topics whose partitions this node leads, until it is dropped.
-pub(crate) async fn carry_out_replays(host: Arc<Host>) {
+pub(crate) async fn run_replays(host: Arc<Host>) {
     let broker = host.broker().clone();
     let mut watch = broker.watch_replays();
     let mut replays = Supervisor::new(&broker, "archive-replay");
@@ -35,17 +35,17 @@ pub(crate) async fn carry_out_replays(host: Arc<Host>) {
         // Marked before the iteration, so that a concurrent change is not missed.
         watch.mark_seen();
         for row in broker.replays_due() {
-            if replays.handles().len() >= REPLAYS_AT_ONCE_MAX {
+            if replays.handles().len() >= CONCURRENT_REPLAYS_MAX {
                 break;
             }
-            let replaying = Replaying {
+            let replaying = ReplayTask {
                 broker: broker.clone(),
                 host: Arc::clone(&host),
                 topic: row.topic,
                 subscription: row.number,
                 replay: row.replay,
             };
-            replays.start(row.number, (), replaying, Replaying::run);
+            replays.start(row.number, (), replaying, ReplayTask::run);
         }
         tokio::select! {
             () = watch.changed() => {}
@@ -76,17 +76,17 @@ fn replay_policy_of(row: &Row) -> Option<ReplayPolicy> {
 /// The result of one step of a replay.
 enum Step {
     /// The step was applied, and messages remain.
-    Taken,
+    Advanced,
     /// The replay cannot advance now.
-    Waits,
+    Blocked,
     /// Everything was delivered.
     Done,
     /// The replay was removed or replaced, or this node is no longer the leader.
-    Over,
+    Cancelled,
 }
 
 #[derive(Clone)]
-struct Replaying {
+struct ReplayTask {
     broker: Broker,
     host: Arc<Host>,
     topic: u64,
@@ -94,7 +94,7 @@ struct Replaying {
     replay: u64,
 }
 
-impl Replaying {
+impl ReplayTask {
     async fn run(self) {
         let (topic, subscription, replay) = (self.topic, self.subscription, self.replay);
         debug!(
@@ -103,16 +103,16 @@ impl Replaying {
         );
         loop {
             match self.step().await {
-                Ok(Step::Taken) => {}
-                Ok(Step::Waits) => sleep(REPLAY_PAUSE).await,
+                Ok(Step::Advanced) => {}
+                Ok(Step::Blocked) => sleep(REPLAY_POLL_INTERVAL).await,
                 Ok(Step::Done) => {
                     return debug!(topic, subscription, replay, "archive replay finished");
                 }
                 // The catalog may still list the replay briefly, so pause to avoid an immediate restart.
-                Ok(Step::Over) => return sleep(REPLAY_PAUSE).await,
+                Ok(Step::Cancelled) => return sleep(REPLAY_POLL_INTERVAL).await,
                 Err(error) => {
                     warn!(%error, topic, subscription, "an archive replay step failed; retrying");
-                    sleep(REPLAY_RETRY_PAUSE).await;
+                    sleep(REPLAY_RETRY_DELAY).await;
                 }
             }
         }
@@ -121,16 +121,16 @@ impl Replaying {
     /// Runs one step. It reloads the subscription, its policies and the replay's progress, which may all have changed.
     async fn step(&self) -> Result<Step, RouteError> {
         let Some(subscribers) = self.broker.subscribers(self.topic) else {
-            return Ok(Step::Over);
+            return Ok(Step::Cancelled);
         };
         let subscriptions = &subscribers.subscriptions;
         let index = subscriptions.binary_search_by_key(&self.subscription, |one| one.row.number);
         let Some(subscription) = index.ok().and_then(|index| subscriptions.get(index)) else {
-            return Ok(Step::Over);
+            return Ok(Step::Cancelled);
         };
-        let is_mine = self.broker.leads_archive(&subscribers.topic);
-        if subscription.row.replay != self.replay || !is_mine {
-            return Ok(Step::Over);
+        let is_leader = self.broker.leads_archive(&subscribers.topic);
+        if subscription.row.replay != self.replay || !is_leader {
+            return Ok(Step::Cancelled);
         }
         let policy = replay_policy_of(&subscription.row);
         let known = self.broker.replay_of(&subscribers.topic, self.subscription);
@@ -138,9 +138,9 @@ impl Replaying {
         let step = match known {
             Some(known) if known.status() == ReplayStatus::Done => return Ok(Step::Done),
             Some(known) if known.next != 0 => {
-                let waiting = self.broker.waiting_beside_archive(&subscribers.topic);
+                let waiting = self.broker.archive_outbox_len(&subscribers.topic);
                 if waiting.is_none_or(|waiting| waiting >= REPLAY_WAITING_ITEMS_MAX) {
-                    return Ok(Step::Waits);
+                    return Ok(Step::Blocked);
                 }
                 let subscribers = subscribers.with_only(vec![subscription.clone()]);
                 match self
@@ -148,17 +148,17 @@ impl Replaying {
                     .await?
                 {
                     Some(step) => step,
-                    None => return Ok(Step::Waits),
+                    None => return Ok(Step::Blocked),
                 }
             }
             _ => self.first_step(&subscribers, policy).await?,
         };
         let done = self.broker.replay(&subscribers.topic, step).await?;
         Ok(match done.status() {
-            ReplayStatus::UnderWay => Step::Taken,
-            ReplayStatus::Full => Step::Waits,
+            ReplayStatus::UnderWay => Step::Advanced,
+            ReplayStatus::Full => Step::Blocked,
             ReplayStatus::Done => Step::Done,
-            ReplayStatus::NotStarted => Step::Over,
+            ReplayStatus::NotStarted => Step::Cancelled,
         })
     }
 
@@ -174,7 +174,7 @@ impl Replaying {
             None => u64::MAX,
             Some(policy) => {
                 let from_ms = policy.starting_point.as_millis();
-                let from_ms = from_ms.saturating_sub(REPLAY_CLOCKS_APART_MS);
+                let from_ms = from_ms.saturating_sub(REPLAY_CLOCK_SKEW_MS);
                 let from = Timestamp::from_millis(from_ms);
                 let ends = self
                     .broker
@@ -219,12 +219,12 @@ impl Replaying {
             only.topic.account,
             &read.records,
         );
-        let chosen = chosen(&read, policy, &known, &passing.await);
+        let chosen = select_messages(&read, policy, &known, &passing.await);
         let mut destinations = DestinationCache::default();
         let mut messages = Vec::with_capacity(chosen.messages.len());
         for message in &chosen.messages {
             let to = destinations
-                .of(&self.host, only, message.attributes)
+                .get(&self.host, only, message.attributes)
                 .await?;
             let destination = to.and_then(|mut to| {
                 if message.is_replayed {
@@ -260,25 +260,25 @@ struct Message<'a> {
 
 /// The messages that are selected for delivery from one read.
 #[derive(Debug, PartialEq)]
-struct Chosen<'a> {
+struct Selection<'a> {
     messages: Vec<Message<'a>>,
     /// Every message up to this position was considered.
     through: u64,
 }
 
-fn chosen<'a>(
+fn select_messages<'a>(
     read: &'a ShardRead,
     policy: Option<ReplayPolicy>,
     known: &ReplayOutcome,
     passing: &[bool],
-) -> Chosen<'a> {
+) -> Selection<'a> {
     let mut messages = Vec::new();
     for (record, passes) in read.records.iter().zip(passing) {
         let is_replayed = record.position < known.live_from;
         if is_replayed && policy.is_none_or(|policy| ends_before(policy, record)) {
             // The rest of the archive is out of range, so skip to the messages published since the replay started.
             let through = known.live_from - 1;
-            return Chosen { messages, through };
+            return Selection { messages, through };
         }
         let stored = match StoredMessage::from_payload(record.payload.clone()) {
             Ok(stored) => stored,
@@ -301,13 +301,13 @@ fn chosen<'a>(
         }
     }
     let through = read.next - 1;
-    Chosen { messages, through }
+    Selection { messages, through }
 }
 
 /// Whether a message reached the topic partition so late that it and all later ones are past the policy's end.
 fn ends_before(policy: ReplayPolicy, record: &Record) -> bool {
     policy.ending_point.is_some_and(|end| {
-        let end_ms = end.as_millis().saturating_add(REPLAY_CLOCKS_APART_MS);
+        let end_ms = end.as_millis().saturating_add(REPLAY_CLOCK_SKEW_MS);
         record.sent_at > end_ms
     })
 }
@@ -318,7 +318,7 @@ fn ends_before(policy: ReplayPolicy, record: &Record) -> bool {
 struct DestinationCache([Option<Option<Destination>>; 2]);
 
 impl DestinationCache {
-    async fn of(
+    async fn get(
         &mut self,
         host: &Host,
         only: &Subscribers,
@@ -329,9 +329,9 @@ impl DestinationCache {
             return Ok(known.clone());
         }
         // An archive stores the SQS variant. The text does not affect the destination.
-        let any_text = Messages::Same("");
-        let mut forms = Forms::new(&any_text, true);
-        let found = recipients::of(host, only, attributes, &mut forms).await?;
+        let any_text = MessageTexts::Same("");
+        let mut variants = Variants::new(&any_text, true);
+        let found = recipients::resolve(host, only, attributes, &mut variants).await?;
         let found = found.destinations.into_iter().next();
         *cached = Some(found.clone());
         Ok(found)
@@ -410,7 +410,7 @@ mod tests {
         let read = read(3..9);
         let passes = |record| filters::passes(&filter, record, &Budget::unlimited());
         let passing: Vec<_> = read.records.iter().map(passes).collect();
-        let chosen = chosen(&read, policy, &known, &passing);
+        let chosen = select_messages(&read, policy, &known, &passing);
         for message in &chosen.messages {
             assert_eq!(message.is_replayed, message.position < live_from);
         }
@@ -455,12 +455,12 @@ mod tests {
             ..ShardRead::default()
         };
         let everything = [true; 2];
-        let none = chosen(&late, Some(long_over), &known, &everything);
+        let none = select_messages(&late, Some(long_over), &known, &everything);
         assert_eq!((none.messages.len(), none.through), (0, 699));
-        let stopped = chosen(&late, None, &known, &everything);
+        let stopped = select_messages(&late, None, &known, &everything);
         assert_eq!((stopped.messages.len(), stopped.through), (0, 699));
         long_over.ending_point = Some(Timestamp::from_millis(100_000));
-        let one = chosen(&late, Some(long_over), &known, &everything);
+        let one = select_messages(&late, Some(long_over), &known, &everything);
         assert_eq!((one.messages.len(), one.through), (1, 101));
     }
 }

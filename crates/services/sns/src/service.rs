@@ -17,8 +17,8 @@ use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Servi
 use levada_wire::{Api, ApiRequest};
 
 use crate::authorization::authorize_account_action;
-use crate::deliver::{Deliveries, ExitSettings, share_certificate};
-use crate::documents::DocumentSigner;
+use crate::deliver::{Deliveries, EgressSettings, share_certificate};
+use crate::document_signer::DocumentSigner;
 use crate::signer::MessageSigner;
 use crate::state::State;
 use crate::tagging::Tagging;
@@ -47,7 +47,7 @@ impl Sns {
             state: State {
                 signer: options.signer,
                 fan_out: options.fan_out,
-                deliveries: Deliveries::new(options.exit, options.senders),
+                deliveries: Deliveries::new(options.egress, options.senders),
                 denied_by_queues: AtomicU64::new(0),
             },
         }
@@ -200,7 +200,7 @@ pub struct SnsOptions {
     /// Whether other nodes need this node's certificate.
     pub has_peers: bool,
     /// Which messages are stored in the outbox.
-    pub exit: ExitSettings,
+    pub egress: EgressSettings,
     /// How large publishes are divided.
     pub fan_out: crate::FanOutLimits,
     /// The configured protocols.

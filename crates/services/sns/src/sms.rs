@@ -37,9 +37,9 @@ pub(crate) async fn text_sender(
     region: &Region,
     attributes: &MessageAttributeMap,
 ) -> Result<Option<String>, RouteError> {
-    let own = attributes.get(SENDER_ATTRIBUTE);
-    if let Some(own) = own.and_then(|value| value.string_value.clone()) {
-        return Ok(Some(own));
+    let sender = attributes.get(SENDER_ATTRIBUTE);
+    if let Some(sender) = sender.and_then(|value| value.string_value.clone()) {
+        return Ok(Some(sender));
     }
     Ok(settings(broker, account, region)
         .await?

@@ -12,12 +12,12 @@ use crate::codec::SubscriptionArn;
 const NUMBER_BITS: u32 = 62;
 
 /// A subscription's ARN.
-pub(crate) fn of(topic: &Topic, row: &Subscription) -> String {
-    written(topic, row.number, row.created_at)
+pub(crate) fn from_row(topic: &Topic, row: &Subscription) -> String {
+    from_number(topic, row.number, row.created_at)
 }
 
 /// A subscription's ARN from its number and the time when it was created.
-pub(crate) fn written(topic: &Topic, number: u64, created_at_ms: u64) -> String {
+pub(crate) fn from_number(topic: &Topic, number: u64, created_at_ms: u64) -> String {
     let id = uuid_of(topic.row.topic, number, created_at_ms);
     format!("{}:{}", topic.arn(), id.text())
 }

@@ -14,7 +14,8 @@ use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::queues as model;
 use levada_broker::{DeadLetters, PEEKED_MAX, PartitionStats, Queue, QueuePartition};
 use levada_host::admin::{
-    AdminCall, AdminOperation, AdminResult, Holds, PAGE, Request, Scope, ViewError, whole,
+    AdminCall, AdminOperation, AdminResult, CountsByQueue, PAGE, Request, Scope, ViewError,
+    total_counts,
 };
 use levada_types::{PartitionId, QueueId};
 use serde_json::{Value, json};
@@ -73,13 +74,13 @@ async fn list(scope: &Scope, request: &Request) -> Value {
     let queues = broker.queues(scope.account, &scope.region, prefix, after, PAGE);
     let (found, holds) = collect_stats(scope, &queues).await;
     let last = queues.last().filter(|_| queues.len() == PAGE);
-    let shown = queues
+    let summaries = queues
         .iter()
         .zip(&found)
-        .map(|(queue, dead_letters)| summary(queue, dead_letters.as_ref(), &holds));
+        .map(|(queue, dead_letter_queue)| summary(queue, dead_letter_queue.as_ref(), &holds));
     json!(model::QueueList {
         origin: scope.origin(),
-        queues: shown.collect(),
+        queues: summaries.collect(),
         after: last.map(|queue| queue.name.to_string())
     })
 }
@@ -93,7 +94,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         .broker
         .dead_letter_sources(queue.id, None, SOURCES_MAX);
     let names = NodeNames::new(scope.broker.peer_addresses());
-    let blocked_groups = if may_be_blocked(&queue, whole(queue.id, &holds)) {
+    let blocked_groups = if may_be_blocked(&queue, total_counts(queue.id, &holds)) {
         in_flight::blocked_groups(&scope.broker, &queue, BLOCKED_GROUPS_MAX).await
     } else {
         Vec::new()
@@ -148,7 +149,7 @@ async fn peek(
     let peek = scope.broker.peek(&queue, selection, &after, count).await?;
     let mut messages = Vec::with_capacity(peek.messages.len());
     for message in peek.messages {
-        messages.push(crate::actions::shown_message(host, &queue, message).await);
+        messages.push(crate::actions::describe_message(host, &queue, message).await);
     }
     let after = peek.after.iter().map(|(p, from)| format!("{}:{from}", p.0));
     Ok(json!(model::Peek {
@@ -157,7 +158,7 @@ async fn peek(
         messages,
         after: after.collect::<Vec<_>>().join(","),
         more: peek.more,
-        unavailable_partitions: peek.silent.iter().map(|p| p.0).collect()
+        unavailable_partitions: peek.unavailable.iter().map(|p| p.0).collect()
     }))
 }
 
@@ -170,7 +171,10 @@ async fn find(scope: &Scope, name: &str) -> Result<Arc<Queue>, ViewError> {
 }
 
 /// Returns each queue's dead-letter queue, and the message counts of all these queues.
-async fn collect_stats(scope: &Scope, queues: &[Arc<Queue>]) -> (Vec<Option<DeadLetters>>, Holds) {
+async fn collect_stats(
+    scope: &Scope,
+    queues: &[Arc<Queue>],
+) -> (Vec<Option<DeadLetters>>, CountsByQueue) {
     let found: Vec<Option<DeadLetters>> = queues
         .iter()
         .map(|queue| scope.broker.dead_letters_of(queue))
@@ -187,13 +191,17 @@ async fn collect_stats(scope: &Scope, queues: &[Arc<Queue>]) -> (Vec<Option<Dead
     (found, holds)
 }
 
-fn summary(queue: &Queue, dead_letters: Option<&DeadLetters>, holds: &Holds) -> model::Queue {
-    let counts_of = |queue: &Queue| counts(whole(queue.id, holds));
+fn summary(
+    queue: &Queue,
+    dead_letter_queue: Option<&DeadLetters>,
+    holds: &CountsByQueue,
+) -> model::Queue {
+    let counts_of = |queue: &Queue| counts(total_counts(queue.id, holds));
     model::Queue {
         name: queue.name.to_string(),
         fifo: queue.settings.fifo,
         counts: counts_of(queue),
-        dead_letters: dead_letters.map(|d| model::DeadLetters {
+        dead_letters: dead_letter_queue.map(|d| model::DeadLetters {
             queue: d.policy.target.name.to_string(),
             receive_count_max: d.policy.receive_count_max.into(),
             exists: d.queue.is_some(),
@@ -217,7 +225,7 @@ fn counts(holds: Option<PartitionStats>) -> model::Counts {
         waiting: holds.map(|h| h.counts.ready),
         in_flight: holds.map(|h| h.counts.in_flight),
         delayed: holds.map(|h| h.counts.delayed),
-        accepted: holds.map(|h| h.taken),
+        accepted: holds.map(|h| h.accepted),
         oldest_age_ms: holds.and_then(|h| h.oldest_age_ms),
     }
 }
@@ -244,12 +252,12 @@ mod tests {
                 in_flight: 1,
                 delayed: 0,
             },
-            taken: 10,
+            accepted: 10,
             oldest_age_ms,
         }
     }
 
-    fn queue_stats(of: &[Option<PartitionStats>]) -> Holds {
+    fn queue_stats(of: &[Option<PartitionStats>]) -> CountsByQueue {
         let queue_partition = |(n, holds): (u32, &Option<PartitionStats>)| QueuePartition {
             partition: PartitionId(n),
             leader: None,
@@ -263,11 +271,11 @@ mod tests {
     #[test]
     fn queue_total_requires_responses_from_all_partitions() {
         let all = queue_stats(&[Some(holds(3, Some(70))), Some(holds(0, None))]);
-        let sum = whole(QueueId(1), &all).unwrap();
+        let sum = total_counts(QueueId(1), &all).unwrap();
         assert_eq!((sum.counts.ready, sum.counts.in_flight), (3, 2));
-        assert_eq!((sum.taken, sum.oldest_age_ms), (20, Some(70)));
+        assert_eq!((sum.accepted, sum.oldest_age_ms), (20, Some(70)));
         let some = queue_stats(&[Some(holds(3, Some(70))), None]);
-        assert_eq!(whole(QueueId(1), &some), None);
+        assert_eq!(total_counts(QueueId(1), &some), None);
         assert_eq!(counts(None).waiting, None);
     }
 

@@ -12,9 +12,9 @@ use crate::codec::API;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<Queue>(),
-    Provider::of::<QueuePolicy>(),
-    Provider::of::<QueueInlinePolicy>(),
+    Provider::new::<Queue>(),
+    Provider::new::<QueuePolicy>(),
+    Provider::new::<QueueInlinePolicy>(),
 ];
 
 /// Leaves space for `.fifo` in 80 characters.
@@ -109,7 +109,7 @@ impl ResourceType for Queue {
     ) -> Result<(), Failure> {
         let Some(old) = old else { return Ok(()) };
         let is_encrypted =
-            self.kms_master_key_id.is_none() && cx.host.encryption().may_be_claimed();
+            self.kms_master_key_id.is_none() && cx.host.encryption().may_report_enabled();
         let encryption = [(
             "SqsManagedSseEnabled",
             if is_encrypted { "true" } else { "false" },

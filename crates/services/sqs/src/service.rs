@@ -48,7 +48,7 @@ impl Service for Sqs {
                 .map_err(|_| AwsError::throttling())?;
             let encoded = response.encode(cx.protocol, cx.request_id);
             cx.budget.correct(&mut share, bytes, encoded.len());
-            claims.hand_over().await;
+            claims.confirm().await;
             Ok(Response::Reserved(encoded, share))
         }))
     }
@@ -107,6 +107,6 @@ impl ports::Queues for Sqs {
         caller: &Caller,
         queue: &Queue,
     ) -> Result<(), codec::SqsError> {
-        actions::check_key(host, caller, queue, actions::TO_RECEIVE)
+        actions::check_key(host, caller, queue, actions::RECEIVE_KEY_OPERATIONS)
     }
 }

@@ -9,7 +9,7 @@ use crate::model::relative;
 use crate::service::API;
 
 /// The resource types that stacks can deploy.
-pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<Parameter>()];
+pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Parameter>()];
 
 const GENERATED_NAME_LEN_MAX: usize = 128;
 

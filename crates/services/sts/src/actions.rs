@@ -2,7 +2,8 @@
 
 use levada_host::{Context, Failure, tags};
 use levada_identity::{
-    Actor, Role, Session, SessionRequest, Transaction, assume_unproved, unverified_token,
+    Actor, Role, Session, SessionRequest, Transaction, assume_role_unauthenticated,
+    unverified_token,
 };
 use levada_policy::iam;
 use levada_types::{AccountId, Timestamp};
@@ -135,8 +136,8 @@ async fn assume_role(
     } else {
         let (identity, now_ms) = (host.identity(), host.now_ms());
         let (placeholder, account, session) =
-            assume_unproved(request, host.options.default_account, now_ms)?;
-        let stored = identity.read_here(account, now_ms, |tx| tx.role(&placeholder.name));
+            assume_role_unauthenticated(request, host.options.default_account, now_ms)?;
+        let stored = identity.read_local(account, now_ms, |tx| tx.role(&placeholder.name));
         (stored.unwrap_or(placeholder), account, session)
     };
     let actor = role_session(role, request.session);
@@ -229,7 +230,7 @@ fn unverified_session(cx: Context<'_>, actor: &Actor, secs: u32) -> Session {
     let (account, default) = (cx.caller.account, cx.host.options.default_account);
     Session {
         token: unverified_token(account, actor),
-        ..Session::unproved(account, default, secs, cx.host.now_ms())
+        ..Session::unauthenticated(account, default, secs, cx.host.now_ms())
     }
 }
 

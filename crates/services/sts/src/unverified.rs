@@ -42,6 +42,6 @@ pub(crate) fn actor(cx: Context<'_>, request: &ApiRequest<'_>) -> Option<Actor> 
         return named;
     }
     let signature = sigv4::parse(&head.uri, &head.headers).ok()??;
-    let principal = identity.known(&signature.access_key, token, cx.host.now_ms())?;
+    let principal = identity.lookup_local(&signature.access_key, token, cx.host.now_ms())?;
     (principal.account == account).then(|| principal.actor.clone())
 }

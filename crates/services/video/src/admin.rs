@@ -37,8 +37,8 @@ async fn list(scope: &Scope, store: &Store, request: &Request) -> Value {
     let last = all.last().filter(|_| all.len() == PAGE);
     let last = last.map(|row| row.name.clone());
 
-    let shown = all.iter().map(|row| async {
-        let found = shown(scope, store, &row.name).await;
+    let described = all.iter().map(|row| async {
+        let found = describe_stream(scope, store, &row.name).await;
         found.unwrap_or_else(|_| model::VideoStream {
             name: row.name.clone(),
             retention_hours: row.retention_hours,
@@ -47,7 +47,7 @@ async fn list(scope: &Scope, store: &Store, request: &Request) -> Value {
     });
     json!(model::VideoList {
         origin: scope.origin(),
-        streams: join_all(shown).await,
+        streams: join_all(described).await,
         after: last
     })
 }
@@ -58,7 +58,7 @@ async fn show(scope: &Scope, store: &Store, name: &str) -> Result<Value, ViewErr
         return Err(scope.missing("video stream", name));
     }
     Ok(json!(model::VideoDetails {
-        stream: shown(scope, store, name).await?,
+        stream: describe_stream(scope, store, name).await?,
         at_ms: scope.broker.now_ms()
     }))
 }
@@ -71,7 +71,11 @@ fn key(scope: &Scope, name: &str) -> StreamKey {
     }
 }
 
-async fn shown(scope: &Scope, store: &Store, name: &str) -> Result<model::VideoStream, RouteError> {
+async fn describe_stream(
+    scope: &Scope,
+    store: &Store,
+    name: &str,
+) -> Result<model::VideoStream, RouteError> {
     let opened = store.open(&key(scope, name)).await?;
     let recording = opened.ok_or(RouteError::Unavailable)?;
     let all = Span {
@@ -87,9 +91,9 @@ async fn shown(scope: &Scope, store: &Store, name: &str) -> Result<model::VideoS
     let last = latest.last();
     // Media that arrives much faster than real time is a file upload, not a live stream.
     let is_live = latest.first().zip(last).is_some_and(|(first, last)| {
-        let came_ms = last.server_ms - first.server_ms;
+        let arrival_span_ms = last.server_ms - first.server_ms;
         let silent_ms = scope.broker.now_ms().saturating_sub(last.server_ms);
-        silent_ms < SILENT_MS && came_ms * 2 >= played_ms - first.duration_ms
+        silent_ms < SILENT_MS && arrival_span_ms * 2 >= played_ms - first.duration_ms
     });
     Ok(model::VideoStream {
         name: name.to_owned(),

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::shapes::{DescribeStreamOutput, Status, StreamInfo};
 
 /// The resource types that stacks can deploy.
-pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<Stream>()];
+pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Stream>()];
 
 /// Below the limit of Kinesis Video Streams.
 const GENERATED_NAME_LEN_MAX: usize = 128;

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::identity::{FileId, HeadSum};
+use crate::identity::{FileId, HeadChecksum};
 use crate::limits::CHECKPOINT_BYTES_MAX;
 
 const MAGIC: &str = "levada-agent-checkpoint";
@@ -38,7 +38,7 @@ pub(crate) struct FilePosition {
     pub(crate) path: PathBuf,
     #[serde(flatten)]
     pub(crate) id: FileId,
-    pub(crate) head: HeadSum,
+    pub(crate) head: HeadChecksum,
     /// Everything before this was sent and acknowledged.
     pub(crate) offset: u64,
     /// How often the file was truncated.
@@ -188,7 +188,7 @@ mod tests {
                 device: 1,
                 inode: u64::MAX,
             },
-            head: HeadSum::of(b"head"),
+            head: HeadChecksum::of(b"head"),
             offset,
             generation: 3,
             modified_ns: -1,

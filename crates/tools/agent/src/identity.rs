@@ -36,12 +36,12 @@ pub(crate) fn modified_ns(metadata: &Metadata) -> i64 {
 
 /// The checksum of a file's first bytes, as a checkpoint has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HeadSum {
+pub(crate) struct HeadChecksum {
     pub(crate) bytes: u32,
     pub(crate) crc32c: u32,
 }
 
-impl HeadSum {
+impl HeadChecksum {
     /// Computes the checksum of a file's first bytes.
     pub(crate) fn of(head: &[u8]) -> Self {
         Self {
@@ -87,9 +87,9 @@ mod tests {
 
     #[test]
     fn head_checksum_matches_grown_file_but_not_another() {
-        let sum = HeadSum::of(b"2026-01-01 begin\n");
+        let sum = HeadChecksum::of(b"2026-01-01 begin\n");
         assert!(sum.fits(b"2026-01-01 begin\n") && sum.fits(b"2026-01-01 begin\nmore"));
         assert!(!sum.fits(b"2026-01-02 begin\n") && !sum.fits(b"2026"));
-        assert!(HeadSum::of(b"").fits(b"anything"));
+        assert!(HeadChecksum::of(b"").fits(b"anything"));
     }
 }

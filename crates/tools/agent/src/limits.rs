@@ -67,7 +67,7 @@ pub(crate) const DELETED_QUIET: Duration = Duration::from_secs(60);
 pub(crate) const RENAMED_QUIET: Duration = Duration::from_secs(24 * 3600);
 
 /// Time between two checkpoints while records are sent. What was sent since the last one is sent again after a kill.
-pub(crate) const CHECKPOINT_EVERY: Duration = Duration::from_millis(200);
+pub(crate) const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum size of a checkpoint, enough for 10,000 files with long names.
 pub(crate) const CHECKPOINT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
@@ -76,13 +76,13 @@ pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// The longest wait between two calls.
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// Request timeout. A request that times out is retried.
-pub(crate) const CALL_MAX: Duration = Duration::from_secs(30);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Characters of an error's cause that are logged.
 pub(crate) const CAUSE_CHARS_MAX: usize = 300;
 
 /// Time to send what was read when the agent stops.
-pub(crate) const STOP_MAX: Duration = Duration::from_secs(10);
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the status of each flow is logged.
-pub(crate) const STATUS_EVERY: Duration = Duration::from_secs(60);
+pub(crate) const STATUS_INTERVAL: Duration = Duration::from_secs(60);
 /// How often a persistent failure is logged.
-pub(crate) const FAILURE_LOG_EVERY: Duration = Duration::from_secs(30);
+pub(crate) const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(30);

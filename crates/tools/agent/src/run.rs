@@ -101,7 +101,7 @@ pub async fn run(config: Config) -> Result<(), RunError> {
             info!("{title}: {}", counters.line());
         }
     };
-    let mut status = interval(limits::STATUS_EVERY);
+    let mut status = interval(limits::STATUS_INTERVAL);
     status.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The first tick completes immediately.
     status.tick().await;
@@ -115,7 +115,7 @@ pub async fn run(config: Config) -> Result<(), RunError> {
                 if stop.borrow().is_some() {
                     return Err(RunError::Forced);
                 }
-                stop.send_replace(Some(tokio::time::Instant::now() + limits::STOP_MAX));
+                stop.send_replace(Some(tokio::time::Instant::now() + limits::STOP_TIMEOUT));
             }
             _ = status_requests.recv() => log_status(),
             _ = status.tick() => log_status(),

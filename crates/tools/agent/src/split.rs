@@ -27,7 +27,7 @@ pub(crate) enum Ending {
 
 /// A record at the beginning of the bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Cut {
+pub(crate) struct RecordSpan {
     /// Bytes until the next record begins.
     pub(crate) len: usize,
     /// The record within them, without the end of its last line.
@@ -38,7 +38,7 @@ pub(crate) struct Cut {
 
 impl Splitter {
     /// The first record, if its end is known. In more than `record_bytes_max` bytes there always is one.
-    pub(crate) fn next(&self, bytes: &[u8], ending: Ending) -> Option<Cut> {
+    pub(crate) fn next(&self, bytes: &[u8], ending: Ending) -> Option<RecordSpan> {
         let (whole, total) = match &self.start {
             None => match self.line_end(bytes) {
                 Some(end) => return Some(whole(bytes, end)),
@@ -51,7 +51,7 @@ impl Splitter {
         };
         if total > self.record_bytes_max {
             return Some(if whole > 0 {
-                Cut {
+                RecordSpan {
                     is_piece: true,
                     ..self::whole(bytes, whole)
                 }
@@ -68,7 +68,7 @@ impl Splitter {
 
     /// The first record at the end of the input. An incomplete last line belongs to it, unless that line starts another
     /// record.
-    fn last(&self, bytes: &[u8], whole: usize) -> Cut {
+    fn last(&self, bytes: &[u8], whole: usize) -> RecordSpan {
         let begins_another = self.start.as_ref().is_some_and(|start| {
             whole > 0 && whole < bytes.len() && start.is_match(&bytes[whole..])
         });
@@ -108,8 +108,8 @@ enum Lines {
     Open { whole: usize, total: usize },
 }
 
-fn whole(bytes: &[u8], end: usize) -> Cut {
-    Cut {
+fn whole(bytes: &[u8], end: usize) -> RecordSpan {
+    RecordSpan {
         len: end,
         body: 0..trimmed(&bytes[..end]).len(),
         is_piece: false,
@@ -117,11 +117,11 @@ fn whole(bytes: &[u8], end: usize) -> Cut {
 }
 
 /// A piece of at most `len_max` bytes that does not end within a character.
-fn piece(bytes: &[u8], len_max: usize) -> Cut {
+fn piece(bytes: &[u8], len_max: usize) -> RecordSpan {
     let is_inside = |at: usize| bytes.get(at).is_some_and(|byte| byte & 0xC0 == 0x80);
     let back = (0..4.min(len_max)).find(|back| !is_inside(len_max - back));
     let len = len_max - back.unwrap_or(0);
-    Cut {
+    RecordSpan {
         len,
         body: 0..len,
         is_piece: true,

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::limits::{ACTIVE_EVERY, ACTIVE_MAX, CALL_MAX};
+use crate::limits::{ACTIVE_POLL_INTERVAL, ACTIVE_TIMEOUT, REQUEST_TIMEOUT};
 
 pub(crate) const SERVICE: &str = "kinesisvideo";
 
@@ -61,7 +61,7 @@ impl Nodes {
 
     /// Finds or creates the video stream, and returns its retention in hours.
     pub(crate) async fn open(&self, stream: &str, retention_hours: u32) -> Result<u64, Error> {
-        let deadline = Instant::now() + ACTIVE_MAX;
+        let deadline = Instant::now() + ACTIVE_TIMEOUT;
         loop {
             match self
                 .call("/describeStream", json!({ "StreamName": stream }))
@@ -72,7 +72,7 @@ impl Nodes {
                     if info.status == "ACTIVE" || Instant::now() > deadline {
                         return Ok(info.data_retention_in_hours);
                     }
-                    sleep(ACTIVE_EVERY).await;
+                    sleep(ACTIVE_POLL_INTERVAL).await;
                 }
                 Err(error) if error.is_missing() => {
                     let input = json!({
@@ -104,7 +104,7 @@ impl Nodes {
     }
 
     async fn call(&self, path: &str, input: Value) -> Result<Response, Error> {
-        let client = self.client().clone().with_read_timeout(CALL_MAX);
+        let client = self.client().clone().with_read_timeout(REQUEST_TIMEOUT);
         client
             .send(&Request::rest(SERVICE, path, input.to_string()))
             .await

@@ -13,7 +13,7 @@ use crate::source::Fragment;
 
 /// A node's acknowledgement of a fragment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Word {
+pub(crate) enum Ack {
     /// The node has the whole fragment in memory.
     Received(u64),
     /// A majority has the fragment on disk.
@@ -75,11 +75,11 @@ impl Connection {
 
 impl AckStream {
     /// Waits for the next acknowledgement. Cancel safe.
-    pub(crate) async fn word(&mut self) -> Result<Word, String> {
+    pub(crate) async fn next_ack(&mut self) -> Result<Ack, String> {
         loop {
             if let Some(end) = self.line.iter().position(|byte| *byte == b'\n') {
                 let line = self.line.split_to(end + 1);
-                return Ok(word(&line));
+                return Ok(parse_ack(&line));
             }
             if self.line.len() > RESPONSE_BYTES_MAX {
                 return Err("the node's acknowledgement exceeds the size limit".to_owned());
@@ -96,15 +96,15 @@ impl AckStream {
     }
 }
 
-fn word(line: &[u8]) -> Word {
+fn parse_ack(line: &[u8]) -> Ack {
     let Ok(said) = serde_json::from_slice::<Value>(line) else {
-        return Word::Other;
+        return Ack::Other;
     };
     let timecode_ms = said["FragmentTimecode"].as_u64();
     match (said["EventType"].as_str(), timecode_ms) {
-        (Some("RECEIVED"), Some(timecode_ms)) => Word::Received(timecode_ms),
-        (Some("PERSISTED"), Some(timecode_ms)) => Word::Persisted(timecode_ms),
-        (Some("ERROR"), _) => Word::Rejected {
+        (Some("RECEIVED"), Some(timecode_ms)) => Ack::Received(timecode_ms),
+        (Some("PERSISTED"), Some(timecode_ms)) => Ack::Persisted(timecode_ms),
+        (Some("ERROR"), _) => Ack::Rejected {
             timecode_ms,
             why: format!(
                 "{} {}",
@@ -112,7 +112,7 @@ fn word(line: &[u8]) -> Word {
                 said["ErrorCode"].as_str().unwrap_or_default()
             ),
         },
-        _ => Word::Other,
+        _ => Ack::Other,
     }
 }
 
@@ -125,27 +125,27 @@ mod tests {
         for (line, expected) in [
             (
                 r#"{"EventType":"BUFFERING","FragmentTimecode":0,"FragmentNumber":"1"}"#,
-                Word::Other,
+                Ack::Other,
             ),
             (
                 r#"{"EventType":"RECEIVED","FragmentTimecode":7,"FragmentNumber":"1"}"#,
-                Word::Received(7),
+                Ack::Received(7),
             ),
             (
                 r#"{"EventType":"PERSISTED","FragmentTimecode":7,"FragmentNumber":"1"}"#,
-                Word::Persisted(7),
+                Ack::Persisted(7),
             ),
             (
                 r#"{"EventType":"ERROR","FragmentTimecode":7,"FragmentNumber":"1","ErrorId":4002,"ErrorCode":"MAX_FRAGMENT_DURATION_REACHED"}"#,
-                Word::Rejected {
+                Ack::Rejected {
                     timecode_ms: Some(7),
                     why: "4002 MAX_FRAGMENT_DURATION_REACHED".to_owned(),
                 },
             ),
-            (r#"{"EventType":"IDLE"}"#, Word::Other),
-            ("", Word::Other),
+            (r#"{"EventType":"IDLE"}"#, Ack::Other),
+            ("", Ack::Other),
         ] {
-            assert_eq!(word(line.as_bytes()), expected, "{line}");
+            assert_eq!(parse_ack(line.as_bytes()), expected, "{line}");
         }
     }
 }

@@ -19,25 +19,25 @@ pub(crate) const FRAGMENTS_QUEUED: usize = 2;
 pub(crate) const READ_BYTES: usize = 64 << 10;
 
 /// Request timeout.
-pub(crate) const CALL_MAX: Duration = Duration::from_secs(15);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a new video stream may take until it is active.
-pub(crate) const ACTIVE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const ACTIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to check whether a new video stream is active.
-pub(crate) const ACTIVE_EVERY: Duration = Duration::from_millis(200);
+pub(crate) const ACTIVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long to wait for an acknowledgement before failing over to another node.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(20);
+pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The initial retry delay, which doubles up to the maximum.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(200);
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(5);
+pub(crate) const RETRY_DELAY_MIN: Duration = Duration::from_millis(200);
+pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// How often progress is reported.
-pub(crate) const TOLD_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum size of a response, and of one acknowledgement line.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Lines of ffmpeg's standard error that an error message includes.
-pub(crate) const COMPLAINTS_MAX: usize = 3;
+pub(crate) const STDERR_LINES_MAX: usize = 3;

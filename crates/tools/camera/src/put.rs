@@ -7,9 +7,11 @@ use thiserror::Error;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::Nodes;
-use crate::connection::{Connection, Word};
-use crate::limits::{PAUSE_MAX, PAUSE_MIN, SILENCE_MAX, TOLD_EVERY, WAITING_BYTES_MAX};
-use crate::source::{Fragment, Reading, Source, SourceError, now_ms};
+use crate::connection::{Ack, Connection};
+use crate::limits::{
+    ACK_TIMEOUT, PROGRESS_INTERVAL, RETRY_DELAY_MAX, RETRY_DELAY_MIN, WAITING_BYTES_MAX,
+};
+use crate::source::{Fragment, Source, SourceError, SourceReader, now_ms};
 
 /// The source and destination of an upload.
 #[derive(Clone, Debug)]
@@ -43,41 +45,41 @@ pub enum PutError {
 pub async fn put(
     nodes: &Nodes,
     config: &Config,
-    say: &(dyn Fn(&str) + Sync),
+    report: &(dyn Fn(&str) + Sync),
 ) -> Result<(), PutError> {
     let source = Source::new(&config.source, config.as_live);
     // Open the source first, so that no stream is created for an unreadable one.
     let mut reading = source.open().await?;
-    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
     let stream_retention_hours = loop {
         match nodes.open(&config.stream, config.retention_hours).await {
             Err(error) if error.is_retryable() => {
-                say(&error.with_node_hint());
+                report(&error.with_node_hint());
                 nodes.fail_over();
                 sleep(backoff.next_jittered(rand::random())).await;
             }
             opened => break opened?,
         }
     };
-    let mut sending = Sending {
+    let mut sending = Uploader {
         nodes,
         config,
-        say,
+        report,
         source: &source,
         has_retention: stream_retention_hours > 0,
         waiting: VecDeque::new(),
         waiting_bytes: 0,
         sent: 0,
         total: Total::default(),
-        told_at: Instant::now(),
+        reported_at: Instant::now(),
         is_interrupted: false,
     };
     loop {
-        let ended = sending.all_of(&mut reading).await;
+        let ended = sending.send_all(&mut reading).await;
         let may_return = source.is_live && !config.as_live;
         match ended {
             Ok(()) if !may_return => break,
-            Err(PutError::Source(error)) if may_return => say(&error.to_string()),
+            Err(PutError::Source(error)) if may_return => report(&error.to_string()),
             ended => ended?,
         }
         drop(reading);
@@ -85,12 +87,12 @@ pub async fn put(
             sleep(backoff.next_jittered(rand::random())).await;
             match source.open().await {
                 Ok(reading) => break reading,
-                Err(error) => say(&error.to_string()),
+                Err(error) => report(&error.to_string()),
             }
         };
-        say(&format!("reconnected to {}", source.name));
+        report(&format!("reconnected to {}", source.name));
     }
-    say(&format!("{}: {}", config.stream, sending.total));
+    report(&format!("{}: {}", config.stream, sending.total));
     Ok(())
 }
 
@@ -114,10 +116,10 @@ impl std::fmt::Display for Total {
     }
 }
 
-struct Sending<'a> {
+struct Uploader<'a> {
     nodes: &'a Nodes,
     config: &'a Config,
-    say: &'a (dyn Fn(&str) + Sync),
+    report: &'a (dyn Fn(&str) + Sync),
     source: &'a Source,
     /// Whether the stream retains data. Only then does a node acknowledge fragments as persisted.
     has_retention: bool,
@@ -127,14 +129,14 @@ struct Sending<'a> {
     /// How many of them were sent on the current connection.
     sent: usize,
     total: Total,
-    told_at: Instant,
+    reported_at: Instant,
     is_interrupted: bool,
 }
 
-impl Sending<'_> {
+impl Uploader<'_> {
     /// Sends fragments until the source ends and all are acknowledged.
-    async fn all_of(&mut self, reading: &mut Reading) -> Result<(), PutError> {
-        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    async fn send_all(&mut self, reading: &mut SourceReader) -> Result<(), PutError> {
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         let mut has_ended = false;
         while !has_ended || !self.waiting.is_empty() {
             let Some(first) = self.waiting.front() else {
@@ -155,7 +157,7 @@ impl Sending<'_> {
                 Ok(connection) => {
                     self.sent = 1;
                     let why = self
-                        .by(connection, reading, &mut has_ended, &mut backoff)
+                        .send_on_connection(connection, reading, &mut has_ended, &mut backoff)
                         .await?;
                     self.sent = 0;
                     why
@@ -169,7 +171,7 @@ impl Sending<'_> {
                     .iter()
                     .map(|fragment| fragment.duration_ms)
                     .sum();
-                (self.say)(&format!(
+                (self.report)(&format!(
                     "{why}; {} s of video are waiting to be sent",
                     waiting_ms.div_ceil(1000)
                 ));
@@ -182,15 +184,15 @@ impl Sending<'_> {
     }
 
     /// Sends on one connection and returns why it ended, or `None` if nothing is left to send.
-    async fn by(
+    async fn send_on_connection(
         &mut self,
         connection: Connection,
-        reading: &mut Reading,
+        reading: &mut SourceReader,
         has_ended: &mut bool,
         backoff: &mut Backoff,
     ) -> Result<Option<String>, PutError> {
         let Connection { body, mut acks } = connection;
-        let mut heard_at = Instant::now();
+        let mut last_ack_at = Instant::now();
         while !*has_ended || !self.waiting.is_empty() {
             let has_capacity = self.source.is_live || self.waiting_bytes < WAITING_BYTES_MAX;
             tokio::select! {
@@ -202,22 +204,22 @@ impl Sending<'_> {
                     Ok(permit) => {
                         permit.send(self.waiting[self.sent].data.clone());
                         if self.sent == 0 {
-                            heard_at = Instant::now();
+                            last_ack_at = Instant::now();
                         }
                         self.sent += 1;
                     }
                     Err(_) => return Ok(Some("the connection was closed".to_owned())),
                 },
-                word = acks.word() => match word {
-                    Ok(word) => {
-                        heard_at = Instant::now();
-                        if self.hear(word) {
+                ack = acks.next_ack() => match ack {
+                    Ok(ack) => {
+                        last_ack_at = Instant::now();
+                        if self.handle_ack(ack) {
                             backoff.reset();
                         }
                     }
                     Err(why) => return Ok(Some(format!("lost the connection to {} ({why})", self.nodes.endpoint()))),
                 },
-                () = sleep_until(heard_at + SILENCE_MAX), if self.sent > 0 => {
+                () = sleep_until(last_ack_at + ACK_TIMEOUT), if self.sent > 0 => {
                     return Ok(Some(format!("{} stopped responding", self.nodes.endpoint())));
                 }
             }
@@ -237,7 +239,7 @@ impl Sending<'_> {
             lost_ms += self.drop_first();
         }
         if lost_ms > 0 {
-            (self.say)(&format!(
+            (self.report)(&format!(
                 "dropped {} s of video because the upload fell too far behind",
                 lost_ms.div_ceil(1000)
             ));
@@ -254,12 +256,12 @@ impl Sending<'_> {
     }
 
     /// Handles an acknowledgement. Returns whether it confirms a fragment.
-    fn hear(&mut self, word: Word) -> bool {
-        let timecode_ms = match word {
-            Word::Persisted(timecode_ms) => timecode_ms,
-            Word::Received(timecode_ms) if !self.has_retention => timecode_ms,
-            Word::Rejected { timecode_ms, why } => {
-                (self.say)(&format!(
+    fn handle_ack(&mut self, ack: Ack) -> bool {
+        let timecode_ms = match ack {
+            Ack::Persisted(timecode_ms) => timecode_ms,
+            Ack::Received(timecode_ms) if !self.has_retention => timecode_ms,
+            Ack::Rejected { timecode_ms, why } => {
+                (self.report)(&format!(
                     "video stream {} rejected a fragment: {why}",
                     self.config.stream
                 ));
@@ -285,11 +287,11 @@ impl Sending<'_> {
             self.total.ms += self.drop_first();
         }
         if std::mem::take(&mut self.is_interrupted) {
-            (self.say)(&format!("resumed sending to {}", self.nodes.endpoint()));
+            (self.report)(&format!("resumed sending to {}", self.nodes.endpoint()));
         }
-        if self.told_at.elapsed() > TOLD_EVERY {
-            self.told_at = Instant::now();
-            (self.say)(&format!("{}: {}", self.config.stream, self.total));
+        if self.reported_at.elapsed() > PROGRESS_INTERVAL {
+            self.reported_at = Instant::now();
+            (self.report)(&format!("{}: {}", self.config.stream, self.total));
         }
         true
     }

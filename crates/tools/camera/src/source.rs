@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits::{
-    COMPLAINTS_MAX, FRAGMENT_BYTES_MAX, FRAGMENT_SECS_MAX, FRAGMENTS_QUEUED, READ_BYTES,
+    FRAGMENT_BYTES_MAX, FRAGMENT_SECS_MAX, FRAGMENTS_QUEUED, READ_BYTES, STDERR_LINES_MAX,
 };
 
 /// Why a source cannot be read.
@@ -89,8 +89,8 @@ impl Source {
         words
     }
 
-    fn unreadable(&self, complaints: &str) -> SourceError {
-        let said = complaints.replace(&self.address, &self.name);
+    fn unreadable(&self, stderr_lines: &str) -> SourceError {
+        let said = stderr_lines.replace(&self.address, &self.name);
         SourceError::Unreadable {
             name: self.name.clone(),
             why: if said.is_empty() {
@@ -147,7 +147,7 @@ impl Source {
     }
 
     /// Starts ffmpeg.
-    pub(crate) async fn open(&self) -> Result<Reading, SourceError> {
+    pub(crate) async fn open(&self) -> Result<SourceReader, SourceError> {
         let tracks = self.probe().await?;
         let mut command = Command::new("ffmpeg");
         command.args(["-nostdin", "-hide_banner", "-v", "error"]);
@@ -205,7 +205,7 @@ impl Source {
             error,
         })?;
         let (sender, fragments) = mpsc::channel(FRAGMENTS_QUEUED);
-        let (output, complaints) = (child.stdout.take(), child.stderr.take());
+        let (output, stderr_lines) = (child.stdout.take(), child.stderr.take());
         let source = self.clone();
         let started_at_ms = if self.is_live {
             None
@@ -213,12 +213,12 @@ impl Source {
             Some(now_ms().saturating_sub(tracks.lasts_ms))
         };
         let task = tokio::spawn(async move {
-            if let Err(error) = source.read(child, output, complaints, &sender).await {
+            if let Err(error) = source.read(child, output, stderr_lines, &sender).await {
                 // An error means that the receiver was dropped.
                 let _ = sender.send(Err(error)).await;
             }
         });
-        Ok(Reading {
+        Ok(SourceReader {
             fragments,
             started_at_ms,
             _task: AbortOnDropHandle::new(task),
@@ -230,12 +230,12 @@ impl Source {
         &self,
         mut child: Child,
         output: Option<impl AsyncRead + Unpin>,
-        complaints: Option<ChildStderr>,
+        stderr_lines: Option<ChildStderr>,
         sender: &mpsc::Sender<Result<Fragment, SourceError>>,
     ) -> Result<(), SourceError> {
-        let complaints = AbortOnDropHandle::new(tokio::spawn(last_lines(complaints)));
+        let stderr_lines = AbortOnDropHandle::new(tokio::spawn(last_lines(stderr_lines)));
         let mut splitter = Splitter::new(FRAGMENT_BYTES_MAX);
-        let mut making = Making::default();
+        let mut making = FragmentBuilder::default();
         if let Some(mut output) = output {
             let mut buffer = BytesMut::new();
             loop {
@@ -263,7 +263,7 @@ impl Source {
             }
             return Ok(());
         }
-        Err(self.unreadable(&complaints.await.unwrap_or_default()))
+        Err(self.unreadable(&stderr_lines.await.unwrap_or_default()))
     }
 }
 
@@ -274,7 +274,7 @@ struct Tracks {
 }
 
 /// A source that is being read. Dropping it kills ffmpeg.
-pub(crate) struct Reading {
+pub(crate) struct SourceReader {
     pub(crate) fragments: mpsc::Receiver<Result<Fragment, SourceError>>,
     /// The recording's start time. `None` uses the arrival time.
     pub(crate) started_at_ms: Option<u64>,
@@ -293,13 +293,13 @@ pub(crate) struct Fragment {
 
 /// Assembles a fragment.
 #[derive(Default)]
-struct Making {
+struct FragmentBuilder {
     header: Bytes,
     timecode_ms: u64,
     data: BytesMut,
 }
 
-impl Making {
+impl FragmentBuilder {
     fn add(&mut self, piece: Piece) -> Option<Fragment> {
         match piece {
             Piece::Header(header) => self.header = header,
@@ -323,7 +323,7 @@ async fn last_lines(output: Option<ChildStderr>) -> String {
     if let Some(output) = output {
         let mut lines = BufReader::new(output).lines();
         while let Ok(Some(line)) = lines.next_line().await {
-            if last.len() == COMPLAINTS_MAX {
+            if last.len() == STDERR_LINES_MAX {
                 last.remove(0);
             }
             last.push(line);

@@ -10,9 +10,9 @@ use tokio::sync::Semaphore;
 
 use crate::document_cache::DocumentCache;
 use crate::documents::{Documents, PageError};
-use crate::layout::{self, Bar, Page};
+use crate::layout::{self, FindingCounts, Page};
 use crate::pages::{self, find};
-use crate::request::{Members, PageResponse, Request, Who, segments};
+use crate::request::{PageResponse, Parameters, Request, Viewer, segments};
 use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::view::View;
 use crate::{assets, forms, inventory, words};
@@ -24,7 +24,7 @@ const SUBMISSIONS_MAX: usize = 16;
 /// How long a page waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long cached finding counts are shown, in milliseconds.
-const BAR_MS_MAX: u64 = 60_000;
+const FINDING_COUNTS_AGE_MS_MAX: u64 = 60_000;
 
 /// Renders pages. Each node has one, so that all users share its cache and limits.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub struct Console {
     submissions: Semaphore,
     cache: DocumentCache,
     /// The overview's last finding counts, and the viewer for whom they were computed.
-    bar: Mutex<Option<(Who, Bar)>>,
+    bar: Mutex<Option<(Viewer, FindingCounts)>>,
 }
 
 impl Console {
@@ -60,7 +60,7 @@ impl Console {
             return asset;
         }
         let view = View::new(request, documents, &self.cache, self.may_change);
-        if let Who::Stranger(_) = request.who {
+        if let Viewer::Stranger(_) = request.who {
             return layout::sign_in(&view);
         }
         if request.form.is_some() && !self.may_change {
@@ -88,9 +88,9 @@ impl Console {
             inventory::refresh(&view).await;
         }
         match result {
-            Ok(Made::Page(page)) => layout::framed(&view, 200, page, self.bar(&view)),
-            Ok(Made::Complete(response)) => response,
-            Ok(Made::Changed(location)) => PageResponse {
+            Ok(Handled::Page(page)) => layout::render_page(&view, 200, page, self.bar(&view)),
+            Ok(Handled::Complete(response)) => response,
+            Ok(Handled::Changed(location)) => PageResponse {
                 status: 303,
                 content_type: layout::HTML,
                 body: Bytes::new(),
@@ -101,27 +101,27 @@ impl Console {
         }
     }
 
-    async fn page(&self, view: &View<'_>, path: &[&str]) -> Result<Made, PageError> {
+    async fn page(&self, view: &View<'_>, path: &[&str]) -> Result<Handled, PageError> {
         view.check_scope()?;
         if let Some(response) = forms::handle(view, path).await {
             return Ok(match response? {
                 forms::Response::Page(status, page) => {
-                    Made::Complete(layout::framed(view, status, page, self.bar(view)))
+                    Handled::Complete(layout::render_page(view, status, page, self.bar(view)))
                 }
-                forms::Response::Redirect(location) => Made::Changed(location),
+                forms::Response::Redirect(location) => Handled::Changed(location),
             });
         }
         if let Some(form) = &view.request.form {
             return match change(view, path, form).await {
-                Ok(location) => Ok(Made::Changed(location)),
+                Ok(location) => Ok(Handled::Changed(location)),
                 Err(error) => Box::pin(self.form_with_error(view, path, error)).await,
             };
         }
         let page = match *path {
             // The user is already signed in.
-            ["sign-in"] => return Ok(Made::Changed(view.link(&[], &[]))),
+            ["sign-in"] => return Ok(Handled::Changed(view.link(&[], &[]))),
             [] => {
-                let (page, bar) = pages::now::page(view).await;
+                let (page, bar) = pages::overview::page(view).await;
                 let mut last = self.bar.lock().unwrap_or_else(PoisonError::into_inner);
                 *last = Some((view.request.who.clone(), bar));
                 page
@@ -135,7 +135,7 @@ impl Console {
             ["topics", name] => pages::topics::one(view, name).await?,
             ["streams"] => pages::streams::all(view).await?,
             ["streams", name] => pages::streams::one(view, name).await?,
-            ["streams", name, "result"] => pages::result::page(view, name).await?,
+            ["streams", name, "result"] => pages::query_result::page(view, name).await?,
             ["applications"] => pages::applications::all(view).await?,
             ["applications", name] => pages::applications::one(view, name).await?,
             ["delivery"] => pages::delivery::all(view).await?,
@@ -160,11 +160,11 @@ impl Console {
             ["buckets", name, "download"] => {
                 return pages::buckets::download(view, name)
                     .await
-                    .map(Made::Complete);
+                    .map(Handled::Complete);
             }
             _ => Box::pin(api_page(view, path)).await?,
         };
-        Ok(Made::Page(page))
+        Ok(Handled::Page(page))
     }
 
     /// Shows a redrive form again, with its input and the error.
@@ -173,7 +173,7 @@ impl Console {
         view: &View<'_>,
         path: &[&str],
         error: PageError,
-    ) -> Result<Made, PageError> {
+    ) -> Result<Handled, PageError> {
         let page = match *path {
             ["queues", name, "messages", at] => {
                 pages::message::page(view, name, at, Some(&error)).await?
@@ -181,7 +181,7 @@ impl Console {
             ["dead-letters", name] => pages::dead_letters::page(view, name, Some(&error)).await?,
             _ => return Err(error),
         };
-        Ok(Made::Complete(layout::framed(
+        Ok(Handled::Complete(layout::render_page(
             view,
             error.status,
             page,
@@ -189,10 +189,10 @@ impl Console {
         )))
     }
 
-    fn bar(&self, view: &View<'_>) -> Option<Bar> {
+    fn bar(&self, view: &View<'_>) -> Option<FindingCounts> {
         let last = self.bar.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, bar) = last.as_ref().filter(|(who, _)| *who == view.request.who)?;
-        (bar.at_ms + BAR_MS_MAX > view.now_ms).then_some(*bar)
+        (bar.at_ms + FINDING_COUNTS_AGE_MS_MAX > view.now_ms).then_some(*bar)
     }
 
     fn error_page(&self, view: &View<'_>, error: &PageError) -> PageResponse {
@@ -201,7 +201,7 @@ impl Console {
             403 => "Access denied",
             _ => "Request failed",
         };
-        let is_silence = error.is_silence();
+        let is_silence = error.is_unavailable();
         let page = Page {
             title: heading.to_owned(),
             section: "-",
@@ -213,14 +213,14 @@ impl Console {
             is_live: is_silence,
             body: html! {
                 h1 data-refused { (heading) }
-                p { (words::capital(&words::beginning(error.why.trim_end_matches('.'), 1_000))) "." }
+                p { (words::capital(&words::truncate_line(error.why.trim_end_matches('.'), 1_000))) "." }
                 @if let (404, Some(name)) = (error.status, segments(&view.request.path).get(1)) {
                     p { a href=(view.link(&["search"], &[("q", name)])) { "Search for " bdi { (name) } } ", or switch to another region at the top of the page." }
                 }
                 @if is_silence { p { "This page retries every few seconds. See " a href=(view.link(&["nodes"], &[])) { "Nodes" } " to find out which nodes are unreachable." } }
             },
         };
-        layout::framed(view, error.status, page, self.bar(view))
+        layout::render_page(view, error.status, page, self.bar(view))
     }
 }
 
@@ -271,7 +271,7 @@ async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, PageError> {
 
 /// Executes a form and returns the redirect URL.
 async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, PageError> {
-    let form = Members::parse(sent);
+    let form = Parameters::parse(sent);
     match *path {
         ["queues", name, "messages", at] => pages::message::change(view, name, at).await,
         ["dead-letters", name] => pages::dead_letters::change(view, name).await,
@@ -289,7 +289,7 @@ fn no_such_page() -> PageError {
 }
 
 /// The result of routing a request.
-enum Made {
+enum Handled {
     Page(Page),
     /// A response that needs no further rendering.
     Complete(PageResponse),

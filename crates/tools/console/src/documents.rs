@@ -42,7 +42,7 @@ pub struct PageError {
 
 impl PageError {
     /// Whether the source did not respond, so that a cached document may be shown instead.
-    pub(crate) const fn is_silence(&self) -> bool {
+    pub(crate) const fn is_unavailable(&self) -> bool {
         self.status >= 500
     }
 }

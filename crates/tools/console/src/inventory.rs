@@ -52,7 +52,7 @@ pub(crate) async fn load(
         "only_dead_letter_queues": only_dead_letter_queues, "allow_stale": true,
     });
     let key = request.to_string();
-    view.or_before(&key, view.fetch::<QueuePage>("topology/queues", request))
+    view.or_cached(&key, view.fetch::<QueuePage>("topology/queues", request))
         .await
 }
 

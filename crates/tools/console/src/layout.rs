@@ -5,7 +5,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::assets::{FORMS, ICON, SCRIPT, STYLE};
 use crate::notice::Notice;
-use crate::request::{PageResponse, Who};
+use crate::request::{PageResponse, Viewer};
 use crate::view::View;
 use crate::{navigation, words};
 
@@ -26,14 +26,19 @@ pub(crate) struct Page {
 
 /// The counts of problems and warnings that every page shows, and when they were computed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bar {
+pub(crate) struct FindingCounts {
     pub(crate) at_ms: u64,
     pub(crate) problems: usize,
     pub(crate) warnings: usize,
 }
 
 /// Renders a page with its layout.
-pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>) -> PageResponse {
+pub(crate) fn render_page(
+    view: &View<'_>,
+    status: u16,
+    page: Page,
+    bar: Option<FindingCounts>,
+) -> PageResponse {
     let Page {
         title,
         section,
@@ -69,13 +74,13 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                 header.top {
                     a.brand href=(view.link(&[], &[])) { img src=(ICON.address()) alt="" width="22" height="22"; "Levada" }
                     form.search role="search" action=(view.link(&["search"], &[])) {
-                        (scope_members(view))
+                        (scope_inputs(view))
                         input type="search" name="q" value=(search) placeholder="Search by name or message ID  /" aria-label="Search resources by name, or messages by ID" autocomplete="off" spellcheck="false";
                     }
                     (navigation::scope_switch(view, section))
                     button.menu-button type="button" popovertarget="menu" { "Menu" }
                 }
-                (navigation::sidebar(view, section, &bar.map(in_bar).unwrap_or_default()))
+                (navigation::sidebar(view, section, &bar.map(finding_badges).unwrap_or_default()))
                 main id="main" tabindex="-1" {
                     @if let Some(notice) = notice { p.done role="status" { (notice.text) } }
                     (stale(view))
@@ -85,7 +90,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                     @if !commands.is_empty() {
                         div.same {
                             span { "CLI equivalent" }
-                            @for command in &commands { (copied(command)) }
+                            @for command in &commands { (copyable_command(command)) }
                         }
                     }
                     div.about {
@@ -102,10 +107,10 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
             }
         }
     };
-    html_of(status, markup)
+    html_response(status, markup)
 }
 
-fn in_bar(bar: Bar) -> Markup {
+fn finding_badges(bar: FindingCounts) -> Markup {
     html! {
         @if bar.problems > 0 {
             " " span.pill.problem title=(words::of(bar.problems as u64, "problem", "problems")) { (bar.problems) span.unseen { " problems" } }
@@ -127,7 +132,7 @@ fn stale(view: &View<'_>) -> Markup {
 }
 
 /// Hidden inputs that preserve the selected account and region.
-pub(crate) fn scope_members(view: &View<'_>) -> Markup {
+pub(crate) fn scope_inputs(view: &View<'_>) -> Markup {
     let own = &view.request.scope;
     html! {
         @if view.scope.account != own.account { input type="hidden" name="account" value=(view.scope.account); }
@@ -146,7 +151,7 @@ pub(crate) fn time(at_ms: u64) -> Markup {
 }
 
 /// A command with a button that copies it.
-pub(crate) fn copied(command: &str) -> Markup {
+pub(crate) fn copyable_command(command: &str) -> Markup {
     html! {
         span.command { code { (command) } button type="button" data-copy hidden { "Copy" } }
     }
@@ -157,7 +162,7 @@ pub(crate) fn empty(said: &str, commands: &[String]) -> Markup {
     html! {
         div.empty {
             p { (said) }
-            @for command in commands { (copied(command)) }
+            @for command in commands { (copyable_command(command)) }
         }
     }
 }
@@ -165,7 +170,7 @@ pub(crate) fn empty(said: &str, commands: &[String]) -> Markup {
 /// The sign-in page.
 pub(crate) fn sign_in(view: &View<'_>) -> PageResponse {
     let why = match &view.request.who {
-        Who::Stranger(why) => why.as_deref(),
+        Viewer::Stranger(why) => why.as_deref(),
         _ => None,
     };
     let back = match &*view.request.path {
@@ -205,10 +210,10 @@ pub(crate) fn sign_in(view: &View<'_>) -> PageResponse {
             }
         }
     };
-    html_of(401, markup)
+    html_response(401, markup)
 }
 
-fn html_of(status: u16, markup: Markup) -> PageResponse {
+fn html_response(status: u16, markup: Markup) -> PageResponse {
     let PreEscaped(text) = markup;
     PageResponse {
         status,

@@ -30,4 +30,4 @@ pub mod words;
 pub use console::Console;
 pub use documents::{ApiRequest, DocumentFuture, Documents, PageError, ResponseFuture, Scope};
 pub use inventory::{QueuePage, QueueRow};
-pub use request::{PageResponse, Request, Who};
+pub use request::{PageResponse, Request, Viewer};

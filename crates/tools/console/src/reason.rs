@@ -6,10 +6,10 @@
 use levada_admin_model::queues::Message;
 use serde_json::Value;
 
-use crate::words::beginning;
+use crate::words::truncate_line;
 
 /// Substrings of the attribute and member names that hold a reason, most informative first.
-const TELLING: [&str; 6] = [
+const REASON_KEYWORDS: [&str; 6] = [
     "errormessage",
     "exception",
     "error",
@@ -18,7 +18,7 @@ const TELLING: [&str; 6] = [
     "cause",
 ];
 /// Members that contain the details of failed invocations and requests.
-const AROUND: [&str; 4] = ["responsePayload", "error", "detail", "requestContext"];
+const ERROR_CONTAINERS: [&str; 4] = ["responsePayload", "error", "detail", "requestContext"];
 const CHARS_MAX: usize = 160;
 /// Maximum member names that describe the structure of an object.
 const MEMBERS_MAX: usize = 5;
@@ -40,7 +40,7 @@ pub(crate) fn of(message: &Message) -> Reason {
         return Reason::Said(said);
     }
     if let Some(error) = message.error.as_deref() {
-        return Reason::Said(beginning(error, CHARS_MAX));
+        return Reason::Said(truncate_line(error, CHARS_MAX));
     }
     let body = message.body.as_deref().unwrap_or_default();
     let document = serde_json::from_str::<Value>(body).unwrap_or_default();
@@ -66,10 +66,10 @@ pub(crate) fn of(message: &Message) -> Reason {
 fn of_body(body: &str, document: Value) -> Reason {
     match document {
         Value::Object(members) => {
-            let around = AROUND
+            let around = ERROR_CONTAINERS
                 .iter()
                 .filter_map(|name| members.get(*name)?.as_object());
-            let told = best(
+            let reported = best(
                 members
                     .iter()
                     .map(|(name, value)| (name.as_str(), value.as_str())),
@@ -79,7 +79,7 @@ fn of_body(body: &str, document: Value) -> Reason {
                     .flatten()
                     .find_map(|(name, value)| best([(name.as_str(), value.as_str())].into_iter()))
             });
-            told.map_or_else(|| Reason::Form(form(members.keys())), Reason::Said)
+            reported.map_or_else(|| Reason::Form(form(members.keys())), Reason::Said)
         }
         Value::Array(_) => Reason::Form("a JSON array".to_owned()),
         _ if body.is_empty() => Reason::Form("an empty body".to_owned()),
@@ -93,13 +93,15 @@ fn best<'a>(values: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Option<
     let ranked = values.filter_map(|(name, value)| {
         let value = value.filter(|value| !value.trim().is_empty())?;
         let name = name.to_lowercase().replace(['_', '-', '.'], "");
-        let rank = TELLING.iter().position(|telling| name.contains(telling))?;
+        let rank = REASON_KEYWORDS
+            .iter()
+            .position(|telling| name.contains(telling))?;
         Some((rank, value))
     });
     let (_, said) = ranked.min_by_key(|(rank, _)| *rank)?;
     // Use the first line of a trace, without the numbers and IDs that vary between messages.
     let line = said.trim().lines().next().unwrap_or_default();
-    Some(beginning(&without_ids(line), CHARS_MAX))
+    Some(truncate_line(&without_ids(line), CHARS_MAX))
 }
 
 /// A text with an `…` for each word that has digits in it.
@@ -121,8 +123,8 @@ fn form<'a>(members: impl Iterator<Item = &'a String>) -> String {
         .join(", ");
     match names.len() {
         0 => "an empty JSON object".to_owned(),
-        1..=MEMBERS_MAX => beginning(&format!("JSON with {shown}"), CHARS_MAX),
-        _ => beginning(&format!("JSON with {shown}, …"), CHARS_MAX),
+        1..=MEMBERS_MAX => truncate_line(&format!("JSON with {shown}"), CHARS_MAX),
+        _ => truncate_line(&format!("JSON with {shown}, …"), CHARS_MAX),
     }
 }
 

@@ -7,13 +7,13 @@ use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
 use crate::documents::PageError;
-use crate::request::Members;
+use crate::request::Parameters;
 use crate::view::View;
 use crate::words;
 
 /// The form that was submitted, if any, and the error that it caused.
 pub(crate) struct Submission<'a> {
-    pub(crate) form: Members,
+    pub(crate) form: Parameters,
     /// The selectors of the chosen messages.
     pub(crate) selected: Vec<String>,
     error: Option<&'a PageError>,
@@ -24,7 +24,7 @@ impl<'a> Submission<'a> {
         let body = view.request.form.as_deref().unwrap_or_default();
         let selected = form_urlencoded::parse(body).filter(|(name, _)| name == "id");
         Self {
-            form: Members::parse(body),
+            form: Parameters::parse(body),
             selected: selected.map(|(_, id)| id.into_owned()).collect(),
             error,
         }
@@ -61,7 +61,7 @@ impl<'a> Submission<'a> {
     pub(crate) fn error(&self, buttons: &[&str]) -> Markup {
         html! {
             @if let Some(error) = self.error.filter(|_| self.is_from(buttons)) {
-                p.field-error role="alert" tabindex="-1" autofocus { bdi { (words::capital(&words::beginning(&error.why, 1_000))) } }
+                p.field-error role="alert" tabindex="-1" autofocus { bdi { (words::capital(&words::truncate_line(&error.why, 1_000))) } }
             }
         }
     }

@@ -30,7 +30,7 @@ pub struct Request {
     /// The body of a submitted form.
     pub form: Option<Bytes>,
     /// The viewer.
-    pub who: Who,
+    pub who: Viewer,
     /// The CSRF token that a form must submit as `token`.
     pub token: String,
     /// The default account and region, if the query selects none.
@@ -41,9 +41,9 @@ pub struct Request {
 
 /// The identity of a viewer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum Viewer {
     /// An anonymous viewer, where no sign-in is required.
-    Anybody,
+    Anonymous,
     /// A signed-in user's ARN.
     User(String),
     /// Not signed in. Holds the error of a failed sign-in attempt, if any.
@@ -67,9 +67,9 @@ pub struct PageResponse {
 
 /// The parameters of a query or a form.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Members(BTreeMap<String, String>);
+pub(crate) struct Parameters(BTreeMap<String, String>);
 
-impl Members {
+impl Parameters {
     pub(crate) fn parse(text: &[u8]) -> Self {
         Self(form_urlencoded::parse(text).into_owned().collect())
     }

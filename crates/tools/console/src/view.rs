@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::document_cache::DocumentCache;
 use crate::documents::{Documents, PageError, Scope};
-use crate::request::{Members, ROOT, Request, Who, in_path};
+use crate::request::{Parameters, ROOT, Request, Viewer, in_path};
 use crate::words;
 
 /// How long a page waits for one document.
@@ -23,7 +23,7 @@ const ENDPOINT_DEFAULT: &str = "http://127.0.0.1:4566";
 /// The context that every page receives.
 pub(crate) struct View<'a> {
     pub(crate) request: &'a Request,
-    pub(crate) query: Members,
+    pub(crate) query: Parameters,
     pub(crate) scope: Scope,
     pub(crate) may_change: bool,
     pub(crate) now_ms: u64,
@@ -40,7 +40,7 @@ impl<'a> View<'a> {
         cache: &'a DocumentCache,
         may_change: bool,
     ) -> Self {
-        let query = Members::parse(request.query.as_bytes());
+        let query = Parameters::parse(request.query.as_bytes());
         let named = |name| query.get(name).map(|text| text.trim().to_ascii_lowercase());
         let scope = Scope {
             account: named("account")
@@ -137,7 +137,7 @@ impl<'a> View<'a> {
     }
 
     /// Caches a fetched document or, if its source is unavailable, returns the cached one.
-    pub(crate) async fn or_before<T: Any + Send + Sync>(
+    pub(crate) async fn or_cached<T: Any + Send + Sync>(
         &self,
         name: &str,
         pending: impl Future<Output = Result<T, PageError>>,
@@ -154,7 +154,7 @@ impl<'a> View<'a> {
                 self.cache.put(key, document.clone(), self.now_ms);
                 Ok(document)
             }
-            Err(error) if error.is_silence() => match self.cache.get(&key) {
+            Err(error) if error.is_unavailable() => match self.cache.get(&key) {
                 Some((at_ms, document)) => {
                     self.mark_stale(at_ms, error.why);
                     Ok(document)
@@ -227,7 +227,7 @@ impl<'a> View<'a> {
     }
 
     /// Like [`Self::command`], for a command that is scoped to an account.
-    pub(crate) fn command_of(&self, words: &[&str]) -> String {
+    pub(crate) fn scoped_command(&self, words: &[&str]) -> String {
         let region = self.scope.region.as_str();
         let account = self.scope.account.to_string();
         let mut command = self.command(words);
@@ -268,7 +268,7 @@ impl<'a> View<'a> {
     /// The signed-in user, if any.
     pub(crate) fn user(&self) -> Option<&str> {
         match &self.request.who {
-            Who::User(arn) => Some(arn),
+            Viewer::User(arn) => Some(arn),
             _ => None,
         }
     }

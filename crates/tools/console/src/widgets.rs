@@ -10,7 +10,7 @@ use crate::api::Attributes;
 use crate::documents::PageError;
 use crate::form::{Field, Kind, decode_rows};
 use crate::indent::indented;
-use crate::layout::{Page, scope_members};
+use crate::layout::{Page, scope_inputs};
 use crate::navigation::qualifiers;
 use crate::resources::RESOURCE_TYPES;
 use crate::topology::links;
@@ -183,7 +183,7 @@ pub(crate) fn pagination(
 pub(crate) fn filter(view: &View<'_>, path: &[&str], label: &str, controls: &Markup) -> Markup {
     html! {
         form.toolbar.filters action=(view.link(path, &[])) {
-            (scope_members(view))
+            (scope_inputs(view))
             input type="search" name="q" value=[view.query.get("q")] placeholder=(label) aria-label=(label) autocomplete="off" spellcheck="false";
             (controls)
             button { "Filter" }

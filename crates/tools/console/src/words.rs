@@ -113,7 +113,7 @@ pub(crate) fn capital(said: &str) -> String {
 }
 
 /// Truncates a text to one line.
-pub fn beginning(text: &str, chars_max: usize) -> String {
+pub fn truncate_line(text: &str, chars_max: usize) -> String {
     let mut chars = text.chars().map(|c| if c.is_control() { ' ' } else { c });
     let mut begin: String = chars.by_ref().take(chars_max).collect();
     if chars.next().is_some() {
@@ -179,6 +179,6 @@ mod tests {
         assert_eq!(quoted("orders.fifo"), "orders.fifo");
         assert_eq!(quoted("it's $HOME"), r"'it'\''s $HOME'");
         assert_eq!(quoted(""), "''");
-        assert_eq!(beginning("a\nbc", 2), "a …");
+        assert_eq!(truncate_line("a\nbc", 2), "a …");
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use levada_console::{
     ApiRequest, Console, DocumentFuture, Documents, PageError, PageResponse, Request,
-    ResponseFuture, Scope, Who,
+    ResponseFuture, Scope, Viewer,
 };
 use levada_types::{AccountId, Region};
 use serde_json::{Value, json};
@@ -15,12 +15,12 @@ const SCRIPT: &str = "<script>alert(1)</script>";
 
 /// Documents by view, and the recorded requests.
 #[derive(Default)]
-struct Fixed {
+struct FixedDocuments {
     documents: Mutex<BTreeMap<&'static str, Result<Value, PageError>>>,
     recorded: Mutex<Vec<(String, Value)>>,
 }
 
-impl Fixed {
+impl FixedDocuments {
     /// A node without resources.
     fn new() -> Self {
         let fixed = Self::default();
@@ -67,7 +67,7 @@ impl Fixed {
     }
 }
 
-impl Documents for Fixed {
+impl Documents for FixedDocuments {
     fn fetch<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
         Box::pin(std::future::ready(self.handle(view, question)))
     }
@@ -98,7 +98,7 @@ fn request(address: &str, form: Option<&'static str>) -> Request {
         path: path.to_owned(),
         query: query.to_owned(),
         form: form.map(Bytes::from),
-        who: Who::Anybody,
+        who: Viewer::Anonymous,
         token: "t0ken".to_owned(),
         scope: Scope {
             account: AccountId::DEFAULT,
@@ -108,7 +108,7 @@ fn request(address: &str, form: Option<&'static str>) -> Request {
     }
 }
 
-async fn page(console: &Console, documents: &Fixed, address: &str) -> (u16, String) {
+async fn page(console: &Console, documents: &FixedDocuments, address: &str) -> (u16, String) {
     let response = console.handle(&request(address, None), documents).await;
     (response.status, text(&response))
 }
@@ -130,7 +130,7 @@ fn assert_in_order(page: &str, said: &[&str]) {
 
 #[tokio::test]
 async fn findings_are_listed_worst_first_with_next_step() {
-    let (console, documents) = (Console::new(false), Fixed::new());
+    let (console, documents) = (Console::new(false), FixedDocuments::new());
     let (_, well) = page(&console, &documents, "").await;
     assert!(well.contains("<h1>No problems found</h1>"), "{well}");
     documents.put("topology/checks", json!({ "problems": 1, "warnings": 2, "findings": [
@@ -161,7 +161,7 @@ async fn findings_are_listed_worst_first_with_next_step() {
 
 #[tokio::test]
 async fn unreachable_node_is_reported_while_doctor_is_waiting() {
-    let documents = Fixed::new();
+    let documents = FixedDocuments::new();
     let silent = json!({ "node": "n2", "state": "silent", "peer_address": "b:7100" });
     documents.put(
         "status",
@@ -185,7 +185,7 @@ async fn unreachable_node_is_reported_while_doctor_is_waiting() {
 
 #[tokio::test]
 async fn untrusted_content_is_escaped() {
-    let (console, documents) = (Console::new(true), Fixed::new());
+    let (console, documents) = (Console::new(true), FixedDocuments::new());
     let message = json!({
         "partition": 1, "position": 2, "receive_count": 3, "message_id": SCRIPT, "sent_at_ms": 1, "body": SCRIPT, "group": SCRIPT,
         "dead_letter_source": format!("arn:aws:sqs:us-east-1:000000000000:{SCRIPT}"),
@@ -228,7 +228,7 @@ async fn untrusted_content_is_escaped() {
 async fn cached_document_is_shown_when_source_is_unavailable() {
     // Include the commas, because bare digits could also match the time that every page shows.
     const WAITING: &str = "7,654,321";
-    let (console, documents) = (Console::new(false), Fixed::new());
+    let (console, documents) = (Console::new(false), FixedDocuments::new());
     documents.put(
         "queues/show",
         json!({ "name": "orders", "waiting": 7_654_321, "in_flight": 0, "delayed": 0 }),
@@ -262,7 +262,7 @@ async fn cached_document_is_shown_when_source_is_unavailable() {
 
 #[tokio::test]
 async fn read_only_console_rejects_forms() {
-    let documents = Fixed::new();
+    let documents = FixedDocuments::new();
     let purge = request("/queues/orders", Some("do=purge&name=orders"));
     let response = Console::new(false).handle(&purge, &documents).await;
     assert_eq!(
@@ -290,7 +290,7 @@ async fn read_only_console_rejects_forms() {
 
 #[tokio::test]
 async fn sending_redirects_unless_submitted_from_the_form_page() {
-    let (console, documents) = (Console::new(true), Fixed::new());
+    let (console, documents) = (Console::new(true), FixedDocuments::new());
     documents.put("AmazonSQS.SendMessage", json!({ "MessageId": "1" }));
     for (url, form, status) in [
         ("/queues/orders", "do=send&body=a", 303),
@@ -304,7 +304,7 @@ async fn sending_redirects_unless_submitted_from_the_form_page() {
 #[tokio::test]
 async fn redrive_forms_accept_plain_message_ids() {
     for url in ["/dead-letters/x", "/queues/x/messages/1:2"] {
-        let (console, documents) = (Console::new(true), Fixed::new());
+        let (console, documents) = (Console::new(true), FixedDocuments::new());
         let message =
             json!({ "partition": 1, "position": 2, "message_id": "abc", "receive_count": 1 });
         documents.put("queues/peek", json!({ "messages": [message] }));
@@ -327,9 +327,9 @@ async fn redrive_forms_accept_plain_message_ids() {
 
 #[tokio::test]
 async fn signed_out_viewer_gets_only_sign_in_form() {
-    let documents = Fixed::new();
+    let documents = FixedDocuments::new();
     let stranger = Request {
-        who: Who::Stranger(Some("wrong".to_owned())),
+        who: Viewer::Stranger(Some("wrong".to_owned())),
         ..request("/queues?sort=age", None)
     };
     let response = Console::new(true).handle(&stranger, &documents).await;
@@ -350,7 +350,7 @@ async fn signed_out_viewer_gets_only_sign_in_form() {
 
 #[tokio::test]
 async fn links_preserve_selected_region() {
-    let (console, documents) = (Console::new(false), Fixed::new());
+    let (console, documents) = (Console::new(false), FixedDocuments::new());
     documents.put(
         "topology/queues",
         json!({ "matched": 1, "rows": [{ "queue": { "name": "orders" } }] }),

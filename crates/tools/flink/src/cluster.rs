@@ -11,7 +11,7 @@ use thiserror::Error;
 use crate::address::Address;
 use crate::error::FlinkError;
 use crate::http::{Body, Http};
-use crate::limits::CALL_MAX;
+use crate::limits::REQUEST_TIMEOUT;
 use crate::problem::Problem;
 
 /// A job ID: 32 hexadecimal digits. The submitter may choose it, which makes retried submissions idempotent.
@@ -22,7 +22,7 @@ pub struct JobId(String);
 /// The error for an invalid job ID.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error("a Flink job ID must be 32 hexadecimal digits")]
-pub struct NoJobId;
+pub struct InvalidJobId;
 
 impl JobId {
     /// Generates a new ID.
@@ -37,11 +37,11 @@ impl JobId {
 }
 
 impl TryFrom<String> for JobId {
-    type Error = NoJobId;
+    type Error = InvalidJobId;
 
-    fn try_from(text: String) -> Result<Self, NoJobId> {
+    fn try_from(text: String) -> Result<Self, InvalidJobId> {
         let is_id = text.len() == 32 && text.bytes().all(|b| b.is_ascii_hexdigit());
-        is_id.then_some(Self(text)).ok_or(NoJobId)
+        is_id.then_some(Self(text)).ok_or(InvalidJobId)
     }
 }
 
@@ -112,7 +112,7 @@ pub struct Job {
 
 impl Job {
     /// Whether the job and all of its tasks are running.
-    pub fn runs_whole(&self) -> bool {
+    pub fn is_fully_running(&self) -> bool {
         let is_running = |v: &Vertex| matches!(v.status.as_str(), "RUNNING" | "FINISHED");
         self.state == JobState::Running && self.vertices.iter().all(is_running)
     }
@@ -190,7 +190,7 @@ impl Cluster {
         let response: Value = self.http.get(&["jobs", id.as_str(), "exceptions"]).await?;
         let last = &response["exceptionHistory"]["entries"][0]["stacktrace"];
         let trace = last.as_str().or(response["root-exception"].as_str());
-        Ok(trace.map(Problem::of_trace))
+        Ok(trace.map(Problem::from_stack_trace))
     }
 
     /// The path from which a job can resume: its newest externalized checkpoint or savepoint, whichever is newer.
@@ -220,7 +220,7 @@ impl Cluster {
     /// # Errors
     /// The cluster is unreachable.
     #[boxed]
-    pub async fn remembers_jobs(&self) -> Result<bool, FlinkError> {
+    pub async fn recovers_jobs(&self) -> Result<bool, FlinkError> {
         #[derive(Deserialize)]
         struct Setting {
             key: String,
@@ -245,7 +245,7 @@ impl Cluster {
         let url = self.http.address.join(&["jobs", id.as_str()], &[]);
         let cancelled = self
             .http
-            .request(Method::PATCH, url, Body::Json(json!({})), CALL_MAX)
+            .request(Method::PATCH, url, Body::Json(json!({})), REQUEST_TIMEOUT)
             .await;
         match cancelled {
             // The job has already ended.
@@ -282,7 +282,7 @@ impl Cluster {
                 .iter()
                 .filter(|n| n.ends_with(LAG))
                 .collect::<Vec<_>>()
-                .chunks(METRICS_AT_ONCE)
+                .chunks(METRICS_PER_REQUEST)
             {
                 let metric_names = some.iter().map(|n| **n).collect::<Vec<_>>().join(",");
                 let url = self
@@ -291,7 +291,7 @@ impl Cluster {
                     .join(&path, &[("get", &metric_names), ("agg", "max")]);
                 let found: Vec<Metric> = self
                     .http
-                    .read(Method::GET, url, Body::None, CALL_MAX)
+                    .read(Method::GET, url, Body::None, REQUEST_TIMEOUT)
                     .await?;
                 let worst = found
                     .iter()
@@ -305,7 +305,7 @@ impl Cluster {
 }
 
 /// Maximum metric names in one request URL.
-const METRICS_AT_ONCE: usize = 32;
+const METRICS_PER_REQUEST: usize = 32;
 
 #[derive(Deserialize)]
 struct Metric {
@@ -322,7 +322,7 @@ mod tests {
         let id = JobId::random();
         assert_eq!(JobId::try_from(id.to_string()), Ok(id));
         for text in ["", "../overview", &"g".repeat(32)] {
-            assert_eq!(JobId::try_from(text.to_owned()), Err(NoJobId));
+            assert_eq!(JobId::try_from(text.to_owned()), Err(InvalidJobId));
         }
     }
 }

@@ -23,7 +23,7 @@ pub enum FlinkError {
     Unknown(Problem),
     /// The server is not the expected kind of Flink endpoint.
     #[error("the server at {address} is not a {expected}: {why}")]
-    Foreign {
+    UnexpectedServer {
         /// The server's address.
         address: String,
         /// `Flink` or `SQL gateway of Flink`.

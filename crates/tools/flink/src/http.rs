@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::address::Address;
 use crate::error::FlinkError;
-use crate::limits::{CALL_MAX, CONNECT_MAX, RESPONSE_BYTES_MAX};
+use crate::limits::{CONNECT_TIMEOUT, REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
 use crate::problem::Problem;
 
 /// An HTTP client for one address.
@@ -38,7 +38,7 @@ impl Http {
         let client = reqwest::Client::builder()
             .http1_only()
             .user_agent(concat!("levada/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(CONNECT_MAX)
+            .connect_timeout(CONNECT_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .build();
         match client {
@@ -56,7 +56,8 @@ impl Http {
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &[&str]) -> Result<T, FlinkError> {
         let url = self.address.join(path, &[]);
-        self.read(Method::GET, url, Body::None, CALL_MAX).await
+        self.read(Method::GET, url, Body::None, REQUEST_TIMEOUT)
+            .await
     }
 
     pub(crate) async fn post<T: DeserializeOwned>(
@@ -65,7 +66,7 @@ impl Http {
         body: Value,
     ) -> Result<T, FlinkError> {
         let url = self.address.join(path, &[]);
-        self.read(Method::POST, url, Body::Json(body), CALL_MAX)
+        self.read(Method::POST, url, Body::Json(body), REQUEST_TIMEOUT)
             .await
     }
 
@@ -124,10 +125,10 @@ impl Http {
             }
             reply.extend_from_slice(&chunk);
         }
-        self.judge(status, &reply)
+        self.decode_response(status, &reply)
     }
 
-    fn judge(&self, status: StatusCode, reply: &[u8]) -> Result<Value, FlinkError> {
+    fn decode_response(&self, status: StatusCode, reply: &[u8]) -> Result<Value, FlinkError> {
         // Flink is electing a leader, or a proxy cannot reach it. Callers retry these like a failed connection.
         if matches!(status.as_u16(), 408 | 429 | 502..=504) {
             return Err(FlinkError::Unreachable {
@@ -152,7 +153,7 @@ impl Http {
         };
         // The first error only locates the failure within Flink; the last has the causes.
         let problem = errors.iter().rev().find_map(|error| {
-            let problem = Problem::of_trace(error.as_str()?);
+            let problem = Problem::from_stack_trace(error.as_str()?);
             (!problem.message.is_empty()).then_some(problem)
         });
         let problem = problem.unwrap_or_else(|| Problem {
@@ -174,7 +175,7 @@ impl Http {
     }
 
     pub(crate) fn foreign(&self, why: String) -> FlinkError {
-        FlinkError::Foreign {
+        FlinkError::UnexpectedServer {
             address: self.address.to_string(),
             expected: self.expected,
             why,

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, JobId};
 use crate::error::FlinkError;
 use crate::http::Body;
-use crate::limits::{CALL_MAX, JAR_BYTES_MAX, RUN_MAX, UPLOAD_MAX};
+use crate::limits::{JAR_BYTES_MAX, REQUEST_TIMEOUT, RUN_MAX, UPLOAD_MAX};
 
 /// An uploaded JAR. It is lost when the job manager restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +106,7 @@ impl Cluster {
         let url = self.http.address.join(&["jars", &jar.0], &[]);
         let deleted = self
             .http
-            .request(Method::DELETE, url, Body::None, CALL_MAX)
+            .request(Method::DELETE, url, Body::None, REQUEST_TIMEOUT)
             .await;
         deleted.map(drop)
     }

@@ -15,7 +15,7 @@ mod savepoints;
 mod sql;
 
 pub use self::address::{Address, BadAddress};
-pub use self::cluster::{Cluster, Job, JobId, JobState, NoJobId, Overview};
+pub use self::cluster::{Cluster, InvalidJobId, Job, JobId, JobState, Overview};
 pub use self::error::FlinkError;
 pub use self::jars::{Jar, Run};
 pub use self::problem::Problem;

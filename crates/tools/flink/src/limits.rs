@@ -5,9 +5,9 @@ use std::time::Duration;
 use levada_types::Backoff;
 
 /// Connection timeout.
-pub const CONNECT_MAX: Duration = Duration::from_secs(5);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a request, including its response.
-pub const CALL_MAX: Duration = Duration::from_secs(30);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of a JAR upload.
 pub const UPLOAD_MAX: Duration = Duration::from_secs(300);
 /// Timeout of a JAR's `main`, which Flink runs before it responds.

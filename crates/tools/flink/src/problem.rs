@@ -40,15 +40,15 @@ const REST: [&str; 3] = [
 
 impl Problem {
     /// Parses a Java stack trace.
-    pub(crate) fn of_trace(trace: &str) -> Self {
+    pub(crate) fn from_stack_trace(trace: &str) -> Self {
         let causes = causes(trace);
         let position = causes.iter().rev().find_map(|(_, words)| position(words));
-        let mut told = causes.iter().rev().filter(|(_, words)| !words.is_empty());
-        let message = match told.next() {
+        let mut inner_causes = causes.iter().rev().filter(|(_, words)| !words.is_empty());
+        let message = match inner_causes.next() {
             None => causes.last().map(|(class, _)| (*class).to_owned()),
             Some((class, words)) if SHORT.iter().any(|short| class.starts_with(short)) => {
                 // Combine the failed operation with its cause.
-                let tried = told.next().map(|(_, outer)| outer.clone());
+                let tried = inner_causes.next().map(|(_, outer)| outer.clone());
                 Some(match tried {
                     Some(outer) if outer.contains(words.as_str()) => outer,
                     Some(outer) => format!("{}: {words}", outer.trim_end_matches('.')),
@@ -154,7 +154,7 @@ mod tests {
             Column 'sum' not found in any table\n\t... 7 more\n\
             Caused by: org.apache.calcite.sql.validate.SqlValidatorException: Column 'sum' not found in any table\n\t... 36 more\n\n\
             End of exception on server side>";
-        let problem = Problem::of_trace(trace);
+        let problem = Problem::from_stack_trace(trace);
         assert_eq!(
             problem.to_string(),
             "line 2, column 8: Column 'sum' not found in any table"
@@ -166,7 +166,7 @@ mod tests {
         let trace = "org.apache.flink.table.api.SqlParserException: SQL parse failed. Encountered \"d\" at line 2, column 6.\n\
             Was expecting one of:\n    <EOF> \n    \"EXCEPT\" ...\n    \n\tat a.B.c(D.java:1)";
         assert_eq!(
-            Problem::of_trace(trace).to_string(),
+            Problem::from_stack_trace(trace).to_string(),
             "line 2, column 6: SQL parse failed. Encountered \"d\"."
         );
     }
@@ -176,7 +176,7 @@ mod tests {
         let trace = "org.apache.flink.table.api.ValidationException: Unable to create a source for reading table 'orders'.\n\n\
             Table options are:\n\n'aws.credentials.basic.accesskeyid'='k'\n\t... 32 more\nCaused by: java.net.ConnectException: refused";
         assert_eq!(
-            Problem::of_trace(trace).to_string(),
+            Problem::from_stack_trace(trace).to_string(),
             "Unable to create a source for reading table 'orders': refused"
         );
     }
@@ -187,16 +187,17 @@ mod tests {
             Caused by: org.apache.flink.runtime.rest.util.RestClientException: [Internal server error., <Exception on server side:\n\
             org.apache.flink.runtime.client.DuplicateJobSubmissionException: Job has already been submitted.\n\tat a.B.c(D.java:1)\n\n\
             End of exception on server side>]\n\t... 9 more\n\nEnd of exception on server side>";
-        let problem = Problem::of_trace(trace);
+        let problem = Problem::from_stack_trace(trace);
         assert_eq!(problem.message, "Job has already been submitted.");
     }
 
     #[test]
     fn message_without_trace_is_unchanged() {
         for words in ["Job 12 not found", "", "a: b"] {
-            assert_eq!(Problem::of_trace(words).to_string(), words);
+            assert_eq!(Problem::from_stack_trace(words).to_string(), words);
         }
-        let bare = Problem::of_trace("java.lang.NullPointerException\n\tat a.B.c(D.java:1)");
+        let bare =
+            Problem::from_stack_trace("java.lang.NullPointerException\n\tat a.B.c(D.java:1)");
         assert_eq!(bare.to_string(), "java.lang.NullPointerException");
     }
 }

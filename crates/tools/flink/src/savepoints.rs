@@ -93,7 +93,7 @@ impl Cluster {
             Some(location) => Savepoint::Written(location.to_owned()),
             None => {
                 let cause = operation["failure-cause"]["stack-trace"].as_str();
-                Savepoint::Failed(Problem::of_trace(
+                Savepoint::Failed(Problem::from_stack_trace(
                     cause.unwrap_or("Flink did not report why the savepoint failed"),
                 ))
             }

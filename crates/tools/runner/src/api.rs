@@ -26,8 +26,8 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits::{
-    CHILD_CONNECTIONS_MAX, HEAD_BYTES_MAX, LAST_WORDS_MAX, REQUESTS_WAITING_MAX,
-    RESPONSE_BYTES_MAX, RESPONSE_DISCARDED_BYTES_MAX,
+    CHILD_CONNECTIONS_MAX, DRAIN_TIMEOUT, HEAD_BYTES_MAX, REQUESTS_WAITING_MAX, RESPONSE_BYTES_MAX,
+    RESPONSE_DISCARDED_BYTES_MAX,
 };
 
 /// All paths begin with the API's version.
@@ -103,7 +103,7 @@ impl Api {
     /// Drains the requests of a child that has exited. Returns `None` when none are left.
     pub(crate) async fn rest(&mut self) -> Option<RuntimeRequest> {
         self.close.notify_one();
-        let rest = timeout(LAST_WORDS_MAX, self.requests.recv()).await;
+        let rest = timeout(DRAIN_TIMEOUT, self.requests.recv()).await;
         rest.ok().flatten()
     }
 }

@@ -16,12 +16,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::api::{self, Api, FunctionResult, Reply, RuntimeRequest};
 use crate::function::{Function, log_stream_name};
 use crate::host::sandbox::Sandbox;
-use crate::limits::{CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, RESPONSE_BYTES_MAX, START_QUIET_MAX};
+use crate::limits::{
+    CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, RESPONSE_BYTES_MAX, SLOW_START_WARNING_DELAY,
+};
 use crate::log::Log;
-use crate::memory::Watched;
+use crate::memory::MemoryWatch;
 use crate::node::requests::{Done, Event};
-use crate::output::moment;
-use crate::process::{Process, exit_words};
+use crate::output::format_timestamp;
+use crate::process::{Process, describe_exit};
 
 /// Why a child ended.
 #[derive(Debug, Error)]
@@ -40,11 +42,11 @@ pub enum Ending {
     #[error(
         "the function's process exited before requesting an event ({words}); check that the \
          command starts a Lambda runtime client, as in `python3 -m awslambdaric app.handler`",
-        words = exit_words(*.0)
+        words = describe_exit(*.0)
     )]
     Early(ExitStatus),
     /// The process exited after initialization.
-    #[error("{words}", words = exit_words(*.0))]
+    #[error("{words}", words = describe_exit(*.0))]
     Exit(ExitStatus),
     /// The process exceeded its memory limit.
     #[error(
@@ -92,7 +94,7 @@ pub(crate) enum Invoked {
     /// The invocation has a result. The child may have ended too.
     Done(Done, Option<Ending>),
     /// The child ended before it received the event.
-    Unseen(Event, Ending),
+    NotDelivered(Event, Ending),
 }
 
 /// A running child.
@@ -101,7 +103,7 @@ pub(crate) struct Child {
     process: Process,
     api: Api,
     log: Log,
-    memory: Arc<Watched>,
+    memory: Arc<MemoryWatch>,
     /// The child's pending requests for an event. Most clients have one; multi-process clients have several.
     waiting: VecDeque<oneshot::Sender<Reply>>,
     started: Instant,
@@ -157,19 +159,19 @@ impl Child {
     /// Waits until the child requests its first event.
     pub(crate) async fn ready(&mut self) -> Result<(), Ending> {
         self.memory.start_invocation();
-        let mut is_told = false;
+        let mut is_reported = false;
         let mut init_error = None;
         while self.waiting.is_empty() {
-            let turn = match timeout(START_QUIET_MAX, self.next_child_event()).await {
+            let turn = match timeout(SLOW_START_WARNING_DELAY, self.next_child_event()).await {
                 Ok(turn) => turn,
                 Err(_) => {
-                    if !is_told {
-                        self.log.tell(
+                    if !is_reported {
+                        self.log.write_line(
                             "the function has not requested an event yet; either it is slow to \
                              initialize, or the command does not start a Lambda runtime client",
                         );
                     }
-                    is_told = true;
+                    is_reported = true;
                     continue;
                 }
             };
@@ -225,7 +227,7 @@ impl Child {
         self.memory.start_invocation();
         let mut event = Some(event);
         let (result, ending) = loop {
-            self.hand_over(&mut event);
+            self.deliver_event(&mut event);
             match timeout_at(deadline, self.next_child_event()).await {
                 Ok(ChildEvent::RuntimeRequest(RuntimeRequest::Done {
                     id: of,
@@ -242,7 +244,7 @@ impl Child {
                 Ok(ChildEvent::Ended(ending)) => {
                     // The child ended after its last result, without receiving this event.
                     if let Some(event) = event {
-                        return Invoked::Unseen(event, ending);
+                        return Invoked::NotDelivered(event, ending);
                     }
                     let result = self.last_result(id).await;
                     let result = result.unwrap_or_else(|| Err(exit_error(id, &ending)));
@@ -253,8 +255,10 @@ impl Child {
                     let secs = timeout.as_secs_f64();
                     let said = format!("Task timed out after {secs:.2} seconds");
                     self.log.catch_up();
-                    self.log
-                        .tell(&format!("{} {id} {said}", moment(SystemTime::now())));
+                    self.log.write_line(&format!(
+                        "{} {id} {said}",
+                        format_timestamp(SystemTime::now())
+                    ));
                     let error = error(
                         "Sandbox.Timedout",
                         &format!("RequestId: {id} Error: {said}"),
@@ -317,7 +321,7 @@ impl Child {
     }
 
     /// Delivers the event to a waiting request. Leaves it in `event` if there is none.
-    fn hand_over(&mut self, event: &mut Option<Event>) {
+    fn deliver_event(&mut self, event: &mut Option<Event>) {
         while let Some(given) = event.take() {
             let Some(waiting) = self.waiting.pop_front() else {
                 *event = Some(given);
@@ -402,7 +406,7 @@ fn accept_result(result: FunctionResult, reply: oneshot::Sender<Reply>) -> Resul
 /// The error that the caller receives if the process ended.
 pub(crate) fn exit_error(id: &str, ending: &Ending) -> Bytes {
     let words = match ending {
-        Ending::Exit(status) => exit_words(*status),
+        Ending::Exit(status) => describe_exit(*status),
         Ending::Init { .. } | Ending::Unconfigured(_) => ending.to_string(),
         _ => "Runtime exited with error: signal: killed".to_owned(),
     };

@@ -12,7 +12,7 @@ use crate::host::paths::TASK_ROOT;
 use crate::host::sandbox::Sandbox;
 use crate::log_shipper::LogBuffer;
 use crate::memory::Memory;
-use crate::node::requests::Known;
+use crate::node::requests::FunctionSettings;
 use crate::output::Output;
 
 /// A function, and what its children share.
@@ -59,7 +59,7 @@ fn is_plain_handler(handler: &str) -> bool {
 
 /// A new log stream's name, in AWS's format.
 pub(crate) fn log_stream_name(version: &str) -> String {
-    let now = crate::output::moment(std::time::SystemTime::now());
+    let now = crate::output::format_timestamp(std::time::SystemTime::now());
     format!(
         "{}/[{version}]{}",
         now[..10].replace('-', "/"),
@@ -69,12 +69,12 @@ pub(crate) fn log_stream_name(version: &str) -> String {
 
 impl Function {
     /// Applies the settings that a node returned.
-    pub(crate) fn configured(mut self, known: Known) -> Self {
+    pub(crate) fn configured(mut self, known: FunctionSettings) -> Self {
         let variables = known.environment.into_iter();
         let (passed, ignored): (Vec<_>, Vec<_>) =
             variables.partition(|(name, value)| is_configurable(name, value));
         for (name, _) in ignored {
-            self.output.say_failure(&format!(
+            self.output.print_failure(&format!(
                 "ignoring the configured variable {name:?}: set it in the environment of `levada \
                  functions run` instead"
             ));
@@ -87,7 +87,7 @@ impl Function {
                     *last = handler.into()
                 }
                 Some(last) if *last == **handler => {}
-                _ => self.output.say_failure(&format!(
+                _ => self.output.print_failure(&format!(
                     "the handler changed to {handler:?}, but the command did not; if the command \
                      specifies a handler, restart `levada functions run` with the new one"
                 )),

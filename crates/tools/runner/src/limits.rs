@@ -20,37 +20,37 @@ pub(crate) const REQUESTS_WAITING_MAX: usize = 64;
 pub(crate) const CHILD_CONNECTIONS_MAX: usize = 64;
 
 /// Time to connect to a node.
-pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often both ends of a connection send a heartbeat.
-pub(crate) const BEAT_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a node may be silent before its connection is closed.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a slot waits for the shared connection to open.
 pub(crate) const OPENING_MAX: Duration = Duration::from_secs(1);
 /// Request timeout. A node without events responds after 20 s.
-pub(crate) const CALL_MAX: Duration = Duration::from_secs(40);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// The first delay after a failed request. It doubles each time.
-pub(crate) const CALL_PAUSE_MIN: Duration = Duration::from_millis(50);
+pub(crate) const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 /// The maximum delay between retries.
-pub(crate) const CALL_PAUSE_MAX: Duration = Duration::from_secs(5);
+pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// An empty long poll normally takes longer than this. After a faster one, the next poll is delayed.
 pub(crate) const EMPTY_WAIT_MIN: Duration = Duration::from_secs(1);
 /// Maximum distinct failures that are remembered as reported.
-pub(crate) const FAILURES_TOLD_MAX: usize = 16;
+pub(crate) const REPORTED_FAILURES_MAX: usize = 16;
 /// How often a persistent failure is reported again.
-pub(crate) const FAILURE_TOLD_EVERY: Duration = Duration::from_secs(30);
+pub(crate) const FAILURE_REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The delay before a child is restarted. It doubles while children exit without returning a result.
-pub(crate) const RESTART_PAUSE_MIN: Duration = Duration::from_millis(100);
+pub(crate) const RESTART_DELAY_MIN: Duration = Duration::from_millis(100);
 /// The longest pause before a child is started again.
-pub(crate) const RESTART_PAUSE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const RESTART_DELAY_MAX: Duration = Duration::from_secs(30);
 /// A warning is printed once if a child has not requested an event by then. It may not be a function, or have slow
 /// imports.
-pub(crate) const START_QUIET_MAX: Duration = Duration::from_secs(10);
+pub(crate) const SLOW_START_WARNING_DELAY: Duration = Duration::from_secs(10);
 /// Time to restart a child with new settings that does not count against the waiting event's timeout. A node waits 5 s past the timeout.
 pub(crate) const RECONFIGURE_MAX: Duration = Duration::from_secs(4);
 /// How long to wait for the requests that a child sent before it exited.
-pub(crate) const LAST_WORDS_MAX: Duration = Duration::from_secs(1);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for a child to end by itself after SIGTERM.
 pub(crate) const CHILD_END_MAX: Duration = Duration::from_secs(2);
 /// Time to submit the last result when a child has ended or the supervisor stops.

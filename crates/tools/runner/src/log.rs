@@ -11,7 +11,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::limits::{LINE_BYTES_MAX, LOG_READ_BYTES_MAX, LOG_TAIL_BYTES};
 use crate::log_shipper::LogStream;
-use crate::output::{Output, Voice};
+use crate::output::{LineSource, Output};
 
 /// Bytes of one read: what a pipe holds at most.
 const READ_BYTES: usize = 64 * 1024;
@@ -115,14 +115,14 @@ impl Log {
     }
 
     /// Adds a supervisor line to both the output and the log.
-    pub(crate) fn tell(&mut self, line: &str) {
-        self.lines.tell(line.as_bytes());
+    pub(crate) fn write_line(&mut self, line: &str) {
+        self.lines.write_line(line.as_bytes());
     }
 
     /// Adds a line that is left out of the log group, which has only the lines that it would have on AWS.
     pub(crate) fn notice(&mut self, line: &str) {
         let stream = self.lines.stream.take();
-        self.tell(line);
+        self.write_line(line);
         self.lines.stream = stream;
     }
 
@@ -185,13 +185,13 @@ impl Lines {
             let left_out = std::mem::take(&mut self.left_out);
             line.extend_from_slice(format!(" … ({left_out} more bytes truncated)").as_bytes());
         }
-        self.tell(&line);
+        self.write_line(&line);
         line.clear();
         self.partial_line = line;
     }
 
-    fn tell(&mut self, line: &[u8]) {
-        self.output.line(Voice::Slot(self.slot), line);
+    fn write_line(&mut self, line: &[u8]) {
+        self.output.line(LineSource::Slot(self.slot), line);
         self.append_to_tail(line);
     }
 

@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits::{LINE_BYTES_MAX, LOG_BATCH_BYTES_MAX, LOG_BATCH_DELAY, LOG_BUFFER_BYTES_MAX};
-use crate::node::Line;
-use crate::node::requests::Served;
+use crate::node::NodeClient;
+use crate::node::requests::ServedFunction;
 use crate::output::Output;
 
 /// Counted for each line, so that the byte limits also bound the number of events.
@@ -126,8 +126,8 @@ pub(crate) struct LogShipper {
 impl LogShipper {
     pub(crate) fn start(
         buffer: Arc<LogBuffer>,
-        mut line: Line,
-        served: Arc<Served>,
+        mut line: NodeClient,
+        served: Arc<ServedFunction>,
         output: Output,
     ) -> Self {
         let closing = CancellationToken::new();
@@ -144,13 +144,13 @@ impl LogShipper {
                 } = std::mem::take(&mut *buffer.lock());
                 let name = &served.name;
                 if dropped > 0 {
-                    output.say(&format!("{name}: {dropped} lines were not sent to CloudWatch Logs because the buffer was full"));
+                    output.print(&format!("{name}: {dropped} lines were not sent to CloudWatch Logs because the buffer was full"));
                 }
                 for (_, batches) in batches {
                     for batch in batches {
                         let request = served.host_request("/logs", &batch);
-                        if let Err(error) = line.persist(&request).await {
-                            output.say_failure(&format!(
+                        if let Err(error) = line.send_with_retries(&request).await {
+                            output.print_failure(&format!(
                                 "{name}: failed to write to CloudWatch Logs: {error}"
                             ));
                         }

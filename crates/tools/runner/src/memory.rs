@@ -16,7 +16,7 @@ const MB: u64 = 1024 * 1024;
 
 /// The memory of one child.
 #[derive(Debug)]
-pub(crate) struct Watched {
+pub(crate) struct MemoryWatch {
     group: i32,
     bytes_max: u64,
     /// The highest sample.
@@ -28,7 +28,7 @@ pub(crate) struct Watched {
     is_over: Notify,
 }
 
-impl Watched {
+impl MemoryWatch {
     /// Samples only the child itself, in case its first invocations end before the next scan.
     pub(crate) fn sample_once(&self) {
         // In a sandbox, the runtime is a grandchild.
@@ -85,13 +85,13 @@ impl Watched {
 /// The memory of all children.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    watched: Mutex<Vec<Weak<Watched>>>,
+    watched: Mutex<Vec<Weak<MemoryWatch>>>,
 }
 
 impl Memory {
     /// Watches a process group until the returned handle is dropped.
-    pub(crate) fn watch(&self, group: i32, mb_max: u64) -> Arc<Watched> {
-        let watched = Arc::new(Watched {
+    pub(crate) fn watch(&self, group: i32, mb_max: u64) -> Arc<MemoryWatch> {
+        let watched = Arc::new(MemoryWatch {
             group,
             bytes_max: mb_max.saturating_mul(MB),
             peak_bytes: AtomicU64::new(0),

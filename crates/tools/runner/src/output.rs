@@ -9,12 +9,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use levada_types::calendar::utc;
 
 use crate::limits::{
-    FAILURE_TOLD_EVERY, FAILURES_TOLD_MAX, OUTPUT_END_MAX, OUTPUT_WAITING_BYTES_MAX,
+    FAILURE_REPORT_INTERVAL, OUTPUT_END_MAX, OUTPUT_WAITING_BYTES_MAX, REPORTED_FAILURES_MAX,
 };
 
 /// The source of a line.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Voice {
+pub(crate) enum LineSource {
     /// The supervisor.
     Supervisor,
     /// The child in this slot.
@@ -70,18 +70,18 @@ impl Output {
     }
 
     /// Adds a line. It never waits.
-    pub(crate) fn line(&self, voice: Voice, line: &[u8]) {
+    pub(crate) fn line(&self, voice: LineSource, line: &[u8]) {
         let mut waiting = self.0.lock();
         if waiting.text.len() + line.len() > OUTPUT_WAITING_BYTES_MAX {
             waiting.left_out += 1;
             return;
         }
-        let now = moment(SystemTime::now());
+        let now = format_timestamp(SystemTime::now());
         let text = &mut waiting.text;
         // Writing into memory does not fail.
         let _ = match voice {
-            Voice::Supervisor => write!(text, "{now} [levada] "),
-            Voice::Slot(number) => write!(text, "{now} [{}{number}] ", self.1),
+            LineSource::Supervisor => write!(text, "{now} [levada] "),
+            LineSource::Slot(number) => write!(text, "{now} [{}{number}] ", self.1),
         };
         text.extend_from_slice(line);
         text.push(b'\n');
@@ -90,19 +90,21 @@ impl Output {
     }
 
     /// Prints a supervisor line.
-    pub(crate) fn say(&self, text: &str) {
-        self.line(Voice::Supervisor, text.as_bytes());
+    pub(crate) fn print(&self, text: &str) {
+        self.line(LineSource::Supervisor, text.as_bytes());
     }
 
     /// Prints a failure that all slots may share, with a rate limit.
-    pub(crate) fn say_failure(&self, text: &str) {
+    pub(crate) fn print_failure(&self, text: &str) {
         let mut waiting = self.0.lock();
         let failures = &mut waiting.failures;
-        failures.retain(|(_, at)| at.elapsed() < FAILURE_TOLD_EVERY);
-        if failures.len() < FAILURES_TOLD_MAX && !failures.iter().any(|(told, _)| told == text) {
+        failures.retain(|(_, at)| at.elapsed() < FAILURE_REPORT_INTERVAL);
+        if failures.len() < REPORTED_FAILURES_MAX
+            && !failures.iter().any(|(reported, _)| reported == text)
+        {
             failures.push((text.to_owned(), Instant::now()));
             drop(waiting);
-            self.say(text);
+            self.print(text);
         }
     }
 
@@ -142,7 +144,7 @@ impl Shared {
         let left_out = mem::take(&mut waiting.left_out);
         drop(waiting);
         if left_out > 0 {
-            let now = moment(SystemTime::now());
+            let now = format_timestamp(SystemTime::now());
             let _ = writeln!(
                 batch,
                 "{now} [levada] {left_out} log lines were dropped because the output was blocked"
@@ -152,7 +154,7 @@ impl Shared {
 }
 
 /// Formats a log timestamp: `2026-01-31T12:00:00.000Z`.
-pub(crate) fn moment(at: SystemTime) -> String {
+pub(crate) fn format_timestamp(at: SystemTime) -> String {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     let ms = i64::try_from(since.as_millis()).unwrap_or_default();
     utc(ms).format("%FT%T%.3fZ").to_string()
@@ -186,15 +188,15 @@ mod tests {
     #[test]
     fn timestamps_are_formatted_as_iso_8601() {
         let at = UNIX_EPOCH + Duration::from_millis(1_440_938_160_007);
-        assert_eq!(moment(at), "2015-08-30T12:36:00.007Z");
+        assert_eq!(format_timestamp(at), "2015-08-30T12:36:00.007Z");
     }
 
     #[test]
     fn lines_are_prefixed_with_their_source() {
         let (output, taken) = slow();
-        output.line(Voice::Slot(3), b"hello");
+        output.line(LineSource::Slot(3), b"hello");
         assert!(taken.recv().unwrap().ends_with("Z [3] hello\n"));
-        output.say("well");
+        output.print("well");
         assert!(taken.recv().unwrap().ends_with("Z [levada] well\n"));
         output.end();
     }
@@ -203,7 +205,7 @@ mod tests {
     fn blocked_output_does_not_block_writers() {
         let (output, taken) = slow();
         let line = vec![b'x'; OUTPUT_WAITING_BYTES_MAX / 4];
-        (0..20).for_each(|_| output.line(Voice::Slot(1), &line));
+        (0..20).for_each(|_| output.line(LineSource::Slot(1), &line));
         output.end_within(Duration::ZERO);
         let mut all = taken.recv().unwrap();
         while !all.contains("log lines were dropped") {
@@ -215,10 +217,10 @@ mod tests {
     #[test]
     fn repeated_failure_is_reported_once() {
         let (output, taken) = slow();
-        output.say("first");
+        output.print("first");
         taken.recv().unwrap();
-        (0..100).for_each(|_| output.say_failure("no node"));
-        output.say_failure("another");
+        (0..100).for_each(|_| output.print_failure("no node"));
+        output.print_failure("another");
         let mut all = String::new();
         while !all.contains("another") {
             all.push_str(&taken.recv().unwrap());

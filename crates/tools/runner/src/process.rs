@@ -152,7 +152,7 @@ pub fn become_child(parent: u32, command: &[OsString]) -> io::Error {
 }
 
 /// Describes an exit status in AWS's wording.
-pub(crate) fn exit_words(status: ExitStatus) -> String {
+pub(crate) fn describe_exit(status: ExitStatus) -> String {
     let Some(signal) = status.signal() else {
         return match status.code() {
             Some(0) | None => "Runtime exited without providing a reason".to_owned(),
@@ -242,7 +242,7 @@ mod tests {
         ] {
             let (mut process, _pipe) =
                 Process::start(&words(&["/bin/sh", "-c", script]), [], None).unwrap();
-            assert_eq!(exit_words(process.ended().await.unwrap()), expected);
+            assert_eq!(describe_exit(process.ended().await.unwrap()), expected);
         }
     }
 }

@@ -19,10 +19,10 @@ use crate::function::Function;
 use crate::limits::NAME_CHARS_MAX;
 use crate::log_shipper::LogShipper;
 use crate::memory::Memory;
+use crate::node::channel::NodeChannel;
 use crate::node::exchange::Exchange;
-use crate::node::requests::{self, Served, Source};
-use crate::node::way::Way;
-use crate::node::{Line, Nodes};
+use crate::node::requests::{self, ServedFunction, Source};
+use crate::node::{NodeClient, Nodes};
 use crate::output::Output;
 use crate::process::{CommandError, find_program};
 use crate::slot::{Failed, Slot};
@@ -119,7 +119,7 @@ fn check(config: &Config) -> Result<(), RunError> {
 }
 
 /// Parses a function name with an optional version or alias.
-fn served(text: &str) -> Result<Served, RunError> {
+fn served(text: &str) -> Result<ServedFunction, RunError> {
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     let is_name = |name: &str| {
         !name.is_empty() && name.len() <= NAME_CHARS_MAX && name.chars().all(is_of_name)
@@ -132,7 +132,7 @@ fn served(text: &str) -> Result<Served, RunError> {
         return Err(RunError::Name(text.to_owned()));
     }
     let version = version.map(HeaderValue::from_str).transpose();
-    Ok(Served {
+    Ok(ServedFunction {
         name: name.to_owned(),
         is_hosted: false,
         version: version.map_err(|_| RunError::Name(text.to_owned()))?,
@@ -153,7 +153,7 @@ pub(crate) async fn supervise(
         _ = stops.recv() => return Ok(()),
     };
     let function = Arc::new(function);
-    let line = Line::new(Arc::clone(&nodes), 0);
+    let line = NodeClient::new(Arc::clone(&nodes), 0);
     let shipper = LogShipper::start(
         function.logs.clone().unwrap_or_default(),
         line,
@@ -176,17 +176,17 @@ pub(crate) async fn supervise(
     // Dropping the set aborts all slots and kills their children.
     let mut slots = JoinSet::new();
     for (number, slot) in (1..=config.concurrency).zip(1..) {
-        let way = Way {
+        let channel = NodeChannel {
             slot,
             exchange: Arc::clone(&exchange),
-            line: Line::new(Arc::clone(&nodes), number),
+            line: NodeClient::new(Arc::clone(&nodes), number),
             served: Arc::clone(&served),
             worker: header(format!("{supervisor}-{slot}")),
         };
         let slot = Slot {
             number,
             function: Arc::clone(&function),
-            way,
+            channel,
             stop: stopped.clone(),
             has_started: Arc::clone(&has_started),
         };
@@ -208,7 +208,7 @@ pub(crate) async fn supervise(
                 if stop.send_replace(true) {
                     return Err(RunError::Forced);
                 }
-                output.say("shutting down after the running invocations finish; send a second signal to \
+                output.print("shutting down after the running invocations finish; send a second signal to \
                      stop immediately");
             }
         }
@@ -218,12 +218,12 @@ pub(crate) async fn supervise(
 /// Registers the function and connects its event sources. Also returns whether the node supports a shared connection.
 async fn register(
     config: &Config,
-    served: &Served,
+    served: &ServedFunction,
     nodes: &Arc<Nodes>,
     memory: &Arc<Memory>,
     output: &Output,
 ) -> Result<(Function, bool), RunError> {
-    let mut line = Line::new(Arc::clone(nodes), 0);
+    let mut line = NodeClient::new(Arc::clone(nodes), 0);
     let known = line
         .register(served, config.timeout_secs, config.memory_mb)
         .await?;
@@ -237,7 +237,7 @@ async fn register(
             error: Box::new(error),
         })?;
     }
-    output.say(&format!(
+    output.print(&format!(
         "{}: {} invocations at a time, timeout {} s, memory {} MB",
         known.arn, config.concurrency, known.timeout_secs, known.memory_mb
     ));

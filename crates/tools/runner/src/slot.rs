@@ -15,13 +15,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::child::{Child, Ending, Invoked, exit_error};
 use crate::function::Function;
 use crate::limits::{
-    CALL_PAUSE_MAX, CALL_PAUSE_MIN, EMPTY_WAIT_MIN, LEAVE_MAX, RECONFIGURE_MAX, RESTART_PAUSE_MAX,
-    RESTART_PAUSE_MIN,
+    EMPTY_WAIT_MIN, LEAVE_MAX, RECONFIGURE_MAX, RESTART_DELAY_MAX, RESTART_DELAY_MIN,
+    RETRY_DELAY_MAX, RETRY_DELAY_MIN,
 };
+use crate::node::channel::NodeChannel;
 use crate::node::is_fatal;
 use crate::node::requests::{Done, Event};
-use crate::node::way::Way;
-use crate::output::Voice;
+use crate::output::LineSource;
 
 /// Why a slot failed.
 pub(crate) enum Failed {
@@ -35,7 +35,7 @@ pub(crate) enum Failed {
 pub(crate) struct Slot {
     pub(crate) number: usize,
     pub(crate) function: Arc<Function>,
-    pub(crate) way: Way,
+    pub(crate) channel: NodeChannel,
     /// True once the supervisor stops.
     pub(crate) stop: watch::Receiver<bool>,
     /// Whether any child of the supervisor has started yet.
@@ -54,7 +54,7 @@ struct Ended {
 impl Slot {
     /// Runs until the supervisor stops.
     pub(crate) async fn run(mut self) -> Result<(), Failed> {
-        let mut backoff = Backoff::new(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX);
+        let mut backoff = Backoff::new(RESTART_DELAY_MIN, RESTART_DELAY_MAX);
         // An event that the previous child did not receive.
         let mut event: Option<Event> = None;
         // The settings of the last child that was stopped for an update.
@@ -80,7 +80,7 @@ impl Slot {
                         || matches!(ending, Ending::Timeout | Ending::Reconfigured)
                     {
                         backoff.reset();
-                        self.tell(&format!("{ending}; restarting"));
+                        self.write_line(&format!("{ending}; restarting"));
                         continue;
                     }
                     ending
@@ -97,7 +97,7 @@ impl Slot {
             }
             let wait = backoff.next_jittered(rand::random());
             let secs = wait.as_secs_f64();
-            self.tell(&format!("{ending}; restarting in {secs:.1} s"));
+            self.write_line(&format!("{ending}; restarting in {secs:.1} s"));
             tokio::select! {
                 () = sleep(wait) => {}
                 () = stopped(&mut self.stop) => break,
@@ -106,13 +106,13 @@ impl Slot {
             if let Some(previous) = previous.take() {
                 self.function = previous;
             } else if !self.function.digest.is_empty() {
-                let served = self.way.served.version.as_ref();
+                let served = self.channel.served.version.as_ref();
                 let version = served
                     .and_then(|name| name.to_str().ok())
                     .unwrap_or(LATEST)
                     .to_owned();
                 if let Err(ending) = self.reconfigure(&version).await {
-                    self.tell(&ending.to_string());
+                    self.write_line(&ending.to_string());
                 }
             }
         }
@@ -147,7 +147,7 @@ impl Slot {
 
     /// Fetches a version's settings for the next child. Returns whether they differ from the current ones.
     async fn reconfigure(&mut self, version: &str) -> Result<bool, Ending> {
-        let fetching = self.way.line.config_of(&self.way.served, version);
+        let fetching = self.channel.line.config_of(&self.channel.served, version);
         let known = timeout(RECONFIGURE_MAX, fetching)
             .await
             .map_err(|_| Ending::Unconfigured("no node responded".to_owned()))?
@@ -170,7 +170,7 @@ impl Slot {
             event.deadline += RECONFIGURE_MAX;
             match self.reconfigure(version).await {
                 Ok(false) => {}
-                Ok(true) => return Invoked::Unseen(event, Ending::Reconfigured),
+                Ok(true) => return Invoked::NotDelivered(event, Ending::Reconfigured),
                 Err(ending) => return Invoked::Done(unseen(&event, &ending), None),
             }
         }
@@ -185,7 +185,7 @@ impl Slot {
         mut event: Option<Event>,
     ) -> Result<Option<Ended>, Failed> {
         let (mut done, mut has_returned_result) = (None, false);
-        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         let mut wait = Duration::ZERO;
         loop {
             if let Some(event) = event.take() {
@@ -199,7 +199,7 @@ impl Slot {
                         self.leave(Some(result)).await;
                         (Some(ending), None)
                     }
-                    Invoked::Unseen(event, ending) => (Some(ending), Some(event)),
+                    Invoked::NotDelivered(event, ending) => (Some(ending), Some(event)),
                 };
                 if let Some(ending) = ending {
                     return Ok(Some(Ended {
@@ -215,7 +215,7 @@ impl Slot {
                 if !wait.is_zero() {
                     sleep(wait).await;
                 }
-                self.way.next(done.as_ref()).await
+                self.channel.next(done.as_ref()).await
             };
             let found = tokio::select! {
                 found = polling => found,
@@ -242,7 +242,7 @@ impl Slot {
                 Err(error) if is_fatal(&error) => return Err(Failed::Call(error)),
                 // The node may have rejected this particular result, and may accept the next one.
                 Err(error) => {
-                    self.function.output.say_failure(&error.to_string());
+                    self.function.output.print_failure(&error.to_string());
                     wait = backoff.next_jittered(rand::random());
                 }
             }
@@ -251,22 +251,22 @@ impl Slot {
 
     /// Submits a result, if any, without requesting an event. The result may already be in flight.
     async fn leave(&mut self, done: Option<Done>) {
-        let left = timeout(LEAVE_MAX, self.way.leave(done.as_ref())).await;
+        let left = timeout(LEAVE_MAX, self.channel.leave(done.as_ref())).await;
         let why = match left {
             Ok(Ok(_)) => return,
             Ok(Err(error)) => error.to_string(),
             Err(_) => "no node responded in time".to_owned(),
         };
         if done.is_some() {
-            self.tell(&format!(
+            self.write_line(&format!(
                 "failed to report an invocation's result, so its event may be delivered again: \
                  {why}"
             ));
         }
     }
 
-    fn tell(&self, line: &str) {
-        let voice = Voice::Slot(self.number);
+    fn write_line(&self, line: &str) {
+        let voice = LineSource::Slot(self.number);
         self.function.output.line(voice, line.as_bytes());
     }
 }

@@ -227,8 +227,8 @@ mod tests {
         for record in records {
             columns.learn(&serde_json::from_str(record).unwrap());
         }
-        let told = columns.iter().map(|(name, of)| format!("{name} {of}"));
-        told.collect::<Vec<_>>().join("; ")
+        let formatted = columns.iter().map(|(name, of)| format!("{name} {of}"));
+        formatted.collect::<Vec<_>>().join("; ")
     }
 
     #[test]

@@ -264,14 +264,15 @@ CREATE TEMPORARY TABLE `trucks` (
 
     #[test]
     fn intervals_use_shortest_sql_form() {
-        let told = [0, 1_000, 99_500, 93_784_000].map(|ms| interval(Duration::from_millis(ms)));
+        let formatted =
+            [0, 1_000, 99_500, 93_784_000].map(|ms| interval(Duration::from_millis(ms)));
         let expected = [
             "'0.001' SECOND",
             "'1' SECOND",
             "'99.500' SECOND",
             "'1 02:03:04' DAY(3) TO SECOND",
         ];
-        assert_eq!(told, expected.map(|words| format!("INTERVAL {words}")));
+        assert_eq!(formatted, expected.map(|words| format!("INTERVAL {words}")));
     }
 
     #[test]

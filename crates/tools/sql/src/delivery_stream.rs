@@ -3,7 +3,7 @@
 use levada_client::{Client, Error, JsonService};
 use serde_json::json;
 
-use crate::say::say;
+use crate::print_status::print_status;
 
 /// The prefix under which Levada's Kinesis API serves the records of delivery streams.
 const STREAM_PREFIX: &str = "levada.firehose.";
@@ -29,6 +29,6 @@ pub(crate) async fn readable_stream(broker: &Client, name: &str) -> Result<Optio
         )));
     }
     let stream = arn.rsplit('/').next().unwrap_or_default();
-    say(&format!("{name}: reading its source stream {stream}"));
+    print_status(&format!("{name}: reading its source stream {stream}"));
     Ok(Some(stream.to_owned()))
 }

@@ -13,7 +13,7 @@ use crate::local::LocalError;
 pub enum SqlError {
     /// The script has an error.
     #[error("{0}")]
-    Wrong(Wrong),
+    QueryProblem(QueryProblem),
     /// The file has no statement.
     #[error("no SQL statement to run; start a query with SELECT or INSERT INTO")]
     Empty,
@@ -33,7 +33,7 @@ pub enum SqlError {
 
 /// An error in a script, with its position.
 #[derive(Debug)]
-pub struct Wrong {
+pub struct QueryProblem {
     /// The file name, as the user specified it.
     pub(crate) file: String,
     /// Line and column, from 1.
@@ -42,7 +42,7 @@ pub struct Wrong {
     pub(crate) message: String,
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for QueryProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.file)?;
         if let Some((line, column)) = self.at {

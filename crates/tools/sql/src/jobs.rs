@@ -10,8 +10,8 @@ use levada_types::boxed;
 use tokio::time::{sleep, timeout};
 
 use crate::error::{SqlError, plain};
-use crate::limits::STOP_MAX;
-use crate::say::{say, saying};
+use crate::limits::STOP_TIMEOUT;
+use crate::print_status::{print_status, with_progress};
 
 /// How often a job's state is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ pub(crate) struct Job {
     /// The job's 1-based number in the script.
     number: usize,
     /// The last reported failure.
-    told: String,
+    last_failure: String,
 }
 
 /// The file that stores the path of a job's savepoint.
@@ -32,7 +32,7 @@ fn savepoint_file(state: &Path, number: usize) -> PathBuf {
 }
 
 /// The savepoint from which a job resumes.
-pub(crate) fn remembered(state: Option<&Path>, number: usize) -> Option<String> {
+pub(crate) fn stored_savepoint(state: Option<&Path>, number: usize) -> Option<String> {
     let known = fs::read_to_string(savepoint_file(state?, number)).ok()?;
     Some(known.trim().to_owned()).filter(|known| !known.is_empty())
 }
@@ -47,7 +47,7 @@ impl Job {
             cluster,
             id,
             number,
-            told: String::new(),
+            last_failure: String::new(),
         })
     }
 
@@ -63,10 +63,13 @@ impl Job {
                 }
                 // The job's cluster shuts down with it.
                 Ok(None) | Err(FlinkError::Unreachable { .. }) => {
-                    return match self.told.is_empty() {
+                    return match self.last_failure.is_empty() {
                         true => Ok(()),
                         false => Err(SqlError::Flink(FlinkError::Rejected(Problem {
-                            message: format!("the Flink job failed too many times: {}", self.told),
+                            message: format!(
+                                "the Flink job failed too many times: {}",
+                                self.last_failure
+                            ),
                             position: None,
                         }))),
                     };
@@ -76,11 +79,11 @@ impl Job {
             }
             if let Ok(Some(problem)) = self.cluster.failure(&self.id).await {
                 let words = plain(&problem);
-                if words != self.told {
-                    say(&format!(
+                if words != self.last_failure {
+                    print_status(&format!(
                         "the Flink job failed and is restarting from its last checkpoint: {words}"
                     ));
-                    self.told = words;
+                    self.last_failure = words;
                 }
             }
         }
@@ -94,16 +97,16 @@ impl Job {
         };
         let directory = format!("file://{}", directory.display());
         let stopping = timeout(
-            STOP_MAX,
+            STOP_TIMEOUT,
             self.cluster.stop_and_save(&self.id, Some(&directory)),
         );
         match (
-            saying("flushing results and writing a savepoint", stopping).await,
+            with_progress("flushing results and writing a savepoint", stopping).await,
             state,
         ) {
             (Ok(Ok(savepoint)), Some(state)) => {
                 if let Err(error) = fs::write(savepoint_file(state, self.number), savepoint) {
-                    say(&format!(
+                    print_status(&format!(
                         "failed to write {}: {error}; the next run cannot resume from this \
                          savepoint",
                         savepoint_file(state, self.number).display()
@@ -111,13 +114,13 @@ impl Job {
                 }
             }
             (Ok(Ok(_)), None) => {}
-            (Ok(Err(error)), _) => say(&format!(
+            (Ok(Err(error)), _) => print_status(&format!(
                 "the Flink job stopped without a savepoint: {error}"
             )),
-            (Err(_), _) => say(&format!(
+            (Err(_), _) => print_status(&format!(
                 "the Flink job stopped without a savepoint: writing the savepoint timed out \
                  after {} s",
-                STOP_MAX.as_secs()
+                STOP_TIMEOUT.as_secs()
             )),
         }
     }

@@ -21,7 +21,7 @@ pub(crate) const START_MAX: Duration = Duration::from_secs(180);
 /// Timeout of Flink's shutdown, which includes writing the class archive after a first start.
 pub(crate) const END_MAX: Duration = Duration::from_secs(60);
 /// Time that a job has to end with a savepoint.
-pub(crate) const STOP_MAX: Duration = Duration::from_secs(60);
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The last lines of Flink's log that are shown if it fails.
 pub(crate) const LOG_LINES_MAX: usize = 8;
 /// Bytes of such a line.
@@ -35,7 +35,7 @@ pub(crate) const SERIES_MAX: usize = 8;
 /// Encoded bytes of a stream's backlog that are searched for fractions before its table is declared.
 pub(crate) const WIDENING_BYTES_MAX: usize = 16 << 20;
 /// The pause between two checks of new records against the inferred types.
-pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time to check a stream's remaining records when the query has ended.
 pub(crate) const FINAL_CHECK_MAX: Duration = Duration::from_secs(3);
 /// Mismatching values that are printed for each column. The rest are only counted.

@@ -84,18 +84,18 @@ pub enum LocalError {
         error: io::Error,
     },
     /// Flink exited during startup.
-    #[error("Flink exited during startup ({status}): {said}")]
+    #[error("Flink exited during startup ({status}): {log_tail}")]
     Ended {
         /// The exit status.
         status: ExitStatus,
         /// The last lines of its log.
-        said: String,
+        log_tail: String,
     },
     /// Flink did not respond in time.
-    #[error("Flink did not start within {} s: {said}", START_MAX.as_secs())]
+    #[error("Flink did not start within {} s: {log_tail}", START_MAX.as_secs())]
     Silent {
         /// The last lines of its log.
-        said: String,
+        log_tail: String,
     },
     /// An I/O error.
     #[error("failed to start Flink: {0}")]
@@ -307,12 +307,12 @@ impl Starting {
     pub(crate) async fn ready(mut self) -> Result<Local, LocalError> {
         while self.local.gateway.version().await.is_err() {
             if let Some(status) = self.local.child.try_wait()? {
-                let said = self.local.log.last();
-                return Err(LocalError::Ended { status, said });
+                let log_tail = self.local.log.last();
+                return Err(LocalError::Ended { status, log_tail });
             }
             if self.since.elapsed() > START_MAX {
                 return Err(LocalError::Silent {
-                    said: self.local.log.last(),
+                    log_tail: self.local.log.last(),
                 });
             }
             sleep(POLL_INTERVAL).await;
@@ -329,7 +329,7 @@ impl Local {
     }
 
     /// Whether shutdown will be slow because it writes the class archive.
-    pub(crate) const fn learns(&self) -> bool {
+    pub(crate) const fn writes_class_archive(&self) -> bool {
         self.classes.is_some()
     }
 
@@ -405,7 +405,7 @@ mod tests {
     fn missing_jar_error_explains_installation() {
         let directory = tempfile::tempdir().unwrap();
         let installation = flink_installation(directory.path());
-        let said = || {
+        let log_tail = || {
             installation
                 .start(true, &[], &[])
                 .err()
@@ -413,11 +413,15 @@ mod tests {
                 .to_string()
         };
         assert!(
-            said().contains("flink-sql-gateway was not found in"),
+            log_tail().contains("flink-sql-gateway was not found in"),
             "{}",
-            said()
+            log_tail()
         );
-        assert!(said().contains("mvn -f flink.xml package"), "{}", said());
+        assert!(
+            log_tail().contains("mvn -f flink.xml package"),
+            "{}",
+            log_tail()
+        );
         for (folder, jar) in [
             ("opt", "flink-sql-gateway-1.20.3.jar"),
             ("lib", "flink-sql-connector-kinesis-4.3.0.jar"),
@@ -426,9 +430,9 @@ mod tests {
             fs::write(directory.path().join(folder).join(jar), "").unwrap();
         }
         assert!(
-            said().contains("needs Java 11 or 17, but /nowhere/java failed to start"),
+            log_tail().contains("needs Java 11 or 17, but /nowhere/java failed to start"),
             "{}",
-            said()
+            log_tail()
         );
     }
 

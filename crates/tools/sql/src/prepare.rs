@@ -9,13 +9,13 @@ use levada_types::boxed;
 use serde_json::Value;
 
 use crate::edited::Edited;
-use crate::error::{SqlError, Wrong, plain};
-use crate::jobs::remembered;
+use crate::error::{QueryProblem, SqlError, plain};
+use crate::jobs::stored_savepoint;
 use crate::local::free_port;
 use crate::names::{Named, Use, names};
+use crate::print_status::with_progress;
 use crate::query::{Engine, Query};
 use crate::reference::References;
-use crate::say::saying;
 use crate::sinks::{self, Sink};
 use crate::sources::{Sources, nearest};
 use crate::tokens::{quote, text, tokens};
@@ -29,10 +29,10 @@ const TASK_MIB: usize = 8;
 const TASKS_MIB_MIN: usize = 128;
 
 /// The number of tasks that start concurrently on one machine.
-const TASKS_AT_ONCE: usize = 16;
+const CONCURRENT_TASK_STARTS: usize = 16;
 
 /// The recovery settings of a local `INSERT` job.
-const HERE: [(&str, &str); 5] = [
+const LOCAL_RECOVERY_SETTINGS: [(&str, &str); 5] = [
     ("execution.checkpointing.interval", "5 s"),
     // Tolerate a broker outage of one minute.
     ("restart-strategy.type", "failure-rate"),
@@ -103,7 +103,7 @@ impl<'a> Run<'a> {
             message: String::new(),
             position: Some(Edited::line_and_column(statement.text, named.at)),
         };
-        SqlError::Wrong(Wrong {
+        SqlError::QueryProblem(QueryProblem {
             file: self.query.file.clone(),
             at: statement.locate(problem).position,
             message: format!("stream or table {} does not exist{near}{more}", named.name),
@@ -130,7 +130,7 @@ impl<'a> Run<'a> {
             ..problem
         };
         let at = statement.locate(problem).position;
-        SqlError::Wrong(Wrong {
+        SqlError::QueryProblem(QueryProblem {
             file: self.query.file.clone(),
             at,
             message,
@@ -144,8 +144,8 @@ impl<'a> Run<'a> {
     }
 
     /// The factor by which the query's tasks start more slowly on one machine than a few tasks would.
-    pub(crate) fn crowd(&self) -> u32 {
-        u32::try_from(self.parallelism().div_ceil(TASKS_AT_ONCE)).unwrap_or(u32::MAX)
+    pub(crate) fn startup_slowdown(&self) -> u32 {
+        u32::try_from(self.parallelism().div_ceil(CONCURRENT_TASK_STARTS)).unwrap_or(u32::MAX)
     }
 
     pub(crate) async fn source(&self, name: &str) -> Result<String, SqlError> {
@@ -181,7 +181,7 @@ impl<'a> Run<'a> {
         for named in new {
             if self.declared.insert(named.name.clone()) {
                 let sql = self.source(&named.name).await?;
-                saying("declaring tables", session.run(&sql)).await?;
+                with_progress("declaring tables", session.run(&sql)).await?;
             }
         }
         for sink in all.iter().filter(|named| named.how == Use::Write) {
@@ -209,7 +209,7 @@ impl<'a> Run<'a> {
             };
             self.declared.insert(named.name.clone());
             if named.how == Use::Read {
-                saying("declaring tables", session.run(&reference.create(scratch)?)).await?;
+                with_progress("declaring tables", session.run(&reference.create(scratch)?)).await?;
                 continue;
             }
             let with = tokens(statement.text)
@@ -235,7 +235,8 @@ impl<'a> Run<'a> {
         statement: &Statement<'_>,
         sink: &Named,
     ) -> Result<(), SqlError> {
-        let Some(kind) = sinks::find(self.broker, &sink.name, self.query.makes).await? else {
+        let Some(kind) = sinks::find(self.broker, &sink.name, self.query.creates_streams).await?
+        else {
             return Err(self
                 .missing(statement, sink, "; use --create to create the stream")
                 .await);
@@ -244,7 +245,7 @@ impl<'a> Run<'a> {
         let all = names(statement.text);
         let view = format!("CREATE TEMPORARY VIEW {COLUMNS_VIEW} AS ");
         let view = quoted(statement.text, range, &all, Some(&view));
-        let made = saying("planning", session.run(view.text())).await;
+        let made = with_progress("planning", session.run(view.text())).await;
         made.map_err(|error| self.locate(statement, &view, error))?;
         let described = session.run(&format!("DESCRIBE {COLUMNS_VIEW}")).await?;
         session
@@ -288,7 +289,7 @@ impl<'a> Run<'a> {
         chosen.extend_from_slice(match (is_here, is_query) {
             (false, _) => &[],
             (true, true) => &[("restart-strategy.type", "none")],
-            (true, false) => &HERE,
+            (true, false) => &LOCAL_RECOVERY_SETTINGS,
         });
         const CHECKPOINTS: &str = "execution.checkpointing.interval";
         if is_here && is_query && !self.query.text.contains(CHECKPOINTS) {
@@ -310,7 +311,7 @@ impl<'a> Run<'a> {
     ) -> Result<u16, SqlError> {
         let port = free_port()?;
         set(session, "rest.bind-port", &port.to_string()).await?;
-        match remembered(self.query.state.as_deref(), number) {
+        match stored_savepoint(self.query.state.as_deref(), number) {
             Some(savepoint) => set(session, "execution.state-recovery.path", &savepoint).await?,
             None => drop(session.run("RESET 'execution.state-recovery.path'").await?),
         }

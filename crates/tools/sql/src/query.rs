@@ -36,7 +36,7 @@ pub struct Query {
     /// Overrides the parallelism that is derived from the streams.
     pub parallelism: Option<usize>,
     /// Whether missing output streams are created.
-    pub makes: bool,
+    pub creates_streams: bool,
     /// The savepoint that the first job starts from.
     pub savepoint: Option<String>,
     /// The directory in which local jobs store their savepoints, to resume in the next run.

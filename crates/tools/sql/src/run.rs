@@ -18,16 +18,16 @@ use crate::jobs::Job;
 use crate::local::Local;
 use crate::names::{Use, names};
 use crate::prepare::{Run, set};
+use crate::print_status::{clear, print_status, with_progress};
 use crate::query::{Engine, Query};
 use crate::reference::built_in_bucket_settings;
-use crate::say::{clear, say, saying};
 use crate::show::{Form, Show};
 use crate::stream::now_ms;
 use crate::tokens::{text, tokens};
 use crate::type_check::TypeChecks;
 
 /// How often new rows are polled.
-const ROWS_EVERY: Duration = Duration::from_millis(50);
+const ROWS_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A shard without records for this long no longer holds back the watermark. The time is extended on a machine that
 /// starts slowly.
 const IDLE_MIN: Duration = Duration::from_secs(5);
@@ -88,12 +88,15 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
         checks.finish(broker).await;
     }
     for (stream, count) in started.local.iter().flat_map(|local| local.log.skipped()) {
-        say(&format!(
+        print_status(&format!(
             "{stream}: skipped {count} records that were not JSON objects"
         ));
     }
-    if let Some(local) = started.local.filter(|local| started.ran && local.learns()) {
-        let ending = saying(
+    if let Some(local) = started
+        .local
+        .filter(|local| started.ran && local.writes_class_archive())
+    {
+        let ending = with_progress(
             "caching Java classes to speed up the next start; press Ctrl-C to skip",
             local.end(),
         );
@@ -146,7 +149,7 @@ pub async fn stop(
             set(&session, "execution.checkpointing.savepoint-dir", directory).await?;
         }
         let statement = format!("STOP JOB {} WITH SAVEPOINT", text(job));
-        let page = saying("writing the savepoint", session.run(&statement)).await?;
+        let page = with_progress("writing the savepoint", session.run(&statement)).await?;
         let path = page
             .rows
             .first()
@@ -189,7 +192,7 @@ async fn execute(
             )?;
             let (inspected, local) = tokio::join!(
                 run.inspect(&found),
-                saying("starting Flink", starting.ready())
+                with_progress("starting Flink", starting.ready())
             );
             inspected?;
             started.local.insert(local?).gateway.clone()
@@ -200,10 +203,9 @@ async fn execute(
     } else {
         IDLE_WRITTEN
     };
-    let slow = started
-        .local
-        .as_ref()
-        .map_or(IDLE_MIN, |local| local.start_took * 2 * run.crowd());
+    let slow = started.local.as_ref().map_or(IDLE_MIN, |local| {
+        local.start_took * 2 * run.startup_slowdown()
+    });
     let mut properties = BTreeMap::from([
         ("table.local-time-zone", "UTC".to_owned()),
         (
@@ -253,7 +255,7 @@ async fn execute(
             }
         }
         let operation = session.submit(sent.text()).await.map_err(located)?;
-        let state = saying("planning", operation.finished()).await?;
+        let state = with_progress("planning", operation.finished()).await?;
         let page = operation.page(0).await.map_err(located)?;
         started.ran |= state == OperationState::Finished;
         if let (Some(job), Some(port)) = (&page.job, port) {
@@ -261,11 +263,11 @@ async fn execute(
                 .jobs
                 .push(Job::new(port, job.clone(), started.jobs.len() + 1)?);
         } else if let Some(job) = page.job.filter(|_| writes) {
-            say(&format!(
+            print_status(&format!(
                 "the query runs as job {job}; to stop it with a savepoint, run `levada sql \
                  --cluster URL --stop {job}`"
             ));
-            say(
+            print_status(
                 "inferred types are not checked after this command exits: declare a table yourself if its types can vary",
             );
         } else if page.columns.len() > 1
@@ -278,7 +280,7 @@ async fn execute(
         }
     }
     if !started.jobs.is_empty() {
-        say("running; press Ctrl-C to stop");
+        print_status("running; press Ctrl-C to stop");
     }
     while let Some(job) = started.jobs.last_mut() {
         job.ended().await?;
@@ -305,7 +307,7 @@ async fn show(
             match page.next {
                 Some(next) if page.rows.is_empty() => {
                     if next == number || page.job.is_some() {
-                        sleep(ROWS_EVERY).await;
+                        sleep(ROWS_POLL_INTERVAL).await;
                     }
                     number = next;
                 }
@@ -313,7 +315,7 @@ async fn show(
             }
         }
     };
-    let mut page = saying("waiting for the first row", first).await?;
+    let mut page = with_progress("waiting for the first row", first).await?;
     *ran = true;
     let mut left = limit.unwrap_or(usize::MAX);
     loop {
@@ -329,7 +331,7 @@ async fn show(
             break;
         };
         if has_none {
-            sleep(ROWS_EVERY).await;
+            sleep(ROWS_POLL_INTERVAL).await;
         }
         page = operation.page(next).await?;
     }

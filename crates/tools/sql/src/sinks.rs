@@ -22,7 +22,11 @@ pub(crate) enum Sink {
 
 /// Finds the destination with this name, or creates a stream. Returns `None` if it is missing and must not be created.
 #[boxed(?Send)]
-pub(crate) async fn find(broker: &Client, name: &str, makes: bool) -> Result<Option<Sink>, Error> {
+pub(crate) async fn find(
+    broker: &Client,
+    name: &str,
+    creates_streams: bool,
+) -> Result<Option<Sink>, Error> {
     let of_stream = json!({"StreamName": name});
     match broker
         .json(JsonService::Kinesis, "DescribeStreamSummary", &of_stream)
@@ -42,7 +46,7 @@ pub(crate) async fn find(broker: &Client, name: &str, makes: bool) -> Result<Opt
     {
         Ok(_) => return Ok(Some(Sink::Delivery)),
         // Some brokers do not support delivery streams.
-        Err(_) if !makes => return Ok(None),
+        Err(_) if !creates_streams => return Ok(None),
         Err(_) => {}
     }
     let new = json!({"StreamName": name, "StreamModeDetails": {"StreamMode": "ON_DEMAND"}});

@@ -12,12 +12,12 @@ use crate::columns::Columns;
 use crate::declare::{Access, From, Time};
 use crate::delivery_stream::readable_stream;
 use crate::limits::WIDENING_BYTES_MAX;
-use crate::say::{say, saying};
+use crate::print_status::{print_status, with_progress};
 use crate::scan::Scan;
 use crate::stream::Stream;
 use crate::time::{Form, time_column};
 use crate::type_check::TypeCheck;
-use crate::watermark::{is_apart, parallelism, wait};
+use crate::watermark::{has_task_per_shard, parallelism, wait};
 
 /// How often an empty stream is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -63,7 +63,7 @@ impl Sources {
         if stream.records().next().is_some() {
             return Ok(());
         }
-        say(&format!(
+        print_status(&format!(
             "{name} has no JSON records yet; its columns will be inferred from the first one"
         ));
         let filled = async {
@@ -73,7 +73,7 @@ impl Sources {
             }
             Ok(())
         };
-        saying("waiting for the first record", filled).await
+        with_progress("waiting for the first record", filled).await
     }
 
     /// The parallelism for reading all streams.
@@ -109,9 +109,9 @@ impl Sources {
         let is_free = |known: &&&str| !columns.has(known);
         let time_name = TIME_NAMES.iter().find(is_free).unwrap_or(&TIME_NAMES[0]);
         let mut wait = wait(stream, said_by);
-        if *from != From::Latest && !is_apart(stream, parallelism) {
+        if *from != From::Latest && !has_task_per_shard(stream, parallelism) {
             wait += stream.span(broker, said_by).await?;
-            say(&format!(
+            print_status(&format!(
                 "{name}: {parallelism} tasks share {} shards and may read old records out of \
                  order, so window results are delayed by {} s (the time span of the stored \
                  records); use --from latest to avoid the delay",
@@ -119,7 +119,7 @@ impl Sources {
                 wait.as_secs()
             ));
         }
-        tell(stream, &columns, time_name, said_by);
+        print_schema(stream, &columns, time_name, said_by);
         let time = Time {
             name: (*time_name).to_owned(),
             sql: said_by.map(|(column, form)| form.sql(column)),
@@ -140,18 +140,18 @@ impl Sources {
     }
 }
 
-fn tell(stream: &Stream, columns: &Columns, time_name: &str, time: Option<(&str, Form)>) {
+fn print_schema(stream: &Stream, columns: &Columns, time_name: &str, time: Option<(&str, Form)>) {
     let (name, good) = (&stream.table, stream.records().count());
     let time = time.map_or_else(
         || "the arrival time".to_owned(),
         |(column, _)| column.to_owned(),
     );
-    say(&format!(
+    print_status(&format!(
         "{name}: {} columns inferred from {good} records; {time_name} is {time}",
         columns.len()
     ));
     if stream.foreign > 0 {
-        say(&format!(
+        print_status(&format!(
             "{name}: {} of {} sampled records are not JSON objects; such records are skipped",
             stream.foreign, stream.sampled_records
         ));

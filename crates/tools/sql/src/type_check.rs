@@ -9,8 +9,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{sleep, timeout};
 
 use crate::columns::{Columns, Members};
-use crate::limits::{CHECK_EVERY, FINAL_CHECK_MAX, MISMATCH_CHARS_MAX, MISMATCHES_SHOWN_MAX};
-use crate::say::say;
+use crate::limits::{CHECK_INTERVAL, FINAL_CHECK_MAX, MISMATCH_CHARS_MAX, MISMATCHES_SHOWN_MAX};
+use crate::print_status::print_status;
 use crate::scan::Scan;
 use crate::time::Form;
 
@@ -33,7 +33,7 @@ impl TypeCheck {
             let truncated = self.scan.truncated;
             let page = self.scan.next(broker).await;
             if truncated == 0 && self.scan.truncated > 0 {
-                say(&format!(
+                print_status(&format!(
                     "warning: {}: the query ignores data after the first JSON object of a record; put each object in its own record",
                     self.stream
                 ));
@@ -63,7 +63,7 @@ impl TypeCheck {
             *count += 1;
             if *count <= MISMATCHES_SHOWN_MAX {
                 let value: String = value.to_string().chars().take(MISMATCH_CHARS_MAX).collect();
-                say(&format!(
+                print_status(&format!(
                     "warning: {}: the value {value} of {name:?} {problem}; declare the table yourself (--declare prints it)",
                     self.stream
                 ));
@@ -98,7 +98,7 @@ impl TypeChecks {
             for check in self.all() {
                 check.catch_up(broker).await;
             }
-            sleep(CHECK_EVERY).await;
+            sleep(CHECK_INTERVAL).await;
         }
     }
 
@@ -108,12 +108,12 @@ impl TypeChecks {
             let is_complete = timeout(FINAL_CHECK_MAX, check.catch_up(broker)).await == Ok(true);
             let stream = &check.stream;
             if !is_complete {
-                say(&format!(
+                print_status(&format!(
                     "{stream}: not all records were checked against the inferred types"
                 ));
             }
             for (name, count) in &check.mismatches {
-                say(&format!(
+                print_status(&format!(
                     "warning: {stream}: {count} values of {name:?} did not fit the inferred column"
                 ));
             }

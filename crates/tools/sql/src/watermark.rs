@@ -37,7 +37,7 @@ pub(crate) fn parallelism(streams: &[Stream]) -> usize {
 }
 
 /// Whether each shard with records has a task for itself.
-pub(crate) fn is_apart(stream: &Stream, parallelism: usize) -> bool {
+pub(crate) fn has_task_per_shard(stream: &Stream, parallelism: usize) -> bool {
     let mut taken = vec![false; parallelism];
     let full = stream
         .shards
@@ -110,12 +110,15 @@ mod tests {
             let stream = stream(&shards);
             let chosen = parallelism(std::slice::from_ref(&stream));
             assert_eq!(chosen, expected, "{shards:?}");
-            assert!(is_apart(&stream, chosen));
+            assert!(has_task_per_shard(&stream, chosen));
         }
-        assert!(!is_apart(&stream(&[one; 4]), 2));
+        assert!(!has_task_per_shard(&stream(&[one; 4]), 2));
         // More shards than one machine should run tasks for.
         let many = stream(&[one; 100]);
-        assert!(!is_apart(&many, parallelism(std::slice::from_ref(&many))));
+        assert!(!has_task_per_shard(
+            &many,
+            parallelism(std::slice::from_ref(&many))
+        ));
     }
 
     #[test]

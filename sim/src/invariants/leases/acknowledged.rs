@@ -1,7 +1,7 @@
 //! At the end of a run, every acknowledged lease state or a later one is present on each replica and readable through
 //! every machine. The table is never reported missing after its creation.
 
-use super::Known;
+use super::KnownLeases;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::lease_event::{LEASES, LeaseEvent};
@@ -9,16 +9,16 @@ use crate::world::FIRST_MEMBERS;
 
 #[derive(Default)]
 pub(super) struct Acknowledged {
-    known: Known,
+    known: KnownLeases,
     swept: Vec<usize>,
 }
 
 impl Invariant for Acknowledged {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "an acknowledged lease is there in the end"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         self.known.learn(event);
         match event {
             Event::Lease(LeaseEvent::NoTable { machine }) => Err(format!(
@@ -39,7 +39,7 @@ impl Invariant for Acknowledged {
         }
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         if self.swept.len() < FIRST_MEMBERS {
             return Err(format!(
                 "the leases could be read at machines {:?} only",
@@ -47,9 +47,9 @@ impl Invariant for Acknowledged {
             ));
         }
         // The sweeper has taken every lease, so all of them must exist.
-        let made: Vec<u64> = self.known.0.keys().copied().collect();
-        (made.len() as u64 == LEASES)
+        let created: Vec<u64> = self.known.0.keys().copied().collect();
+        (created.len() as u64 == LEASES)
             .then_some(())
-            .ok_or_else(|| format!("of {LEASES} leases only {made:?} were ever seen"))
+            .ok_or_else(|| format!("of {LEASES} leases only {created:?} were ever seen"))
     }
 }

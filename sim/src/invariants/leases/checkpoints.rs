@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::shown;
+use super::observed_states;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::lease_event::Lease;
@@ -11,13 +11,13 @@ use crate::lease_event::Lease;
 #[derive(Default)]
 pub(super) struct Checkpoints {
     /// The lowest and highest observed checkpoint, by lease and counter.
-    shown: BTreeMap<u64, BTreeMap<u64, (u64, u64)>>,
+    observed: BTreeMap<u64, BTreeMap<u64, (u64, u64)>>,
 }
 
 impl Checkpoints {
     fn is_in_order(&mut self, lease: Lease) -> Verdict {
-        let shown = self.shown.entry(lease.number).or_default();
-        let before = shown.range(..lease.counter).next_back();
+        let observed = self.observed.entry(lease.number).or_default();
+        let before = observed.range(..lease.counter).next_back();
         if let Some((counter, (_, last))) = before
             && *last > lease.checkpoint
         {
@@ -25,7 +25,7 @@ impl Checkpoints {
                 "{lease:?} is shown, and with counter {counter} it had checkpoint {last}"
             ));
         }
-        let after = shown.range(lease.counter + 1..).next();
+        let after = observed.range(lease.counter + 1..).next();
         if let Some((counter, (first, _))) = after
             && *first < lease.checkpoint
         {
@@ -33,7 +33,7 @@ impl Checkpoints {
                 "{lease:?} is shown, and with counter {counter} it has checkpoint {first}"
             ));
         }
-        let range = shown
+        let range = observed
             .entry(lease.counter)
             .or_insert((lease.checkpoint, lease.checkpoint));
         range.0 = range.0.min(lease.checkpoint);
@@ -43,12 +43,14 @@ impl Checkpoints {
 }
 
 impl Invariant for Checkpoints {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a checkpoint never goes back"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
-        let mut shown = shown(event).into_iter().filter_map(|(_, lease)| lease);
-        shown.try_for_each(|lease| self.is_in_order(lease))
+    fn observe(&mut self, event: &Event) -> Verdict {
+        let mut observed = observed_states(event)
+            .into_iter()
+            .filter_map(|(_, lease)| lease);
+        observed.try_for_each(|lease| self.is_in_order(lease))
     }
 }

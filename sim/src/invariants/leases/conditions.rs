@@ -8,11 +8,11 @@ use crate::lease_event::{Call, LeaseEvent, Response, Write};
 pub(super) struct Conditions;
 
 impl Invariant for Conditions {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a conditional write is done if its condition holds, and not else"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Lease(LeaseEvent::Completed {
             request, response, ..
         }) = event
@@ -20,13 +20,13 @@ impl Invariant for Conditions {
             return Ok(());
         };
         let fits = match (request, response) {
-            (Call::Write(_, write), Response::DoneOn(before)) => {
-                write.may_be_done_on(before.as_ref())
+            (Call::Write(_, write), Response::WrittenOver(before)) => {
+                write.condition_holds(before.as_ref())
             }
             (Call::Write(_, write), Response::ConditionFailed(lease)) => {
-                !write.may_be_done_on(lease.as_ref())
+                !write.condition_holds(lease.as_ref())
             }
-            (Call::Write(number, write), Response::DoneTo(after)) => {
+            (Call::Write(number, write), Response::Written(after)) => {
                 let matches_request = match *write {
                     Write::Checkpoint { owner, position } => {
                         (after.owner, after.checkpoint) == (owner, position)
@@ -38,7 +38,7 @@ impl Invariant for Conditions {
             (Call::Read(number), Response::Found(found)) => {
                 found.len() <= 1 && found.iter().all(|lease| lease.number == *number)
             }
-            (Call::OfOwner(owner), Response::Found(found)) => {
+            (Call::QueryByOwner(owner), Response::Found(found)) => {
                 found.iter().all(|lease| lease.owner == *owner)
             }
             (Call::Scan, Response::Found(_)) => true,

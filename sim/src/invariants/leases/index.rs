@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Known;
+use super::KnownLeases;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::lease_event::{Call, Lease, LeaseEvent, Response, Write};
 
 #[derive(Default)]
 pub(super) struct Index {
-    known: Known,
+    known: KnownLeases,
     /// For each query in flight, the leases that its owner was known to hold when it started.
     must_find: BTreeMap<u64, Vec<Lease>>,
     /// All attempts to take a lease, as (lease, counter, previous owner).
@@ -27,15 +27,15 @@ impl Index {
 }
 
 impl Invariant for Index {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a query by owner finds all that the owner has"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         self.known.learn(event);
         match event {
             Event::Lease(LeaseEvent::Started { call, request }) => match request {
-                Call::OfOwner(owner) => {
+                Call::QueryByOwner(owner) => {
                     let all = self.known.0.values();
                     let of_owner = all.filter(|lease| lease.owner == *owner).copied();
                     self.must_find.insert(*call, of_owner.collect());
@@ -50,7 +50,7 @@ impl Invariant for Index {
             }
             Event::Lease(LeaseEvent::Completed {
                 call,
-                request: Call::OfOwner(_),
+                request: Call::QueryByOwner(_),
                 response: Response::Found(found),
             }) => {
                 for lease in self.must_find.remove(call).unwrap_or_default() {

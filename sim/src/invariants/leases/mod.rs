@@ -49,22 +49,25 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
 }
 
 /// The lease states that a response reveals. Empty for other events.
-fn shown(event: &Event) -> Vec<(u64, Option<Lease>)> {
+fn observed_states(event: &Event) -> Vec<(u64, Option<Lease>)> {
     match event {
         Event::Lease(LeaseEvent::Completed {
             request, response, ..
-        }) => request.shown(response),
+        }) => request.observed_states(response),
         _ => Vec::new(),
     }
 }
 
 /// The latest known state of each lease.
 #[derive(Clone, Default)]
-struct Known(BTreeMap<u64, Lease>);
+struct KnownLeases(BTreeMap<u64, Lease>);
 
-impl Known {
+impl KnownLeases {
     fn learn(&mut self, event: &Event) {
-        for lease in shown(event).into_iter().filter_map(|(_, lease)| lease) {
+        for lease in observed_states(event)
+            .into_iter()
+            .filter_map(|(_, lease)| lease)
+        {
             let known = self.0.entry(lease.number).or_insert(lease);
             if known.counter < lease.counter {
                 known.counter = lease.counter;
@@ -75,15 +78,15 @@ impl Known {
     }
 
     /// Checks that an observed lease is at least as recent as the known state. `None` is a missing lease.
-    fn allows(&self, number: u64, shown: Option<&Lease>) -> Result<(), String> {
+    fn allows(&self, number: u64, observed: Option<&Lease>) -> Result<(), String> {
         let Some(known) = self.0.get(&number) else {
             return Ok(());
         };
-        let came_as_far = shown.is_some_and(|shown| {
-            shown.counter >= known.counter && shown.checkpoint >= known.checkpoint
+        let is_up_to_date = observed.is_some_and(|observed| {
+            observed.counter >= known.counter && observed.checkpoint >= known.checkpoint
         });
-        came_as_far
+        is_up_to_date
             .then_some(())
-            .ok_or_else(|| format!("{known:?} was known, and {shown:?} is shown"))
+            .ok_or_else(|| format!("{known:?} was known, and {observed:?} is shown"))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::shown;
+use super::observed_states;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::lease_event::{Call, Lease, LeaseEvent, Write};
@@ -32,11 +32,11 @@ impl Phantoms {
 }
 
 impl Invariant for Phantoms {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a lease shows nothing that nobody asked for"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         if let Event::Lease(LeaseEvent::Started {
             request: Call::Write(number, write),
             ..
@@ -49,7 +49,9 @@ impl Invariant for Phantoms {
                 self.checkpoints.insert((*number, *position));
             }
         }
-        let mut shown = shown(event).into_iter().filter_map(|(_, lease)| lease);
-        shown.try_for_each(|lease| self.check_requested(lease))
+        let mut observed = observed_states(event)
+            .into_iter()
+            .filter_map(|(_, lease)| lease);
+        observed.try_for_each(|lease| self.check_requested(lease))
     }
 }

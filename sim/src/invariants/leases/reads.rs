@@ -3,24 +3,24 @@
 
 use std::collections::BTreeMap;
 
-use super::{Known, shown};
+use super::{KnownLeases, observed_states};
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::lease_event::LeaseEvent;
 
 #[derive(Default)]
 pub(super) struct Reads {
-    known: Known,
+    known: KnownLeases,
     /// For each call in flight, the state that was known when it started.
-    known_at_start: BTreeMap<u64, Known>,
+    known_at_start: BTreeMap<u64, KnownLeases>,
 }
 
 impl Invariant for Reads {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what is known of a lease is shown from then on"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Lease(LeaseEvent::Started { call, .. }) => {
                 self.known_at_start.insert(*call, self.known.clone());
@@ -34,7 +34,7 @@ impl Invariant for Reads {
                 response,
             }) => {
                 let then = self.known_at_start.remove(call).unwrap_or_default();
-                for (number, lease) in shown(event) {
+                for (number, lease) in observed_states(event) {
                     then.allows(number, lease.as_ref())
                         .map_err(|what| format!("{request:?} was answered {response:?}: {what}"))?;
                 }

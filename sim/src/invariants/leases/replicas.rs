@@ -13,11 +13,11 @@ pub(super) struct Replicas {
 }
 
 impl Invariant for Replicas {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "replicas hold the same leases, and index them"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Lease(LeaseEvent::Replica {
             machine,
             items,
@@ -42,7 +42,7 @@ impl Invariant for Replicas {
         Ok(())
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         let machines: Vec<_> = self.seen.iter().map(|(machine, _)| machine).collect();
         (machines.len() >= FIRST_MEMBERS)
             .then_some(())

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::shown;
+use super::observed_states;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::lease_event::{Call, LeaseEvent, Response};
@@ -17,15 +17,15 @@ pub(super) struct Writers {
 }
 
 impl Invariant for Writers {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a counter of a lease has one author and one owner"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         if let Event::Lease(LeaseEvent::Completed {
             call,
             request: Call::Write(number, write),
-            response: Response::DoneOn(_) | Response::DoneTo(_),
+            response: Response::WrittenOver(_) | Response::Written(_),
         }) = event
             && let Some((_, counter)) = write.tenure()
             && let Some(before) = self.authors.insert((*number, counter), *call)
@@ -34,7 +34,10 @@ impl Invariant for Writers {
                 "calls {before} and {call} were both told that they made counter {counter} of lease {number}"
             ));
         }
-        for lease in shown(event).into_iter().filter_map(|(_, lease)| lease) {
+        for lease in observed_states(event)
+            .into_iter()
+            .filter_map(|(_, lease)| lease)
+        {
             let key = (lease.number, lease.counter);
             let owner = *self.owners.entry(key).or_insert(lease.owner);
             if owner != lease.owner {

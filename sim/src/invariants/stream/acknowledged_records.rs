@@ -19,8 +19,8 @@ pub(super) struct AcknowledgedRecords {
 impl AcknowledgedRecords {
     fn is_at(&self, location: ShardPosition) -> Verdict {
         match (self.acknowledged.get(&location), self.read.get(&location)) {
-            (Some(told), Some(found)) if told != found => Err(format!(
-                "record {told} was acknowledged at (shard, position) {location:?}, where record {found} is"
+            (Some(expected), Some(found)) if expected != found => Err(format!(
+                "record {expected} was acknowledged at (shard, position) {location:?}, where record {found} is"
             )),
             _ => Ok(()),
         }
@@ -50,15 +50,15 @@ impl AcknowledgedRecords {
 }
 
 impl Invariant for AcknowledgedRecords {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "an acknowledged record is read at its sequence number"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Stream(event) = event else {
             return Ok(());
         };
-        self.sweeps.see(event);
+        self.sweeps.observe(event);
         match event {
             StreamEvent::PutStarted { records } => {
                 self.put
@@ -75,7 +75,7 @@ impl Invariant for AcknowledgedRecords {
         }
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         self.sweeps.must_have(self.acknowledged.keys())
     }
 }

@@ -24,7 +24,7 @@ impl ClosedShards {
         self.holds(shard)
     }
 
-    fn takes(&mut self, shard: u32, position: u64) -> Verdict {
+    fn record_used_position(&mut self, shard: u32, position: u64) -> Verdict {
         let taken = self.taken.entry(shard).or_default();
         *taken = position.max(*taken);
         self.holds(shard)
@@ -41,18 +41,18 @@ impl ClosedShards {
 }
 
 impl Invariant for ClosedShards {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a closed shard gets nothing more"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Stream(StreamEvent::Described { shards, .. }) => shards
                 .iter()
                 .filter(|shard| shard.end != 0)
                 .try_for_each(|shard| self.ends_at(shard.number, shard.end)),
             Event::Stream(StreamEvent::PutAcknowledged { sequence, .. }) => {
-                self.takes(sequence.shard, sequence.position)
+                self.record_used_position(sequence.shard, sequence.position)
             }
             Event::Stream(StreamEvent::Read {
                 shard,
@@ -61,7 +61,7 @@ impl Invariant for ClosedShards {
                 at_end,
                 ..
             }) => {
-                self.takes(*shard, last_of(records))?;
+                self.record_used_position(*shard, last_of(records))?;
                 if *at_end {
                     self.ends_at(*shard, *next)?;
                 }

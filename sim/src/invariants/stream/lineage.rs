@@ -40,7 +40,7 @@ fn parents(shard: &ShardRow) -> impl Iterator<Item = u32> {
 }
 
 /// Checks that the children of a closed shard cover exactly its hash keys.
-fn has_heirs(shard: &ShardRow, shards: &[ShardRow]) -> Verdict {
+fn check_children(shard: &ShardRow, shards: &[ShardRow]) -> Verdict {
     let of_it = |child: &&ShardRow| parents(child).any(|parent| parent == shard.number);
     let children: Vec<&ShardRow> = shards.iter().filter(of_it).collect();
     let (first, last) = keys(shard);
@@ -58,7 +58,7 @@ fn has_heirs(shard: &ShardRow, shards: &[ShardRow]) -> Verdict {
 }
 
 /// Checks that a shard opens after its parents, and that a merged shard covers exactly their hash keys.
-fn comes_after_its_parents(child: &ShardRow, shards: &BTreeMap<u32, &ShardRow>) -> Verdict {
+fn check_parents(child: &ShardRow, shards: &BTreeMap<u32, &ShardRow>) -> Verdict {
     // Nothing expires during a run, so the parents must still exist.
     let of: Vec<&ShardRow> = parents(child)
         .filter_map(|parent| shards.get(&parent).copied())
@@ -89,7 +89,7 @@ impl Lineage {
         }
         self.versions.insert(version, (machine, shards.to_vec()));
         for shard in shards {
-            self.is_what_it_was(shard)?;
+            self.check_unchanged(shard)?;
         }
         let open = shards.iter().filter(|shard| shard.end == 0).map(keys);
         if !cover(open.collect(), (0, u128::MAX)) {
@@ -98,13 +98,13 @@ impl Lineage {
         let by_number: BTreeMap<u32, &ShardRow> =
             shards.iter().map(|shard| (shard.number, shard)).collect();
         let mut closed = shards.iter().filter(|shard| shard.end != 0);
-        closed.try_for_each(|shard| has_heirs(shard, shards))?;
+        closed.try_for_each(|shard| check_children(shard, shards))?;
         let mut children = shards.iter();
-        children.try_for_each(|child| comes_after_its_parents(child, &by_number))
+        children.try_for_each(|child| check_parents(child, &by_number))
     }
 
     /// Checks that a shard's description has not changed, except that it may have been closed.
-    fn is_what_it_was(&mut self, shard: &ShardRow) -> Verdict {
+    fn check_unchanged(&mut self, shard: &ShardRow) -> Verdict {
         let first = self
             .first
             .entry(shard.number)
@@ -128,21 +128,21 @@ impl Lineage {
             ));
         };
         let (first, last) = keys(row);
-        let strange = records
+        let misplaced = records
             .iter()
             .find(|record| !(first..=last).contains(&hash_of_key(record.sent.key)));
-        strange.map_or(Ok(()), |record| {
+        misplaced.map_or(Ok(()), |record| {
             Err(format!("{record:?} is not one of the keys of {row:?}"))
         })
     }
 }
 
 impl Invariant for Lineage {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a shard's children take its keys after it"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Stream(StreamEvent::Described {
                 machine,

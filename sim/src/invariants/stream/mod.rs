@@ -37,11 +37,11 @@ type ShardPosition = (u32, u64);
 #[derive(Default)]
 struct Sweeps {
     reading: BTreeMap<MachineId, BTreeSet<ShardPosition>>,
-    whole: BTreeMap<MachineId, BTreeSet<ShardPosition>>,
+    completed: BTreeMap<MachineId, BTreeSet<ShardPosition>>,
 }
 
 impl Sweeps {
-    fn see(&mut self, event: &StreamEvent) {
+    fn observe(&mut self, event: &StreamEvent) {
         match event {
             StreamEvent::Read {
                 reader: Reader::Sweeper,
@@ -55,7 +55,7 @@ impl Sweeps {
             }
             StreamEvent::Swept { machine } => {
                 let read = self.reading.remove(machine).unwrap_or_default();
-                self.whole.insert(*machine, read);
+                self.completed.insert(*machine, read);
             }
             _ => {}
         }
@@ -66,13 +66,13 @@ impl Sweeps {
         &self,
         locations: impl Iterator<Item = &'a ShardPosition> + Clone,
     ) -> Result<(), String> {
-        if self.whole.len() < FIRST_MEMBERS {
-            let machines: Vec<_> = self.whole.keys().collect();
+        if self.completed.len() < FIRST_MEMBERS {
+            let machines: Vec<_> = self.completed.keys().collect();
             return Err(format!(
                 "the stream could be read to its end at machines {machines:?} only"
             ));
         }
-        for (machine, read) in &self.whole {
+        for (machine, read) in &self.completed {
             let lost: Vec<_> = locations.clone().filter(|at| !read.contains(at)).collect();
             if !lost.is_empty() {
                 return Err(format!(

@@ -8,11 +8,11 @@ use crate::stream_event::StreamEvent;
 pub(super) struct Reads;
 
 impl Invariant for Reads {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a shard is read without a gap and in order"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Stream(StreamEvent::Read {
             machine,
             shard,
@@ -27,11 +27,11 @@ impl Invariant for Reads {
         let first = (*from).max(1);
         let positions = records.iter().map(|record| record.position);
         let follow = positions.eq(first..first + records.len() as u64);
-        let came_in_order = records
+        let is_time_ordered = records
             .windows(2)
             .all(|two| two[0].arrived_ms <= two[1].arrived_ms);
-        let goes_on = *next == first + records.len() as u64;
-        if follow && came_in_order && goes_on {
+        let is_next_correct = *next == first + records.len() as u64;
+        if follow && is_time_ordered && is_next_correct {
             return Ok(());
         }
         Err(format!(

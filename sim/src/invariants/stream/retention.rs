@@ -14,15 +14,15 @@ pub(super) struct Retention {
 }
 
 impl Invariant for Retention {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "records don't vanish within their retention"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Stream(event) = event else {
             return Ok(());
         };
-        self.sweeps.see(event);
+        self.sweeps.observe(event);
         match event {
             StreamEvent::Read {
                 reader: Reader::Follower(_),
@@ -41,7 +41,7 @@ impl Invariant for Retention {
         }
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         self.sweeps.must_have(self.read.iter())
     }
 }

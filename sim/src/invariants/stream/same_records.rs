@@ -15,11 +15,11 @@ pub(super) struct SameRecords {
 }
 
 impl Invariant for SameRecords {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "all readers see the same records"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Stream(StreamEvent::Read {
             reader,
             machine,

@@ -18,7 +18,7 @@ pub(super) struct Search {
 }
 
 impl Search {
-    fn takes(&mut self, shard: u32, position: u64, at_ms: u64) {
+    fn record_used_position(&mut self, shard: u32, position: u64, at_ms: u64) {
         let taken = self.taken.entry(shard).or_default();
         if taken
             .last_key_value()
@@ -30,22 +30,22 @@ impl Search {
 }
 
 impl Invariant for Search {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "the end of a shard, and a search by time, miss nothing"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Stream(StreamEvent::PutAcknowledged {
                 sequence, at_ms, ..
-            }) => self.takes(sequence.shard, sequence.position, *at_ms),
+            }) => self.record_used_position(sequence.shard, sequence.position, *at_ms),
             Event::Stream(StreamEvent::Read {
                 shard,
                 records,
                 at_ms,
                 ..
             }) => {
-                self.takes(*shard, last_of(records), *at_ms);
+                self.record_used_position(*shard, last_of(records), *at_ms);
                 let arrived = records.iter().map(|r| (r.position, r.arrived_ms));
                 self.arrived.entry(*shard).or_default().extend(arrived);
             }
@@ -68,15 +68,17 @@ impl Invariant for Search {
                 let Some(since_ms) = since_ms else {
                     return Ok(());
                 };
-                let missed = arrived.range(..since).find(|(_, came)| *came >= since_ms);
+                let missed = arrived
+                    .range(..since)
+                    .find(|(_, arrived_ms)| *arrived_ms >= since_ms);
                 // Ignore records from `next` on: they arrived while the response was in flight, and the requested time
                 // may be in the future.
                 let older = arrived
                     .range(since..next)
-                    .find(|(_, came)| *came < since_ms);
-                if let Some((position, came)) = missed.or(older) {
+                    .find(|(_, arrived_ms)| *arrived_ms < since_ms);
+                if let Some((position, arrived_ms)) = missed.or(older) {
                     return Err(format!(
-                        "what came to shard {shard} since {since_ms} was told to begin at {since}, and {position} came at {came}"
+                        "what came to shard {shard} since {since_ms} was told to begin at {since}, and {position} came at {arrived_ms}"
                     ));
                 }
             }

@@ -14,11 +14,11 @@ pub(super) struct SequenceNumbers {
 }
 
 impl Invariant for SequenceNumbers {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "the sequence numbers of a key rise"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Stream(StreamEvent::PutAcknowledged {
             number,
             key,

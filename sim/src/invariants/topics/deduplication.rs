@@ -15,7 +15,7 @@ pub(super) struct Deduplication {
 }
 
 /// Records a message's value. Fails if a different value was recorded before.
-fn has(all: &mut BTreeMap<u64, u64>, number: u64, value: u64) -> Verdict {
+fn check_consistent(all: &mut BTreeMap<u64, u64>, number: u64, value: u64) -> Verdict {
     let known = *all.entry(number).or_insert(value);
     if known == value {
         return Ok(());
@@ -24,11 +24,11 @@ fn has(all: &mut BTreeMap<u64, u64>, number: u64, value: u64) -> Verdict {
 }
 
 impl Invariant for Deduplication {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a message has one place in its topic"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Topic(TopicEvent::PublishAcknowledged {
                 number,
@@ -36,12 +36,12 @@ impl Invariant for Deduplication {
                 position,
                 ..
             }) => {
-                has(&mut self.ids, *number, *id)?;
-                has(&mut self.positions, *number, *position)
+                check_consistent(&mut self.ids, *number, *id)?;
+                check_consistent(&mut self.positions, *number, *position)
             }
             Event::Topic(TopicEvent::Arrived { arrivals, .. }) => {
                 arrivals.iter().try_for_each(|arrival| {
-                    has(&mut self.positions, arrival.number, arrival.published_at)
+                    check_consistent(&mut self.positions, arrival.number, arrival.published_at)
                 })
             }
             _ => Ok(()),

@@ -14,15 +14,15 @@ pub(super) struct Delivered {
 }
 
 impl Invariant for Delivered {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what was published arrives where it was addressed to"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Topic(event) = event else {
             return Ok(());
         };
-        self.addressed.see(event);
+        self.addressed.observe(event);
         if let TopicEvent::Arrived { queue, arrivals } = event {
             let arrivals = arrivals.iter().map(|arrival| {
                 let address = Address {
@@ -37,9 +37,9 @@ impl Invariant for Delivered {
         Ok(())
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         let mut lost = Vec::new();
-        for (number, to) in self.addressed.of_acknowledged() {
+        for (number, to) in self.addressed.acknowledged_addresses() {
             let to = to.ok_or_else(|| {
                 format!("message {number} was acknowledged under an id that it never had")
             })?;

@@ -10,15 +10,15 @@ use crate::invariants::{Invariant, Verdict};
 use crate::topic_event::{Arrival, TopicEvent};
 
 /// A map whose values must increase with its keys.
-type Rising = BTreeMap<u64, u64>;
+type Increasing = BTreeMap<u64, u64>;
 
 #[derive(Default)]
 pub(super) struct GroupOrder {
     /// For each group, the topic positions by message number. Numbers increase in publish order, and each group has one
     /// publisher.
-    published: BTreeMap<u64, Rising>,
+    published: BTreeMap<u64, Increasing>,
     /// For each queue and group, its partition and the topic positions by queue position.
-    arrived: BTreeMap<(&'static str, u64), (PartitionId, Rising)>,
+    arrived: BTreeMap<(&'static str, u64), (PartitionId, Increasing)>,
 }
 
 impl GroupOrder {
@@ -27,19 +27,19 @@ impl GroupOrder {
         let (one, arrived) = self
             .arrived
             .entry((queue, group))
-            .or_insert((partition, Rising::new()));
+            .or_insert((partition, Increasing::new()));
         if *one != partition {
             return Err(format!(
                 "group {group} of {queue} is in {one}, and {arrival:?}"
             ));
         }
-        rises(arrived, position, arrival.published_at)
+        check_increasing(arrived, position, arrival.published_at)
             .map_err(|what| format!("group {group} of {queue}, by position in the queue: {what}"))
     }
 }
 
 /// Inserts `value` at `key`. Fails unless the values still increase with their keys.
-fn rises(all: &mut Rising, key: u64, value: u64) -> Verdict {
+fn check_increasing(all: &mut Increasing, key: u64, value: u64) -> Verdict {
     all.insert(key, value);
     let before = all.range(..key).next_back();
     let after = all.range(key + 1..).next();
@@ -53,11 +53,11 @@ fn rises(all: &mut Rising, key: u64, value: u64) -> Verdict {
 }
 
 impl Invariant for GroupOrder {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "a group of a FIFO topic keeps its order"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Topic(TopicEvent::PublishAcknowledged {
                 number,
@@ -66,7 +66,7 @@ impl Invariant for GroupOrder {
                 ..
             }) => {
                 let published = self.published.entry(*group).or_default();
-                rises(published, *number, *position)
+                check_increasing(published, *number, *position)
                     .map_err(|what| format!("group {group}, by number: {what}"))
             }
             Event::Topic(TopicEvent::Arrived { queue, arrivals }) => {

@@ -17,12 +17,12 @@ struct State {
     /// `None` if the subscription is deleted.
     filter: Option<Filter>,
     started: Moment,
-    answered: Option<Moment>,
+    acknowledged: Option<Moment>,
 }
 
 /// The successive states of one subscription.
 #[derive(Debug)]
-pub(super) struct Life {
+pub(super) struct SubscriptionHistory {
     queue: &'static str,
     /// The first state is the one in which it was created.
     states: Vec<State>,
@@ -49,7 +49,7 @@ pub(super) enum Due {
 #[derive(Default)]
 pub(super) struct History {
     now: Moment,
-    lives: BTreeMap<u64, Life>,
+    subscriptions: BTreeMap<u64, SubscriptionHistory>,
     published: BTreeMap<u64, Published>,
     /// The subscribe requests without a response, by queue. Each may still create a subscription.
     open: BTreeMap<&'static str, Vec<Moment>>,
@@ -58,7 +58,7 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn see(&mut self, event: &TopicEvent) {
+    pub(super) fn observe(&mut self, event: &TopicEvent) {
         self.now += 1;
         let now = self.now;
         match event {
@@ -74,14 +74,16 @@ impl History {
                 // Any of the unacknowledged requests may have created the subscription.
                 let started = open.first().copied().unwrap_or(now);
                 open.pop();
-                self.lives.entry(*subscription).or_insert_with(|| Life {
-                    queue,
-                    states: vec![State {
-                        filter: Some(*filter),
-                        started,
-                        answered: Some(now),
-                    }],
-                });
+                self.subscriptions
+                    .entry(*subscription)
+                    .or_insert_with(|| SubscriptionHistory {
+                        queue,
+                        states: vec![State {
+                            filter: Some(*filter),
+                            started,
+                            acknowledged: Some(now),
+                        }],
+                    });
             }
             TopicEvent::SetFilterStarted {
                 subscription,
@@ -91,9 +93,9 @@ impl History {
                 self.start_transition(*subscription, None)
             }
             TopicEvent::FilterSet { subscription } | TopicEvent::Unsubscribed { subscription } => {
-                let life = self.lives.get_mut(subscription);
-                if let Some(state) = life.and_then(|life| life.states.last_mut()) {
-                    state.answered = Some(now);
+                let history = self.subscriptions.get_mut(subscription);
+                if let Some(state) = history.and_then(|history| history.states.last_mut()) {
+                    state.acknowledged = Some(now);
                 }
             }
             TopicEvent::PublishStarted { number, topic } => {
@@ -119,43 +121,50 @@ impl History {
 
     fn start_transition(&mut self, subscription: u64, filter: Option<Filter>) {
         let started = self.now;
-        if let Some(life) = self.lives.get_mut(&subscription) {
-            life.states.push(State {
+        if let Some(history) = self.subscriptions.get_mut(&subscription) {
+            history.states.push(State {
                 filter,
                 started,
-                answered: None,
+                acknowledged: None,
             });
         }
     }
 
     /// Whether a message must be delivered to a subscription, and that subscription's history.
-    pub(super) fn due(&self, number: u64, subscription: u64) -> (Due, Option<&Life>) {
-        let life = self.lives.get(&subscription);
+    pub(super) fn due(
+        &self,
+        number: u64,
+        subscription: u64,
+    ) -> (Due, Option<&SubscriptionHistory>) {
+        let history = self.subscriptions.get(&subscription);
         let Some(published) = self.published.get(&number) else {
-            return (Due::MustNot, life);
+            return (Due::MustNot, history);
         };
-        let due = match life {
-            Some(life) => life.due(number, *published),
+        let due = match history {
+            Some(history) => history.due(number, *published),
             // An unacknowledged subscribe may have created a subscription that no client has seen yet.
             None if self.open.values().any(|open| !open.is_empty()) => Due::Either,
             None => Due::MustNot,
         };
-        (due, life)
+        (due, history)
     }
 
     /// Every pair of an acknowledged message and a subscription that must receive it.
-    pub(super) fn promised(&self) -> impl Iterator<Item = (u64, u64, &Life)> {
+    pub(super) fn required_deliveries(
+        &self,
+    ) -> impl Iterator<Item = (u64, u64, &SubscriptionHistory)> {
         let acknowledged = self.published.iter();
         let acknowledged = acknowledged.filter(|(_, of)| of.acknowledged.is_some());
         acknowledged.flat_map(|(number, published)| {
-            let lives = self.lives.iter();
-            let due = lives.filter(|(_, life)| life.due(*number, *published) == Due::Must);
-            due.map(|(subscription, life)| (*number, *subscription, life))
+            let subscriptions = self.subscriptions.iter();
+            let due =
+                subscriptions.filter(|(_, history)| history.due(*number, *published) == Due::Must);
+            due.map(|(subscription, history)| (*number, *subscription, history))
         })
     }
 }
 
-impl Life {
+impl SubscriptionHistory {
     fn due(&self, number: u64, published: Published) -> Due {
         if topic_of(self.queue) != Some(published.topic) {
             return Due::MustNot;
@@ -165,18 +174,14 @@ impl Life {
             published.acknowledged.unwrap_or(Moment::MAX),
         );
         let ends = |state: Option<&State>| {
-            let next = state.map(|state| state.answered.unwrap_or(Moment::MAX));
+            let next = state.map(|state| state.acknowledged.unwrap_or(Moment::MAX));
             next.unwrap_or(Moment::MAX)
         };
         let may_be_absent = ends(self.states.first()) >= from;
         let mut met = vec![false; usize::from(may_be_absent)];
         for (index, state) in self.states.iter().enumerate() {
             if state.started <= to && ends(self.states.get(index + 1)) >= from {
-                met.push(
-                    state
-                        .filter
-                        .is_some_and(|filter| filter.lets_through(number)),
-                );
+                met.push(state.filter.is_some_and(|filter| filter.matches(number)));
             }
         }
         match (met.contains(&true), met.contains(&false)) {

@@ -44,7 +44,7 @@ struct Addressed {
 }
 
 impl Addressed {
-    fn see(&mut self, event: &TopicEvent) {
+    fn observe(&mut self, event: &TopicEvent) {
         match event {
             TopicEvent::Addressed { number, id, to } => {
                 let tries = self.to.entry(*number).or_default();
@@ -58,7 +58,7 @@ impl Addressed {
     }
 
     /// The recipients of each acknowledged message.
-    fn of_acknowledged(&self) -> impl Iterator<Item = (u64, Option<&BTreeSet<Address>>)> {
+    fn acknowledged_addresses(&self) -> impl Iterator<Item = (u64, Option<&BTreeSet<Address>>)> {
         let acknowledged = self.acknowledged.iter();
         acknowledged.map(|(number, id)| {
             let tries = self.to.get(number);

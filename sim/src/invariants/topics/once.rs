@@ -16,11 +16,11 @@ pub(super) struct Once {
 }
 
 impl Invariant for Once {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what was published is in a queue once"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Topic(TopicEvent::Arrived { queue, arrivals }) = event else {
             return Ok(());
         };

@@ -36,15 +36,15 @@ impl Phantoms {
 }
 
 impl Invariant for Phantoms {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "what arrives was published, and addressed to the queue"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         let Event::Topic(event) = event else {
             return Ok(());
         };
-        self.addressed.see(event);
+        self.addressed.observe(event);
         match event {
             TopicEvent::Arrived { queue, arrivals } => arrivals
                 .iter()
@@ -53,11 +53,11 @@ impl Invariant for Phantoms {
         }
     }
 
-    fn end(&mut self) -> Verdict {
-        for (number, to) in self.addressed.of_acknowledged() {
+    fn check_final_state(&mut self) -> Verdict {
+        for (number, to) in self.addressed.acknowledged_addresses() {
             let mut arrived = self.arrived.iter().filter(|(of, _)| *of == number);
-            let stranger = arrived.find(|(_, address)| to.is_none_or(|to| !to.contains(address)));
-            if let Some((_, address)) = stranger {
+            let unexpected = arrived.find(|(_, address)| to.is_none_or(|to| !to.contains(address)));
+            if let Some((_, address)) = unexpected {
                 return Err(format!(
                     "message {number} came to {address:?}, and was acknowledged as addressed to {to:?}"
                 ));

@@ -11,28 +11,28 @@ pub(super) struct Subscribed {
 }
 
 impl Invariant for Subscribed {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "who has subscribed is served"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         if let Event::Topic(event) = event {
-            self.history.see(event);
+            self.history.observe(event);
         }
         Ok(())
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         let arrived = &self.history.arrived;
         let mut missing = self
             .history
-            .promised()
+            .required_deliveries()
             .filter(|(number, subscription, _)| !arrived.contains(&(*number, *subscription)));
         missing
             .next()
-            .map_or(Ok(()), |(number, subscription, life)| {
+            .map_or(Ok(()), |(number, subscription, history)| {
                 Err(format!(
-                    "message {number} never came to subscription {subscription}, {life:?}"
+                    "message {number} never came to subscription {subscription}, {history:?}"
                 ))
             })
     }

@@ -11,23 +11,23 @@ pub(super) struct Unsubscribed {
 }
 
 impl Invariant for Unsubscribed {
-    fn promise(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         "nothing comes for who has not subscribed"
     }
 
-    fn see(&mut self, event: &Event) -> Verdict {
+    fn observe(&mut self, event: &Event) -> Verdict {
         if let Event::Topic(event) = event {
-            self.history.see(event);
+            self.history.observe(event);
         }
         Ok(())
     }
 
-    fn end(&mut self) -> Verdict {
+    fn check_final_state(&mut self) -> Verdict {
         // Checked only at the end, because a delivery can precede the responses that justify it.
         for (number, subscription) in &self.history.arrived {
-            if let (Due::MustNot, life) = self.history.due(*number, *subscription) {
+            if let (Due::MustNot, history) = self.history.due(*number, *subscription) {
                 return Err(format!(
-                    "message {number} came for subscription {subscription}, {life:?}"
+                    "message {number} came for subscription {subscription}, {history:?}"
                 ));
             }
         }

@@ -6,7 +6,7 @@ use levada_broker::{Broker, RouteError, Table};
 use levada_engine::proto::{ItemRead, ItemWrite, QueryTable, ReadItems, WriteItems, WriteStatus};
 use levada_types::{AccountId, Region};
 
-use super::item::{self, Form};
+use super::item::{self, WriteStyle};
 use super::{INDEX, NAME};
 use crate::event::Event;
 use crate::lease_event::{Call, LeaseEvent, Response, Write};
@@ -33,7 +33,7 @@ pub(super) async fn call(
     shared: &Shared,
     machine: MachineId,
     request: Call,
-    form: Form,
+    form: WriteStyle,
 ) -> Option<Response> {
     let call = shared.take_number();
     shared.record(Event::Lease(LeaseEvent::Started { call, request }));
@@ -42,17 +42,17 @@ pub(super) async fn call(
         match request {
             Call::Write(number, write) => put(&broker, table, number, write, form).await,
             Call::Read(number) => get(&broker, table, number).await,
-            Call::Scan => query(&broker, table, item::everything()).await,
-            Call::OfOwner(owner) if !table.row.indexes.is_empty() => {
+            Call::Scan => query(&broker, table, item::full_scan()).await,
+            Call::QueryByOwner(owner) if !table.row.indexes.is_empty() => {
                 let query_of = QueryTable {
                     index: INDEX.to_owned(),
                     hash: item::owner_of(owner).encode(),
-                    ..item::everything()
+                    ..item::full_scan()
                 };
                 query(&broker, table, query_of).await
             }
             // This node does not know the index yet.
-            Call::OfOwner(_) => Err(Failed::Unknown),
+            Call::QueryByOwner(_) => Err(Failed::Unknown),
         }
     });
     match pending.await {
@@ -85,7 +85,7 @@ async fn put(
     table: Arc<Table>,
     number: u64,
     write: Write,
-    form: Form,
+    form: WriteStyle,
 ) -> Result<Response, Failed> {
     let one = ItemWrite {
         table: table.row.table,
@@ -98,11 +98,13 @@ async fn put(
     };
     let done = broker.write_items(&[table], writes).await?;
     let result = done.results.into_iter().next().ok_or(Failed::Unknown)?;
-    let shown = item::read(&result.item);
-    match (result.status(), shown) {
-        (WriteStatus::Done, shown) if form.wants_before => Ok(Response::DoneOn(shown)),
-        (WriteStatus::Done, Some(shown)) => Ok(Response::DoneTo(shown)),
-        (WriteStatus::ConditionFailed, shown) => Ok(Response::ConditionFailed(shown)),
+    let observed = item::read(&result.item);
+    match (result.status(), observed) {
+        (WriteStatus::Done, observed) if form.returns_old_item => {
+            Ok(Response::WrittenOver(observed))
+        }
+        (WriteStatus::Done, Some(observed)) => Ok(Response::Written(observed)),
+        (WriteStatus::ConditionFailed, observed) => Ok(Response::ConditionFailed(observed)),
         _ => Err(Failed::Unknown),
     }
 }

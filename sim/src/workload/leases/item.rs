@@ -18,7 +18,7 @@ const COUNTER: &str = "leaseCounter";
 const CHECKPOINT: &str = "checkpoint";
 
 /// The value of a field that cannot be decoded. No write requests it.
-const STRANGE: u64 = u64::MAX;
+const INVALID: u64 = u64::MAX;
 
 pub(super) fn owner_of(owner: u64) -> AttributeValue {
     AttributeValue::S(format!("worker-{owner}"))
@@ -52,10 +52,10 @@ pub(super) fn read(bytes: &[u8]) -> Option<Lease> {
         _ => None,
     };
     Some(Lease {
-        number: text(KEY, "shard-").unwrap_or(STRANGE),
-        owner: text(OWNER, "worker-").unwrap_or(STRANGE),
-        counter: number(COUNTER).unwrap_or(STRANGE),
-        checkpoint: number(CHECKPOINT).unwrap_or(STRANGE),
+        number: text(KEY, "shard-").unwrap_or(INVALID),
+        owner: text(OWNER, "worker-").unwrap_or(INVALID),
+        counter: number(COUNTER).unwrap_or(INVALID),
+        checkpoint: number(CHECKPOINT).unwrap_or(INVALID),
     })
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn held_by(partition: &Partition) -> Option<(Vec<Lease>, Vec<Lease>)>
         let query = QueryTable {
             table: table.0,
             index: index.to_owned(),
-            ..everything()
+            ..full_scan()
         };
         read_all(&partition.query_table(&query).items)
     };
@@ -81,7 +81,7 @@ pub(crate) fn held_by(partition: &Partition) -> Option<(Vec<Lease>, Vec<Lease>)>
 }
 
 /// A scan without limits.
-pub(super) fn everything() -> QueryTable {
+pub(super) fn full_scan() -> QueryTable {
     QueryTable {
         rows_max: u64::MAX,
         bytes_max: u64::MAX,
@@ -91,18 +91,18 @@ pub(super) fn everything() -> QueryTable {
 
 /// Equivalent ways to express a write.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Form {
+pub(super) struct WriteStyle {
     /// Increments the counter instead of setting it.
-    pub(super) adds: bool,
+    pub(super) increments: bool,
     /// Returns the previous item instead of the resulting one.
-    pub(super) wants_before: bool,
+    pub(super) returns_old_item: bool,
 }
 
 /// Encodes a write. The caller sets the table.
-pub(super) fn write_of(number: u64, write: Write, form: Form) -> ItemWrite {
+pub(super) fn write_of(number: u64, write: Write, form: WriteStyle) -> ItemWrite {
     let (condition, action) = match write {
         Write::Create { owner } => {
-            let lease = write.done_on(number, None);
+            let lease = write.apply(number, None);
             let item: Item = [
                 (KEY.to_owned(), key_of(number)),
                 (OWNER.to_owned(), owner_of(owner)),
@@ -118,19 +118,19 @@ pub(super) fn write_of(number: u64, write: Write, form: Form) -> ItemWrite {
             counter,
             owner,
         } => {
-            let set = vec![set(OWNER, owner_of(owner)), next(counter, form.adds)];
+            let set = vec![set(OWNER, owner_of(owner)), next(counter, form.increments)];
             (held(from, counter), updated(set))
         }
         Write::Renew { owner, counter } => (
             held(owner, counter),
-            updated(vec![next(counter, form.adds)]),
+            updated(vec![next(counter, form.increments)]),
         ),
         Write::Checkpoint { owner, position } => {
             let set = vec![set(CHECKPOINT, number_of(position))];
             (vec![equals(OWNER, owner_of(owner))], updated(set))
         }
     };
-    let returned = if form.wants_before {
+    let returned = if form.returns_old_item {
         Returned::AllOld
     } else {
         Returned::AllNew
@@ -184,8 +184,8 @@ fn set(name: &str, value: AttributeValue) -> SetAction {
     set_by(name, vec![set_step::Kind::Value(value.encode())])
 }
 
-fn next(counter: u64, adds: bool) -> SetAction {
-    if !adds {
+fn next(counter: u64, increments: bool) -> SetAction {
+    if !increments {
         return set(COUNTER, number_of(counter + 1));
     }
     let steps = vec![

@@ -30,7 +30,7 @@ const NAME: &str = "reader-leases";
 const INDEX: &str = "LeaseOwnerToLeaseKeyIndex";
 const WORKERS: u64 = 3;
 /// The delay before a failed call is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The index is added within this time, in milliseconds.
 const INDEX_MS_MAX: u64 = 10_000;
 /// How often to check whether the faults have ended, in milliseconds.
@@ -50,11 +50,11 @@ impl Progress {
         self.swept.load(Ordering::Relaxed)
     }
 
-    fn worker_ends(&self) {
+    fn mark_worker_finished(&self) {
         self.workers_ended.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn nobody_works(&self) -> bool {
+    fn workers_finished(&self) -> bool {
         self.workers_ended.load(Ordering::Relaxed) == WORKERS
             && self.indexed.load(Ordering::Relaxed)
     }
@@ -78,10 +78,10 @@ pub(super) async fn run(shared: Arc<Shared>) {
     })
     .await;
     for n in 0..WORKERS {
-        let random = Random::of(shared.seed, &format!("worker {n} of {NAME}"));
+        let random = Random::new(shared.seed, &format!("worker {n} of {NAME}"));
         tokio::spawn(worker::run(shared.clone(), random));
     }
-    let random = Random::of(shared.seed, INDEX);
+    let random = Random::new(shared.seed, INDEX);
     tokio::spawn(add_index(shared.clone(), random));
     tokio::spawn(sweeper::run(shared));
 }
@@ -98,7 +98,7 @@ async fn until_done<F>(
     while shared.access.call(machine, operation.clone()).await != Some(true) {
         event!(shared.trace, "{not_yet} yet at machine {machine}");
         machine = (machine + 1) % shared.access.machines();
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -116,7 +116,7 @@ fn key_of(attribute: &str) -> KeySchema {
 async fn add_index(shared: Arc<Shared>, mut random: Random) {
     let pause_ms = random.within(0..=INDEX_MS_MAX);
     for _ in 0..pause_ms / POLL_INTERVAL_MS {
-        if !shared.drains() {
+        if !shared.is_draining() {
             tokio::time::sleep(Duration::from_millis(POLL_INTERVAL_MS)).await;
         }
     }

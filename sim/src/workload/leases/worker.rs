@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::call;
-use super::item::Form;
+use super::item::WriteStyle;
 use crate::lease_event::{Call, LEASES, Lease, Response, Write};
 use crate::net::MachineId;
 use crate::random::Random;
 use crate::workload::Shared;
 
 /// The maximum delay between calls, in milliseconds.
-const PAUSE_MS_MAX: u64 = 240;
+const DELAY_MS_MAX: u64 = 240;
 /// The shares of steps that read a lease, scan the table, query the index, and take or create a lease, per thousand.
 /// The remaining steps update a lease that the worker holds.
 const READ_PER_MILLE: u64 = 120;
@@ -30,12 +30,12 @@ pub(super) async fn run(shared: Arc<Shared>, random: Random) {
         seen: BTreeMap::new(),
         held: BTreeMap::new(),
     };
-    while !worker.shared.drains() {
-        let pause = worker.random.within(1..=PAUSE_MS_MAX);
+    while !worker.shared.is_draining() {
+        let pause = worker.random.within(1..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         worker.step().await;
     }
-    worker.shared.leases.worker_ends();
+    worker.shared.leases.mark_worker_finished();
 }
 
 struct Worker {
@@ -53,9 +53,9 @@ impl Worker {
         let number = self.random.within(0..=LEASES - 1);
         let draw = self.random.within(0..=999);
         let request = self.choose(number, draw);
-        let form = Form {
-            adds: self.random.per_mille(500),
-            wants_before: self.random.per_mille(500),
+        let form = WriteStyle {
+            increments: self.random.per_mille(500),
+            returns_old_item: self.random.per_mille(500),
         };
         // No request can reach a machine that is down, so skip the call and retain the leases.
         if !self.shared.access.is_open(machine) {
@@ -79,7 +79,7 @@ impl Worker {
         });
         match (choice, seen) {
             (Some(1), _) => Call::Scan,
-            (Some(2), Some(Some(lease))) => Call::OfOwner(lease.owner),
+            (Some(2), Some(Some(lease))) => Call::QueryByOwner(lease.owner),
             (Some(3), Some(lease)) => Call::Write(number, self.take(lease)),
             (None, _) if !self.held.is_empty() => self.hold(),
             (None, Some(None)) => Call::Write(number, self.take(None)),
@@ -117,7 +117,7 @@ impl Worker {
         Call::Write(number, Write::Checkpoint { owner, position })
     }
 
-    async fn submit(&mut self, machine: MachineId, request: Call, form: Form) {
+    async fn submit(&mut self, machine: MachineId, request: Call, form: WriteStyle) {
         let Some(response) = call(&self.shared, machine, request, form).await else {
             if let Call::Write(number, _) = request {
                 self.seen.remove(&number);
@@ -136,7 +136,7 @@ impl Worker {
                 _ => {}
             }
         }
-        for (number, lease) in request.shown(&response) {
+        for (number, lease) in request.observed_states(&response) {
             // A worker whose lease was stolen finds out only at its next write.
             let mine = self.held.get(&number);
             if mine.is_none() || lease.is_some_and(|lease| Some(&lease.owner) == mine) {

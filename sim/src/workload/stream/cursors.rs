@@ -16,7 +16,7 @@ struct Cursor {
 
 impl Cursors {
     /// The next position to read in a shard. 0 means its start.
-    pub(super) fn of(&self, shard: u32) -> u64 {
+    pub(super) fn next_position(&self, shard: u32) -> u64 {
         self.next.get(&shard).map_or(0, |cursor| cursor.next)
     }
 

@@ -34,7 +34,7 @@ const READERS: u64 = 2;
 /// The number of partition keys per producer.
 const KEYS: u64 = 4;
 /// The delay before a failed call is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The progress of the stream workload.
 #[derive(Default)]
@@ -51,11 +51,11 @@ impl Progress {
         self.swept.load(Ordering::Relaxed)
     }
 
-    fn producer_ends(&self) {
+    fn mark_producer_finished(&self) {
         self.producers_ended.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn nobody_puts(&self) -> bool {
+    fn producers_finished(&self) -> bool {
         self.producers_ended.load(Ordering::Relaxed) == PRODUCERS
     }
 }
@@ -64,14 +64,14 @@ impl Progress {
 pub(super) async fn run(shared: Arc<Shared>) {
     create(&shared).await;
     for n in 0..PRODUCERS {
-        let random = Random::of(shared.seed, &format!("producer {n} of {NAME}"));
+        let random = Random::new(shared.seed, &format!("producer {n} of {NAME}"));
         tokio::spawn(producer::run(shared.clone(), random, n));
     }
     for n in 0..READERS {
-        let random = Random::of(shared.seed, &format!("reader {n} of {NAME}"));
+        let random = Random::new(shared.seed, &format!("reader {n} of {NAME}"));
         tokio::spawn(reader::run(shared.clone(), random, n));
     }
-    let random = Random::of(shared.seed, "resharder");
+    let random = Random::new(shared.seed, "resharder");
     tokio::spawn(resharder::run(shared.clone(), random));
     tokio::spawn(sweeper::run(shared));
 }
@@ -97,7 +97,7 @@ async fn create(shared: &Shared) {
         }
         event!(shared.trace, "no stream yet at machine {machine}");
         machine = (machine + 1) % shared.access.machines();
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -169,6 +169,6 @@ pub(crate) async fn delete(shared: Arc<Shared>) {
         if deleted.await.flatten().is_some() {
             return;
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }

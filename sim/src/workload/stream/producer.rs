@@ -18,30 +18,30 @@ use crate::workload::Shared;
 /// The maximum number of records per call.
 const RECORDS_MAX: u64 = 4;
 /// The maximum delay between calls, in milliseconds.
-const PAUSE_MS_MAX: u64 = 500;
+const DELAY_MS_MAX: u64 = 500;
 /// The share of large records, per thousand. They make shards spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
 const ATTEMPTS_MAX: u32 = 8;
 /// The share of acknowledged calls that are repeated anyway, per thousand.
-const AGAIN_PER_MILLE: u64 = 50;
+const DUPLICATE_PER_MILLE: u64 = 50;
 
 /// A record's summary for the invariants, and the record itself.
-type Known = (Sent, StreamRecord);
+type TrackedRecord = (Sent, StreamRecord);
 
 /// Runs until the send phase ends.
-pub(super) async fn run(shared: Arc<Shared>, mut random: Random, me: u64) {
+pub(super) async fn run(shared: Arc<Shared>, mut random: Random, client_id: u64) {
     let is_tiered = shared.stream.is_tiered.load(Ordering::Relaxed);
     let large_bytes = if is_tiered {
         BLOCK_BYTES / 2
     } else {
         LARGE_BYTES
     };
-    while shared.sends() {
+    while shared.is_sending() {
         let count = random.within(1..=RECORDS_MAX);
-        let records: Vec<Known> = (0..count)
+        let records: Vec<TrackedRecord> = (0..count)
             .map(|_| {
-                let key = me * KEYS + random.within(0..=KEYS - 1);
+                let key = client_id * KEYS + random.within(0..=KEYS - 1);
                 let size = random.per_mille(LARGE_PER_MILLE).then_some(large_bytes);
                 record(shared.take_number(), key, size)
             })
@@ -53,16 +53,16 @@ pub(super) async fn run(shared: Arc<Shared>, mut random: Random, me: u64) {
                 break;
             }
         }
-        if left.is_empty() && random.per_mille(AGAIN_PER_MILLE) {
+        if left.is_empty() && random.per_mille(DUPLICATE_PER_MILLE) {
             put(&shared, &mut random, records).await;
         }
-        let pause = random.within(1..=PAUSE_MS_MAX);
+        let pause = random.within(1..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
-    shared.stream.producer_ends();
+    shared.stream.mark_producer_finished();
 }
 
-fn record(number: u64, key: u64, size: Option<usize>) -> Known {
+fn record(number: u64, key: u64, size: Option<usize>) -> TrackedRecord {
     let mut data = number.to_be_bytes().to_vec();
     if let Some(size) = size {
         data.resize(size, number as u8);
@@ -82,7 +82,11 @@ fn record(number: u64, key: u64, size: Option<usize>) -> Known {
 }
 
 /// Puts the records once, and returns those that were not acknowledged.
-async fn put(shared: &Shared, random: &mut Random, records: Vec<Known>) -> Vec<Known> {
+async fn put(
+    shared: &Shared,
+    random: &mut Random,
+    records: Vec<TrackedRecord>,
+) -> Vec<TrackedRecord> {
     shared.record(Event::Stream(StreamEvent::PutStarted {
         records: records.iter().map(|(sent, _)| *sent).collect(),
     }));

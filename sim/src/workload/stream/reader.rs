@@ -19,33 +19,33 @@ use crate::trace;
 use crate::workload::Shared;
 
 /// The maximum delay between reads, in milliseconds.
-const PAUSE_MS_MAX: u64 = 300;
+const DELAY_MS_MAX: u64 = 300;
 const WAIT_MS_MAX: u64 = 400;
 const RECORDS_MAX: u64 = 20;
 const BYTES_MAX: u64 = 64 * 1024;
 /// The shares of steps that describe the stream, rewind a shard, seek in it, and wait for records, per thousand.
 const DESCRIBE_PER_MILLE: u64 = 100;
-const BACK_PER_MILLE: u64 = 30;
+const REWIND_PER_MILLE: u64 = 30;
 /// The maximum number of records to rewind. More would prevent the reader from catching up.
-const BACK_MAX: u64 = 30;
+const REWIND_RECORDS_MAX: u64 = 30;
 const SEARCH_PER_MILLE: u64 = 60;
 const WAIT_PER_MILLE: u64 = 300;
 /// A seek uses a timestamp up to this far before or after that of a known record.
 const SEARCH_MS: u64 = 1_500;
 
 /// Runs until all faults have ended. The sweeper then reads everything.
-pub(super) async fn run(shared: Arc<Shared>, random: Random, me: u64) {
+pub(super) async fn run(shared: Arc<Shared>, random: Random, client_id: u64) {
     let mut follower = Follower {
         shared,
         random,
-        me,
+        client_id,
         cursors: Cursors::default(),
         versions: BTreeMap::new(),
         arrived_ms: BTreeMap::new(),
     };
     let mut stream = None;
-    while !follower.shared.drains() {
-        let pause = follower.random.within(1..=PAUSE_MS_MAX);
+    while !follower.shared.is_draining() {
+        let pause = follower.random.within(1..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         stream = follower.step(stream).await;
     }
@@ -54,7 +54,7 @@ pub(super) async fn run(shared: Arc<Shared>, random: Random, me: u64) {
 struct Follower {
     shared: Arc<Shared>,
     random: Random,
-    me: u64,
+    client_id: u64,
     cursors: Cursors,
     /// The stream version that each machine last reported.
     versions: BTreeMap<MachineId, u64>,
@@ -69,18 +69,18 @@ impl Follower {
         let Some(stream) = stream.filter(|_| !self.random.per_mille(DESCRIBE_PER_MILLE)) else {
             return self.describe(machine).await;
         };
-        let goes_back = self.random.per_mille(BACK_PER_MILLE);
+        let rewinds = self.random.per_mille(REWIND_PER_MILLE);
         let shards: Vec<&ShardRow> = stream
             .shards()
-            .filter(|shard| goes_back || !self.cursors.has_ended(shard.number))
+            .filter(|shard| rewinds || !self.cursors.has_ended(shard.number))
             .collect();
         if shards.is_empty() {
             return None;
         }
         let shard = shards[self.random.index(shards.len())].clone();
-        if goes_back {
-            let cursor = self.cursors.of(shard.number);
-            let back = self.random.within(0..=BACK_MAX);
+        if rewinds {
+            let cursor = self.cursors.next_position(shard.number);
+            let back = self.random.within(0..=REWIND_RECORDS_MAX);
             self.cursors
                 .put(shard.number, cursor.saturating_sub(back), false);
         }
@@ -106,7 +106,7 @@ impl Follower {
     }
 
     async fn read(&mut self, machine: MachineId, shard: ShardRow) {
-        let (number, from) = (shard.number, self.cursors.of(shard.number));
+        let (number, from) = (shard.number, self.cursors.next_position(shard.number));
         let records_max = self.random.within(1..=RECORDS_MAX) as usize;
         let bytes_max = self.random.within(1..=BYTES_MAX) as usize;
         let waits = self.random.per_mille(WAIT_PER_MILLE);
@@ -138,7 +138,7 @@ impl Follower {
 
     fn record(&self, machine: MachineId, shard: u32, from: u64, read: &levada_broker::ShardRead) {
         self.shared.record(Event::Stream(StreamEvent::Read {
-            reader: Reader::Follower(self.me),
+            reader: Reader::Follower(self.client_id),
             machine,
             shard,
             from,
@@ -173,7 +173,7 @@ impl Follower {
             since: ends.since,
         }));
         // Only seek backward, so that the reader does not skip records itself.
-        if ends.since <= self.cursors.of(number) {
+        if ends.since <= self.cursors.next_position(number) {
             self.cursors.put(number, ends.since, false);
         }
     }

@@ -12,8 +12,8 @@ use crate::trace::event;
 use crate::workload::Shared;
 
 /// The delay between two changes, in milliseconds.
-const PAUSE_MS_MIN: u64 = 500;
-const PAUSE_MS_MAX: u64 = 6_000;
+const DELAY_MS_MIN: u64 = 500;
+const DELAY_MS_MAX: u64 = 6_000;
 /// The maximum number of open shards. More would only be idle.
 const OPEN_MAX: usize = 6;
 /// A shard's hash range is divided into this many steps, and split at one of them.
@@ -36,9 +36,9 @@ enum Step {
 /// Runs until the send phase ends.
 pub(super) async fn run(shared: Arc<Shared>, mut random: Random) {
     loop {
-        let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);
+        let pause = random.within(DELAY_MS_MIN..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        if !shared.sends() {
+        if !shared.is_sending() {
             return;
         }
         let machine = random.index(shared.access.machines());

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use levada_broker::Stream;
 use levada_engine::proto::{ShardRow, StreamStatus};
 
-use super::{AGAIN, described, find, seen};
+use super::{RETRY_DELAY, described, find, seen};
 use crate::event::Event;
 use crate::net::MachineId;
 use crate::stream_event::{Reader, StreamEvent};
@@ -21,8 +21,8 @@ const FAILURES_MAX: u32 = 50;
 
 /// Returns when it has read everything.
 pub(super) async fn run(shared: Arc<Shared>) {
-    while !(shared.drains() && shared.stream.nobody_puts()) {
-        tokio::time::sleep(AGAIN).await;
+    while !(shared.is_draining() && shared.stream.producers_finished()) {
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     let stream = settled(&shared).await;
     for machine in 0..shared.access.machines() {
@@ -49,7 +49,7 @@ async fn settled(shared: &Shared) -> Arc<Stream> {
             Some(stream) => event!(shared.trace, "the stream is {:?}", stream.row.status()),
             None => machine = (machine + 1) % shared.access.machines(),
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -84,13 +84,13 @@ async fn sweep_shard(shared: &Shared, machine: MachineId, shard: &ShardRow) -> O
                 return None;
             }
             failures += 1;
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             continue;
         };
         end = Some(ends.next);
         if read.records.is_empty() && read.next < ends.next {
             failures += 1;
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             continue;
         }
         shared.record(Event::Stream(StreamEvent::Read {

@@ -14,7 +14,7 @@ use crate::workload::Shared;
 /// The visibility timeout of a receive.
 const VISIBILITY_MS: u64 = 2_000;
 /// The maximum delay after an empty receive, in milliseconds.
-const PAUSE_MS_MAX: u64 = 150;
+const DELAY_MS_MAX: u64 = 150;
 /// The share of received batches that are abandoned during the faults, per thousand.
 const ABANDONED_PER_MILLE: u64 = 100;
 
@@ -27,7 +27,7 @@ pub(super) async fn run(
     loop {
         let (name, queue) = &queues[random.index(queues.len())];
         if !take(&shared, name, queue, &mut random).await {
-            let pause = random.within(1..=PAUSE_MS_MAX);
+            let pause = random.within(1..=DELAY_MS_MAX);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
     }
@@ -61,7 +61,7 @@ async fn take(
         queue: name,
         arrivals: received.messages.iter().map(arrival).collect(),
     }));
-    if !shared.drains() && random.per_mille(ABANDONED_PER_MILLE) {
+    if !shared.is_draining() && random.per_mille(ABANDONED_PER_MILLE) {
         return true;
     }
     let receipts: Vec<_> = received.messages.iter().map(|m| m.receipt).collect();

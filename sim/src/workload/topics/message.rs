@@ -10,7 +10,7 @@ const LARGE_BYTES: usize = 24 * 1024;
 const HEAD_BYTES: usize = 9;
 const TAIL_BYTES: usize = 16;
 /// The value of a field that cannot be decoded. No publisher sends it.
-const STRANGE: u64 = u64::MAX;
+const INVALID: u64 = u64::MAX;
 
 /// A message as its publisher created it.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +42,7 @@ pub(super) fn suffix(subscription: u64) -> Bytes {
 pub(super) fn arrival(message: &ReceivedMessage) -> Arrival {
     let read = read(&message.record.payload);
     let (number, form, subscription, published_at) =
-        read.unwrap_or((STRANGE, u8::MAX, STRANGE, STRANGE));
+        read.unwrap_or((INVALID, u8::MAX, INVALID, INVALID));
     Arrival {
         number,
         form,

@@ -58,7 +58,7 @@ const PLANS: [Plan; 3] = [
 
 const CONSUMERS: u64 = 2;
 /// The delay before a failed call is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The subscription attribute that stores the filter.
 const FILTER: &str = "FilterPolicy";
 
@@ -76,7 +76,7 @@ impl Progress {
         self.ended.load(Ordering::Relaxed) == all
     }
 
-    fn one_ends(&self) {
+    fn mark_client_finished(&self) {
         self.ended.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -108,15 +108,15 @@ pub(super) async fn run(shared: Arc<Shared>) {
     }
     let queues = Arc::new(queues);
     for plan in PLANS {
-        let random = Random::of(shared.seed, &format!("subscriber of {}", plan.name));
+        let random = Random::new(shared.seed, &format!("subscriber of {}", plan.name));
         tokio::spawn(subscriber::run(shared.clone(), plan, random));
         for n in 0..plan.publishers {
-            let random = Random::of(shared.seed, &format!("publisher {n} of {}", plan.name));
+            let random = Random::new(shared.seed, &format!("publisher {n} of {}", plan.name));
             tokio::spawn(publisher::run(shared.clone(), plan, random, n));
         }
     }
     for n in 0..CONSUMERS {
-        let random = Random::of(shared.seed, &format!("consumer {n} of the topics' queues"));
+        let random = Random::new(shared.seed, &format!("consumer {n} of the topics' queues"));
         tokio::spawn(consumer::run(shared.clone(), queues.clone(), random));
     }
 }
@@ -146,7 +146,7 @@ async fn create(shared: &Shared, plan: Plan) {
             plan.name
         );
         machine = (machine + 1) % shared.access.machines();
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

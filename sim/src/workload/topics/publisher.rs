@@ -21,25 +21,25 @@ const MESSAGES_MAX: u64 = 3;
 /// The number of FIFO message groups per publisher.
 const GROUPS: u64 = 2;
 /// The maximum delay between calls, in milliseconds.
-const PAUSE_MS_MAX: u64 = 700;
+const DELAY_MS_MAX: u64 = 700;
 /// The share of large messages, per thousand. They make queues spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 50;
 /// The maximum number of attempts of a FIFO batch.
 const ATTEMPTS_MAX: u32 = 8;
 /// The share of acknowledged FIFO batches that are repeated anyway, per thousand.
-const AGAIN_PER_MILLE: u64 = 100;
+const DUPLICATE_PER_MILLE: u64 = 100;
 /// How often a node chooses the recipients again because the topic has changed. Matches the SNS API.
-const ADDRESSED_MAX: u32 = 16;
+const ADDRESSING_ATTEMPTS_MAX: u32 = 16;
 
 /// A message, and its ID in this attempt.
-type Tried = (Message, [u8; 16]);
+type Attempt = (Message, [u8; 16]);
 
 /// Runs until the send phase ends.
-pub(super) async fn run(shared: Arc<Shared>, plan: Plan, mut random: Random, me: u64) {
-    while shared.sends() {
+pub(super) async fn run(shared: Arc<Shared>, plan: Plan, mut random: Random, client_id: u64) {
+    while shared.is_sending() {
         let count = random.within(1..=MESSAGES_MAX);
         let mut message = || {
-            let group = me * GROUPS + random.within(0..=GROUPS - 1);
+            let group = client_id * GROUPS + random.within(0..=GROUPS - 1);
             Message {
                 number: shared.take_number(),
                 group: plan.fifo.then_some(group),
@@ -52,16 +52,16 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, mut random: Random, me:
         for _ in 0..attempts {
             if publish(&shared, plan, &mut random, &messages).await {
                 // Sometimes repeat the publish, as if the response had been lost.
-                if published_again || !random.per_mille(AGAIN_PER_MILLE) {
+                if published_again || !random.per_mille(DUPLICATE_PER_MILLE) {
                     break;
                 }
                 published_again = true;
             }
         }
-        let pause = random.within(1..=PAUSE_MS_MAX);
+        let pause = random.within(1..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
-    shared.topics.one_ends();
+    shared.topics.mark_client_finished();
 }
 
 /// Publishes a batch once. Returns whether it was acknowledged.
@@ -71,7 +71,7 @@ async fn publish(
     random: &mut Random,
     messages: &[Message],
 ) -> bool {
-    let mut tried: Vec<Tried> = Vec::new();
+    let mut tried: Vec<Attempt> = Vec::new();
     for message in messages {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&random.within(0..=u64::MAX).to_be_bytes());
@@ -111,10 +111,10 @@ async fn publish_at(
     broker: &Broker,
     shared: &Shared,
     plan: Plan,
-    messages: &[Tried],
+    messages: &[Attempt],
 ) -> Option<Vec<Published>> {
     let topic = find(broker, plan.name).await?;
-    for _ in 0..ADDRESSED_MAX {
+    for _ in 0..ADDRESSING_ATTEMPTS_MAX {
         let subscribers = broker.subscribers(topic.row.topic)?;
         let mut outgoing = Vec::with_capacity(messages.len());
         for (message, id) in messages {
@@ -173,7 +173,7 @@ async fn addressed(
         // Computed once per version of the row, as in the SNS API.
         let filter = subscription.derived(|row| row.attribute(FILTER).and_then(|f| f.parse().ok()));
         let filter = Filter((*filter?)?);
-        if !filter.lets_through(number) {
+        if !filter.matches(number) {
             continue;
         }
         let endpoint = &*subscription.row.endpoint;

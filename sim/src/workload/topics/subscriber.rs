@@ -9,16 +9,16 @@ use levada_broker::Broker;
 use levada_engine::proto::{CatalogError, SubscriptionRow};
 use levada_types::AccountId;
 
-use super::{AGAIN, FILTER, Plan, find};
+use super::{FILTER, Plan, RETRY_DELAY, find};
 use crate::event::Event;
 use crate::random::Random;
 use crate::topic_event::{Filter, TopicEvent};
 use crate::workload::Shared;
 
 /// The maximum delay between two changes, in milliseconds.
-const PAUSE_MS_MAX: u64 = 2_500;
+const DELAY_MS_MAX: u64 = 2_500;
 /// The share of changes that unsubscribe, per thousand. The others change the filter.
-const ENDS_PER_MILLE: u64 = 500;
+const UNSUBSCRIBE_PER_MILLE: u64 = 500;
 const PROTOCOL: &str = "sqs";
 
 /// Runs until the send phase ends.
@@ -32,12 +32,12 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, random: Random) {
     for queue in plan.queues {
         subscriber.subscribe(queue).await;
     }
-    while shared.sends() {
-        let pause = subscriber.random.within(1..=PAUSE_MS_MAX);
+    while shared.is_sending() {
+        let pause = subscriber.random.within(1..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         subscriber.change().await;
     }
-    shared.topics.one_ends();
+    shared.topics.mark_client_finished();
 }
 
 struct Subscriber {
@@ -53,7 +53,9 @@ impl Subscriber {
         let queue = self.plan.queues[self.random.index(self.plan.queues.len())];
         match self.subscribed.get(queue) {
             None => self.subscribe(queue).await,
-            Some(_) if self.random.per_mille(ENDS_PER_MILLE) => self.unsubscribe(queue).await,
+            Some(_) if self.random.per_mille(UNSUBSCRIBE_PER_MILLE) => {
+                self.unsubscribe(queue).await
+            }
             Some(subscription) => self.filter(*subscription).await,
         }
     }
@@ -83,7 +85,7 @@ impl Subscriber {
                 self.subscribed.insert(queue, subscription);
                 return;
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -102,7 +104,7 @@ impl Subscriber {
                 self.record(TopicEvent::FilterSet { subscription });
                 return;
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -121,7 +123,7 @@ impl Subscriber {
                 self.record(TopicEvent::Unsubscribed { subscription });
                 return;
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -167,6 +169,6 @@ async fn unsubscribe(broker: &Broker, plan: Plan, subscription: u64) -> bool {
     let Some(topic) = find(broker, plan.name).await else {
         return false;
     };
-    let gone = broker.unsubscribe(topic.row.topic, subscription, 0).await;
-    matches!(gone, Ok(Ok(()) | Err(CatalogError::NoSuchSubscription)))
+    let result = broker.unsubscribe(topic.row.topic, subscription, 0).await;
+    matches!(result, Ok(Ok(()) | Err(CatalogError::NoSuchSubscription)))
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use levada_engine::proto::{CatalogError, SetValues, ValueWrite, catalog};
-use levada_router::{CatalogLeaderLoop, Change, RouteError, method, unexpected};
+use levada_router::{CatalogLeaderLoop, Change, RouteError, method, unexpected_outcome};
 use levada_rpc::Class;
 use levada_types::boxed;
 
 use crate::broker::Broker;
 
 /// How long a write waits for members to apply the change. An unreachable member catches up later.
-const SPREAD_MAX: Duration = Duration::from_secs(2);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster's membership according to the local catalog.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,8 +33,8 @@ impl Broker {
 
     /// Waits until [`Self::catalog_generation`] differs from `generation`.
     #[boxed]
-    pub async fn catalog_changed(&self, than: u64) {
-        self.router.catalog_changed(than).await;
+    pub async fn catalog_changed(&self, generation: u64) {
+        self.router.catalog_changed(generation).await;
     }
 
     /// Drives a loop that does cluster-wide work only while this node leads the catalog.
@@ -126,7 +126,13 @@ impl Broker {
             let Some(peer) = self.router.members().peer(node) else {
                 return false;
             };
-            let call = peer.call(Class::Request, method::SPARE, 0, Bytes::new(), timeout);
+            let call = peer.call(
+                Class::Request,
+                method::CATCH_UP_CATALOG,
+                0,
+                Bytes::new(),
+                timeout,
+            );
             call.await.is_ok()
         });
         !join_all(confirmations).await.contains(&false)
@@ -155,11 +161,11 @@ impl Broker {
         let change = catalog::Kind::SetValues(SetValues { writes });
         match self.change_catalog(change).await? {
             Ok(levada_engine::proto::catalog_outcome::Kind::Done(_)) => {
-                self.router.spread_catalog(SPREAD_MAX).await;
+                self.router.propagate_catalog(PROPAGATION_TIMEOUT).await;
                 Ok(Ok(()))
             }
             Err(error @ (CatalogError::Changed | CatalogError::ValuesFull)) => Ok(Err(error)),
-            other => unexpected(other),
+            other => unexpected_outcome(other),
         }
     }
 }

@@ -5,12 +5,12 @@ use bytes::Bytes;
 use levada_router::RouteError;
 use levada_types::boxed;
 
-use super::table::{Before, InternalTable, InternalWrite, PutResult};
+use super::table::{InternalTable, InternalWrite, Precondition, PutResult};
 use crate::broker::Broker;
 
 const TABLE_NAME: &str = "checkpoints";
 /// Number of checkpoints that one command deletes.
-const PAGE: usize = 100;
+const PAGE_SIZE: usize = 100;
 
 impl Broker {
     /// Reads a reader's checkpoint in a shard.
@@ -36,7 +36,7 @@ impl Broker {
             kind: reader,
             name: shard,
             value: Some(value),
-            before: known.map_or(Before::Nothing, Before::Value),
+            precondition: known.map_or(Precondition::Absent, Precondition::Value),
         };
         match table.write(vec![change]).await? {
             PutResult::Done => Ok(true),
@@ -74,7 +74,7 @@ impl Broker {
             kind: reader,
             name,
             value: None,
-            before: Before::Anything,
+            precondition: Precondition::Any,
         });
         table.write(changes.collect()).await.map(drop)
     }
@@ -86,7 +86,7 @@ impl Broker {
             return Ok(());
         };
         loop {
-            let page = table.page(reader, None, PAGE).await?;
+            let page = table.page(reader, None, PAGE_SIZE).await?;
             if page.is_empty() {
                 return Ok(());
             }
@@ -94,7 +94,7 @@ impl Broker {
                 kind: reader,
                 name,
                 value: None,
-                before: Before::Anything,
+                precondition: Precondition::Any,
             });
             table.write(changes.collect()).await?;
         }

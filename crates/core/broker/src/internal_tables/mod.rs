@@ -5,4 +5,4 @@ mod checkpoints;
 mod shared_store;
 mod table;
 
-pub use table::{Before, InternalTable, InternalWrite, PutResult};
+pub use table::{InternalTable, InternalWrite, Precondition, PutResult};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use levada_router::RouteError;
 use levada_types::boxed;
 
-use super::table::{Before, InternalTable, InternalWrite, PutResult};
+use super::table::{InternalTable, InternalWrite, Precondition, PutResult};
 use crate::broker::Broker;
 
 const TABLE_NAME: &str = "shelf";
@@ -28,14 +28,14 @@ impl Broker {
         kind: &str,
         name: &str,
         value: Bytes,
-        before: &Before,
+        precondition: &Precondition,
     ) -> Result<PutResult, RouteError> {
         let table = InternalTable::open_or_create(self, TABLE_NAME).await?;
         let change = InternalWrite {
             kind,
             name,
             value: Some(value),
-            before: before.clone(),
+            precondition: precondition.clone(),
         };
         table.write(vec![change]).await
     }
@@ -50,7 +50,7 @@ impl Broker {
             kind,
             name,
             value: None,
-            before: Before::Anything,
+            precondition: Precondition::Any,
         };
         table.write(vec![change]).await.map(drop)
     }

@@ -29,11 +29,11 @@ const ATTEMPTS_MAX: usize = 4;
 
 /// The condition that the stored value must meet for a write to be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Before {
+pub enum Precondition {
     /// The write is unconditional.
-    Anything,
+    Any,
     /// No value is stored.
-    Nothing,
+    Absent,
     /// The stored value equals this one.
     Value(Bytes),
 }
@@ -59,7 +59,7 @@ pub struct InternalWrite<'a> {
     /// `None` deletes the value.
     pub value: Option<Bytes>,
     /// The condition on the stored value.
-    pub before: Before,
+    pub precondition: Precondition,
 }
 
 /// A replicated key-value table for a service's state.
@@ -258,7 +258,7 @@ fn encode_write(table: &Table, write: InternalWrite<'_>) -> ItemWrite {
         table: table.row.table,
         version: table.row.config_version,
         key: encode_item(&key),
-        condition: condition(&write.before),
+        condition: condition(&write.precondition),
         action: Some(action),
         ..ItemWrite::default()
     }
@@ -279,16 +279,16 @@ fn decode(item: &[u8]) -> Result<(String, Bytes), RouteError> {
     }
 }
 
-fn condition(before: &Before) -> Vec<ConditionStep> {
+fn condition(precondition: &Precondition) -> Vec<ConditionStep> {
     let path = AttributePath {
         steps: vec![PathStep {
             kind: Some(path_step::Kind::Name(VALUE.to_owned())),
         }],
     };
-    let kind = match before {
-        Before::Anything => return Vec::new(),
-        Before::Nothing => condition_step::Kind::Absent(path),
-        Before::Value(value) => condition_step::Kind::Compare(Comparison {
+    let kind = match precondition {
+        Precondition::Any => return Vec::new(),
+        Precondition::Absent => condition_step::Kind::Absent(path),
+        Precondition::Value(value) => condition_step::Kind::Compare(Comparison {
             comparator: Comparator::Eq.into(),
             left: Some(Operand {
                 kind: Some(operand::Kind::Path(path)),

@@ -8,7 +8,7 @@ mod topic;
 pub(crate) use queue::PartitionSet;
 pub use queue::{Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage};
 pub use stream::{Stream, hash_of};
-pub(crate) use stream::{is_open, log_of};
+pub(crate) use stream::{is_open, log_id};
 pub use table::Table;
 pub(crate) use table::{INTERNAL_PREFIX, is_internal};
 pub use topic::Topic;

@@ -81,7 +81,7 @@ impl Queue {
             created_at: Timestamp::from_millis(row.created_at),
             modified_at: Timestamp::from_millis(row.modified_at),
             purged_at: Timestamp::from_millis(row.purged_at),
-            settings: QueueSettings::of(&row.attributes),
+            settings: QueueSettings::from_attributes(&row.attributes),
             subscription: Some(row.subscription).filter(|number| *number != 0),
         })
     }
@@ -131,7 +131,7 @@ impl Queue {
 }
 
 impl QueueSettings {
-    fn of(attributes: &BTreeMap<String, String>) -> Self {
+    fn from_attributes(attributes: &BTreeMap<String, String>) -> Self {
         use levada_types::limits as l;
         let number = |name: &str, default: u32| {
             attributes

@@ -81,6 +81,6 @@ pub fn hash_of(bytes: &[u8]) -> u128 {
 }
 
 /// The ID of a shard's log in the engine.
-pub(crate) fn log_of(shard: &ShardRow) -> QueueId {
+pub(crate) fn log_id(shard: &ShardRow) -> QueueId {
     QueueId(shard.log)
 }

@@ -19,7 +19,7 @@ use crate::state::peer_handlers::{OwnerHandler, OwnerHandlers, OwnerKind};
 /// How long a call waits for the partition to have a leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 /// Delay before a retry if the last known leader is unreachable or no longer leads.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl Broker {
     /// Sets the handler for requests about the resources of a kind that this node owns.
@@ -29,7 +29,12 @@ impl Broker {
 
     /// The partition whose leader owns the resource with this name.
     pub fn owner_of(&self, name: &str) -> PartitionId {
-        let partitions: Vec<u32> = self.router.open_partitions().iter().map(|p| p.0).collect();
+        let partitions: Vec<u32> = self
+            .router
+            .available_partitions()
+            .iter()
+            .map(|p| p.0)
+            .collect();
         partition_of_group(name, &partitions).unwrap_or(PartitionId::CATALOG)
     }
 
@@ -78,12 +83,12 @@ impl Broker {
                     Err(_) => return Err(RouteError::Unavailable),
                 }
             }
-            let pause = if leader.is_some() {
-                RETRY_PAUSE
+            let delay = if leader.is_some() {
+                RETRY_DELAY
             } else {
                 LEADERLESS_MAX
             };
-            let until = deadline.min(Instant::now() + pause);
+            let until = deadline.min(Instant::now() + delay);
             // The result does not matter: the leader is looked up again.
             let _ = tokio::time::timeout_at(until, route.leader_changed(leader)).await;
         }

@@ -14,7 +14,7 @@ use crate::model::QueueCounts;
 
 impl Broker {
     /// The counts of a queue partition from its leader, or from the local replica if the leader does not respond.
-    pub(crate) async fn counts_of(
+    pub(crate) async fn partition_counts(
         &self,
         queue: QueueId,
         partition: PartitionId,
@@ -47,13 +47,13 @@ impl Broker {
                 });
             }
         }
-        Ok(counts_here(&self.router, queue, partition).await)
+        Ok(local_counts(&self.router, queue, partition).await)
     }
 }
 
 /// The counts of a queue partition from the local replica. A leader first applies due timers, such as the ends of
 /// delays.
-async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) -> QueueCounts {
+async fn local_counts(router: &Router, queue: QueueId, partition: PartitionId) -> QueueCounts {
     let Some(route) = router.route(partition) else {
         return QueueCounts::default();
     };
@@ -67,7 +67,7 @@ async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) ->
         // A new leader may not have applied the entries of earlier terms yet.
         group.wait_applied(index, Duration::from_secs(1)).await;
     }
-    route.let_time_pass(&group).await;
+    route.tick_if_due(&group).await;
     group.read(|p| {
         p.queue(queue)
             .map_or_else(QueueCounts::default, |view| QueueCounts {
@@ -91,7 +91,7 @@ pub(super) async fn handle_request(
     if leads.is_none() {
         return Err(not_leader());
     }
-    let counts = counts_here(router, QueueId(request.queue), partition).await;
+    let counts = local_counts(router, QueueId(request.queue), partition).await;
     let reply = proto::CountsReply {
         ready: counts.ready,
         in_flight: counts.in_flight,

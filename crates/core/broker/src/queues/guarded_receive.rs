@@ -75,8 +75,8 @@ impl GuardedReceive {
     }
 
     /// Counts the messages as received, and returns them.
-    pub async fn hand_over(self) -> Received {
-        self.claims.hand_over().await;
+    pub async fn confirm(self) -> Received {
+        self.claims.confirm().await;
         self.received
     }
 }

@@ -9,10 +9,10 @@ use levada_engine::proto::{
     SetQueueAttributes, StartMoveTask, TagQueue, UntagQueue, UpdateMoveTask, catalog,
     catalog_outcome, command, outcome,
 };
-use levada_router::{Change, RouteError, unexpected};
+use levada_router::{Change, RouteError, unexpected_outcome};
 use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region, boxed};
 
-use super::messages::{Current, Source};
+use super::messages::{LatestQueue, Source};
 use crate::broker::Broker;
 use crate::model::{Queue, QueueCounts};
 
@@ -42,7 +42,7 @@ impl Broker {
 
     /// Finds a queue by ID in the local catalog.
     pub fn queue(&self, id: QueueId) -> Option<Arc<Queue>> {
-        self.state.queues.numbered(self.router.catalog(), id)
+        self.state.queues.queue_by_id(self.router.catalog(), id)
     }
 
     /// Whether an account has at least `count` queues in the local catalog.
@@ -96,7 +96,7 @@ impl Broker {
             .await?
         {
             Ok(catalog_outcome::Kind::Queue(row)) => row,
-            other => return unexpected(other),
+            other => return unexpected_outcome(other),
         };
         self.configure_queue(&row).await
     }
@@ -119,7 +119,7 @@ impl Broker {
             .await?
         {
             Ok(catalog_outcome::Kind::Queue(row)) => row,
-            other => return unexpected(other),
+            other => return unexpected_outcome(other),
         };
         self.configure_queue(&row).await
     }
@@ -164,7 +164,7 @@ impl Broker {
             .await?
         {
             Ok(catalog_outcome::Kind::Queue(row)) => row,
-            other => return unexpected(other),
+            other => return unexpected_outcome(other),
         };
         let partitions: Vec<_> = row.partitions.into_iter().map(PartitionId).collect();
         self.purge_partitions(queue, &partitions).await.map(Ok)
@@ -179,7 +179,7 @@ impl Broker {
     ) -> Result<(), RouteError> {
         let purges = partitions.iter().map(|partition| {
             let purge = proto::Purge { queue: queue.id.0 };
-            self.on_queue(queue.as_ref(), *partition, command::Kind::Purge(purge))
+            self.propose_to_queue(queue.as_ref(), *partition, command::Kind::Purge(purge))
         });
         futures::future::try_join_all(purges).await.map(drop)
     }
@@ -187,11 +187,11 @@ impl Broker {
     /// Sums the message counts that the leaders of the queue's partitions report.
     #[boxed]
     pub async fn counts(&self, queue: &Arc<Queue>) -> Result<QueueCounts, RouteError> {
-        let current = Current(self, queue).partition_set();
+        let current = LatestQueue(self, queue).partition_set();
         let requests = current
             .partitions
             .iter()
-            .map(|partition| self.counts_of(queue.id, *partition));
+            .map(|partition| self.partition_counts(queue.id, *partition));
         let mut sum = QueueCounts::default();
         for counts in futures::future::try_join_all(requests).await? {
             sum.ready += counts.ready;
@@ -254,7 +254,7 @@ impl Broker {
 
     /// Proposes a command for a queue or another message source. If the partition's configuration is outdated, updates
     /// it and retries.
-    pub(crate) async fn on_queue(
+    pub(crate) async fn propose_to_queue(
         &self,
         queue: &dyn Source,
         partition: PartitionId,
@@ -264,7 +264,7 @@ impl Broker {
         for _ in 0..3 {
             let (outcome, _) = self.router.write(partition, command.clone()).await?;
             match outcome.kind {
-                Some(outcome::Kind::Misconfigured(_)) => queue.bring_up(self, partition).await?,
+                Some(outcome::Kind::Misconfigured(_)) => queue.reconfigure(self, partition).await?,
                 Some(kind) => return Ok(kind),
                 None => break,
             }
@@ -273,7 +273,7 @@ impl Broker {
     }
 
     /// Configures a queue in a partition that lacks it or has an older version of it.
-    pub(crate) async fn bring_queue_up(
+    pub(crate) async fn reconfigure_queue(
         &self,
         queue: QueueId,
         partition: PartitionId,
@@ -287,7 +287,7 @@ impl Broker {
     async fn task_change(&self, kind: catalog::Kind) -> Change<MoveTaskRow> {
         match self.change_catalog(kind).await? {
             Ok(catalog_outcome::Kind::MoveTask(row)) => Ok(Ok(row)),
-            other => unexpected(other),
+            other => unexpected_outcome(other),
         }
     }
 }

@@ -12,7 +12,7 @@ use levada_router::{PendingReceive, RouteError};
 use tokio::time::{Instant, timeout_at};
 
 use super::guarded_receive::GuardedReceive;
-use super::messages::{Source, claim_command, next_of};
+use super::messages::{Source, claim_command, next_late_claim};
 use crate::broker::Broker;
 use crate::model::ReceiveOptions;
 
@@ -74,7 +74,7 @@ impl Broker {
             let completed = OptionFuture::from(pending.as_mut().map(PendingReceive::completed));
             let event = tokio::select! {
                 woken = woken => woken.map_or(Event::TimedOut, |()| Event::Woken),
-                (partition, outcome) = next_of(&mut late) => {
+                (partition, outcome) = next_late_claim(&mut late) => {
                     if let Ok(outcome) = outcome {
                         messages = GuardedReceive::new(partition, outcome);
                     }
@@ -95,7 +95,7 @@ impl Broker {
                 return Ok(messages);
             }
             let has_expired = event == Event::TimedOut && query_at.take().is_none();
-            if has_expired || self.router.is_leaving() || self.router.catalog().is_gone(id) {
+            if has_expired || self.router.is_leaving() || self.router.catalog().is_deleted(id) {
                 // The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
                 return Ok(GuardedReceive::default());
             }

@@ -29,7 +29,7 @@ pub(crate) trait Source: Sync {
     fn partition_set(&self) -> PartitionSet;
 
     /// Configures the source in a partition that lacks it or has an older version of it.
-    fn bring_up<'a>(
+    fn reconfigure<'a>(
         &'a self,
         broker: &'a Broker,
         partition: PartitionId,
@@ -41,19 +41,19 @@ impl Source for Queue {
         Self::partition_set(self)
     }
 
-    fn bring_up<'a>(
+    fn reconfigure<'a>(
         &'a self,
         broker: &'a Broker,
         partition: PartitionId,
     ) -> BoxFuture<'a, Result<(), RouteError>> {
-        Box::pin(broker.bring_queue_up(self.id, partition))
+        Box::pin(broker.reconfigure_queue(self.id, partition))
     }
 }
 
 /// A queue with its current partitions. A worker or a long poll can hold a [`Queue`] from before partitions were added.
-pub(super) struct Current<'a>(pub(super) &'a Broker, pub(super) &'a Queue);
+pub(super) struct LatestQueue<'a>(pub(super) &'a Broker, pub(super) &'a Queue);
 
-impl Source for Current<'_> {
+impl Source for LatestQueue<'_> {
     fn partition_set(&self) -> PartitionSet {
         let Self(broker, queue) = self;
         broker
@@ -64,12 +64,12 @@ impl Source for Current<'_> {
             .partition_set()
     }
 
-    fn bring_up<'a>(
+    fn reconfigure<'a>(
         &'a self,
         broker: &'a Broker,
         partition: PartitionId,
     ) -> BoxFuture<'a, Result<(), RouteError>> {
-        self.1.bring_up(broker, partition)
+        self.1.reconfigure(broker, partition)
     }
 }
 
@@ -108,7 +108,7 @@ impl Broker {
         // sequence number prevents duplicates within a partition, but not between two. Only later sends fail over.
         let partition = self.router.partition_for_send(&queue.partitions)?;
         match self
-            .on_queue(queue.as_ref(), partition, command::Kind::Send(send))
+            .propose_to_queue(queue.as_ref(), partition, command::Kind::Send(send))
             .await?
         {
             outcome::Kind::Send(sent) => Ok(sent.sent),
@@ -127,11 +127,7 @@ impl Broker {
         queue: &Arc<Queue>,
         options: ReceiveOptions,
     ) -> Result<Received, RouteError> {
-        Ok(self
-            .receive_guarded(queue, options)
-            .await?
-            .hand_over()
-            .await)
+        Ok(self.receive_guarded(queue, options).await?.confirm().await)
     }
 
     /// Claims messages, and waits up to `wait_ms` for the first one. Dropping the future or its result releases them.
@@ -147,7 +143,7 @@ impl Broker {
         {
             return Ok(GuardedReceive::new(partition, claims));
         }
-        self.receive_from(&Current(self, queue), options).await
+        self.receive_from(&LatestQueue(self, queue), options).await
     }
 
     /// Like [`Self::receive_guarded`], from any source.
@@ -183,7 +179,8 @@ impl Broker {
             let is_in_flight = late
                 .iter()
                 .any(|(late_partition, _)| *late_partition == partition);
-            if is_in_flight || (skip_empty && !self.may_hold(partition_set.id, partition)) {
+            if is_in_flight || (skip_empty && !self.may_have_claimable(partition_set.id, partition))
+            {
                 has_response = true;
                 continue;
             }
@@ -205,7 +202,7 @@ impl Broker {
             match result {
                 Ok(claims) => {
                     has_response = true;
-                    take(&mut received, partition, claims);
+                    merge_claims(&mut received, partition, claims);
                 }
                 Err(RouteError::Unavailable) => failed = Some(RouteError::Unavailable),
                 Err(error) => return Err(error),
@@ -217,11 +214,11 @@ impl Broker {
         // The failed node may have led every partition. Then use the result of the first partition that has a leader
         // again.
         while !has_response && !late.is_empty() {
-            let (partition, result) = next_of(late).await;
+            let (partition, result) = next_late_claim(late).await;
             match result {
                 Ok(claims) => {
                     has_response = true;
-                    take(&mut received, partition, claims);
+                    merge_claims(&mut received, partition, claims);
                 }
                 Err(error) => failed = Some(error),
             }
@@ -252,7 +249,7 @@ impl Broker {
             match outcome.kind {
                 Some(outcome::Kind::Receive(received)) => return Ok((received, claims)),
                 Some(outcome::Kind::Misconfigured(_)) => {
-                    source.bring_up(self, route.partition()).await?
+                    source.reconfigure(self, route.partition()).await?
                 }
                 _ => break,
             }
@@ -261,7 +258,7 @@ impl Broker {
     }
 
     /// Whether a partition may have a claimable message of the queue. It is true if there is no local replica to check.
-    pub(super) fn may_hold(&self, queue: QueueId, partition: PartitionId) -> bool {
+    pub(super) fn may_have_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
         let Some(route) = self.router.route(partition) else {
             return false;
         };
@@ -270,7 +267,8 @@ impl Broker {
         };
         let now = group.now();
         group.read(|p| {
-            p.claims_of(queue).is_none_or(|view| view.claimable_now())
+            p.view_any_queue(queue)
+                .is_none_or(|view| view.claimable_now())
                 || p.next_due().is_some_and(|due| due <= now)
         })
     }
@@ -300,10 +298,10 @@ impl Broker {
         let deletes = groups.iter().map(|(partition, receipts)| async move {
             let delete = proto::Delete {
                 queue: queue.id.0,
-                receipts: receipts.iter().map(|(_, r)| reference(r)).collect(),
+                receipts: receipts.iter().map(|(_, r)| receipt_ref(r)).collect(),
             };
             match self
-                .on_queue(queue.as_ref(), *partition, command::Kind::Delete(delete))
+                .propose_to_queue(queue.as_ref(), *partition, command::Kind::Delete(delete))
                 .await?
             {
                 outcome::Kind::Delete(outcome) => Ok(outcome.results),
@@ -361,7 +359,7 @@ impl Broker {
     fn resolve(&self, queue: QueueId, receipts: &[Receipt], resolution: Resolution) {
         for (partition, receipts) in by_partition(receipts.iter().map(|r| (r.partition, r))) {
             if let Some(route) = self.router.route(partition) {
-                let receipts = receipts.iter().map(|(_, r)| reference(r)).collect();
+                let receipts = receipts.iter().map(|(_, r)| receipt_ref(r)).collect();
                 route.resolve(queue, receipts, resolution);
             }
         }
@@ -380,14 +378,14 @@ impl Broker {
                 changes: changes
                     .iter()
                     .map(|(_, (receipt, ms))| proto::NewVisibility {
-                        receipt: Some(reference(receipt)),
+                        receipt: Some(receipt_ref(receipt)),
                         visibility_timeout_ms: *ms,
                         is_renewal,
                     })
                     .collect(),
             };
             match self
-                .on_queue(
+                .propose_to_queue(
                     queue.as_ref(),
                     *partition,
                     command::Kind::ChangeVisibility(change),
@@ -400,7 +398,7 @@ impl Broker {
         });
         let results = futures::future::try_join_all(all).await?;
         Ok(in_order(changes.len(), groups.values(), results, |r| {
-            VisibilityResult::try_from(r).unwrap_or(VisibilityResult::Gone)
+            VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound)
         }))
     }
 }
@@ -424,7 +422,7 @@ pub(super) fn claim_command(
 }
 
 /// Waits for the next late claim to complete. It never resolves if there is none.
-pub(super) async fn next_of(
+pub(super) async fn next_late_claim(
     late: &mut Vec<LateClaim<'_>>,
 ) -> (PartitionId, Result<PartitionClaims, RouteError>) {
     poll_fn(|context| {
@@ -458,7 +456,7 @@ async fn leader_is_lost(route: &Route) {
     }
 }
 
-fn reference(receipt: &Receipt) -> ReceiptRef {
+fn receipt_ref(receipt: &Receipt) -> ReceiptRef {
     ReceiptRef {
         position: receipt.position,
         generation: receipt.generation,
@@ -494,7 +492,7 @@ pub(crate) fn in_order<'a, T: 'a, R: Copy>(
 }
 
 /// Merges the claims of one partition into a result that has no messages yet.
-fn take(result: &mut GuardedReceive, partition: PartitionId, claims: PartitionClaims) {
+fn merge_claims(result: &mut GuardedReceive, partition: PartitionId, claims: PartitionClaims) {
     let was_over_limit = result.received.over_limit;
     *result = GuardedReceive::new(partition, claims);
     result.received.over_limit |= was_over_limit && result.is_empty();

@@ -35,9 +35,11 @@ pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
     hooks.register_handler(method::COUNTS, state, |router, _, request| async move {
         counts::handle_request(&router, request).await
     });
-    hooks.register_handler(method::AWAIT, state, |router, _, request| async move {
-        remote_polls::handle_request(&router, request).await
-    });
+    hooks.register_handler(
+        method::AWAIT_MESSAGES,
+        state,
+        |router, _, request| async move { remote_polls::handle_request(&router, request).await },
+    );
     hooks.register_handler(
         method::QUEUE_STATS,
         state,

@@ -19,7 +19,7 @@ const STEP_MESSAGES_MAX: usize = 64;
 /// The task pauses while the partition's outbox has this many items.
 const OUTBOX_MAX: usize = 1_000;
 /// Interval between progress reports to the catalog.
-const REPORT_EVERY: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before the task list is read again, and before a step is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
@@ -32,7 +32,7 @@ pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
         let tasks = if generation == Some(now) {
             Vec::new()
         } else {
-            tasks_here(&broker, partition)
+            local_tasks(&broker, partition)
         };
         if tasks.is_empty() {
             generation = Some(now);
@@ -49,7 +49,7 @@ pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
 }
 
 /// The running tasks that have unfinished work in this partition.
-fn tasks_here(broker: &Broker, partition: PartitionId) -> Vec<MoveTaskRow> {
+fn local_tasks(broker: &Broker, partition: PartitionId) -> Vec<MoveTaskRow> {
     broker.router.catalog().read(|catalog| {
         let here = |task: &&&MoveTaskRow| {
             !task.finished_partitions.contains(&partition.0)
@@ -75,20 +75,20 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         .copied()
         .unwrap_or(0);
     let mut reported = Instant::now();
-    let mut pace = Rate::new(task.rate_max, source_partition_count(broker, &task));
+    let mut limiter = Rate::new(task.rate_max, source_partition_count(broker, &task));
     while group.is_leader() {
         let Some(current) = broker.move_task(task.task) else {
             return;
         };
         let step = if current.status == MoveTaskStatus::Running as i32 {
-            step(broker, group, &task, pace.allowance()).await
+            step(broker, group, &task, limiter.allowance()).await
         } else {
             Step::Finished
         };
         match step {
             Step::Moved(count) => {
                 moved += u64::from(count);
-                pace.spent(count).await;
+                limiter.throttle(count).await;
             }
             Step::Wait => tokio::time::sleep(RETRY_DELAY).await,
             Step::Finished => {
@@ -104,7 +104,7 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
-        if reported.elapsed() >= REPORT_EVERY {
+        if reported.elapsed() >= REPORT_INTERVAL {
             report(broker, &task, partition, moved, false, String::new()).await;
             reported = Instant::now();
         }
@@ -222,7 +222,7 @@ impl Rate {
         }
     }
 
-    async fn spent(&mut self, count: u32) {
+    async fn throttle(&mut self, count: u32) {
         self.count += u64::from(count);
         if let Some(rate) = self.per_second {
             tokio::time::sleep_until(

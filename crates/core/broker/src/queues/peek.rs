@@ -46,7 +46,7 @@ pub struct PartitionStats {
     pub counts: QueueCounts,
     /// The number of messages ever accepted. The difference between two calls gives the send rate and, with `counts`,
     /// the delete rate.
-    pub taken: u64,
+    pub accepted: u64,
     /// Age of the oldest available message, accurate to about a second.
     pub oldest_age_ms: Option<u64>,
 }
@@ -70,7 +70,7 @@ pub struct Peek {
     /// Whether more messages follow.
     pub more: bool,
     /// The partitions whose leaders did not respond. Their messages are missing from the page.
-    pub silent: Vec<PartitionId>,
+    pub unavailable: Vec<PartitionId>,
 }
 
 /// Whether a stored message can be received.
@@ -202,13 +202,13 @@ impl Broker {
             (*partition, from, page)
         });
         let mut pages = Vec::new();
-        let mut silent = BTreeMap::new();
+        let mut unavailable = BTreeMap::new();
         let mut failure = None;
         for (partition, from, page) in futures::future::join_all(requests).await {
             match page {
                 Ok(page) => pages.push(page),
                 Err(error) => {
-                    silent.insert(partition, from);
+                    unavailable.insert(partition, from);
                     failure = Some(error);
                 }
             }
@@ -217,8 +217,8 @@ impl Broker {
             return Err(error);
         }
         let mut peek = merge(pages, max, PEEKED_BYTES_MAX);
-        peek.silent = silent.keys().copied().collect();
-        peek.after.extend(silent);
+        peek.unavailable = unavailable.keys().copied().collect();
+        peek.after.extend(unavailable);
         Ok(peek)
     }
 
@@ -301,7 +301,7 @@ impl PartitionStats {
                 in_flight: stats.in_flight,
                 delayed: stats.delayed,
             },
-            taken: stats.taken,
+            accepted: stats.accepted,
             oldest_age_ms: stats.oldest_age_ms,
         }
     }
@@ -392,7 +392,7 @@ fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
             .iter()
             .map(|page| (page.partition, page.from))
             .collect(),
-        silent: Vec::new(),
+        unavailable: Vec::new(),
     }
 }
 
@@ -406,19 +406,19 @@ pub(super) async fn handle_stats(
     let partition = peer_request.partition;
     let group = router.confirmed_leader_group(partition).await?;
     if let Some(route) = router.route(partition) {
-        route.let_time_pass(&group).await;
+        route.tick_if_due(&group).await;
     }
     let now = group.now();
     let stats = request.queues.iter().map(|queue| {
         // The lock is taken per queue, so that it is never held for long. A queue that is not configured yet is empty.
-        let view = group.read(|p| p.claims_of(QueueId(*queue)));
-        let failure = state.failures.of(QueueId(*queue), partition);
+        let view = group.read(|p| p.view_any_queue(QueueId(*queue)));
+        let failure = state.failures.get(QueueId(*queue), partition);
         view.map_or_else(proto::QueuePartitionStats::default, |view| {
             proto::QueuePartitionStats {
                 ready: view.counts.ready,
                 in_flight: view.counts.in_flight,
                 delayed: view.counts.delayed,
-                taken: view.taken,
+                accepted: view.accepted,
                 oldest_age_ms: view.oldest_ready_at.map(|at| now.millis_since(at)),
                 failure: failure.map(|failure| failure.to_reply()),
             }
@@ -439,7 +439,7 @@ pub(super) async fn handle_peek(
     let partition = peer_request.partition;
     let group = router.confirmed_leader_group(partition).await?;
     if let Some(route) = router.route(partition) {
-        route.let_time_pass(&group).await;
+        route.tick_if_due(&group).await;
     }
     let queue = QueueId(request.queue);
     let max = SCANNED_MAX.min(request.messages_max as usize);

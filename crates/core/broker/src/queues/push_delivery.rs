@@ -27,12 +27,12 @@ impl Source for SinglePartition<'_> {
         }
     }
 
-    fn bring_up<'a>(
+    fn reconfigure<'a>(
         &'a self,
         broker: &'a Broker,
         partition: PartitionId,
     ) -> BoxFuture<'a, Result<(), RouteError>> {
-        self.queue.bring_up(broker, partition)
+        self.queue.reconfigure(broker, partition)
     }
 }
 
@@ -75,7 +75,7 @@ impl Broker {
 
     /// Resolves when this node leads a partition.
     #[boxed]
-    pub async fn until_leading(&self, partition: PartitionId) {
+    pub async fn wait_until_leader(&self, partition: PartitionId) {
         let mut leadership = self.router.leadership_changes();
         while !self.is_leader_of(partition) && leadership.changed().await.is_ok() {}
     }
@@ -100,7 +100,7 @@ impl Broker {
         let guarded = self
             .receive_from(&SinglePartition { queue, partition }, options)
             .await?;
-        Ok(guarded.hand_over().await)
+        Ok(guarded.confirm().await)
     }
 
     /// Ends a claim and moves its message to another queue under a new ID. Returns false, without moving it, if the
@@ -129,7 +129,7 @@ impl Broker {
             moves: vec![moved],
         });
         match self
-            .on_queue(queue.as_ref(), receipt.partition, kind)
+            .propose_to_queue(queue.as_ref(), receipt.partition, kind)
             .await?
         {
             outcome::Kind::MoveOut(out) => Ok(out.moved == 1),

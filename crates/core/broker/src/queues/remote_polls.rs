@@ -23,9 +23,9 @@ const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Timeout of a request. It must exceed [`LEADER_WAIT_MAX`].
 const PEER_TIMEOUT: Duration = Duration::from_secs(7);
 /// Minimum interval between requests, which gives the woken polls time to claim.
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// Delay before a failed request to the same leader is retried.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Broker {
     /// Watches the partitions of a queue that have no local replica. The caller must have parked its poll already.
@@ -64,10 +64,10 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
                 let leader = route.leader();
                 let changed = route.leader_changed(leader);
                 // After the timeout, retry even if the leader has not changed.
-                let _ = tokio::time::timeout(RETRY_PAUSE, changed).await;
+                let _ = tokio::time::timeout(RETRY_DELAY, changed).await;
             }
         }
-        tokio::time::sleep_until(sent_at + PAUSE).await;
+        tokio::time::sleep_until(sent_at + POLL_INTERVAL_MIN).await;
     }
 }
 
@@ -90,7 +90,7 @@ async fn poll_leader(router: &Router, route: &Route, queue: QueueId) -> Option<u
         .into();
     let call = peer.call(
         Class::Request,
-        method::AWAIT,
+        method::AWAIT_MESSAGES,
         route.partition().0,
         body,
         PEER_TIMEOUT,
@@ -117,13 +117,13 @@ pub(super) async fn handle_request(
     let deadline = Instant::now() + LEADER_WAIT_MAX;
     loop {
         // Enabled before the check, so that a wake-up in between is not missed.
-        let mut heard = std::pin::pin!(listener.heard.notified());
-        heard.as_mut().enable();
+        let mut notified = std::pin::pin!(listener.wake_ups.notified());
+        notified.as_mut().enable();
         if !group.is_leader() {
             return Err(not_leader());
         }
         let messages = claimable(&group, queue);
-        if messages > 0 || tokio::time::timeout_at(deadline, heard).await.is_err() {
+        if messages > 0 || tokio::time::timeout_at(deadline, notified).await.is_err() {
             return Ok(proto::AwaitReply { messages }.encode_to_vec().into());
         }
     }
@@ -134,7 +134,7 @@ fn claimable(group: &Group, queue: QueueId) -> u32 {
     group.read(|partition| {
         let is_due = partition.next_due().is_some_and(|due| due <= now);
         let view = partition
-            .claims_of(queue)
+            .view_any_queue(queue)
             .filter(|view| view.claimable_now());
         let ready = view.map_or(0, |view| view.counts.ready.max(1));
         u32::try_from(ready)

@@ -34,7 +34,7 @@ impl Broker {
             queue: queue.id.0,
             removals,
         });
-        match self.on_queue(queue, partition, kind).await? {
+        match self.propose_to_queue(queue, partition, kind).await? {
             outcome::Kind::MoveOut(out) => Ok(out.moved),
             _ => Err(RouteError::Unavailable),
         }

@@ -151,12 +151,12 @@ impl Broker {
     async fn fence_other_partitions(
         &self,
         queue: &Queue,
-        own: PartitionId,
+        target: PartitionId,
         messages: &[NewMessage],
         token: u64,
     ) -> Result<Vec<Option<Sent>>, RouteError> {
         let mut others = queue.partitions.clone();
-        others.retain(|partition| *partition != own);
+        others.retain(|partition| *partition != target);
         let lookups = others.into_iter().map(|partition| async move {
             let fence = command::Kind::Fence(Fence {
                 queue: queue.id.0,
@@ -164,7 +164,7 @@ impl Broker {
                 token,
                 ids: messages.iter().map(|m| m.deduplication.clone()).collect(),
             });
-            match self.on_queue(queue, partition, fence).await? {
+            match self.propose_to_queue(queue, partition, fence).await? {
                 outcome::Kind::Send(found) => Ok(with_sequences(queue, partition, found.sent)),
                 _ => Err(RouteError::Unavailable),
             }
@@ -196,7 +196,7 @@ impl Broker {
             messages,
         });
         let kind = command::Kind::FencedSend(FencedSend { send, token });
-        match self.on_queue(queue, partition, kind).await? {
+        match self.propose_to_queue(queue, partition, kind).await? {
             outcome::Kind::Send(out) => Ok(Stored::All(with_sequences(queue, partition, out.sent))),
             outcome::Kind::StaleToken(stale) => Ok(Stored::Fenced(stale.fence)),
             _ => Err(RouteError::Unavailable),

@@ -6,7 +6,7 @@ use levada_router::RouteError;
 use levada_types::{PartitionId, QueueId, boxed};
 use tokio::time::{Duration, Instant};
 
-use super::messages::{Current, Source as _};
+use super::messages::{LatestQueue, Source as _};
 use crate::broker::Broker;
 use crate::model::Queue;
 
@@ -39,19 +39,19 @@ impl Broker {
         let deadline = Instant::now() + wait;
         let parked = self.router.waiters().park(queue.id);
         loop {
-            let partition_set = Current(self, queue).partition_set();
+            let partition_set = LatestQueue(self, queue).partition_set();
             self.watch_remote_partitions(&partition_set)?;
             // Enabled before the check, so that a wake-up in between is not missed.
             let mut notified = std::pin::pin!(parked.notify.notified());
             notified.as_mut().enable();
-            let is_here = |partition| {
+            let is_claimable = |partition| {
                 let has_replica = self
                     .router
                     .route(partition)
                     .is_some_and(|r| r.serving_group().is_some());
-                (has_replica || !was_empty) && self.may_hold(queue.id, partition)
+                (has_replica || !was_empty) && self.may_have_claimable(queue.id, partition)
             };
-            if partition_set.partitions.iter().copied().any(is_here) {
+            if partition_set.partitions.iter().copied().any(is_claimable) {
                 return Ok(());
             }
             // A partition without a local replica cannot be checked, so the wake-up must be trusted.
@@ -60,8 +60,8 @@ impl Broker {
                     .route(partition)
                     .is_none_or(|r| r.serving_group().is_none())
             };
-            let heard = tokio::time::timeout_at(deadline, notified).await.is_ok();
-            if !heard || partition_set.partitions.iter().copied().any(is_remote) {
+            let is_woken = tokio::time::timeout_at(deadline, notified).await.is_ok();
+            if !is_woken || partition_set.partitions.iter().copied().any(is_remote) {
                 return Ok(());
             }
         }

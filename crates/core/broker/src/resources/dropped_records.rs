@@ -45,7 +45,7 @@ pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
             count(router, service, &arn, DropReason::Expired, messages);
         }
     };
-    if !router.catalog().is_unheard_of(queue) {
+    if !router.catalog().is_not_yet_known(queue) {
         return add(router);
     }
     // A restarted node can lead the queue's partition before its catalog has the queue.

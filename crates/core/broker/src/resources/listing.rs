@@ -10,7 +10,7 @@ use crate::model::{Queue, Stream, Table, Topic, is_internal};
 
 impl Broker {
     /// All queues, including internal ones, except the delivery queues of subscriptions.
-    pub fn every_queue(&self) -> Vec<Arc<Queue>> {
+    pub fn all_queues(&self) -> Vec<Arc<Queue>> {
         let catalog = self.router.catalog();
         let numbers: Vec<QueueId> = catalog.read(|catalog| {
             let queues = catalog.queues().filter(|row| row.subscription == 0);

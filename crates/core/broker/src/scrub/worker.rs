@@ -14,7 +14,7 @@ use crate::state::scrub::{Active, Shared};
 /// Minimum size that a check counts towards the rate limit, which bounds the number of requests.
 const CHECK_BYTES_MIN: u64 = 64 << 10;
 /// Delay after a failure to list items.
-const LIST_RETRY_PAUSE: Duration = Duration::from_secs(5);
+const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// An idle scrubber reads the clock this often, in case it has jumped.
 const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
@@ -126,7 +126,7 @@ impl<T: Target> Worker<'_, T> {
         match next {
             Ok(Some(item)) => self.check(item, false).await,
             Ok(None) => self.update(|active| active.progress.finish(now_ms(self.broker))),
-            Err(_) => sleep(LIST_RETRY_PAUSE).await,
+            Err(_) => sleep(LIST_RETRY_DELAY).await,
         }
     }
 

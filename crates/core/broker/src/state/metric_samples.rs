@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 /// Number of lock stripes, which reduce contention between requests.
-const TABLES: usize = 16;
+const STRIPES: usize = 16;
 
 /// The quantity that a sample measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Counted {
+pub enum SampleKind {
     /// Messages that one request received from a queue.
     Received,
     /// A receive that returned no message.
@@ -46,11 +46,11 @@ pub enum Counted {
     /// Records that exceeded a stream's write limits.
     WriteThrottled,
     /// Records that one request put into a delivery stream.
-    Taken,
+    Ingested,
     /// The bytes that one request put into a delivery stream.
-    TakenBytes,
+    IngestedBytes,
     /// A delivery attempt: 1 for success, 0 for failure.
-    DeliveryTried(DeliveredTo),
+    DeliveryAttempt(DeliveredTo),
     /// Records that a delivery stream delivered in one batch.
     Delivered(DeliveredTo),
     /// The bytes that a delivery stream delivered in one batch.
@@ -76,9 +76,9 @@ pub enum DeliveredTo {
 
 /// The resource that a sample belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum CountedOf {
+pub enum SampleSource {
     /// A queue, topic or stream, by ID.
-    Number(u64),
+    Id(u64),
     /// Another resource, by account, region and name.
     Name(String),
 }
@@ -91,61 +91,65 @@ pub struct Samples {
     /// The sum of the values.
     pub sum: u64,
     /// The smallest value.
-    pub least: u64,
+    pub min: u64,
     /// The largest value.
-    pub greatest: u64,
+    pub max: u64,
 }
 
 impl Samples {
-    const fn of(value: u64) -> Self {
+    const fn single(value: u64) -> Self {
         Self {
             count: 1,
             sum: value,
-            least: value,
-            greatest: value,
+            min: value,
+            max: value,
         }
     }
 
-    fn and(self, more: Self) -> Self {
+    fn merge(self, more: Self) -> Self {
         Self {
             count: self.count + more.count,
             sum: self.sum.saturating_add(more.sum),
-            least: self.least.min(more.least),
-            greatest: self.greatest.max(more.greatest),
+            min: self.min.min(more.min),
+            max: self.max.max(more.max),
         }
     }
 }
 
-type Table = HashMap<(Counted, CountedOf), Samples>;
+type Table = HashMap<(SampleKind, SampleSource), Samples>;
 
 /// The samples that a node has recorded since they were last drained.
 #[derive(Default)]
-pub(crate) struct Counts([Mutex<Table>; TABLES]);
+pub(crate) struct SampleBuffer([Mutex<Table>; STRIPES]);
 
-impl Counts {
+impl SampleBuffer {
     pub(crate) fn add(
         &self,
-        counted: Counted,
-        of: CountedOf,
+        kind: SampleKind,
+        source: SampleSource,
         values: impl IntoIterator<Item = u64>,
     ) {
-        let Some(more) = values.into_iter().map(Samples::of).reduce(Samples::and) else {
+        let Some(more) = values
+            .into_iter()
+            .map(Samples::single)
+            .reduce(Samples::merge)
+        else {
             return;
         };
-        let index = match &of {
-            CountedOf::Number(number) => usize::try_from(*number).unwrap_or(0),
-            CountedOf::Name(name) => name.len(),
+        let index = match &source {
+            SampleSource::Id(number) => usize::try_from(*number).unwrap_or(0),
+            SampleSource::Name(name) => name.len(),
         };
-        let mut table = self.0[index % TABLES]
+        let mut table = self.0[index % STRIPES]
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         table
-            .entry((counted, of))
-            .and_modify(|samples| *samples = samples.and(more))
+            .entry((kind, source))
+            .and_modify(|samples| *samples = samples.merge(more))
             .or_insert(more);
     }
 
-    pub(crate) fn take(&self) -> Vec<((Counted, CountedOf), Samples)> {
+    pub(crate) fn take(&self) -> Vec<((SampleKind, SampleSource), Samples)> {
         let tables = self.0.iter();
         let taken = tables.flat_map(|table| {
             std::mem::take(&mut *table.lock().unwrap_or_else(PoisonError::into_inner))
@@ -160,24 +164,24 @@ mod tests {
 
     #[test]
     fn samples_are_aggregated_until_drained() {
-        let counts = Counts::default();
+        let counts = SampleBuffer::default();
         for values in [vec![5, 2], vec![], vec![9]] {
-            counts.add(Counted::SentBytes, CountedOf::Number(7), values);
+            counts.add(SampleKind::SentBytes, SampleSource::Id(7), values);
         }
-        counts.add(Counted::SentBytes, CountedOf::Number(23), [1]);
-        counts.add(Counted::SentBytes, CountedOf::Number(24), []);
+        counts.add(SampleKind::SentBytes, SampleSource::Id(23), [1]);
+        counts.add(SampleKind::SentBytes, SampleSource::Id(24), []);
         let mut taken = counts.take();
         taken.sort_by_key(|(_, samples)| samples.sum);
         let expected = Samples {
             count: 3,
             sum: 16,
-            least: 2,
-            greatest: 9,
+            min: 2,
+            max: 9,
         };
         assert_eq!(taken.len(), 2);
         assert_eq!(
             taken[1],
-            ((Counted::SentBytes, CountedOf::Number(7)), expected)
+            ((SampleKind::SentBytes, SampleSource::Id(7)), expected)
         );
         assert_eq!(counts.take(), []);
     }

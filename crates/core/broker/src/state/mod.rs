@@ -19,9 +19,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use levada_engine::Arrival;
 use levada_types::PartitionId;
 
-use self::metric_samples::Counts;
+use self::metric_samples::SampleBuffer;
 use self::peer_handlers::{Listeners, OwnerHandlers, QueryHandlers};
-use self::row_cache::{Cached, OwnedName};
+use self::row_cache::{RowCache, ScopedName};
 use self::shutdown::Shutdown;
 use self::usage::LocalUsage;
 use crate::model::Table;
@@ -32,14 +32,14 @@ use crate::model::Table;
 pub struct State {
     pub(crate) queues: queues::State,
     pub(crate) streams: streams::State,
-    pub(crate) tables: Cached<OwnedName, Table>,
+    pub(crate) tables: RowCache<ScopedName, Table>,
     pub(crate) tiering: tiering::State,
     pub(crate) scrub: scrub::State,
     pub(crate) topics: topics::State,
     pub(crate) owner_handlers: Arc<OwnerHandlers>,
     pub(crate) listeners: Listeners,
     pub(crate) query_handlers: QueryHandlers,
-    pub(crate) counts: Counts,
+    pub(crate) counts: SampleBuffer,
     pub(crate) arrival_observer: OnceLock<Weak<dyn ArrivalObserver>>,
     pub(crate) metadata: metadata_quota::State,
     pub(crate) shutdown: Shutdown,

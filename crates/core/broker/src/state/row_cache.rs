@@ -12,10 +12,10 @@ use levada_types::{AccountId, Region};
 const CACHED_MAX: usize = 65_536;
 
 /// A resource name with its account and region.
-pub(crate) type OwnedName = (AccountId, Region, Box<str>);
+pub(crate) type ScopedName = (AccountId, Region, Box<str>);
 
 /// Parsed rows of type `T`, indexed by `K`.
-pub(crate) struct Cached<K, T>(RwLock<Inner<K, T>>);
+pub(crate) struct RowCache<K, T>(RwLock<Inner<K, T>>);
 
 struct Inner<K, T> {
     /// The catalog's generation that the rows were read from.
@@ -23,7 +23,7 @@ struct Inner<K, T> {
     rows: HashMap<K, Arc<T>>,
 }
 
-impl<K, T> Default for Cached<K, T> {
+impl<K, T> Default for RowCache<K, T> {
     fn default() -> Self {
         Self(RwLock::new(Inner {
             generation: 0,
@@ -32,7 +32,7 @@ impl<K, T> Default for Cached<K, T> {
     }
 }
 
-impl<K: Eq + Hash, T> Cached<K, T> {
+impl<K: Eq + Hash, T> RowCache<K, T> {
     /// Returns the current row for a key, and calls `read` on the local catalog if it is not cached.
     pub(crate) fn get(
         &self,

@@ -7,7 +7,7 @@ use levada_engine::proto::{
     outcome,
 };
 use levada_engine::{proto, shard_config_of};
-use levada_router::{Change, RouteError, unexpected};
+use levada_router::{Change, RouteError, unexpected_outcome};
 use levada_types::{AccountId, PartitionId, Region, boxed};
 
 use super::reshard::{self, Resharding};
@@ -17,7 +17,7 @@ use crate::model::{Stream, is_open};
 /// Number of shards of a new stream that share a partition. A partition sustains a hundred times AWS's limit for a
 /// shard, and records for several of its shards are written as one log entry. Splits spread the stream over more
 /// partitions (ADR 25).
-const SHARDS_TOGETHER: u32 = 4;
+const SHARDS_PER_PARTITION: u32 = 4;
 
 impl Broker {
     /// Finds a stream by name. On a miss, it catches up with the catalog's leader and tries again.
@@ -50,7 +50,7 @@ impl Broker {
     }
 
     /// Finds a stream by ID in the local catalog.
-    pub fn numbered_stream(&self, number: u64) -> Option<Arc<Stream>> {
+    pub fn stream_by_id(&self, number: u64) -> Option<Arc<Stream>> {
         let catalog = self.router.catalog();
         let row = catalog.read(|catalog| catalog.stream(number).cloned())?;
         Stream::from_row(row).map(Arc::new)
@@ -91,7 +91,7 @@ impl Broker {
     pub async fn create_stream(&self, mut row: StreamRow, shards: u32) -> Change<Arc<Stream>> {
         let partitions = self
             .router
-            .place_shards(shards.div_ceil(SHARDS_TOGETHER) as usize);
+            .place_shards(shards.div_ceil(SHARDS_PER_PARTITION) as usize);
         row.shards = reshard::equal_shares(shards, &partitions);
         self.set_stream(row, 0).await
     }
@@ -138,7 +138,7 @@ impl Broker {
                 Some(stream) => Ok(Ok(Arc::new(stream))),
                 None => Err(RouteError::Unavailable),
             },
-            other => unexpected(other),
+            other => unexpected_outcome(other),
         }
     }
 

@@ -21,7 +21,7 @@ use levada_router::{Hooks, method};
 use crate::state::State;
 
 pub use lifecycle::StreamCounts;
-pub use queues::{Letters, StreamQueue, StreamReceipt};
+pub use queues::{RecordSet, StreamQueue, StreamReceipt};
 pub use read::{ShardEnds, ShardRead};
 pub use reconciler::run_stream_reconciler;
 pub use reshard::Resharding;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_engine::proto::{DayPeak, ShardRow, StreamRow, StreamStatus};
 use levada_types::limits::{
-    ON_DEMAND_MEMORY_DAYS, ON_DEMAND_SHARDS, ON_DEMAND_SHARDS_MAX, SHARD_BYTES_PER_S,
+    ON_DEMAND_HISTORY_DAYS, ON_DEMAND_SHARDS, ON_DEMAND_SHARDS_MAX, SHARD_BYTES_PER_S,
     SHARD_RECORDS_PER_S,
 };
 use tokio::time::Instant;
@@ -36,11 +36,11 @@ struct Rate {
 impl Rate {
     /// The load as a share of AWS's limits for a shard, in thousandths.
     fn per_mille(self) -> u64 {
-        let of = |rate: u64, limit: u64| rate.saturating_mul(1_000) / limit;
-        of(self.bytes, SHARD_BYTES_PER_S).max(of(self.records, SHARD_RECORDS_PER_S))
+        let share = |rate: u64, limit: u64| rate.saturating_mul(1_000) / limit;
+        share(self.bytes, SHARD_BYTES_PER_S).max(share(self.records, SHARD_RECORDS_PER_S))
     }
 
-    fn is_crowded(self) -> bool {
+    fn is_hot(self) -> bool {
         self.per_mille() * HEADROOM_FACTOR > 1_000
     }
 }
@@ -55,13 +55,13 @@ struct Sample {
 
 /// The latest samples of the shards of all on-demand streams. A new catalog leader starts without samples, and has
 /// rates after one window.
-pub(super) struct Watch {
+pub(super) struct Autoscaler {
     window: Duration,
     measured_at: Option<Instant>,
     samples: HashMap<u64, Sample>,
 }
 
-impl Watch {
+impl Autoscaler {
     pub(super) fn new(window: Duration) -> Self {
         Self {
             window,
@@ -86,8 +86,12 @@ impl Watch {
     /// Measures every stream in on-demand mode if the window is over, and otherwise checks only the changed ones.
     /// Returns the rows that have to be written.
     pub(super) async fn evaluate(&mut self, broker: &Broker, changes: &Changes) -> Vec<StreamRow> {
-        let is_over = self.due_in().is_zero();
-        let changes = if is_over { &Changes::All } else { changes };
+        let is_window_over = self.due_in().is_zero();
+        let changes = if is_window_over {
+            &Changes::All
+        } else {
+            changes
+        };
         let rows: Vec<StreamRow> = broker.router.catalog().read(|catalog| {
             let streams = changes.streams(catalog).into_iter();
             let streams = streams.filter(|s| s.on_demand && s.status() == StreamStatus::Active);
@@ -95,13 +99,13 @@ impl Watch {
         });
         let day = broker.router.catalog().group().now().as_millis() / DAY_MS;
         let mut rates = HashMap::new();
-        if is_over {
+        if is_window_over {
             self.measured_at = Some(Instant::now());
             rates = self.measure(broker, &rows).await;
         }
         rows.into_iter()
             .filter_map(|row| {
-                let row = if is_over {
+                let row = if is_window_over {
                     with_peak(&row, day, &rates)
                 } else {
                     None
@@ -117,12 +121,12 @@ impl Watch {
                     let partitions = broker.router.place_shards(steps.len());
                     return Some(with_children(&row, &steps, &partitions));
                 }
-                let is_news = broker.router.catalog().read(|catalog| {
+                let has_new_peaks = broker.router.catalog().read(|catalog| {
                     catalog
                         .stream(row.stream)
                         .is_some_and(|now| now.peaks != row.peaks)
                 });
-                is_news.then_some(row)
+                has_new_peaks.then_some(row)
             })
             .collect()
     }
@@ -176,7 +180,7 @@ fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Option<St
     let (bytes, records) = of_open.fold((0, 0), |(b, r), rate| (b + rate.bytes, r + rate.records));
     let mut row = row.clone();
     row.peaks
-        .retain(|peak| peak.day + ON_DEMAND_MEMORY_DAYS > day);
+        .retain(|peak| peak.day + ON_DEMAND_HISTORY_DAYS > day);
     let Some(today) = row.peaks.iter_mut().find(|peak| peak.day == day) else {
         row.peaks.push(DayPeak {
             day,
@@ -225,27 +229,24 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
             shard.number,
         )
     });
-    let crowded = open
-        .iter()
-        .filter(|shard| rate_of(shard).is_crowded())
-        .count();
-    let most = (ON_DEMAND_SHARDS_MAX as usize)
+    let hot = open.iter().filter(|shard| rate_of(shard).is_hot()).count();
+    let max = (ON_DEMAND_SHARDS_MAX as usize)
         .max(desired)
         .saturating_sub(open.len());
-    let lacking = desired.saturating_sub(open.len()).max(crowded).min(most);
-    if lacking > 0 {
-        open[crowded..].sort_by_key(|shard| (std::cmp::Reverse(width(shard)), shard.number));
-        let splits = open.iter().filter(|shard| width(shard) > 0).take(lacking);
+    let missing = desired.saturating_sub(open.len()).max(hot).min(max);
+    if missing > 0 {
+        open[hot..].sort_by_key(|shard| (std::cmp::Reverse(width(shard)), shard.number));
+        let splits = open.iter().filter(|shard| width(shard) > 0).take(missing);
         return splits
             .map(|shard| Resharding::Split(shard.number, middle(shard)))
             .collect();
     }
-    let remembers_all = row
+    let has_full_history = row
         .peaks
         .iter()
-        .any(|peak| peak.day + ON_DEMAND_MEMORY_DAYS <= day + 1);
+        .any(|peak| peak.day + ON_DEMAND_HISTORY_DAYS <= day + 1);
     let desired = desired.max(ON_DEMAND_SHARDS as usize);
-    if !remembers_all || open.len() < 2 * desired {
+    if !has_full_history || open.len() < 2 * desired {
         return Vec::new();
     }
     open.sort_by_key(|shard| hash_of(&shard.first_hash));

@@ -27,7 +27,7 @@ pub struct StreamQueue {
 
 /// Selects a queue's live records or its dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Letters {
+pub enum RecordSet {
     /// The records that have not become dead letters.
     Live,
     /// The dead letters: records that were received too often.
@@ -47,8 +47,8 @@ pub struct StreamReceipt {
 
 impl StreamQueue {
     /// Finds the first queue of a stream that satisfies `matches`.
-    pub fn find(stream: Arc<Stream>, is_it: impl Fn(&StreamQueueRow) -> bool) -> Option<Self> {
-        let index = stream.row.queues.iter().position(is_it)?;
+    pub fn find(stream: Arc<Stream>, matches: impl Fn(&StreamQueueRow) -> bool) -> Option<Self> {
+        let index = stream.row.queues.iter().position(matches)?;
         Some(Self { stream, index })
     }
 
@@ -58,10 +58,10 @@ impl StreamQueue {
     }
 
     /// The ID under which records are claimed and polls wait.
-    fn id(&self, letters: Letters) -> QueueId {
-        QueueId(match letters {
-            Letters::Live => self.row().queue,
-            Letters::Dead => self.row().queue + 1,
+    fn id(&self, record_set: RecordSet) -> QueueId {
+        QueueId(match record_set {
+            RecordSet::Live => self.row().queue,
+            RecordSet::Dead => self.row().queue + 1,
         })
     }
 }
@@ -72,25 +72,25 @@ fn is_in_use(row: &StreamQueueRow) -> bool {
 }
 
 /// A queue on a stream as a message source. Its partitions are resolved for each pass, because resharding changes them.
-struct Receiving<'a> {
+struct StreamQueueSource<'a> {
     broker: &'a Broker,
     queue: &'a StreamQueue,
     id: QueueId,
 }
 
-impl Source for Receiving<'_> {
+impl Source for StreamQueueSource<'_> {
     fn partition_set(&self) -> PartitionSet {
         let now = self.broker.stream_queue(self.queue.row().queue);
         let stream = now.as_ref().map_or(&self.queue.stream, |now| &now.stream);
         partition_set_of(stream, self.id)
     }
 
-    fn bring_up<'a>(
+    fn reconfigure<'a>(
         &'a self,
         broker: &'a Broker,
         partition: PartitionId,
     ) -> BoxFuture<'a, Result<(), RouteError>> {
-        Box::pin(broker.bring_stream_queue_up(self.queue.row().queue, partition))
+        Box::pin(broker.reconfigure_stream_queue(self.queue.row().queue, partition))
     }
 }
 
@@ -111,8 +111,8 @@ impl Broker {
         let catalog = self.router.catalog();
         let (account, region, name) = catalog.read(|catalog| {
             let (stream, row) = catalog.stream_queue(queue)?;
-            let is_it = row.queue == queue;
-            is_it.then(|| {
+            let matches = row.queue == queue;
+            matches.then(|| {
                 (
                     stream.account.clone(),
                     stream.region.clone(),
@@ -153,13 +153,13 @@ impl Broker {
     pub async fn receive_from_stream(
         &self,
         queue: &StreamQueue,
-        letters: Letters,
+        record_set: RecordSet,
         options: ReceiveOptions,
     ) -> Result<GuardedReceive, RouteError> {
-        let source = Receiving {
+        let source = StreamQueueSource {
             broker: self,
             queue,
-            id: queue.id(letters),
+            id: queue.id(record_set),
         };
         let mut guarded = self.receive_from(&source, options).await?;
         let messages = &mut guarded.received.messages;
@@ -207,10 +207,10 @@ impl Broker {
     pub async fn acknowledge_in_stream(
         &self,
         queue: &StreamQueue,
-        letters: Letters,
+        record_set: RecordSet,
         receipts: &[StreamReceipt],
     ) -> Result<Vec<DeleteResult>, RouteError> {
-        let id = queue.id(letters).0;
+        let id = queue.id(record_set).0;
         let delete = |receipts| {
             command::Kind::Delete(proto::Delete {
                 queue: id,
@@ -246,10 +246,16 @@ impl Broker {
         let found = receipts.iter().map(|r| (partition_of(queue, r), *r));
         let groups = by_partition(found);
         let all = groups.iter().map(|(partition, receipts)| {
-            let references = receipts.iter().map(|(_, r)| reference(queue, r)).collect();
+            let references = receipts
+                .iter()
+                .map(|(_, r)| receipt_ref(queue, r))
+                .collect();
             let kind = command(references);
             async move {
-                match self.on_stream_queue(queue, *partition, kind).await? {
+                match self
+                    .propose_to_stream_queue(queue, *partition, kind)
+                    .await?
+                {
                     outcome::Kind::Delete(outcome) => Ok(outcome.results),
                     _ => Err(RouteError::Unavailable),
                 }
@@ -263,10 +269,10 @@ impl Broker {
 
     /// Sets visibility timeouts, in milliseconds from now; results are in the order of the receipts.
     #[boxed]
-    pub async fn change_in_stream(
+    pub async fn change_stream_visibility(
         &self,
         queue: &StreamQueue,
-        letters: Letters,
+        record_set: RecordSet,
         changes: &[(StreamReceipt, u64)],
     ) -> Result<Vec<VisibilityResult>, RouteError> {
         let found = changes
@@ -278,15 +284,18 @@ impl Broker {
                 .iter()
                 .map(|(_, (receipt, ms))| proto::NewVisibility {
                     is_renewal: false,
-                    receipt: Some(reference(queue, receipt)),
+                    receipt: Some(receipt_ref(queue, receipt)),
                     visibility_timeout_ms: *ms,
                 });
             let kind = command::Kind::ChangeVisibility(proto::ChangeVisibility {
-                queue: queue.id(letters).0,
+                queue: queue.id(record_set).0,
                 changes: changes.collect(),
             });
             async move {
-                match self.on_stream_queue(queue, *partition, kind).await? {
+                match self
+                    .propose_to_stream_queue(queue, *partition, kind)
+                    .await?
+                {
                     outcome::Kind::ChangeVisibility(outcome) => Ok(outcome.results),
                     _ => Err(RouteError::Unavailable),
                 }
@@ -294,27 +303,27 @@ impl Broker {
         });
         let results = futures::future::try_join_all(all).await?;
         Ok(in_order(changes.len(), groups.values(), results, |r| {
-            VisibilityResult::try_from(r).unwrap_or(VisibilityResult::Gone)
+            VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound)
         }))
     }
 
     /// Proposes a command for a queue on a stream. See [`Self::propose_to_queue`].
-    async fn on_stream_queue(
+    async fn propose_to_stream_queue(
         &self,
         queue: &StreamQueue,
         partition: PartitionId,
         kind: command::Kind,
     ) -> Result<outcome::Kind, RouteError> {
-        let source = Receiving {
+        let source = StreamQueueSource {
             broker: self,
             queue,
-            id: queue.id(Letters::Live),
+            id: queue.id(RecordSet::Live),
         };
-        self.on_queue(&source, partition, kind).await
+        self.propose_to_queue(&source, partition, kind).await
     }
 
     /// Configures the shards in a partition that lacks the queue. Fails if the queue was deleted.
-    async fn bring_stream_queue_up(
+    async fn reconfigure_stream_queue(
         &self,
         queue: u64,
         partition: PartitionId,
@@ -358,7 +367,7 @@ fn partition_of(queue: &StreamQueue, receipt: &StreamReceipt) -> PartitionId {
     shard.map_or(PartitionId(u32::MAX), |shard| PartitionId(shard.partition))
 }
 
-fn reference(queue: &StreamQueue, receipt: &StreamReceipt) -> ReceiptRef {
+fn receipt_ref(queue: &StreamQueue, receipt: &StreamReceipt) -> ReceiptRef {
     let shard = queue.stream.shard(receipt.shard);
     ReceiptRef {
         position: receipt.position,

@@ -16,7 +16,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::broker::Broker;
-use crate::model::{Stream, log_of};
+use crate::model::{Stream, log_id};
 use crate::state::streams::read_budgets::ReadBudgets;
 
 /// Interval at which a waiting reader polls the leader of a shard that has no local replica.
@@ -55,7 +55,7 @@ pub struct ShardEnds {
     /// The position of the first record that arrived at the requested time or later; `next` if there is none.
     pub since: u64,
     /// The total bytes ever written to the shard, including partition keys.
-    pub bytes_taken: u64,
+    pub bytes_written: u64,
     /// When the last record arrived, if that was requested and the record can be read.
     pub newest_at: Option<Timestamp>,
 }
@@ -72,8 +72,8 @@ impl Broker {
     ) -> Result<ShardRead, RouteError> {
         let route = self.router.route(PartitionId(shard.partition));
         if let Some(group) = route.ok_or(RouteError::Unavailable)?.serving_group() {
-            let (records, log) = (self.router.records(), log_of(shard));
-            let found = read_here(records, &group, log, from, records_max, bytes_max);
+            let (records, log) = (self.router.records(), log_id(shard));
+            let found = read_local(records, &group, log, from, records_max, bytes_max);
             match found.await {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
@@ -169,10 +169,10 @@ impl Broker {
         wait: Duration,
     ) -> Result<ShardRead, RouteError> {
         let deadline = Instant::now() + wait;
-        let listener = self.router.waiters().listen(log_of(shard));
+        let listener = self.router.waiters().listen(log_id(shard));
         loop {
-            let mut heard = std::pin::pin!(listener.heard.notified());
-            heard.as_mut().enable();
+            let mut notified = std::pin::pin!(listener.wake_ups.notified());
+            notified.as_mut().enable();
             let read = self.read_shard(shard, from, records_max, bytes_max).await?;
             if !read.records.is_empty() || read.at_end || Instant::now() >= deadline {
                 return Ok(read);
@@ -185,7 +185,7 @@ impl Broker {
                 deadline.min(Instant::now() + POLL_INTERVAL)
             };
             // The result does not matter: the shard is read again.
-            let _ = tokio::time::timeout_at(until, heard).await;
+            let _ = tokio::time::timeout_at(until, notified).await;
         }
     }
 
@@ -220,10 +220,10 @@ impl Broker {
     pub async fn inspect_shards(&self, stream: &Stream) -> Vec<(ShardRow, Option<ShardEnds>)> {
         let shards: Vec<ShardRow> = stream.shards().cloned().collect();
         let mut inspected = Vec::with_capacity(shards.len());
-        for some in shards.chunks(CONCURRENT_QUERIES_MAX) {
-            let requests = some.iter().map(|shard| self.inspect_shard(shard));
+        for chunk in shards.chunks(CONCURRENT_QUERIES_MAX) {
+            let requests = chunk.iter().map(|shard| self.inspect_shard(shard));
             let ends = futures::future::join_all(requests).await;
-            inspected.extend(some.iter().cloned().zip(ends.into_iter().map(Result::ok)));
+            inspected.extend(chunk.iter().cloned().zip(ends.into_iter().map(Result::ok)));
         }
         inspected
     }
@@ -243,7 +243,7 @@ impl Broker {
             horizon: reply.horizon,
             next: reply.next,
             since: reply.since,
-            bytes_taken: reply.bytes_taken,
+            bytes_written: reply.bytes_written,
             newest_at: reply.newest_at.map(Timestamp::from_millis),
         })
     }
@@ -256,12 +256,12 @@ impl Broker {
             .router
             .route(partition)
             .and_then(|route| route.serving_group());
-        let view = group.and_then(|group| group.read(|p| p.shard(log_of(shard))));
+        let view = group.and_then(|group| group.read(|p| p.shard(log_id(shard))));
         if let Some(view) = view {
-            return Ok((view.next, view.bytes_taken));
+            return Ok((view.next, view.bytes_written));
         }
         let ends = self.shard_ends(shard, None).await?;
-        Ok((ends.next, ends.bytes_taken))
+        Ok((ends.next, ends.bytes_written))
     }
 }
 
@@ -274,7 +274,7 @@ pub(super) async fn handle_read(
     let request = peer::ReadShardRequest::decode(peer_request.body).map_err(malformed)?;
     let group = readable_leader_group(router, peer_request.partition).await?;
     let log = QueueId(request.log);
-    if request.limited && !budgets.takes_call(log, group.now()) {
+    if request.limited && !budgets.admit_call(log, group.now()) {
         let reply = peer::ReadShardReply {
             next: request.from,
             throttled: true,
@@ -282,7 +282,7 @@ pub(super) async fn handle_read(
         };
         return Ok(reply.encode_to_vec().into());
     }
-    let read = read_here(
+    let read = read_local(
         router.records(),
         &group,
         log,
@@ -327,7 +327,7 @@ pub(super) async fn handle_ends(
     let records = router.records();
     let view = group.read(|p| p.readable(log));
     let (horizon, next) = view.map_or((1, 1), |view| (view.horizon, view.next));
-    let bytes_taken = view.map_or(0, |view| view.bytes_taken);
+    let bytes_written = view.map_or(0, |view| view.bytes_written);
     let since = match request.since {
         Some(at) => first_since(records, &group, log, Timestamp::from_millis(at))
             .await
@@ -346,7 +346,7 @@ pub(super) async fn handle_ends(
         horizon,
         next,
         since: since.clamp(horizon, next),
-        bytes_taken,
+        bytes_written,
         newest_at,
     };
     Ok(reply.encode_to_vec().into())
@@ -368,8 +368,8 @@ async fn readable_leader_group(
 }
 
 /// Reads from the local replica. Returns `None` if it does not have the shard.
-async fn read_here(
-    records_of: &Records,
+async fn read_local(
+    reader: &Records,
     group: &Group,
     log: LogId,
     from: u64,
@@ -396,14 +396,14 @@ async fn read_here(
             Some(LogSlice::Block(block)) => {
                 let id = block_id(group.id(), block);
                 let this = ahead.take().filter(|read| read.id == id);
-                let this = this.unwrap_or_else(|| records_of.start_read(id));
+                let this = this.unwrap_or_else(|| reader.start_read(id));
                 // Read ahead: a reader that has needed more than one block will need the next one too, in this call or
                 // the next.
                 if !records.is_empty() {
-                    let behind = group.read(|p| p.block_behind(block));
-                    ahead = behind.map(|block| records_of.start_read(block_id(group.id(), block)));
+                    let next_block = group.read(|p| p.block_after(block));
+                    ahead = next_block.map(|block| reader.start_read(block_id(group.id(), block)));
                 }
-                let read = records_of.block_from(group, this, next).await;
+                let read = reader.block_from(group, this, next).await;
                 if read.is_none() && group.read(|p| p.tiered_object(log, next).is_some()) {
                     // The block was tiered during the read.
                     continue;
@@ -414,16 +414,7 @@ async fn read_here(
                 // The more a reader consumes in one call, the further the cache reads ahead.
                 let ahead_bytes = if records_max > 1 { 2 * bytes + 1 } else { 0 };
                 let deadline = *deadline.get_or_insert_with(|| Instant::now() + TIER_TIMEOUT);
-                match read_object(
-                    records_of,
-                    group,
-                    object,
-                    (next, max),
-                    ahead_bytes,
-                    deadline,
-                )
-                .await
-                {
+                match read_object(reader, group, object, (next, max), ahead_bytes, deadline).await {
                     Ok(Some(encoded)) => encoded,
                     Ok(None) => continue,
                     // The reader receives the records before the failure now, and the error with its next call.
@@ -530,27 +521,27 @@ async fn first_since(
     log: LogId,
     at: Timestamp,
 ) -> Result<u64, RouteError> {
-    let Some((mut first, mut behind)) = group.read(|p| p.shard_since(log, at)) else {
+    let Some((mut first, mut upper)) = group.read(|p| p.position_bounds_at(log, at)) else {
         return Ok(1);
     };
     let just_before = Timestamp::from_millis(at.as_millis().saturating_sub(1));
     if group
-        .read(|p| p.shard_since(log, just_before))
+        .read(|p| p.position_bounds_at(log, just_before))
         .is_some_and(|(_, end)| end <= first)
     {
         // `at` starts an interval of the index, so no record has to be read.
         return Ok(first);
     }
     let deadline = Instant::now() + TIER_TIMEOUT;
-    while first < behind {
-        let middle = first + (behind - first) / 2;
+    while first < upper {
+        let middle = first + (upper - first) / 2;
         let record = record_at(records, group, log, middle, deadline).await?;
         // An unreadable record is treated as late enough, so that the reader encounters the error instead of skipping
         // it.
         if record.is_some_and(|record| record.sent_at < at.as_millis()) {
             first = middle + 1;
         } else {
-            behind = middle;
+            upper = middle;
         }
     }
     Ok(first)

@@ -11,7 +11,7 @@ use levada_engine::replaced_shards;
 use levada_router::{RouteError, Router};
 use levada_types::{PartitionId, Timestamp, boxed};
 
-use super::on_demand::Watch;
+use super::on_demand::Autoscaler;
 use super::reshard::{steps_towards, with_children};
 use crate::broker::Broker;
 use crate::catalog::Changes;
@@ -20,7 +20,7 @@ use crate::state::metadata_quota::Admission;
 /// Interval between full scans, which find expired closed shards.
 const SCAN_INTERVAL: Duration = Duration::from_secs(30);
 /// Delay before a failed iteration is retried.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Runs until the process ends. Streams in on-demand mode are measured once in each window.
 #[boxed]
@@ -28,34 +28,34 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
     // A started resharding must finish. It was charged when it was requested.
     let finisher = broker.with_admission(Admission::Always);
     let router = broker.router.clone();
-    let (mut feed, mut pause) = (broker.catalog_feed(), SCAN_INTERVAL);
-    let mut watch = Watch::new(on_demand_window);
+    let (mut feed, mut delay) = (broker.catalog_feed(), SCAN_INTERVAL);
+    let mut autoscaler = Autoscaler::new(on_demand_window);
     loop {
         let due_in = if broker.is_leader_of(PartitionId::CATALOG) {
-            watch.due_in()
+            autoscaler.due_in()
         } else {
             SCAN_INTERVAL
         };
-        let changes = tokio::time::timeout(due_in, feed.next(pause)).await;
+        let changes = tokio::time::timeout(due_in, feed.next(delay)).await;
         let changes = changes.unwrap_or(Changes::Rows(BTreeSet::new()));
         if changes == Changes::All {
-            pause = SCAN_INTERVAL;
+            delay = SCAN_INTERVAL;
         }
         if broker.is_leader_of(PartitionId::CATALOG) {
             for row in unfinished(&router, &changes) {
                 if let Err(error) = step(&finisher, row).await {
                     tracing::warn!(%error, "a step of a stream update failed; will retry");
-                    pause = RETRY_PAUSE;
+                    delay = RETRY_DELAY;
                 }
             }
-            for row in watch.evaluate(&broker, &changes).await {
+            for row in autoscaler.evaluate(&broker, &changes).await {
                 // A conflict is ignored: the row has changed, and is checked again in the next iteration.
                 if let Err(error) = broker.change_stream(row).await {
                     tracing::warn!(%error, "failed to scale an on-demand stream; will retry");
                 }
             }
         } else {
-            watch.clear();
+            autoscaler.clear();
         }
     }
 }

@@ -16,36 +16,37 @@ pub enum Resharding {
 /// Creates `shards` open shards with equal hash key ranges, spread evenly over the partitions, with adjacent shards
 /// together.
 pub(super) fn equal_shares(shards: u32, partitions: &[u32]) -> Vec<ShardRow> {
-    let of = |index: u32| index as usize * partitions.len() / shards as usize;
-    let shares = (0..shards).filter_map(|index| Some((index, partitions.get(of(index))?)));
+    let partition_index = |index: u32| index as usize * partitions.len() / shards as usize;
+    let shares =
+        (0..shards).filter_map(|index| Some((index, partitions.get(partition_index(index))?)));
     shares
         .map(|(number, partition)| ShardRow {
             number,
             partition: *partition,
-            first_hash: bytes_of(first_of(number, shards)),
-            last_hash: bytes_of(last_of(number, shards)),
+            first_hash: encode_hash_key(first_hash_key(number, shards)),
+            last_hash: encode_hash_key(last_hash_key(number, shards)),
             ..ShardRow::default()
         })
         .collect()
 }
 
 /// The first hash key of shard `number` among `shards` equal ranges.
-fn first_of(number: u32, shards: u32) -> u128 {
+fn first_hash_key(number: u32, shards: u32) -> u128 {
     let (number, shards) = (u128::from(number), u128::from(shards.max(1)));
     // 2^128 * number / shards, in two steps, as 2^128 itself does not fit.
     let (whole, rest) = (u128::MAX / shards, u128::MAX % shards + 1);
     whole * number + rest * number / shards
 }
 
-fn last_of(number: u32, shards: u32) -> u128 {
+fn last_hash_key(number: u32, shards: u32) -> u128 {
     if number + 1 == shards {
         u128::MAX
     } else {
-        first_of(number + 1, shards) - 1
+        first_hash_key(number + 1, shards) - 1
     }
 }
 
-fn bytes_of(hash: u128) -> bytes::Bytes {
+fn encode_hash_key(hash: u128) -> bytes::Bytes {
     hash.to_be_bytes().to_vec().into()
 }
 
@@ -69,8 +70,8 @@ pub(super) fn with_children(
         children.push(ShardRow {
             number: row.next_shard + children.len() as u32,
             partition,
-            first_hash: bytes_of(first),
-            last_hash: bytes_of(last),
+            first_hash: encode_hash_key(first),
+            last_hash: encode_hash_key(last),
             parent: Some(parent.number),
             adjacent_parent: adjacent.map(|shard| shard.number),
             pending: true,
@@ -110,7 +111,7 @@ pub(super) fn steps_towards(row: &StreamRow, desired: u32) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     open.sort_by_key(|shard| hash_of(&shard.first_hash));
     let starts: Vec<u128> = (0..desired)
-        .map(|number| first_of(number, desired))
+        .map(|number| first_hash_key(number, desired))
         .collect();
     let inside = |shard: &ShardRow| {
         let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
@@ -192,7 +193,7 @@ mod tests {
         ranges
     }
 
-    fn is_whole(ranges: &[(u128, u128)]) -> bool {
+    fn covers_hash_range(ranges: &[(u128, u128)]) -> bool {
         let meet = ranges
             .windows(2)
             .all(|w| w[0].1.checked_add(1) == Some(w[1].0));
@@ -204,11 +205,11 @@ mod tests {
     #[test]
     fn hash_key_ranges_match_aws() {
         // The starting hash keys that AWS reports for a stream of three shards.
-        let starts: Vec<String> = (0..3).map(|n| first_of(n, 3).to_string()).collect();
+        let starts: Vec<String> = (0..3).map(|n| first_hash_key(n, 3).to_string()).collect();
         assert_eq!(starts[1], "113427455640312821154458202477256070485");
         assert_eq!(starts[2], "226854911280625642308916404954512140970");
-        assert!(is_whole(&ranges(&stream(3))));
-        assert_eq!(first_of(1, 2), 1 << 127);
+        assert!(covers_hash_range(&ranges(&stream(3))));
+        assert_eq!(first_hash_key(1, 2), 1 << 127);
     }
 
     #[test]
@@ -252,7 +253,7 @@ mod tests {
                     break;
                 }
                 row = settle(with_children(&row, &steps, &[]));
-                prop_assert!(is_whole(&ranges(&row)));
+                prop_assert!(covers_hash_range(&ranges(&row)));
                 iterations += 1;
                 prop_assert!(iterations < 20);
             }

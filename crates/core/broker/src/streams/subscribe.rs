@@ -42,7 +42,7 @@ impl Broker {
             subscriptions.withdraw(&key, registration.number);
             return Err(SubscribeError::TooSoon);
         }
-        if subscriptions.stays(&key, registration.number) {
+        if subscriptions.confirm(&key, registration.number) {
             Ok(registration.ended)
         } else {
             Err(SubscribeError::TooSoon)

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::broker::Broker;
-use crate::model::{is_open, log_of};
+use crate::model::{is_open, log_id};
 use crate::state::streams::watches::{ShardEnd, StreamView};
 
 /// The interval of requests to the leader of a shard without a local replica. It doubles while the shard is idle.
@@ -69,7 +69,7 @@ impl Broker {
     }
 
     fn stream_view(&self, id: u64) -> StreamView {
-        let stream = self.numbered_stream(id);
+        let stream = self.stream_by_id(id);
         let shards = stream.iter().flat_map(|stream| &stream.row.shards);
         let ends = shards.map(|shard| {
             let mut end = self.local_end(shard).unwrap_or_default();
@@ -84,10 +84,10 @@ impl Broker {
 
     fn local_end(&self, shard: &ShardRow) -> Option<ShardEnd> {
         let route = self.router.route(PartitionId(shard.partition))?;
-        let view = route.serving_group()?.read(|p| p.readable(log_of(shard)))?;
+        let view = route.serving_group()?.read(|p| p.readable(log_id(shard)))?;
         Some(ShardEnd {
             next: view.next,
-            bytes: view.bytes_taken,
+            bytes: view.bytes_written,
         })
     }
 
@@ -125,10 +125,10 @@ impl Broker {
         let publish = |end: ShardEnd| {
             sender.send_if_modified(|view| std::mem::replace(&mut view.ends[index], end) != end)
         };
-        let listener = self.router.waiters().listen(log_of(shard));
+        let listener = self.router.waiters().listen(log_id(shard));
         let mut interval = POLL_INTERVAL_MIN;
         loop {
-            let mut appended = std::pin::pin!(listener.heard.notified());
+            let mut appended = std::pin::pin!(listener.wake_ups.notified());
             appended.as_mut().enable();
             if let Some(end) = self.local_end(shard) {
                 publish(end);
@@ -138,7 +138,7 @@ impl Broker {
             let has_grown = self.shard_ends(shard, None).await.is_ok_and(|ends| {
                 publish(ShardEnd {
                     next: ends.next,
-                    bytes: ends.bytes_taken,
+                    bytes: ends.bytes_written,
                 })
             });
             interval = if has_grown {

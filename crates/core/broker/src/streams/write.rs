@@ -101,7 +101,7 @@ impl Broker {
                 break;
             }
             // The children take over as soon as the catalog has the parents' ends.
-            match tokio::time::timeout_at(deadline, self.newer(&stream)).await {
+            match tokio::time::timeout_at(deadline, self.wait_for_newer_version(&stream)).await {
                 Ok(newer) => stream = newer?,
                 Err(_) => {
                     failed = Some(RouteError::Unavailable);
@@ -117,11 +117,11 @@ impl Broker {
     }
 
     /// Waits until the local catalog has a later version of the stream.
-    async fn newer(&self, stream: &Stream) -> Result<Arc<Stream>, RouteError> {
+    async fn wait_for_newer_version(&self, stream: &Stream) -> Result<Arc<Stream>, RouteError> {
         let mut changes = self.router.catalog_changes();
         loop {
             changes.mark_unchanged();
-            let now = self.numbered_stream(stream.row.stream);
+            let now = self.stream_by_id(stream.row.stream);
             let now = now.ok_or(RouteError::NoSuchStream)?;
             if now.row.version > stream.row.version {
                 return Ok(now);

@@ -32,8 +32,8 @@ const REGION: &str = "blobs";
 const ATTEMPTS_MAX: usize = 2;
 /// Writers of data pause while more bytes than this await the local disk. The block store holds 64 MiB before it writes.
 const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
-const PAUSE: Duration = Duration::from_millis(10);
-const PAUSES_MAX: usize = 500;
+const DISK_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const DISK_POLLS_MAX: usize = 500;
 
 /// One version of a store's catalog row.
 #[derive(Clone, Debug)]
@@ -182,8 +182,12 @@ impl Broker {
             match outcome.kind {
                 Some(outcome::Kind::WriteBlobs(outcome)) => return Ok(outcome),
                 Some(outcome::Kind::Misconfigured(missing)) => {
-                    self.bring_up_table(slice::from_ref(&store.0), missing.queue, missing.dropped)
-                        .await?;
+                    self.reconfigure_table(
+                        slice::from_ref(&store.0),
+                        missing.queue,
+                        missing.dropped,
+                    )
+                    .await?;
                 }
                 _ => break,
             }
@@ -192,7 +196,7 @@ impl Broker {
     }
 
     async fn wait_for_disk(&self) {
-        for _ in 0..PAUSES_MAX {
+        for _ in 0..DISK_POLLS_MAX {
             if self
                 .router
                 .records()
@@ -204,7 +208,7 @@ impl Broker {
             {
                 return;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(DISK_POLL_INTERVAL).await;
         }
     }
 
@@ -221,10 +225,10 @@ impl Broker {
                 .router
                 .query_leader(store.partition(), method::LIST_BLOBS, &request)
                 .await?;
-            let Some(missing) = page.misread else {
+            let Some(missing) = page.unavailable else {
                 return Ok(page);
             };
-            self.bring_up_table(slice::from_ref(&store.0), missing.table, missing.dropped)
+            self.reconfigure_table(slice::from_ref(&store.0), missing.table, missing.dropped)
                 .await?;
         }
         Err(RouteError::Unavailable)

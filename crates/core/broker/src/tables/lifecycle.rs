@@ -7,7 +7,7 @@ use levada_engine::proto::{
     self, DropTable, SetTable, TableRow, TableSizeReply, catalog, catalog_outcome, command,
 };
 use levada_engine::table_config_of;
-use levada_router::{Change, RouteError, unexpected};
+use levada_router::{Change, RouteError, unexpected_outcome};
 use levada_types::{AccountId, Region, boxed};
 
 use super::read;
@@ -123,7 +123,7 @@ impl Broker {
             Ok(catalog_outcome::Kind::Table(row)) => {
                 Arc::new(Table::from_row(row).ok_or(RouteError::Unavailable)?)
             }
-            other => return unexpected(other),
+            other => return unexpected_outcome(other),
         };
         // A partition whose leader is unreachable is configured later: when its leader sees the change in the catalog,
         // or by the first request that finds it out of date.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_engine::proto::{
-    Misread, QueryTable, ReadItems, ReadItemsReply, TablePage, TableSizeReply, TableSizeRequest,
+    QueryTable, ReadItems, ReadItemsReply, TablePage, TableSizeReply, TableSizeRequest,
+    TableUnavailable,
 };
 use levada_router::method::{self, malformed};
 use levada_router::{PeerRequest, RouteError, Router};
@@ -32,10 +33,10 @@ impl Broker {
                 .router
                 .query_leader(partition, method::READ_ITEMS, read)
                 .await?;
-            match &reply.misread {
+            match &reply.unavailable {
                 None => return Ok(reply),
-                Some(Misread { table, dropped }) => {
-                    self.bring_up_table(tables, *table, *dropped).await?;
+                Some(TableUnavailable { table, dropped }) => {
+                    self.reconfigure_table(tables, *table, *dropped).await?;
                 }
             }
         }
@@ -54,11 +55,11 @@ impl Broker {
                 .router
                 .query_leader(table.partition(), method::QUERY_TABLE, query)
                 .await?;
-            match &page.misread {
+            match &page.unavailable {
                 None => return Ok(page),
                 Some(m) => {
                     let tables = std::slice::from_ref(table);
-                    self.bring_up_table(tables, m.table, m.dropped).await?;
+                    self.reconfigure_table(tables, m.table, m.dropped).await?;
                 }
             }
         }

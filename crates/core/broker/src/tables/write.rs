@@ -47,7 +47,7 @@ impl Broker {
             match outcome.kind {
                 Some(outcome::Kind::WriteItems(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(m)) => {
-                    self.bring_up_table(tables, m.queue, m.dropped).await?;
+                    self.reconfigure_table(tables, m.queue, m.dropped).await?;
                 }
                 _ => break,
             }
@@ -56,7 +56,7 @@ impl Broker {
     }
 
     /// Configures a table in a partition that lacks it or has an older version of it.
-    pub(super) async fn bring_up_table(
+    pub(super) async fn reconfigure_table(
         &self,
         tables: &[Arc<Table>],
         table: u64,

@@ -8,7 +8,7 @@ use levada_router::tier::{TierError, TierStore, request};
 use levada_types::PartitionId;
 use tokio::time::sleep;
 
-use super::timing::{INTERVAL, REQUEST_TIMEOUT, RETRY_PAUSE};
+use super::timing::{INTERVAL, REQUEST_TIMEOUT, RETRY_DELAY};
 use crate::broker::Broker;
 
 /// Maximum number of batches that are deleted concurrently.
@@ -20,7 +20,7 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     let state = &broker.state.tiering;
     loop {
         let mut results = Vec::new();
-        for group in broker.router.hosted() {
+        for group in broker.router.local_groups() {
             if group.is_leader() && state.is_verified.load(Relaxed) {
                 let now = group.now();
                 let due: Vec<_> = group.read(|p| p.due_deletions(now).take(BATCHES_MAX).collect());
@@ -35,7 +35,7 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
             .deletes
             .record(results.into_iter().filter_map(Result::err));
         if !has_progress {
-            sleep(if is_idle { INTERVAL } else { RETRY_PAUSE }).await;
+            sleep(if is_idle { INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 }

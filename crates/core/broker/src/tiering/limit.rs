@@ -38,7 +38,7 @@ pub(super) struct LocalShard {
 pub(super) fn local_shards(broker: &Broker, options: &TierOptions) -> Vec<LocalShard> {
     let router = &broker.router;
     let mut shards = Vec::new();
-    for group in router.hosted() {
+    for group in router.local_groups() {
         for log in group.read(|p| p.shards().collect::<Vec<_>>()) {
             let bytes = router.records().blocks.log_bytes(group.id(), log.0..=log.0);
             let applies = |(stream, shard): (&_, &_)| (options.applies_to)(stream, shard);
@@ -101,6 +101,6 @@ pub(super) fn requested(state: &State, partition: PartitionId) -> Option<u64> {
     let limits = state.limits();
     let current = limits
         .iter()
-        .filter(|((of, _), (_, at))| *of == partition && at.elapsed() < LIMIT_TTL);
+        .filter(|((other, _), (_, at))| *other == partition && at.elapsed() < LIMIT_TTL);
     current.map(|(_, (limit, _))| *limit).min()
 }

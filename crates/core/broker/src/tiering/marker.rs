@@ -112,7 +112,7 @@ async fn check_existing_objects(
     marker: &str,
 ) -> Result<(), String> {
     let mut keys = Vec::new();
-    for group in broker.router.hosted() {
+    for group in broker.router.local_groups() {
         keys.extend(
             group
                 .read(|p| p.tiered_objects().next())

@@ -6,7 +6,7 @@ use levada_types::LogId;
 use tokio::time::Instant;
 
 use super::plan::OBJECT_BYTES;
-use super::timing::{INTERVAL, RETRY_PAUSE};
+use super::timing::{INTERVAL, RETRY_DELAY};
 
 #[derive(Default)]
 pub(super) struct Schedule {
@@ -30,15 +30,15 @@ impl Schedule {
     pub(super) fn finish(&mut self, log: LogId, result: Result<u64, String>, now: Instant) {
         self.active.remove(&log);
         self.errors.remove(&log);
-        let pause = match result {
+        let delay = match result {
             Ok(bytes) if bytes >= OBJECT_BYTES / 2 => return,
             Ok(_) => INTERVAL,
             Err(error) => {
                 self.errors.insert(log, error);
-                RETRY_PAUSE
+                RETRY_DELAY
             }
         };
-        self.paused_until.insert(log, now + pause);
+        self.paused_until.insert(log, now + delay);
     }
 
     /// Removes the shards that are ready but were not started, such as deleted ones.
@@ -72,13 +72,13 @@ mod tests {
         let ready = |at: Instant| logs.map(|log| schedule.is_ready(log, at));
         assert_eq!(ready(now), [true, false, false, false]);
         assert_eq!(ready(now + INTERVAL), [true, true, false, false]);
-        assert_eq!(ready(now + RETRY_PAUSE), [true, true, true, false]);
+        assert_eq!(ready(now + RETRY_DELAY), [true, true, true, false]);
     }
 
     #[test]
     fn an_error_is_reported_while_its_shard_is_retried() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
-        let (failing, later) = (QueueId(1), now + RETRY_PAUSE);
+        let (failing, later) = (QueueId(1), now + RETRY_DELAY);
         schedule.finish(failing, Err("denied".to_owned()), now);
         schedule.finish(QueueId(2), Ok(1), now);
         schedule.remove_idle(now);
@@ -86,7 +86,7 @@ mod tests {
         schedule.remove_idle(later);
         assert_eq!(schedule.error().as_deref(), Some("denied"));
         schedule.finish(failing, Err("denied".to_owned()), later);
-        schedule.remove_idle(later + RETRY_PAUSE);
+        schedule.remove_idle(later + RETRY_DELAY);
         assert_eq!(schedule.error(), None);
     }
 }

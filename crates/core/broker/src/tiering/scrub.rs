@@ -15,7 +15,7 @@ use levada_types::PartitionId;
 use prost::Message;
 use tokio::time::sleep;
 
-use super::timing::RETRY_PAUSE;
+use super::timing::RETRY_DELAY;
 use super::{marker, reupload};
 use crate::broker::Broker;
 use crate::scrub::{ScrubSchedule, Target, run};
@@ -81,7 +81,7 @@ pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
 
 async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
     while broker.catch_up_catalog().await.is_err() || !broker.has_values() {
-        sleep(RETRY_PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
     let objects = Objects {
         broker,

@@ -17,7 +17,7 @@ pub const TIERING_TASK: &str = "tiering";
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a damaged object is reported after a read last failed on it.
-const DAMAGE_REPORTED: Duration = Duration::from_secs(3_600);
+const DAMAGE_REPORT_DURATION: Duration = Duration::from_secs(3_600);
 
 /// Tiered storage on one node. Objects are those of the partitions that it leads; counters start with the process.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl Broker {
         let options = tier.options.as_ref();
         let damage = tier
             .last_damage()
-            .filter(|(at, _)| at.elapsed() < DAMAGE_REPORTED);
+            .filter(|(at, _)| at.elapsed() < DAMAGE_REPORT_DURATION);
         let failures = self.supervisor().failures().remove(TIERING_TASK);
         let has_panicked = failures.is_some_and(|failures| failures.is_recent());
         let mut status = TieringStatus {
@@ -96,7 +96,7 @@ impl Broker {
         let cluster = self.cluster();
         for group in self
             .router
-            .hosted()
+            .local_groups()
             .iter()
             .filter(|group| group.is_leader())
         {

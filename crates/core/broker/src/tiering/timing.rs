@@ -5,6 +5,6 @@ use std::time::Duration;
 /// How often each loop polls for work.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before a failed upload or deletion is retried.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Timeout of a request that transfers no records.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

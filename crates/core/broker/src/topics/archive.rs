@@ -108,7 +108,7 @@ impl Broker {
     }
 
     /// The number of items in the outbox of the archive's partition, if this node leads it.
-    pub fn waiting_beside_archive(&self, topic: &Topic) -> Option<usize> {
+    pub fn archive_outbox_len(&self, topic: &Topic) -> Option<usize> {
         let group = self.archive_leader_group(topic)?;
         Some(group.read(|p| p.outbox_waiting()))
     }
@@ -166,7 +166,7 @@ impl Broker {
             match outcome.kind {
                 Some(outcome::Kind::Replay(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(m)) if !m.dropped => {
-                    self.bring_up_topic(topic.row.topic, partition).await?;
+                    self.reconfigure_topic(topic.row.topic, partition).await?;
                 }
                 Some(outcome::Kind::Misconfigured(_)) => return Err(RouteError::NoSuchTopic),
                 _ => break,

@@ -92,7 +92,7 @@ impl Broker {
         let mut pending = Vec::new();
         for group in self
             .router
-            .hosted()
+            .local_groups()
             .iter()
             .filter(|group| self.is_leader_of(group.id()))
         {
@@ -172,7 +172,7 @@ impl Broker {
         }
         rows.retain(|row| row.is_confirmed());
         Ok(FanOutPage {
-            subscribers: Subscribers::of(topic, rows),
+            subscribers: Subscribers::uncached(topic, rows),
             through,
         })
     }

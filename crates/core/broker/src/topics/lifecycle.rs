@@ -11,7 +11,7 @@ use levada_engine::proto::{
     catalog_outcome, command, outcome,
 };
 use levada_engine::{Catalog, FAN_OUT_FORMAT, topic_config_of};
-use levada_router::{Change, RouteError, unexpected};
+use levada_router::{Change, RouteError, unexpected_outcome};
 use levada_types::{PartitionId, boxed};
 
 use crate::broker::Broker;
@@ -66,7 +66,7 @@ impl Broker {
                 let topic = Topic::from_row(row).ok_or(RouteError::Unavailable)?;
                 Ok(Ok(Arc::new(topic)))
             }
-            other => unexpected(other),
+            other => unexpected_outcome(other),
         }
     }
 
@@ -147,7 +147,7 @@ impl Broker {
             .await?
         {
             Ok(catalog_outcome::Kind::Subscription(outcome)) => outcome,
-            other => return unexpected(other),
+            other => return unexpected_outcome(other),
         };
         let SubscriptionOutcome { row, existed } = outcome;
         let row = row.ok_or(RouteError::Unavailable)?;

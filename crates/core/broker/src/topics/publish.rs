@@ -27,7 +27,7 @@ const CHUNK_DESTINATIONS_MAX: usize = 16_384;
 /// The largest command. A log entry that exceeds one peer message could never be replicated.
 const COMMAND_BYTES_MAX: usize = levada_rpc::limits::BODY_BYTES_MAX / 8 * 7;
 /// Delay before a chunk is retried while the outboxes are full.
-const CHUNK_RETRY_PAUSE: Duration = Duration::from_millis(500);
+const CHUNK_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// A message to publish, with all its encodings and destinations.
 #[derive(Clone, Debug)]
@@ -149,7 +149,7 @@ impl Broker {
             let latest = self.topic(topic).ok_or(RouteError::NoSuchTopic)?;
             match self.publish_atomically(&latest, partition, chunk, 0).await {
                 Err(PublishError::Stale) => {}
-                Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_PAUSE).await,
+                Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_DELAY).await,
                 result => return result,
             }
         }
@@ -229,7 +229,7 @@ impl Broker {
                     return Ok(Some(done.published));
                 }
                 Some(outcome::Kind::Misconfigured(_)) => {
-                    self.bring_up_topic(topic.row.topic, partition).await?
+                    self.reconfigure_topic(topic.row.topic, partition).await?
                 }
                 _ => {}
             }
@@ -288,7 +288,7 @@ impl Broker {
             match outcome.kind {
                 Some(outcome::Kind::Publish(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(Misconfigured { dropped: false, .. })) => {
-                    self.bring_up_topic(topic, partition).await?;
+                    self.reconfigure_topic(topic, partition).await?;
                 }
                 Some(outcome::Kind::Misconfigured(_)) => return Err(RouteError::NoSuchTopic),
                 _ => break,
@@ -298,7 +298,7 @@ impl Broker {
     }
 
     /// Configures a topic in a partition that lacks it or has an older version of it.
-    pub(super) async fn bring_up_topic(
+    pub(super) async fn reconfigure_topic(
         &self,
         topic: u64,
         partition: PartitionId,

@@ -13,7 +13,7 @@ use crate::broker::Broker;
 /// Interval between scans while the catalog does not change. They find expired unconfirmed subscriptions.
 const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay before a failed iteration is retried.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of unconfirmed subscriptions that one iteration deletes.
 const PENDING_MAX: usize = 256;
 
@@ -22,14 +22,14 @@ const PENDING_MAX: usize = 256;
 pub async fn run_topic_reconciler(broker: Broker) {
     let mut leader_loop = broker.router.catalog_leader_loop();
     loop {
-        let mut pause = SCAN_INTERVAL;
+        let mut delay = SCAN_INTERVAL;
         if leader_loop.start_iteration()
             && let Err(error) = clean_up(&broker).await
         {
             tracing::warn!(%error, "failed to clean up deleted topics and subscriptions; will retry");
-            pause = RETRY_PAUSE;
+            delay = RETRY_DELAY;
         }
-        leader_loop.next(pause).await;
+        leader_loop.next(delay).await;
     }
 }
 
@@ -53,7 +53,7 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     let now_ms = local_catalog.group().now().as_millis();
     let before = Timestamp::from_millis(now_ms.saturating_sub(CONFIRMATION_TOKEN_MS));
     let old: Vec<(u64, u64, u64)> = local_catalog.read(|catalog| {
-        let old = catalog.subscriptions_pending_since(before, PENDING_MAX);
+        let old = catalog.subscriptions_pending_before(before, PENDING_MAX);
         old.into_iter()
             .map(|row| (row.topic, row.number, row.version))
             .collect()

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_engine::Partition;
-use levada_replica::{CutPoint, Frozen, Group};
+use levada_replica::{CutPoint, FrozenState, Group};
 use levada_router::{REQUEST_TIMEOUT, Router};
 
-use super::Seen;
+use super::TransferWatermarks;
 use super::payloads::{Payloads, StoreOutage};
 use crate::Cluster;
 use crate::operations::OperationError;
@@ -24,7 +24,7 @@ pub struct Opened {
     /// The number of blocks.
     pub blocks: usize,
     /// The partition's transfer watermarks.
-    pub seen: Seen,
+    pub watermarks: TransferWatermarks,
 }
 
 /// Rows followed by blocks, encoded as a `SnapshotChunk`.
@@ -37,7 +37,7 @@ pub(super) struct Capture {
     point: Arc<CutPoint>,
     outage: StoreOutage,
     /// Empty for a cut.
-    pub(super) seen: Seen,
+    pub(super) watermarks: TransferWatermarks,
 }
 
 impl Capture {
@@ -53,22 +53,22 @@ impl Capture {
                 group,
                 point,
                 outage,
-                seen: Seen::default(),
+                watermarks: TransferWatermarks::default(),
             });
         }
         catch_up(&cluster.router, &group).await?;
         // With the reads in this order, a concurrent transfer can only cause an unnecessary recapture.
-        let applied = group.read(seen_in).applied;
+        let applied = group.read(read_watermarks).applied;
         let point = group.cut_point(0);
-        let seen = Seen {
+        let watermarks = TransferWatermarks {
             applied,
-            ..group.read(seen_in)
+            ..group.read(read_watermarks)
         };
         Ok(Self {
             group,
             point,
             outage: StoreOutage::default(),
-            seen,
+            watermarks,
         })
     }
 
@@ -81,7 +81,7 @@ impl Capture {
         &self,
         router: &Router,
         allows_gaps: bool,
-    ) -> Result<(Arc<Frozen>, Payloads), OperationError> {
+    ) -> Result<(Arc<FrozenState>, Payloads), OperationError> {
         let (group, point) = (self.group.clone(), self.point.clone());
         group.wait_applied(point.index, REQUEST_TIMEOUT).await;
         let frozen = router
@@ -91,7 +91,7 @@ impl Capture {
             .await;
         let frozen = frozen.ok().flatten().ok_or_else(|| OperationError::Rejected(format!(
 "the replica of {} on {} has fallen behind; try again, or use --endpoint to back up from another node", self.group.id(), router.node())))?;
-        let payloads = Payloads::of(&frozen, allows_gaps.then(|| self.outage.clone()));
+        let payloads = Payloads::new(&frozen, allows_gaps.then(|| self.outage.clone()));
         Ok((frozen, payloads))
     }
 }
@@ -108,10 +108,10 @@ pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), Opera
     })
 }
 
-pub(super) fn seen_in(state: &Partition) -> Seen {
+pub(super) fn read_watermarks(state: &Partition) -> TransferWatermarks {
     let [acknowledged, applied] = [state.outbox_acknowledged(), state.inbox_applied()]
         .map(|marks| marks.into_iter().map(|(id, mark)| (id.0, mark)).collect());
-    Seen {
+    TransferWatermarks {
         acknowledged,
         applied,
     }

@@ -25,7 +25,7 @@ const CATALOG_CAPTURES_MAX: usize = 5;
 
 /// A capture's progress of transfers from and to other partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
+pub struct TransferWatermarks {
     /// By destination: the sequence number up to which transfers have left the outbox. The catalog has no outbox, and
     /// instead reports the version of each partition's marker for function packages, which only 0.2.0 writes.
     pub acknowledged: BTreeMap<u32, u64>,
@@ -37,9 +37,9 @@ pub struct Seen {
 #[derive(Clone, Debug, Default)]
 pub struct Captures {
     /// The watermarks before the first capture. Transfers up to these were already applied, and are in every capture.
-    before: BTreeMap<u32, Seen>,
+    before: BTreeMap<u32, TransferWatermarks>,
     /// For each partition, the sequence number and the watermarks of its latest capture.
-    taken: BTreeMap<u32, (u64, Seen)>,
+    captured: BTreeMap<u32, (u64, TransferWatermarks)>,
     sequence: u64,
     pass: usize,
     /// Partitions whose capture may lack data that the catalog refers to.
@@ -49,7 +49,7 @@ pub struct Captures {
 
 impl Captures {
     /// `before` has each partition's watermarks from before the first capture.
-    pub fn new(before: BTreeMap<u32, Seen>) -> Self {
+    pub fn new(before: BTreeMap<u32, TransferWatermarks>) -> Self {
         Self {
             before,
             ..Self::default()
@@ -60,7 +60,7 @@ impl Captures {
     pub fn next_pass(&mut self) -> Result<Option<BTreeSet<u32>>, BackupError> {
         let mut numbers = match self.pass {
             0 => self.before.keys().copied().collect(),
-            _ => &self.to_take_again() | &self.outdated,
+            _ => &self.to_recapture() | &self.outdated,
         };
         numbers.remove(&PartitionId::CATALOG.0);
         if numbers.is_empty() {
@@ -83,20 +83,20 @@ impl Captures {
     }
 
     /// Records a capture of a partition, replacing any earlier one.
-    pub fn take(&mut self, partition: u32, seen: Seen) {
+    pub fn record(&mut self, partition: u32, watermarks: TransferWatermarks) {
         self.sequence += 1;
         self.outdated.remove(&partition);
-        self.taken.insert(partition, (self.sequence, seen));
+        self.captured.insert(partition, (self.sequence, watermarks));
     }
 
     /// Records a capture of the catalog. Returns whether the backup is complete; otherwise, continue with
     /// [`Self::next_pass`].
-    pub fn take_catalog(&mut self, seen: Seen, warn: &dyn Fn(&str)) -> bool {
+    pub fn record_catalog(&mut self, watermarks: TransferWatermarks, warn: &dyn Fn(&str)) -> bool {
         let before = self.before.entry(PartitionId::CATALOG.0).or_default();
         let has_changed =
-            |number: &u32| seen.acknowledged.get(number) != before.acknowledged.get(number);
-        self.outdated = self.taken.keys().copied().filter(has_changed).collect();
-        *before = seen;
+            |number: &u32| watermarks.acknowledged.get(number) != before.acknowledged.get(number);
+        self.outdated = self.captured.keys().copied().filter(has_changed).collect();
+        *before = watermarks;
         self.catalog_captures += 1;
         if self.outdated.is_empty() {
             return true;
@@ -114,11 +114,11 @@ impl Captures {
 
     /// The partitions that must be captured again, because their capture may lack a transfer that its source no longer
     /// has.
-    pub fn to_take_again(&self) -> BTreeSet<u32> {
+    pub fn to_recapture(&self) -> BTreeSet<u32> {
         let mut again = BTreeSet::new();
-        for (source, (source_sequence, seen)) in &self.taken {
-            for (destination, acknowledged) in &seen.acknowledged {
-                let Some((sequence, there)) = self.taken.get(destination) else {
+        for (source, (source_sequence, watermarks)) in &self.captured {
+            for (destination, acknowledged) in &watermarks.acknowledged {
+                let Some((sequence, at_destination)) = self.captured.get(destination) else {
                     continue;
                 };
                 let before = self
@@ -126,11 +126,11 @@ impl Captures {
                     .get(source)
                     .and_then(|s| s.acknowledged.get(destination));
                 let is_new = before.is_none_or(|before| acknowledged > before);
-                let is_there = there
+                let is_applied = at_destination
                     .applied
                     .get(source)
                     .is_some_and(|at| at >= acknowledged);
-                if *acknowledged > 0 && is_new && !is_there && sequence < source_sequence {
+                if *acknowledged > 0 && is_new && !is_applied && sequence < source_sequence {
                     again.insert(*destination);
                 }
             }
@@ -143,8 +143,8 @@ impl Captures {
 mod tests {
     use super::*;
 
-    fn seen(acknowledged: &[(u32, u64)], applied: &[(u32, u64)]) -> Seen {
-        Seen {
+    fn watermarks(acknowledged: &[(u32, u64)], applied: &[(u32, u64)]) -> TransferWatermarks {
+        TransferWatermarks {
             acknowledged: acknowledged.iter().copied().collect(),
             applied: applied.iter().copied().collect(),
         }
@@ -153,19 +153,23 @@ mod tests {
     /// Captures partitions 1 and 2, and then the catalog with each version of partition 2's marker, which starts at 7.
     /// Returns the order of the captures, and whether the backup warned.
     fn back_up(versions: impl IntoIterator<Item = u64>) -> (Vec<u32>, bool) {
-        let catalog = |version| seen(&[(2, version)], &[]);
-        let before = [(0, catalog(7)), (1, Seen::default()), (2, Seen::default())];
+        let catalog = |version| watermarks(&[(2, version)], &[]);
+        let before = [
+            (0, catalog(7)),
+            (1, TransferWatermarks::default()),
+            (2, TransferWatermarks::default()),
+        ];
         let mut captures = Captures::new(before.into());
         let (mut order, has_warned) = (Vec::new(), std::cell::Cell::new(false));
         for version in versions {
             while let Some(numbers) = captures.next_pass().unwrap() {
                 for number in numbers {
-                    captures.take(number, Seen::default());
+                    captures.record(number, TransferWatermarks::default());
                     order.push(number);
                 }
             }
             order.push(0);
-            if captures.take_catalog(catalog(version), &|_| has_warned.set(true)) {
+            if captures.record_catalog(catalog(version), &|_| has_warned.set(true)) {
                 break;
             }
         }
@@ -187,25 +191,25 @@ mod tests {
 
     #[test]
     fn transfer_between_two_captures_recaptures_the_destination() {
-        let mut captures = Captures::new(BTreeMap::from([(1, seen(&[(2, 4)], &[]))]));
-        captures.take(2, seen(&[], &[(1, 4)]));
-        captures.take(1, seen(&[(2, 5)], &[]));
-        assert_eq!(captures.to_take_again(), BTreeSet::from([2]));
-        captures.take(2, seen(&[], &[(1, 5)]));
-        assert!(captures.to_take_again().is_empty());
+        let mut captures = Captures::new(BTreeMap::from([(1, watermarks(&[(2, 4)], &[]))]));
+        captures.record(2, watermarks(&[], &[(1, 4)]));
+        captures.record(1, watermarks(&[(2, 5)], &[]));
+        assert_eq!(captures.to_recapture(), BTreeSet::from([2]));
+        captures.record(2, watermarks(&[], &[(1, 5)]));
+        assert!(captures.to_recapture().is_empty());
     }
 
     #[test]
     fn no_recapture_for_old_transfers_or_a_later_destination_capture() {
         // Transfers that the destination will never apply, because their queue was deleted.
-        let mut captures = Captures::new(BTreeMap::from([(1, seen(&[(2, 9)], &[]))]));
-        captures.take(2, seen(&[], &[(1, 4)]));
-        captures.take(1, seen(&[(2, 9)], &[]));
-        assert!(captures.to_take_again().is_empty());
+        let mut captures = Captures::new(BTreeMap::from([(1, watermarks(&[(2, 9)], &[]))]));
+        captures.record(2, watermarks(&[], &[(1, 4)]));
+        captures.record(1, watermarks(&[(2, 9)], &[]));
+        assert!(captures.to_recapture().is_empty());
         // The destination was captured after the source.
         let mut captures = Captures::default();
-        captures.take(1, seen(&[(2, 9)], &[]));
-        captures.take(2, seen(&[], &[]));
-        assert!(captures.to_take_again().is_empty());
+        captures.record(1, watermarks(&[(2, 9)], &[]));
+        captures.record(2, watermarks(&[], &[]));
+        assert!(captures.to_recapture().is_empty());
     }
 }

@@ -53,7 +53,7 @@ pub enum BackupError {
     },
     /// The destination is not empty.
     #[error("{0} is not empty and will not be overwritten; specify a new directory")]
-    Occupied(PathBuf),
+    NotEmpty(PathBuf),
     /// The location, the node or the request is wrong, so a retry will not help.
     #[error("{0}")]
     Incompatible(String),

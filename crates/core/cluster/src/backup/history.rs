@@ -138,7 +138,7 @@ impl Operator {
             ));
         }
         match router
-            .plain_change(catalog::Kind::SetValues(SetValues { writes }))
+            .change_without_result(catalog::Kind::SetValues(SetValues { writes }))
             .await?
         {
             Ok(()) | Err(CatalogError::Changed) => Ok(()),

@@ -22,7 +22,7 @@ mod session;
 mod session_table;
 
 pub use capture::{Chunk, Opened};
-pub use consistent::{Captures, NO_CUT_WARNING, Seen};
+pub use consistent::{Captures, NO_CUT_WARNING, TransferWatermarks};
 pub(crate) use cut::{Cuts, handle_request as handle_cut_request};
 pub use files::{
     BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,

@@ -12,7 +12,7 @@ use levada_engine::proto::{
     RemoveMember, SetMember, catalog, change_members, command,
 };
 use levada_engine::{BlockRef, Effects, Inconsistency, Partition};
-use levada_replica::{block_id, lay_down};
+use levada_replica::{block_id, write_restored_partition};
 use levada_storage::blocks::BlockId;
 use levada_storage::disk::remove_dir;
 use levada_storage::{
@@ -104,13 +104,13 @@ impl NewCluster {
         self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
         let mut queues = 0;
         for mut state in std::mem::take(&mut self.partitions) {
-            make_only_member(&mut state, &self);
+            set_sole_member(&mut state, &self);
             if let Some(catalog) = state.catalog() {
                 queues = catalog.queues().filter(|row| row.subscription == 0).count();
             }
             let (id, member) = (state.id(), (self.node, self.address.as_str()));
             let index = self.applied_indexes[&id];
-            lay_down(member, id, index, state.snapshot(), &log, &checkpoints)
+            write_restored_partition(member, id, index, state.snapshot(), &log, &checkpoints)
                 .map_err(BackupError::io(&self.dir))?;
         }
         let membership = Membership {
@@ -138,7 +138,7 @@ pub(super) fn create_cluster(
     keys: Option<&MasterKeys>,
     fill: &mut Fill<'_>,
 ) -> Result<Created, BackupError> {
-    let existed = expect_free(to)?;
+    let existed = ensure_empty(to)?;
     let dir = to.join(WORK_DIR);
     // This fails if a concurrent run holds the lock, whose files must not be deleted.
     let mut data = DataDir::open(&dir).map_err(failed)?;
@@ -195,7 +195,7 @@ fn undo_move(to: &Path, existed: bool) -> std::io::Result<()> {
 
 /// Fails unless the target is absent or empty, apart from the files of an interrupted run, which are deleted. Returns
 /// whether the directory exists.
-fn expect_free(to: &Path) -> Result<bool, BackupError> {
+fn ensure_empty(to: &Path) -> Result<bool, BackupError> {
     let entries = match std::fs::read_dir(to) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(false),
         Err(e) => return Err(BackupError::io(to)(e)),
@@ -210,7 +210,7 @@ fn expect_free(to: &Path) -> Result<bool, BackupError> {
         let is_left_over = (path == work_dir && !DataDir::is_in_use(&work_dir))
             || (was_moving && DataDir::store_dirs(to).contains(&path));
         if !is_left_over && !path.ends_with("lost+found") {
-            return Err(BackupError::Occupied(to.to_owned()));
+            return Err(BackupError::NotEmpty(to.to_owned()));
         }
     }
     undo_move(to, true)
@@ -220,7 +220,7 @@ fn expect_free(to: &Path) -> Result<bool, BackupError> {
 }
 
 /// Makes the new node the only member, by applying ordinary catalog commands.
-fn make_only_member(state: &mut Partition, new: &NewCluster) {
+fn set_sole_member(state: &mut Partition, new: &NewCluster) {
     let Some(catalog) = state.catalog() else {
         return;
     };

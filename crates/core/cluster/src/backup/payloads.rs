@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use levada_engine::proto::TieredObject;
 use levada_engine::{BlockRef, Partition};
-use levada_replica::{Frozen, Group, proto};
+use levada_replica::{FrozenState, Group, proto};
 use levada_router::Router;
 use levada_router::tier::StoreError;
 use levada_storage::blocks::BlockId;
@@ -56,7 +56,7 @@ pub(super) struct PayloadId {
 pub(super) struct Payloads {
     pub(super) ids: Vec<PayloadId>,
     /// Pins the blocks. Its objects are sorted by log and first position.
-    frozen: Arc<Frozen>,
+    frozen: Arc<FrozenState>,
     /// The object that was downloaded last.
     downloaded: Mutex<Option<(TieredObject, Download)>>,
     /// `None` if the client cannot record gaps, so that an unreadable object must fail its backup.
@@ -64,7 +64,7 @@ pub(super) struct Payloads {
 }
 
 impl Payloads {
-    pub(super) fn of(frozen: &Arc<Frozen>, outage: Option<StoreOutage>) -> Self {
+    pub(super) fn new(frozen: &Arc<FrozenState>, outage: Option<StoreOutage>) -> Self {
         let blocks = frozen.blocks.iter().map(|block| PayloadId {
             log: block.log,
             first: block.first,
@@ -191,7 +191,7 @@ async fn download(
 async fn read_block(
     router: &Router,
     group: &Group,
-    frozen: &Arc<Frozen>,
+    frozen: &Arc<FrozenState>,
     id: PayloadId,
 ) -> Result<Arc<[(u64, Bytes)]>, String> {
     let records = router.records();

@@ -11,8 +11,8 @@ use levada_router::proto::{BackupReply, BackupRequest};
 use levada_rpc::RemoteError;
 use prost::Message as _;
 
-use super::Seen;
-use super::session::{close_session, open_here, read_session, seen_here};
+use super::TransferWatermarks;
+use super::session::{close_session, local_watermarks, open_local_session, read_session};
 use crate::Cluster;
 use crate::operations::OperationError;
 
@@ -25,7 +25,7 @@ pub(crate) async fn handle_request(
     let (router, partition) = (&cluster.router, peer_request.partition);
     let group = router.route(partition).and_then(|route| route.group());
     let reply = match (group, request.kind) {
-        (Some(group), Some(kind)) => carry_out(cluster, group, kind).await,
+        (Some(group), Some(kind)) => execute(cluster, group, kind).await,
         _ => Err(OperationError::Rejected(format!(
             "{} no longer has a replica of {partition}; try again",
             router.node()
@@ -38,26 +38,26 @@ pub(crate) async fn handle_request(
     Ok(reply.encode_to_vec().into())
 }
 
-async fn carry_out(
+async fn execute(
     cluster: &Cluster,
     group: Arc<Group>,
     kind: Kind,
 ) -> Result<BackupReply, OperationError> {
-    let with = |seen: Seen| BackupReply {
-        acknowledged: seen.acknowledged.into_iter().collect(),
-        applied: seen.applied.into_iter().collect(),
+    let with = |watermarks: TransferWatermarks| BackupReply {
+        acknowledged: watermarks.acknowledged.into_iter().collect(),
+        applied: watermarks.applied.into_iter().collect(),
         ..BackupReply::default()
     };
     Ok(match kind {
-        Kind::Seen(_) => with(seen_here(&cluster.router, &group).await?),
+        Kind::Watermarks(_) => with(local_watermarks(&cluster.router, &group).await?),
         Kind::Open(request) => {
-            let opened = open_here(cluster, group, request).await?;
+            let opened = open_local_session(cluster, group, request).await?;
             BackupReply {
                 session: opened.session,
                 applied_index: opened.applied_index,
                 rows: opened.rows as u64,
                 blocks: opened.blocks as u64,
-                ..with(opened.seen)
+                ..with(opened.watermarks)
             }
         }
         Kind::Read(read) => {

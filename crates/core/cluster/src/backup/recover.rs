@@ -48,7 +48,7 @@ pub fn recover(
         let mut survivors = Vec::new();
         for (number, dir) in dirs.iter().enumerate() {
             progress(&format!("reading {}", dir.path.display()));
-            expect_space(&new.dir)?;
+            ensure_space(&new.dir)?;
             let stores = dir.open_stores(&new.dir.join(format!("survivor-{number}")));
             survivors.push(Survivor {
                 dir,
@@ -129,8 +129,10 @@ fn common_cluster(dirs: &[OfflineDir]) -> Result<(u64, u32), BackupError> {
 }
 
 /// A store aborts the process when a write fails, so a full disk must be detected earlier.
-fn expect_space(dir: &Path) -> Result<(), BackupError> {
-    if Space::of(dir).map_err(BackupError::io(dir))?.free_bytes
+fn ensure_space(dir: &Path) -> Result<(), BackupError> {
+    if Space::for_path(dir)
+        .map_err(BackupError::io(dir))?
+        .free_bytes
         < levada_router::FREE_SPACE_RESERVE_BYTES
     {
         return Err(failed(
@@ -162,7 +164,7 @@ impl Recovery<'_> {
         let mut reports = vec![report];
         for id in (1..count).map(PartitionId) {
             (self.progress)(&format!("partition {} of {}", id.0, count - 1));
-            expect_space(&new.dir)?;
+            ensure_space(&new.dir)?;
             let (mut state, mut report) = self.replay_newest(id, new)?;
             report
                 .warnings
@@ -252,7 +254,7 @@ impl Recovery<'_> {
             }
             if done.is_multiple_of(BLOCKS_PER_STEP) {
                 (self.progress)(&format!("  copied {done} of {} blocks", blocks.len()));
-                expect_space(&new.dir)?;
+                ensure_space(&new.dir)?;
             }
         }
         let warnings = lost.into_iter().map(|(id, (records, error))| {

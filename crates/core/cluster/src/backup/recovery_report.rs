@@ -59,7 +59,7 @@ pub struct RecoveredPartition {
 }
 
 pub(super) fn resources_in(partition: PartitionId, catalog: &Catalog) -> BTreeSet<String> {
-    let ids = catalog.numbers_in(partition).into_iter();
+    let ids = catalog.resource_ids_in(partition).into_iter();
     ids.map(|id| resource_name(id, catalog)).collect()
 }
 

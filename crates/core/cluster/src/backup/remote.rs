@@ -10,7 +10,7 @@ use levada_rpc::Class;
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
-use super::Seen;
+use super::TransferWatermarks;
 use super::capture::{Chunk, Opened};
 use crate::operations::OperationError;
 
@@ -23,9 +23,9 @@ async fn call(
     partition: PartitionId,
     kind: Kind,
 ) -> Result<BackupReply, OperationError> {
-    let fetch_error = |why: String| {
+    let fetch_error = |reason: String| {
         OperationError::Rejected(format!(
-            "failed to fetch {partition} from {node}: {why}; try again, or use --endpoint to back up from another node"
+            "failed to fetch {partition} from {node}: {reason}; try again, or use --endpoint to back up from another node"
         ))
     };
     let peer = router
@@ -54,10 +54,13 @@ pub(super) fn leader(route: &Route) -> Result<NodeId, OperationError> {
     })
 }
 
-pub(super) async fn seen(router: &Router, route: &Route) -> Result<Seen, OperationError> {
-    let kind = Kind::Seen(proto::BackupSeen {});
+pub(super) async fn fetch_watermarks(
+    router: &Router,
+    route: &Route,
+) -> Result<TransferWatermarks, OperationError> {
+    let kind = Kind::Watermarks(proto::BackupWatermarks {});
     let reply = call(router, leader(route)?, route.partition(), kind).await?;
-    Ok(seen_of(&reply))
+    Ok(watermarks_from_reply(&reply))
 }
 
 /// This node if its replica is current, or else the leader.
@@ -79,7 +82,7 @@ pub(super) async fn open(
         applied_index: reply.applied_index,
         rows: reply.rows as usize,
         blocks: reply.blocks as usize,
-        seen: seen_of(&reply),
+        watermarks: watermarks_from_reply(&reply),
     })
 }
 
@@ -104,8 +107,8 @@ pub(super) async fn close(router: &Router, node: NodeId, partition: PartitionId,
     let _ = call(router, node, partition, kind).await;
 }
 
-fn seen_of(reply: &BackupReply) -> Seen {
-    Seen {
+fn watermarks_from_reply(reply: &BackupReply) -> TransferWatermarks {
+    TransferWatermarks {
         acknowledged: reply.acknowledged.clone().into_iter().collect(),
         applied: reply.applied.clone().into_iter().collect(),
     }

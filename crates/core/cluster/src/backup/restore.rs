@@ -76,7 +76,7 @@ mod tests {
         manifest.write(&from).unwrap();
         drop(DataDir::open(&to).unwrap());
         let error = restore(&from, &to).unwrap_err();
-        assert!(matches!(error, BackupError::Occupied(_)), "{error}");
+        assert!(matches!(error, BackupError::NotEmpty(_)), "{error}");
         let elsewhere = dir.path().join("other");
         assert!(restore(&from, &elsewhere).is_err(), "a file is missing");
         assert!(!elsewhere.exists());
@@ -85,7 +85,7 @@ mod tests {
         std::fs::create_dir(volume.path().join("lost+found")).unwrap();
         std::fs::create_dir(volume.path().join(WORK_DIR)).unwrap();
         let error = restore(&from, volume.path()).unwrap_err();
-        assert!(!matches!(error, BackupError::Occupied(_)), "{error}");
+        assert!(!matches!(error, BackupError::NotEmpty(_)), "{error}");
         assert!(!volume.path().join(WORK_DIR).exists());
         let left: Vec<_> = std::fs::read_dir(dir.path())
             .unwrap()

@@ -9,9 +9,9 @@ use levada_router::proto::BackupOpen;
 use levada_types::{PartitionId, boxed};
 use prost::Message as _;
 
-use super::capture::{Capture, Chunk, Opened, catch_up, seen_in};
-use super::session_table::{Held, SESSIONS_MAX};
-use super::{Seen, cut, remote};
+use super::capture::{Capture, Chunk, Opened, catch_up, read_watermarks};
+use super::session_table::{SESSIONS_MAX, SessionData};
+use super::{TransferWatermarks, cut, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
 
@@ -21,14 +21,16 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 impl Operator {
     /// The current transfer watermarks of every partition.
     #[boxed]
-    pub async fn backup_watermarks(&self) -> Result<BTreeMap<u32, Seen>, OperationError> {
+    pub async fn backup_watermarks(
+        &self,
+    ) -> Result<BTreeMap<u32, TransferWatermarks>, OperationError> {
         let mut all = BTreeMap::new();
         for route in self.cluster.router.routes() {
-            let seen = match route.serving_group() {
-                Some(group) => seen_here(&self.cluster.router, &group).await?,
-                None => remote::seen(&self.cluster.router, &route).await?,
+            let watermarks = match route.serving_group() {
+                Some(group) => local_watermarks(&self.cluster.router, &group).await?,
+                None => remote::fetch_watermarks(&self.cluster.router, &route).await?,
             };
-            all.insert(route.partition().0, seen);
+            all.insert(route.partition().0, watermarks);
         }
         Ok(all)
     }
@@ -80,15 +82,15 @@ impl Operator {
         };
         let request = BackupOpen { cut, allows_gaps };
         if let Some(group) = route.group().filter(|_| node == router.node()) {
-            return open_here(&self.cluster, group, request).await;
+            return open_local_session(&self.cluster, group, request).await;
         }
         let mut opened = remote::open(router, node, partition, request).await?;
-        let held = Held::At(node, opened.session);
+        let data = SessionData::Remote(node, opened.session);
         opened.session = self
             .cluster
             .state
             .backups
-            .open(partition, cut, held)
+            .open(partition, cut, data)
             .ok_or_else(too_many)?;
         Ok(opened)
     }
@@ -118,13 +120,16 @@ fn too_many() -> OperationError {
 }
 
 /// The current transfer watermarks of the local replica.
-pub(super) async fn seen_here(router: &Router, group: &Group) -> Result<Seen, OperationError> {
+pub(super) async fn local_watermarks(
+    router: &Router,
+    group: &Group,
+) -> Result<TransferWatermarks, OperationError> {
     catch_up(router, group).await?;
-    Ok(group.read(seen_in))
+    Ok(group.read(read_watermarks))
 }
 
 /// Takes a snapshot of the local replica, and opens a session for it.
-pub(super) async fn open_here(
+pub(super) async fn open_local_session(
     cluster: &Cluster,
     group: Arc<Group>,
     request: BackupOpen,
@@ -149,24 +154,26 @@ pub(super) async fn open_here(
 
     let (applied_index, rows, blocks) =
         (frozen.applied_index, frozen.rows.len(), payloads.ids.len());
-    let held = Held::Here(frozen, Arc::new(payloads));
+    let data = SessionData::Local(frozen, Arc::new(payloads));
     let session = cluster
         .state
         .backups
-        .open(partition, request.cut, held)
+        .open(partition, request.cut, data)
         .ok_or_else(too_many)?;
     Ok(Opened {
         session,
         applied_index,
         rows,
         blocks,
-        seen: capture.seen,
+        watermarks: capture.watermarks,
     })
 }
 
 /// Ends a session, including its counterpart on another member if the snapshot is there.
 pub(super) async fn close_session(cluster: &Cluster, session: u32) {
-    if let Some((partition, Held::At(node, number))) = cluster.state.backups.close(session) {
+    if let Some((partition, SessionData::Remote(node, number))) =
+        cluster.state.backups.close(session)
+    {
         remote::close(&cluster.router, node, partition, number).await;
     }
 }
@@ -178,7 +185,7 @@ pub(super) async fn read_session(
     rows_from: usize,
     blocks_from: usize,
 ) -> Result<Chunk, OperationError> {
-    let (partition, cut, held) = cluster.state.backups.get(session).ok_or_else(|| {
+    let (partition, cut, data) = cluster.state.backups.get(session).ok_or_else(|| {
         OperationError::Unknown(
             "the backup session expired after being idle for too long; start the backup again"
                 .into(),
@@ -187,9 +194,9 @@ pub(super) async fn read_session(
     if let Some(cut) = cut {
         cluster.state.cuts.renew(cut);
     }
-    let (frozen, payloads) = match held {
-        Held::Here(frozen, payloads) => (frozen, payloads),
-        Held::At(node, number) => {
+    let (frozen, payloads) = match data {
+        SessionData::Local(frozen, payloads) => (frozen, payloads),
+        SessionData::Remote(node, number) => {
             let from = (rows_from, blocks_from);
             return remote::read(&cluster.router, node, partition, number, from).await;
         }

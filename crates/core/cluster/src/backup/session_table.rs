@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use levada_replica::Frozen;
+use levada_replica::FrozenState;
 use levada_types::{NodeId, PartitionId};
 
 use super::payloads::Payloads;
@@ -29,16 +29,16 @@ pub(super) struct Table {
 struct Session {
     partition: PartitionId,
     cut: Option<u64>,
-    held: Held,
+    data: SessionData,
     used: Instant,
 }
 
 /// The location of a session's snapshot.
 #[derive(Clone)]
-pub(super) enum Held {
-    Here(Arc<Frozen>, Arc<Payloads>),
+pub(super) enum SessionData {
+    Local(Arc<FrozenState>, Arc<Payloads>),
     /// On another member, with that member's session ID.
-    At(NodeId, u32),
+    Remote(NodeId, u32),
 }
 
 impl Sessions {
@@ -46,7 +46,12 @@ impl Sessions {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
     }
 
-    pub(super) fn open(&self, partition: PartitionId, cut: Option<u64>, held: Held) -> Option<u32> {
+    pub(super) fn open(
+        &self,
+        partition: PartitionId,
+        cut: Option<u64>,
+        data: SessionData,
+    ) -> Option<u32> {
         let mut table = self.lock();
         table
             .open
@@ -59,22 +64,22 @@ impl Sessions {
         let session = Session {
             partition,
             cut,
-            held,
+            data,
             used: Instant::now(),
         };
         table.open.insert(number, session);
         Some(number)
     }
 
-    pub(super) fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, Held)> {
+    pub(super) fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, SessionData)> {
         let mut table = self.lock();
         let session = table.open.get_mut(&number)?;
         session.used = Instant::now();
-        Some((session.partition, session.cut, session.held.clone()))
+        Some((session.partition, session.cut, session.data.clone()))
     }
 
-    pub(super) fn close(&self, number: u32) -> Option<(PartitionId, Held)> {
+    pub(super) fn close(&self, number: u32) -> Option<(PartitionId, SessionData)> {
         let closed = self.lock().open.remove(&number);
-        closed.map(|session| (session.partition, session.held))
+        closed.map(|session| (session.partition, session.data))
     }
 }

@@ -41,7 +41,7 @@ impl Catalog {
         if let Some(row) = self.queues.get_mut(&id.0) {
             row.partitions.extend(added);
             row.version += 1;
-            let name = Name::of_row(row);
+            let name = Name::from_row(row);
             self.redrive_target_changed(&name, effects);
         } else if let Some(topic) = self.topics.rows.get_mut(&id.0) {
             topic.row.partitions.extend(added);

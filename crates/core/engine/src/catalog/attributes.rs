@@ -45,7 +45,7 @@ pub(crate) fn is_fifo(row: &proto::QueueRow) -> bool {
 
 /// Whether `value` is the effective value of the attribute `name`. JSON is compared structurally. An empty value means
 /// unset.
-pub(crate) fn is_in_force(row: &proto::QueueRow, name: &str, value: &str) -> bool {
+pub(crate) fn has_effective_value(row: &proto::QueueRow, name: &str, value: &str) -> bool {
     let current = attribute(row, name).unwrap_or("");
     current == value || same_json(current, value)
 }
@@ -59,13 +59,13 @@ fn same_json(a: &str, b: &str) -> bool {
         serde_json::from_str::<Value>(a),
         serde_json::from_str::<Value>(b),
     ) {
-        (Ok(a), Ok(b)) => normal(a) == normal(b),
+        (Ok(a), Ok(b)) => normalize(a) == normalize(b),
         _ => false,
     }
 }
 
 /// Normalizes `maxReceiveCount`, which AWS accepts as either a number or a numeric string.
-fn normal(mut v: Value) -> Value {
+fn normalize(mut v: Value) -> Value {
     if let Some(count) = v.get_mut("maxReceiveCount")
         && let Some(n) = count.as_str().and_then(|s| s.parse::<u32>().ok())
     {
@@ -121,16 +121,20 @@ mod tests {
     #[test]
     fn value_is_compared_with_configured_value_or_default() {
         let plain = row("a", &[("DelaySeconds", "5")]);
-        assert!(is_in_force(&plain, "DelaySeconds", "5"));
-        assert!(!is_in_force(&plain, "DelaySeconds", "0"));
-        assert!(is_in_force(&plain, "VisibilityTimeout", "30"));
-        assert!(!is_in_force(&plain, "ContentBasedDeduplication", "false"));
-        assert!(is_in_force(
+        assert!(has_effective_value(&plain, "DelaySeconds", "5"));
+        assert!(!has_effective_value(&plain, "DelaySeconds", "0"));
+        assert!(has_effective_value(&plain, "VisibilityTimeout", "30"));
+        assert!(!has_effective_value(
+            &plain,
+            "ContentBasedDeduplication",
+            "false"
+        ));
+        assert!(has_effective_value(
             &row("a.fifo", &[]),
             "ContentBasedDeduplication",
             "false"
         ));
-        assert!(is_in_force(&plain, "Policy", ""));
+        assert!(has_effective_value(&plain, "Policy", ""));
     }
 
     #[test]
@@ -140,8 +144,8 @@ mod tests {
         let same = format!(r#"{{ "maxReceiveCount": 5, "deadLetterTargetArn": "{arn}" }}"#);
         let other = format!(r#"{{"deadLetterTargetArn":"{arn}","maxReceiveCount":6}}"#);
         let row = row("a", &[("RedrivePolicy", &set)]);
-        assert!(is_in_force(&row, "RedrivePolicy", &same));
-        assert!(!is_in_force(&row, "RedrivePolicy", &other));
+        assert!(has_effective_value(&row, "RedrivePolicy", &same));
+        assert!(!has_effective_value(&row, "RedrivePolicy", &other));
         assert_eq!(redrive_policy(&row).map(|p| p.receive_count_max), Some(5));
     }
 

@@ -67,12 +67,12 @@ impl Footprint {
         if row.subscription != 0 {
             return Self::default();
         }
-        let content = of_entries(&row.attributes) + of_entries(&row.tags);
+        let content = entries_bytes(&row.attributes) + entries_bytes(&row.tags);
         Self::new(&row.account, &row.name, row.partitions.len(), content)
     }
 
     pub(super) fn of_new_queue(create: &CreateQueue) -> Self {
-        let content = of_entries(&create.attributes) + of_entries(&create.tags);
+        let content = entries_bytes(&create.attributes) + entries_bytes(&create.tags);
         Self::new(
             &create.account,
             &create.name,
@@ -83,7 +83,7 @@ impl Footprint {
 
     pub(super) fn of_stream(row: &StreamRow) -> Self {
         let member =
-            |name, policy, tags| ROW_BYTES + of_text(name) + of_text(policy) + of_entries(tags);
+            |name, policy, tags| ROW_BYTES + of_text(name) + of_text(policy) + entries_bytes(tags);
         let consumers = row
             .consumers
             .iter()
@@ -94,7 +94,7 @@ impl Footprint {
             .map(|one| member(&one.name, &one.policy, &one.tags));
         let content = of_text(&row.policy)
             + of_text(&row.encryption_key)
-            + of_entries(&row.tags)
+            + entries_bytes(&row.tags)
             + consumers.chain(queues).sum::<u64>()
             + log_subscriptions_max(row) as u64 * WORKER_BYTES;
         // Requested shards count immediately, because a resharding cannot be rejected halfway.
@@ -117,7 +117,7 @@ impl Footprint {
         let indexes = configs.map(|config| of_text(prost::Message::encode_to_vec(config)));
         let destinations = row.feeds.iter().filter(|feed| !feed.destination.is_empty());
         let workers = destinations.count() as u64 * WORKER_BYTES;
-        let content = of_entries(&row.tags) + indexes.sum::<u64>() + workers;
+        let content = entries_bytes(&row.tags) + indexes.sum::<u64>() + workers;
         Self::new(
             owner,
             &row.name,
@@ -128,7 +128,7 @@ impl Footprint {
 
     pub(super) fn of_topic(row: &TopicRow) -> Self {
         let partition_bytes = row.partitions.len() as u64 * TOPIC_PARTITION_BYTES;
-        let content = of_entries(&row.attributes) + of_entries(&row.tags) + partition_bytes;
+        let content = entries_bytes(&row.attributes) + entries_bytes(&row.tags) + partition_bytes;
         Self::new(&row.account, &row.name, 0, content)
     }
 
@@ -137,7 +137,7 @@ impl Footprint {
             &row.account,
             &row.endpoint,
             queue_partition_count,
-            of_entries(&row.attributes),
+            entries_bytes(&row.attributes),
         )
     }
 
@@ -167,7 +167,7 @@ pub fn log_subscriptions_max(row: &StreamRow) -> usize {
     }
 }
 
-fn of_entries(entries: &BTreeMap<String, String>) -> u64 {
+fn entries_bytes(entries: &BTreeMap<String, String>) -> u64 {
     entries
         .iter()
         .map(|(key, value)| ENTRY_BYTES + of_text(key) + of_text(value))

@@ -190,7 +190,7 @@ impl Members {
                 }
                 self.start_change(at, Kind::Add, address, 0)?;
             }
-            Step::TakeOut(node) => {
+            Step::StartRemoval(node) => {
                 let address = self.row(node)?.peer_address.clone();
                 // A node that is still being added can be removed. Otherwise a node that fails before it joins would
                 // block all changes.
@@ -199,12 +199,12 @@ impl Members {
                 self.start_change(at, Kind::Remove, address, node)?;
                 self.row(node)?.leaving = true;
             }
-            Step::TakenOut(node) => {
+            Step::Removed(node) => {
                 let change = self.change.as_mut().ok_or(CommandError::NoSuchChange)?;
                 if change.kind() != Kind::Remove || change.node != node {
                     return Err(CommandError::NoSuchChange);
                 }
-                change.taken_out = true;
+                change.removed = true;
                 self.remove(at, node, effects);
             }
             Step::Replace(node) => {
@@ -252,7 +252,7 @@ impl Members {
             address,
             node,
             since: at.as_millis(),
-            taken_out: false,
+            removed: false,
         });
         Ok(())
     }
@@ -262,7 +262,7 @@ impl Members {
         let change = self.change.as_ref().ok_or(CommandError::NoSuchChange)?;
         let too_late = match change.kind() {
             Kind::Add => change.node != 0,
-            Kind::Remove => change.taken_out,
+            Kind::Remove => change.removed,
             Kind::Replace => !self.rows.contains_key(&change.node),
             Kind::Unspecified => false,
         };
@@ -332,10 +332,10 @@ mod tests {
         };
         let mut effects = Effects::default();
         members
-            .change(at, command(Step::TakeOut(1)), &mut effects)
+            .change(at, command(Step::StartRemoval(1)), &mut effects)
             .unwrap();
         assert!(effects.catalog_other);
-        let second = members.change(at, command(Step::TakeOut(2)), &mut effects);
+        let second = members.change(at, command(Step::StartRemoval(2)), &mut effects);
         assert_eq!(second, Err(CommandError::Changed));
         assert!(members.rows[&1].leaving && !members.rows[&2].leaving);
     }
@@ -345,7 +345,7 @@ mod tests {
         let mut members = three();
         change(&mut members, Step::Expect("host-4:7100".into())).unwrap();
         for kind in [
-            Step::TakeOut(1),
+            Step::StartRemoval(1),
             Step::Replace(2),
             Step::Expect("host-5:7100".into()),
         ] {
@@ -360,7 +360,7 @@ mod tests {
             change(&mut members, taken),
             Err(CommandError::AlreadyMember)
         );
-        change(&mut members, Step::TakeOut(1)).unwrap();
+        change(&mut members, Step::StartRemoval(1)).unwrap();
     }
 
     #[test]
@@ -372,15 +372,15 @@ mod tests {
         let late = change(&mut members, Step::Cancel(proto::Done {}));
         assert_eq!(late, Err(CommandError::NoSuchChange));
         assert_eq!(
-            change(&mut members, Step::TakeOut(1)),
+            change(&mut members, Step::StartRemoval(1)),
             Err(CommandError::ChangeUnderWay)
         );
-        change(&mut members, Step::TakeOut(4)).unwrap();
+        change(&mut members, Step::StartRemoval(4)).unwrap();
         assert_eq!(
             members.change.as_ref().map(|c| c.kind()),
             Some(Kind::Remove)
         );
-        change(&mut members, Step::TakenOut(4)).unwrap();
+        change(&mut members, Step::Removed(4)).unwrap();
         change(&mut members, Step::Finish(proto::Done {})).unwrap();
         assert_eq!(members.change, None);
     }
@@ -393,12 +393,12 @@ mod tests {
             node: 2,
         };
         change(&mut members, Step::SetLeader(preference)).unwrap();
-        change(&mut members, Step::TakeOut(2)).unwrap();
+        change(&mut members, Step::StartRemoval(2)).unwrap();
         assert_eq!(
-            change(&mut members, Step::TakenOut(3)),
+            change(&mut members, Step::Removed(3)),
             Err(CommandError::NoSuchChange)
         );
-        change(&mut members, Step::TakenOut(2)).unwrap();
+        change(&mut members, Step::Removed(2)).unwrap();
         assert!(!members.rows.contains_key(&2) && members.leaders.is_empty());
         assert_eq!(
             (members.former[0].node, members.former[0].removed_at),
@@ -411,8 +411,8 @@ mod tests {
     #[test]
     fn late_update_does_not_re_add_a_removed_member() {
         let mut members = three();
-        change(&mut members, Step::TakeOut(2)).unwrap();
-        change(&mut members, Step::TakenOut(2)).unwrap();
+        change(&mut members, Step::StartRemoval(2)).unwrap();
+        change(&mut members, Step::Removed(2)).unwrap();
         let late = proto::SetMember {
             member: Some(row(2)),
         };
@@ -461,9 +461,12 @@ mod tests {
         };
         set(&mut members, moved);
         assert!(members.rows[&3].draining);
-        let mut copy = Members::default();
-        copy.load_head(members.head());
-        members.rows().cloned().for_each(|row| copy.load_row(row));
-        assert_eq!(copy, members);
+        let mut restored = Members::default();
+        restored.load_head(members.head());
+        members
+            .rows()
+            .cloned()
+            .for_each(|row| restored.load_row(row));
+        assert_eq!(restored, members);
     }
 }

@@ -114,11 +114,11 @@ impl Name {
         Ok(())
     }
 
-    fn of_row(row: &proto::QueueRow) -> Self {
+    fn from_row(row: &proto::QueueRow) -> Self {
         Self::new(&row.account, &row.region, &row.name)
     }
 
-    fn of_arn(arn: &QueueArn) -> Self {
+    fn from_arn(arn: &QueueArn) -> Self {
         Self::new(
             &arn.account.to_string(),
             arn.region.as_str(),
@@ -147,7 +147,7 @@ impl Catalog {
 
     /// The row of the queue that has this ARN now.
     pub fn queue_by_arn(&self, arn: &QueueArn) -> Option<&proto::QueueRow> {
-        self.queues.get(self.by_name.get(&Name::of_arn(arn))?)
+        self.queues.get(self.by_name.get(&Name::from_arn(arn))?)
     }
 
     /// The number of queues, shards, tables and topics stored in the partition.
@@ -197,7 +197,7 @@ impl Catalog {
     pub fn dead_letter_sources(&self, id: QueueId) -> Vec<&proto::QueueRow> {
         let sources = self
             .queue(id)
-            .and_then(|row| self.by_redrive_target.get(&Name::of_row(row)));
+            .and_then(|row| self.by_redrive_target.get(&Name::from_row(row)));
         sources
             .into_iter()
             .flatten()
@@ -309,7 +309,7 @@ impl Catalog {
         self.usage
             .replace(before, row.and_then(|id| self.footprint(id)));
         let kind =
-            result.unwrap_or_else(|why| proto::catalog_outcome::Kind::CommandError(why as i32));
+            result.unwrap_or_else(|error| proto::catalog_outcome::Kind::CommandError(error as i32));
         proto::CatalogOutcome { kind: Some(kind) }
     }
 }

@@ -13,7 +13,7 @@ use crate::proto::{self, CatalogError as CommandError, MoveTaskStatus as Status}
 /// Maximum number of tasks retained per source queue. The API lists at most ten.
 pub(super) const TASKS_RETAINED_MAX: usize = 10;
 /// The failure reason that the API reports for a task whose destination was deleted.
-pub(super) const DESTINATION_GONE: &str = "AWS.SimpleQueueService.NonExistentQueue";
+pub(super) const DESTINATION_DELETED: &str = "AWS.SimpleQueueService.NonExistentQueue";
 
 /// Whether the task is running or being cancelled. An active task blocks new tasks on its source.
 pub(super) fn is_active(task: &proto::MoveTaskRow) -> bool {

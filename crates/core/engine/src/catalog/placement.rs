@@ -51,10 +51,10 @@ impl Placement {
         is_member: impl Fn(&u64) -> bool,
         effects: &mut Effects,
     ) -> Result<(), CommandError> {
-        let is_sound = |row: &PartitionRow| {
+        let is_valid = |row: &PartitionRow| {
             row.partition < PARTITIONS_MAX && (1..=NODES_MAX).contains(&row.nodes.len())
         };
-        if !rows.iter().all(is_sound) {
+        if !rows.iter().all(is_valid) {
             return Err(CommandError::Unspecified);
         }
         if !rows.iter().all(|row| row.nodes.iter().all(&is_member)) {

@@ -2,7 +2,7 @@
 
 use levada_types::{QueueId, Timestamp, limits};
 
-use super::attributes::{is_in_force, redrive_policy};
+use super::attributes::{has_effective_value, redrive_policy};
 use super::{Catalog, Name, move_tasks};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError as CommandError};
@@ -21,7 +21,7 @@ impl Catalog {
             let same = command
                 .attributes
                 .iter()
-                .all(|(k, v)| is_in_force(row, k, v));
+                .all(|(k, v)| has_effective_value(row, k, v));
             return if same {
                 Ok(row.clone())
             } else {
@@ -81,14 +81,14 @@ impl Catalog {
             .queues
             .remove(&queue)
             .ok_or(CommandError::NoSuchQueue)?;
-        let name = Name::of_row(&row);
+        let name = Name::from_row(&row);
         self.by_name.remove(&name);
         self.unindex_redrive(&row);
         self.adjust_resource_counts(&row.partitions, false);
         self.deleted_by_time.insert((at, name.clone()));
         self.deleted.insert(name.clone(), at);
         effects.catalog_queues.push(QueueId(queue));
-        self.queue_gone_from_move_tasks(queue, effects);
+        self.remove_queue_from_move_tasks(queue, effects);
         self.redrive_target_changed(&name, effects);
         Ok(())
     }
@@ -223,9 +223,9 @@ impl Catalog {
         if row.subscription != 0 {
             return;
         }
-        self.by_name.insert(Name::of_row(row), row.queue);
+        self.by_name.insert(Name::from_row(row), row.queue);
         if let Some(policy) = redrive_policy(row) {
-            let target = Name::of_arn(&policy.target);
+            let target = Name::from_arn(&policy.target);
             self.by_redrive_target
                 .entry(target)
                 .or_default()
@@ -237,7 +237,7 @@ impl Catalog {
         let Some(policy) = redrive_policy(row).filter(|_| row.subscription == 0) else {
             return;
         };
-        let target = Name::of_arn(&policy.target);
+        let target = Name::from_arn(&policy.target);
         if let Some(sources) = self.by_redrive_target.get_mut(&target) {
             sources.remove(&row.queue);
             if sources.is_empty() {
@@ -260,7 +260,7 @@ impl Catalog {
         }
     }
 
-    fn queue_gone_from_move_tasks(&mut self, queue: u64, effects: &mut Effects) {
+    fn remove_queue_from_move_tasks(&mut self, queue: u64, effects: &mut Effects) {
         for task in self.move_tasks_by_source.remove(&queue).unwrap_or_default() {
             effects.catalog_other |= self.move_tasks.remove(&task).is_some();
         }
@@ -269,7 +269,7 @@ impl Catalog {
         };
         for task in self.move_tasks.values_mut().filter(is_destination) {
             task.set_status(proto::MoveTaskStatus::Failed);
-            task.failure_reason = move_tasks::DESTINATION_GONE.into();
+            task.failure_reason = move_tasks::DESTINATION_DELETED.into();
             effects.catalog_other = true;
         }
     }

@@ -52,7 +52,7 @@ impl Catalog {
             ..self.members.head()
         };
         put(b"h", head.encode_to_vec());
-        let key = |letter: &[u8], id: &u64| [letter, &id.to_be_bytes()].concat();
+        let key = |prefix: &[u8], id: &u64| [prefix, &id.to_be_bytes()].concat();
         self.move_tasks
             .iter()
             .for_each(|(id, row)| put(&key(b"m", id), row.encode_to_vec()));

@@ -150,11 +150,11 @@ impl Catalog {
             row.version = old.version + 1;
             row.shards_version = old.shards_version;
         }
-        self.must_have_free_names(&row)?;
-        self.number(at, &mut row);
+        self.check_queue_names(&row)?;
+        self.assign_ids(at, &mut row);
         if self
             .stream(row.stream)
-            .is_none_or(|old| reconfigures(old, &row))
+            .is_none_or(|old| changes_shard_config(old, &row))
         {
             row.shards_version += 1;
             self.mark_logs_changed(row.stream, effects);
@@ -215,7 +215,7 @@ impl Catalog {
     }
 
     /// Checks that the names of new queues are unique among all stream queues of the account and region.
-    fn must_have_free_names(&self, row: &StreamRow) -> Result<(), CommandError> {
+    fn check_queue_names(&self, row: &StreamRow) -> Result<(), CommandError> {
         for queue in row.queues.iter().filter(|queue| queue.queue == 0) {
             let name = Name::new(&row.account, &row.region, &queue.name);
             if queue.name.contains('/')
@@ -231,7 +231,7 @@ impl Catalog {
     }
 
     /// Assigns IDs and timestamps to new shards, queues and consumers.
-    fn number(&mut self, at: Timestamp, row: &mut StreamRow) {
+    fn assign_ids(&mut self, at: Timestamp, row: &mut StreamRow) {
         let opened: BTreeMap<u32, u64> = row
             .shards
             .iter()
@@ -313,7 +313,7 @@ impl Catalog {
 }
 
 /// Whether replacing `old` with `new` changes the configuration of any shard.
-fn reconfigures(old: &StreamRow, new: &StreamRow) -> bool {
+fn changes_shard_config(old: &StreamRow, new: &StreamRow) -> bool {
     let shard = |shard: &proto::ShardRow| (shard.log, shard.pending, shard.end != 0);
     let queue = |queue: &StreamQueueRow| {
         let is_read = queue.started_at != 0 && queue.status() != proto::StreamStatus::Deleting;
@@ -421,9 +421,9 @@ mod tests {
             set(&mut catalog, 7_000, row.clone(), row.version),
             Err(CommandError::Changed)
         );
-        let gone = StreamRow { stream: 99, ..row };
+        let deleted = StreamRow { stream: 99, ..row };
         assert_eq!(
-            set(&mut catalog, 7_000, gone, 1),
+            set(&mut catalog, 7_000, deleted, 1),
             Err(CommandError::NoSuchStream)
         );
     }
@@ -469,8 +469,8 @@ mod tests {
         let mut row = orders(&mut catalog);
         row.queues.extend([queue("a"), queue("b")]);
         let row = set(&mut catalog, 6_000, row, 1).unwrap();
-        let made: Vec<_> = row.queues.iter().map(|q| (q.queue, q.created_at)).collect();
-        assert_eq!(made, [(4, 6_000), (6, 6_000)]);
+        let created: Vec<_> = row.queues.iter().map(|q| (q.queue, q.created_at)).collect();
+        assert_eq!(created, [(4, 6_000), (6, 6_000)]);
         assert_eq!(catalog.next_queue_id(), QueueId(8));
         for number in [6, 7] {
             let (stream, found) = catalog.stream_queue(number).unwrap();

@@ -113,8 +113,8 @@ impl Catalog {
         {
             return Err(CommandError::TableExists);
         }
-        let beside = self.tables_after(&row.account, &row.region, None, 1);
-        if let Some(other) = beside.first().filter(|_| row.blob_owner.is_empty()) {
+        let siblings = self.tables_after(&row.account, &row.region, None, 1);
+        if let Some(other) = siblings.first().filter(|_| row.blob_owner.is_empty()) {
             row.partition = other.partition;
         }
         row.table = self.next_queue;

@@ -28,8 +28,8 @@ impl Harness {
     fn row(&mut self, kind: Kind) -> Result<proto::QueueRow, CommandError> {
         match self.apply(kind) {
             proto::catalog_outcome::Kind::Queue(row) => Ok(row),
-            proto::catalog_outcome::Kind::CommandError(why) => {
-                Err(CommandError::try_from(why).unwrap())
+            proto::catalog_outcome::Kind::CommandError(error) => {
+                Err(CommandError::try_from(error).unwrap())
             }
             other => panic!("{other:?}"),
         }
@@ -38,8 +38,8 @@ impl Harness {
     fn task(&mut self, kind: Kind) -> Result<proto::MoveTaskRow, CommandError> {
         match self.apply(kind) {
             proto::catalog_outcome::Kind::MoveTask(row) => Ok(row),
-            proto::catalog_outcome::Kind::CommandError(why) => {
-                Err(CommandError::try_from(why).unwrap())
+            proto::catalog_outcome::Kind::CommandError(error) => {
+                Err(CommandError::try_from(error).unwrap())
             }
             other => panic!("{other:?}"),
         }
@@ -378,7 +378,7 @@ fn move_task_fails_if_destination_is_deleted_and_is_removed_with_source() {
     let row = harness.catalog.move_task(task).unwrap();
     assert_eq!(
         (row.status(), &*row.failure_reason),
-        (Status::Failed, move_tasks::DESTINATION_GONE)
+        (Status::Failed, move_tasks::DESTINATION_DELETED)
     );
     harness.delete(1);
     assert_eq!(harness.catalog.move_task(task), None);

@@ -225,7 +225,7 @@ mod tests {
 
     fn set(catalog: &mut Catalog, writes: Vec<proto::ValueWrite>) -> Result<(), CommandError> {
         catalog.set_values(
-            Format::of(6).unwrap(),
+            Format::from_number(6).unwrap(),
             proto::SetValues { writes },
             &mut Effects::default(),
         )
@@ -286,8 +286,11 @@ mod tests {
             let command = proto::SetValues {
                 writes: writes.clone(),
             };
-            let legacy =
-                catalog.set_values(Format::of(5).unwrap(), command, &mut Effects::default());
+            let legacy = catalog.set_values(
+                Format::from_number(5).unwrap(),
+                command,
+                &mut Effects::default(),
+            );
             assert_eq!(legacy, Err(CommandError::ValuesFull));
             assert_eq!(set(&mut catalog, writes), Ok(()));
         }

@@ -31,7 +31,7 @@ pub(crate) fn key_of(deduplication: &[u8], group: Option<&str>) -> Option<Key> {
 
 /// The message that was first sent with a deduplication id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct First {
+pub(crate) struct FirstSend {
     pub(crate) position: u64,
     pub(crate) message_id: [u8; 16],
 }
@@ -39,7 +39,7 @@ pub(crate) struct First {
 #[derive(Debug)]
 struct Entry {
     key: Key,
-    first: First,
+    first: FirstSend,
     /// A hash of the message group if the key does not include the group; 0 if it was not recorded.
     tag: u64,
 }
@@ -50,7 +50,7 @@ fn tag_of(group: &str) -> u64 {
 
 /// How many entries were sent at one time.
 #[derive(Debug)]
-struct Moment {
+struct TimeBucket {
     at: Timestamp,
     sends: usize,
 }
@@ -61,7 +61,7 @@ pub(crate) struct Deduplication {
     /// In send order.
     entries: VecDeque<Entry>,
     /// The send times of `entries`, in the same order.
-    moments: VecDeque<Moment>,
+    buckets: VecDeque<TimeBucket>,
     /// The sequence numbers of the entries, truncated to 32 bits, which is enough to locate one.
     numbers: HashTable<u32>,
     /// The number of `entries[0]`.
@@ -79,7 +79,7 @@ fn hash_of(key: &Key) -> u64 {
 
 impl Deduplication {
     /// The message with this key, if it was sent less than five minutes ago.
-    pub(crate) fn first(&self, key: &Key) -> Option<First> {
+    pub(crate) fn first(&self, key: &Key) -> Option<FirstSend> {
         Some(self.find(key)?.first)
     }
 
@@ -89,7 +89,7 @@ impl Deduplication {
         id: &[u8],
         group: &str,
         by_group: bool,
-    ) -> Option<First> {
+    ) -> Option<FirstSend> {
         if by_group && self.has_tags() {
             let entry = self.find(&key_of(id, None)?)?;
             (entry.tag == tag_of(group)).then_some(entry.first)
@@ -121,25 +121,25 @@ impl Deduplication {
     }
 
     /// Records a first send. `at` must not decrease, and the key must not be in the table.
-    pub(crate) fn insert(&mut self, at: Timestamp, key: Key, first: First) {
+    pub(crate) fn insert(&mut self, at: Timestamp, key: Key, first: FirstSend) {
         self.push(at, key, first, 0);
     }
 
     /// As [`Self::insert`], for a key without the group. Records the group in case the scope changes.
-    pub(crate) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: First, group: &str) {
+    pub(crate) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: FirstSend, group: &str) {
         self.push(at, key, first, tag_of(group));
     }
 
-    fn push(&mut self, at: Timestamp, key: Key, first: First, tag: u64) {
+    fn push(&mut self, at: Timestamp, key: Key, first: FirstSend, tag: u64) {
         let Ok(index) = u32::try_from(self.entries.len()) else {
             return; // no machine reaches four billion sends in five minutes
         };
         let number = self.first_number.wrapping_add(index);
         self.entries.push_back(Entry { key, first, tag });
         self.tagged += usize::from(tag != 0);
-        match self.moments.back_mut() {
-            Some(moment) if moment.at == at => moment.sends += 1,
-            _ => self.moments.push_back(Moment { at, sends: 1 }),
+        match self.buckets.back_mut() {
+            Some(bucket) if bucket.at == at => bucket.sends += 1,
+            _ => self.buckets.push_back(TimeBucket { at, sends: 1 }),
         }
         let (entries, first_number) = (&self.entries, self.first_number);
         self.numbers.insert_unique(hash_of(&key), number, |number| {
@@ -150,13 +150,14 @@ impl Deduplication {
 
     /// Evicts the entries that are at least five minutes old.
     pub(crate) fn evict_expired(&mut self, at: Timestamp) {
-        let old = |moment: &Moment| at.millis_since(moment.at) >= limits::DEDUPLICATION_WINDOW_MS;
-        if self.moments.back().is_some_and(old) {
+        let old =
+            |bucket: &TimeBucket| at.millis_since(bucket.at) >= limits::DEDUPLICATION_WINDOW_MS;
+        if self.buckets.back().is_some_and(old) {
             *self = Self::default(); // also frees the memory
             return;
         }
-        while let Some(moment) = self.moments.pop_front_if(|moment| old(moment)) {
-            for _ in 0..moment.sends {
+        while let Some(bucket) = self.buckets.pop_front_if(|bucket| old(bucket)) {
+            for _ in 0..bucket.sends {
                 self.evict_oldest();
             }
         }
@@ -180,7 +181,7 @@ impl Deduplication {
     /// When the last window ends.
     pub(crate) fn last_end(&self) -> Option<Timestamp> {
         Some(
-            self.moments
+            self.buckets
                 .back()?
                 .at
                 .plus_millis(limits::DEDUPLICATION_WINDOW_MS),
@@ -188,9 +189,9 @@ impl Deduplication {
     }
 
     /// Every entry, in order of time, for a snapshot.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &Key, &First)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &Key, &FirstSend)> {
         let times = self
-            .moments
+            .buckets
             .iter()
             .flat_map(|m| std::iter::repeat_n(m.at, m.sends));
         times
@@ -199,7 +200,7 @@ impl Deduplication {
     }
 
     /// Writes one entry.
-    pub(crate) fn write(w: &mut Writer, (at, key, first): (Timestamp, &Key, &First)) {
+    pub(crate) fn write(w: &mut Writer, (at, key, first): (Timestamp, &Key, &FirstSend)) {
         w.time(at);
         w.bytes(key);
         w.u64(first.position);
@@ -222,11 +223,11 @@ impl Deduplication {
         let key = r.bytes()?.try_into().map_err(|_| BAD)?;
         let position = r.u64()?;
         let message_id = r.bytes()?.try_into().map_err(|_| BAD)?;
-        let later = self.moments.back().is_none_or(|last| last.at <= at);
+        let later = self.buckets.back().is_none_or(|last| last.at <= at);
         if !later || self.first(&key).is_some() {
             return Err(BAD);
         }
-        let first = First {
+        let first = FirstSend {
             position,
             message_id,
         };
@@ -242,7 +243,7 @@ mod tests {
     #[test]
     fn entry_expires_five_minutes_after_the_first_send() {
         let mut table = Deduplication::default();
-        let first = First {
+        let first = FirstSend {
             position: 7,
             message_id: [1; 16],
         };
@@ -266,7 +267,7 @@ mod tests {
             table.insert(
                 at,
                 key(n),
-                First {
+                FirstSend {
                     position: n,
                     message_id: [0; 16],
                 },

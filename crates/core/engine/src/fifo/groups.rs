@@ -123,8 +123,8 @@ impl Groups {
             return;
         }
         let range = before.min(position)..before.max(position);
-        let concerned: Vec<_> = self.free.range(range).map(|(f, g)| (*f, *g)).collect();
-        for (first, number) in concerned {
+        let affected: Vec<_> = self.free.range(range).map(|(f, g)| (*f, *g)).collect();
+        for (first, number) in affected {
             let rank = self.get(number).rank.or_at(first);
             if first < position {
                 self.order.insert(rank, number);
@@ -270,7 +270,7 @@ impl Groups {
 
     /// Returns an in-flight message to its position in its group. If that frees the group, the group is ranked after
     /// position `after`, or by its first message if `after` is 0.
-    pub(super) fn give_back(&mut self, number: GroupNumber, position: u64, behind: u64) {
+    pub(super) fn return_message(&mut self, number: GroupNumber, position: u64, after: u64) {
         let was_free = self.get(number).is_free();
         self.unindex(number);
         let group = self.get_mut(number);
@@ -278,24 +278,24 @@ impl Groups {
         group.waiting.insert(index, position);
         group.remove_in_flight(position);
         self.waiting += 1;
-        self.update_rank(number, was_free, behind);
+        self.update_rank(number, was_free, after);
         self.index(number);
     }
 
     /// Removes the in-flight message at `position`. Returns whether the group still exists. For `after` see
     /// `return_message`.
-    pub(super) fn end_flight(&mut self, number: GroupNumber, position: u64, behind: u64) -> bool {
+    pub(super) fn end_claim(&mut self, number: GroupNumber, position: u64, after: u64) -> bool {
         let was_free = self.get(number).is_free();
         self.unindex(number);
         self.get_mut(number).remove_in_flight(position);
-        self.update_rank(number, was_free, behind);
+        self.update_rank(number, was_free, after);
         self.index_or_remove(number)
     }
 
     /// Assigns a rank to a group that has just become free.
-    fn update_rank(&mut self, number: GroupNumber, was_free: bool, behind: u64) {
+    fn update_rank(&mut self, number: GroupNumber, was_free: bool, after: u64) {
         if !was_free && self.get(number).is_free() {
-            self.get_mut(number).rank = self.rank_allocator.next(behind);
+            self.get_mut(number).rank = self.rank_allocator.next(after);
         }
     }
 

@@ -1,22 +1,22 @@
 //! Lists the in-flight and delayed messages of a FIFO queue, by position.
 
 use super::FifoQueue;
-use crate::view::Waiting;
+use crate::view::MessageView;
 
 impl FifoQueue {
-    pub(crate) fn in_flight(&self, from: u64) -> impl Iterator<Item = Waiting> {
-        self.flights
+    pub(crate) fn in_flight(&self, from: u64) -> impl Iterator<Item = MessageView> {
+        self.claims
             .range(from..)
-            .map(|(position, flight)| Waiting {
+            .map(|(position, claim)| MessageView {
                 position: *position,
-                receive_count: flight.receive_count,
-                first_received_at: flight.first_received_at,
-                visible_at: Some(flight.visible_at),
-                blocked_messages: self.groups.blocked_by(flight.group, *position),
+                receive_count: claim.receive_count,
+                first_received_at: claim.first_received_at,
+                visible_at: Some(claim.visible_at),
+                blocked_messages: self.groups.blocked_by(claim.group, *position),
             })
     }
 
-    pub(crate) fn delayed(&self, from: u64, max: usize, delay_ms: u64) -> Vec<Waiting> {
+    pub(crate) fn delayed(&self, from: u64, max: usize, delay_ms: u64) -> Vec<MessageView> {
         if self.delay.delayed() == 0 {
             return Vec::new();
         }
@@ -25,13 +25,13 @@ impl FifoQueue {
             .waiting_in(from.max(self.delay.visible_below())..u64::MAX, max);
         positions
             .into_iter()
-            .map(|position| Waiting {
+            .map(|position| MessageView {
                 position,
                 visible_at: self
                     .delay
                     .sent_at(position)
                     .map(|at| at.plus_millis(delay_ms)),
-                ..Waiting::default()
+                ..MessageView::default()
             })
             .collect()
     }

@@ -53,7 +53,7 @@ impl FifoQueue {
         {
             return;
         }
-        let Some(flight) = self.flights.get_mut(&position) else {
+        let Some(claim) = self.claims.get_mut(&position) else {
             if let Some(returned) = self.returned.get_mut(&position)
                 && is_undelivered
                 && returned.receive_count == generation
@@ -62,29 +62,26 @@ impl FifoQueue {
             }
             return;
         };
-        if flight.receive_count != generation {
+        if claim.receive_count != generation {
             return;
         }
         if is_undelivered {
-            uncount(&mut flight.receive_count, &mut flight.first_received_at);
-            if let Some(key) = flight.attempt.take() {
+            uncount(&mut claim.receive_count, &mut claim.first_received_at);
+            if let Some(key) = claim.attempt.take() {
                 self.attempts.invalidate(&key, position);
             }
             if change.resolution() == Resolution::Release {
                 return self.requeue(context, position, 0);
             }
         }
-        self.timers.remove(&(flight.visible_at, position));
-        flight.visible_at = Hold::lift(
-            change.hold.filter(|_| !flight.is_explicit),
-            flight.visible_at,
-        );
-        self.timers.insert((flight.visible_at, position));
+        self.timers.remove(&(claim.visible_at, position));
+        claim.visible_at = Hold::lift(change.hold.filter(|_| !claim.is_explicit), claim.visible_at);
+        self.timers.insert((claim.visible_at, position));
     }
 
     pub(super) fn repeats_mut(&mut self, position: u64) -> Option<&mut Repeats> {
-        match self.flights.get_mut(&position) {
-            Some(flight) => Some(&mut flight.repeats),
+        match self.claims.get_mut(&position) {
+            Some(claim) => Some(&mut claim.repeats),
             None => Some(&mut self.returned.get_mut(&position)?.repeats),
         }
     }

@@ -25,7 +25,7 @@ use std::collections::VecDeque;
 use super::dedup::Deduplication;
 use super::delay::Run;
 use super::fences::{SECTION_FENCE_FLOOR, SECTION_FENCES};
-use super::{Attempts, FifoQueue, Flight, Repeats, Returned};
+use super::{Attempts, ClaimState, FifoQueue, Repeats, Returned};
 use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
@@ -57,14 +57,14 @@ impl FifoQueue {
             starts.map(move |start| (name, waiting, start))
         });
         rows.put_all(SECTION_GROUPS, entries, write_group);
-        rows.put_all(SECTION_CLAIMS, &self.flights, |w, (position, flight)| {
+        rows.put_all(SECTION_CLAIMS, &self.claims, |w, (position, claim)| {
             w.u64(*position);
-            w.bytes(self.groups.name(flight.group).as_bytes());
-            w.u64(u64::from(flight.receive_count));
-            w.time(flight.first_received_at);
-            w.time(flight.received_at);
-            w.time(flight.visible_at);
-            w.bytes(flight.attempt.as_ref().map_or(&[][..], |key| key));
+            w.bytes(self.groups.name(claim.group).as_bytes());
+            w.u64(u64::from(claim.receive_count));
+            w.time(claim.first_received_at);
+            w.time(claim.received_at);
+            w.time(claim.visible_at);
+            w.bytes(claim.attempt.as_ref().map_or(&[][..], |key| key));
         });
         rows.put_all(
             SECTION_RETURNED,
@@ -82,7 +82,7 @@ impl FifoQueue {
         rows.put_all(SECTION_ATTEMPTS, self.attempts.iter(), Attempts::write);
         rows.put_all(SECTION_RANKS, self.groups.ranks(), |w, (name, rank)| {
             w.bytes(name.as_bytes());
-            w.u64(rank.behind);
+            w.u64(rank.after);
             w.u64(rank.sequence);
         });
         if self.groups.last_sequence() > 0 {
@@ -98,12 +98,12 @@ impl FifoQueue {
             });
         }
         self.fences.encode(rows);
-        let explicit = self.flights.iter().filter(|(_, flight)| flight.is_explicit);
+        let explicit = self.claims.iter().filter(|(_, claim)| claim.is_explicit);
         rows.put_all(SECTION_EXPLICIT, explicit, |w, (position, _)| {
             w.u64(*position)
         });
         let in_flight = self
-            .flights
+            .claims
             .iter()
             .map(|(position, f)| (position, f.repeats));
         let returned = self
@@ -132,7 +132,7 @@ impl FifoQueue {
                 }
                 SECTION_RUNS => self.delay.restore_run(&mut r)?,
                 SECTION_GROUPS => self.load_group(&mut r)?,
-                SECTION_CLAIMS => self.load_flight(&mut r)?,
+                SECTION_CLAIMS => self.load_claim(&mut r)?,
                 SECTION_RETURNED => {
                     let position = r.u64()?;
                     let (receive_count, first_received_at) = (r.u32()?, r.time()?);
@@ -148,8 +148,8 @@ impl FifoQueue {
                 SECTION_DEDUPLICATION => self.deduplication.restore(&mut r)?,
                 SECTION_ATTEMPTS => self.attempts.restore(&mut r)?,
                 SECTION_EXPLICIT => {
-                    let flight = self.flights.get_mut(&r.u64()?);
-                    flight.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
+                    let claim = self.claims.get_mut(&r.u64()?);
+                    claim.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
                 }
                 SECTION_REPEATS => {
                     let repeats = self
@@ -190,7 +190,7 @@ impl FifoQueue {
     fn load_rank(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         let name = r.str()?;
         let rank = DeliveryRank {
-            behind: r.u64()?,
+            after: r.u64()?,
             sequence: r.u64()?,
         };
         match self.groups.restore_rank(name, rank) {
@@ -199,17 +199,17 @@ impl FifoQueue {
         }
     }
 
-    fn load_flight(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
+    fn load_claim(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         let position = r.u64()?;
         let group = r.str()?;
         let (receive_count, first_received_at) = (r.u32()?, r.time()?);
         let (received_at, visible_at) = (r.time()?, r.time()?);
         let attempt = r.bytes()?.try_into().ok();
-        if self.flights.contains_key(&position) {
+        if self.claims.contains_key(&position) {
             return Err(RestoreError::Row("FIFO message in flight"));
         }
         let group = self.groups.add_in_flight(group, position);
-        let flight = Flight {
+        let claim = ClaimState {
             group,
             receive_count,
             first_received_at,
@@ -220,7 +220,7 @@ impl FifoQueue {
             repeats: Repeats::default(),
         };
         self.timers.insert((visible_at, position));
-        self.flights.insert(position, flight);
+        self.claims.insert(position, claim);
         Ok(())
     }
 }

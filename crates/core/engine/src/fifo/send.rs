@@ -4,7 +4,7 @@ use bytes::Bytes;
 use levada_types::Timestamp;
 
 use super::FifoQueue;
-use super::dedup::{First, key_of};
+use super::dedup::{FirstSend, key_of};
 use crate::command_context::CommandContext;
 use crate::proto::{NewMessage, QueueConfig, Record, Sent};
 
@@ -26,7 +26,7 @@ impl FifoQueue {
         // Gateways create 16-byte message IDs. An ID of another length could not be returned for a duplicate, so its
         // deduplication ID is not stored.
         if let (Some(key), Ok(message_id)) = (key, message.message_id[..].try_into()) {
-            let first = First {
+            let first = FirstSend {
                 position: context.log.next_position(),
                 message_id,
             };
@@ -81,7 +81,7 @@ impl FifoQueue {
     }
 }
 
-fn duplicate_of(first: First) -> Sent {
+fn duplicate_of(first: FirstSend) -> Sent {
     Sent {
         position: first.position,
         duplicate: true,

@@ -260,7 +260,7 @@ fn stale_receipt_cannot_delete_or_change_a_message() {
         DeleteResult::Deleted,
         "deleting twice succeeds"
     );
-    assert_eq!(harness.change(1, 2, 5_000), VisibilityResult::Gone);
+    assert_eq!(harness.change(1, 2, 5_000), VisibilityResult::NotFound);
 }
 
 #[test]
@@ -462,7 +462,7 @@ fn retention_expires_waiting_and_in_flight_messages() {
     harness.send("a");
     harness.tick(62_001);
     assert_eq!((harness.woken, harness.counts()), (1, (1, 0, 0)));
-    assert_eq!(harness.change(1, 1, 5), VisibilityResult::Gone);
+    assert_eq!(harness.change(1, 1, 5), VisibilityResult::NotFound);
     assert_eq!(harness.receive(10), [4]);
 }
 

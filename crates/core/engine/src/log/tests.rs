@@ -70,12 +70,12 @@ fn whole_blocks_expire_and_a_straddling_one_is_left_to_the_queue() {
 fn block_after_skips_dropped_blocks() {
     let (mut log, mut fx) = (with_blocks(3), Effects::default());
     let block = |first| BlockRef { queue: Q, first };
-    assert_eq!(log.block_behind(1), Some(block(4)));
-    assert_eq!(log.block_behind(7), None);
+    assert_eq!(log.block_after(1), Some(block(4)));
+    assert_eq!(log.block_after(7), None);
     for position in 4..=6 {
         log.mark_dead(position, &mut fx);
     }
-    assert_eq!(log.block_behind(1), Some(block(7)));
+    assert_eq!(log.block_after(1), Some(block(7)));
     assert_eq!(log.slice(4, 10, 1_000), LogSlice::Block(block(7)));
 }
 

@@ -5,7 +5,7 @@ use levada_types::QueueId;
 use super::Partition;
 use crate::effects::Effects;
 use crate::proto::{
-    BlobPage, ListBlobs, Misconfigured, Misread, WriteBlobs, WriteBlobsOutcome, outcome,
+    BlobPage, ListBlobs, Misconfigured, TableUnavailable, WriteBlobs, WriteBlobsOutcome, outcome,
 };
 
 impl Partition {
@@ -53,7 +53,7 @@ impl Partition {
         match self.tables.get(&id) {
             Some(table) => table.blobs.list(request),
             None => BlobPage {
-                misread: Some(Misread {
+                unavailable: Some(TableUnavailable {
                     table: id.0,
                     dropped: self.was_dropped(id),
                 }),

@@ -20,52 +20,54 @@ use crate::transfer::{OutboxKind, pick, published};
 
 impl Partition {
     /// Applies one command.
-    pub(super) fn run(&mut self, command: command::Kind, fx: &mut Effects) -> outcome::Kind {
+    pub(super) fn run(&mut self, command: command::Kind, effects: &mut Effects) -> outcome::Kind {
         match command {
-            command::Kind::Send(c) => self.send(c, fx),
+            command::Kind::Send(c) => self.send(c, effects),
             command::Kind::Fence(c) => self.fence(&c),
-            command::Kind::FencedSend(c) => self.fenced_send(c, fx),
-            command::Kind::Receive(c) => self.receive(&c, fx),
-            command::Kind::Delete(c) => self.delete(&c, fx),
-            command::Kind::ChangeVisibility(c) => self.change_visibility(&c, fx),
+            command::Kind::FencedSend(c) => self.fenced_send(c, effects),
+            command::Kind::Receive(c) => self.receive(&c, effects),
+            command::Kind::Delete(c) => self.delete(&c, effects),
+            command::Kind::ChangeVisibility(c) => self.change_visibility(&c, effects),
             command::Kind::Purge(c) => self
-                .on_queue(c.queue, 0, |queue, at| queue.purge(at, fx))
+                .on_queue(c.queue, 0, |queue, at| queue.purge(at, effects))
                 .map(|()| done()),
-            command::Kind::ConfigureQueue(c) => self.configure_queue(c.config, fx),
-            command::Kind::DropQueue(c) => Ok(self.drop_queue(QueueId(c.queue), fx)),
+            command::Kind::ConfigureQueue(c) => self.configure_queue(c.config, effects),
+            command::Kind::DropQueue(c) => Ok(self.drop_queue(QueueId(c.queue), effects)),
             // `apply` has already advanced the time.
             command::Kind::Tick(_) => Ok(done()),
-            command::Kind::Deliver(c) => self.deliver(c, fx),
-            command::Kind::Delivered(c) => Ok(self.delivered(&c, fx)),
-            command::Kind::MoveOut(c) => self.move_out(c, fx),
-            command::Kind::RemoveMessages(c) => self.remove_messages(c, fx),
-            command::Kind::Catalog(c) => self.apply_catalog(*c, fx),
-            command::Kind::PutRecords(c) => self.put_records(c, fx),
-            command::Kind::ConfigureShard(c) => self.configure_shard(c.config, fx),
+            command::Kind::Deliver(c) => self.deliver(c, effects),
+            command::Kind::Delivered(c) => Ok(self.delivered(&c, effects)),
+            command::Kind::MoveOut(c) => self.move_out(c, effects),
+            command::Kind::RemoveMessages(c) => self.remove_messages(c, effects),
+            command::Kind::Catalog(c) => self.apply_catalog(*c, effects),
+            command::Kind::PutRecords(c) => self.put_records(c, effects),
+            command::Kind::ConfigureShard(c) => self.configure_shard(c.config, effects),
             command::Kind::ConfigureTable(c) => self.configure_table(c.config),
-            command::Kind::WriteItems(c) => self.write_items(c, fx),
-            command::Kind::WriteBlobs(c) => self.write_blobs(c, fx),
-            command::Kind::RestoreRecords(c) => self.restore_records(&c, fx),
-            command::Kind::ConfigureTopic(c) => self.configure_topic(c.config, fx),
-            command::Kind::Publish(c) => self.publish(c, fx),
-            command::Kind::ContinueFanOut(c) => self.continue_fan_out(c, fx),
-            command::Kind::Replay(c) => self.replay(c, fx),
+            command::Kind::WriteItems(c) => self.write_items(c, effects),
+            command::Kind::WriteBlobs(c) => self.write_blobs(c, effects),
+            command::Kind::RestoreRecords(c) => self.restore_records(&c, effects),
+            command::Kind::ConfigureTopic(c) => self.configure_topic(c.config, effects),
+            command::Kind::Publish(c) => self.publish(c, effects),
+            command::Kind::ContinueFanOut(c) => self.continue_fan_out(c, effects),
+            command::Kind::Replay(c) => self.replay(c, effects),
             command::Kind::RaiseFormat(c) => Ok(self.raise_format(c.format)),
             command::Kind::StartUpload(c) => self.start_upload(&c),
-            command::Kind::CompleteUpload(c) => self.complete_upload(c, fx),
+            command::Kind::CompleteUpload(c) => self.complete_upload(c, effects),
             command::Kind::CompleteDeletion(c) => {
                 self.deletions.complete(c);
                 Ok(done())
             }
-            command::Kind::UncountReceives(c) => self.uncount_receives(&c, fx),
-            command::Kind::ResolveClaims(c) => Ok(self.resolve_claims(&c, fx)),
+            command::Kind::UncountReceives(c) => self.uncount_receives(&c, effects),
+            command::Kind::ResolveClaims(c) => Ok(self.resolve_claims(&c, effects)),
         }
         .unwrap_or_else(outcome::Kind::Misconfigured)
     }
 
     /// Switches to a later format. Each queue caches the format, so that its commands need no lookup.
     fn raise_format(&mut self, number: u32) -> outcome::Kind {
-        if let Some(format) = Format::of(u64::from(number)).filter(|format| *format > self.format) {
+        if let Some(format) =
+            Format::from_number(u64::from(number)).filter(|format| *format > self.format)
+        {
             self.format = format;
             self.queues
                 .values_mut()
@@ -110,11 +112,11 @@ impl Partition {
         }
     }
 
-    fn send(&mut self, c: Send, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
+    fn send(&mut self, c: Send, effects: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
         let sent = self.on_queue(c.queue, c.config_version, |queue, at| {
             c.messages
                 .into_iter()
-                .map(|message| queue.send(at, fx, message))
+                .map(|message| queue.send(at, effects, message))
                 .collect()
         })?;
         Ok(outcome::Kind::Send(SendOutcome { sent }))
@@ -138,7 +140,7 @@ impl Partition {
     fn fenced_send(
         &mut self,
         c: proto::FencedSend,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let send = c.send.unwrap_or_default();
         if let Some(queue) = self.queues.get(&QueueId(send.queue))
@@ -151,15 +153,19 @@ impl Partition {
                 return Ok(outcome::Kind::StaleToken(proto::StaleToken { fence }));
             }
         }
-        self.send(send, fx)
+        self.send(send, effects)
     }
 
-    fn receive(&mut self, c: &Receive, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
+    fn receive(
+        &mut self,
+        c: &Receive,
+        effects: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
         if let Some(queue) = self.stream_queue(c.queue) {
-            return Ok(self.receive_from_stream(queue, c, fx));
+            return Ok(self.receive_from_stream(queue, c, effects));
         }
         let (outcome, dead) = self.on_queue(c.queue, c.config_version, |queue, at| {
-            let received = queue.receive(at, fx, c);
+            let received = queue.receive(at, effects, c);
             let claimed = received.claimed.into_iter().map(|claim| Claimed {
                 position: claim.position,
                 receive_count: claim.receive_count,
@@ -178,12 +184,12 @@ impl Partition {
                 received.dead,
             )
         })?;
-        self.send_dead_letters(QueueId(c.queue), &dead, fx);
+        self.send_dead_letters(QueueId(c.queue), &dead, effects);
         Ok(outcome::Kind::Receive(outcome))
     }
 
     /// Puts dead letters into the outboxes of the redrive target's partitions.
-    fn send_dead_letters(&mut self, source: QueueId, dead: &[DeadLetter], fx: &mut Effects) {
+    fn send_dead_letters(&mut self, source: QueueId, dead: &[DeadLetter], effects: &mut Effects) {
         if dead.is_empty() {
             return;
         }
@@ -193,35 +199,39 @@ impl Partition {
         let Some(redrive) = &queue.config.redrive else {
             return;
         };
-        for letter in dead {
+        for dead_letter in dead {
             // `CommandContext::receive_count_max` returns a limit only if the redrive target has partitions.
-            let Some(to) = pick(letter.spread, &redrive.target_partitions) else {
+            let Some(to) = pick(dead_letter.spread, &redrive.target_partitions) else {
                 return;
             };
-            queue.log.hold(letter.position);
+            queue.log.hold(dead_letter.position);
             let kind = OutboxKind::DeadLetter {
-                received_before: letter.receive_count,
+                received_before: dead_letter.receive_count,
                 first_received_at: if self.format.requeues_at_back() {
-                    letter.first_received_at
+                    dead_letter.first_received_at
                 } else {
                     Timestamp::ZERO
                 },
             };
             let target = QueueId(redrive.target_queue);
             self.transfers
-                .push(to, target, (source, letter.position), kind);
-            fx.add_outbox(to);
+                .push(to, target, (source, dead_letter.position), kind);
+            effects.add_outbox(to);
         }
     }
 
-    fn delete(&mut self, c: &Delete, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
+    fn delete(
+        &mut self,
+        c: &Delete,
+        effects: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
         if let Some(queue) = self.stream_queue(c.queue) {
             return Ok(self.acknowledge(queue, c));
         }
         let results = self.on_queue(c.queue, 0, |queue, at| {
             c.receipts
                 .iter()
-                .map(|r| queue.delete(at, fx, r).into())
+                .map(|r| queue.delete(at, effects, r).into())
                 .collect()
         })?;
         Ok(outcome::Kind::Delete(DeleteOutcome { results }))
@@ -230,15 +240,15 @@ impl Partition {
     fn change_visibility(
         &mut self,
         c: &ChangeVisibility,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         if let Some(queue) = self.stream_queue(c.queue) {
-            return Ok(self.change_in_stream(queue, c, fx));
+            return Ok(self.change_in_stream(queue, c, effects));
         }
         let results = self.on_queue(c.queue, 0, |queue, at| {
             c.changes
                 .iter()
-                .map(|n| queue.change_visibility(at, fx, n).into())
+                .map(|n| queue.change_visibility(at, effects, n).into())
                 .collect()
         })?;
         Ok(outcome::Kind::ChangeVisibility(ChangeVisibilityOutcome {
@@ -246,12 +256,12 @@ impl Partition {
         }))
     }
 
-    fn resolve_claims(&mut self, c: &proto::ResolveClaims, fx: &mut Effects) -> outcome::Kind {
+    fn resolve_claims(&mut self, c: &proto::ResolveClaims, effects: &mut Effects) -> outcome::Kind {
         let id = QueueId(c.queue);
         if let Some(queue) = self.stream_queue(c.queue) {
-            self.resolve_in_stream(queue, c, fx);
+            self.resolve_in_stream(queue, c, effects);
         } else if let Some(queue) = self.queues.get_mut(&id) {
-            queue.resolve(self.at, fx, &c.claims);
+            queue.resolve(self.at, effects, &c.claims);
             self.reschedule(id);
         }
         done()
@@ -260,7 +270,7 @@ impl Partition {
     fn configure_queue(
         &mut self,
         config: Option<QueueConfig>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(config) = config else {
             return Ok(done());
@@ -279,10 +289,10 @@ impl Partition {
                 let claimable = queue.view().claimable_now();
                 queue.config = config;
                 // With a shorter retention, messages may expire now.
-                queue.advance(self.at, fx);
+                queue.advance(self.at, effects);
                 if !claimable && queue.view().claimable_now() {
                     // A higher in-flight limit may unblock a waiting receiver.
-                    fx.add_wake(id, 1);
+                    effects.add_wake(id, 1);
                 }
                 self.reschedule(id);
             }
@@ -294,13 +304,13 @@ impl Partition {
     fn put_records(
         &mut self,
         c: proto::PutRecords,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let id = QueueId(c.log);
         let Some(shard) = self.shards.get_mut(&id) else {
             return Err(self.misconfigured(c.log));
         };
-        let put = shard.put(self.at, c.records, fx);
+        let put = shard.put(self.at, c.records, effects);
         self.reschedule(id);
         Ok(outcome::Kind::PutRecords(put))
     }
@@ -308,7 +318,7 @@ impl Partition {
     fn configure_shard(
         &mut self,
         config: Option<proto::ShardConfig>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(config) = config else {
             return Ok(done());
@@ -320,7 +330,7 @@ impl Partition {
         let shard = match self.shards.entry(id) {
             Entry::Occupied(shard) => {
                 let shard = shard.into_mut();
-                shard.configure(self.at, config, fx);
+                shard.configure(self.at, config, effects);
                 shard.expire_objects(self.at, &mut self.deletions);
                 shard
             }
@@ -335,30 +345,30 @@ impl Partition {
     }
 
     /// Drops a queue, shard, table or topic with all its data and outbox items.
-    pub(super) fn drop_queue(&mut self, id: QueueId, fx: &mut Effects) -> outcome::Kind {
+    pub(super) fn drop_queue(&mut self, id: QueueId, effects: &mut Effects) -> outcome::Kind {
         if let Some(mut shard) = self.shards.remove(&id) {
             if let Some(due) = shard.due {
                 self.due.remove(&(due, id));
             }
             shard.tier.expire(u64::MAX, self.at, &mut self.deletions);
-            shard.log.drop_all(fx);
+            shard.log.drop_all(effects);
             self.index_stream_queues(id);
         }
         if let Some(table) = self.tables.remove(&id) {
-            table.blobs.log.drop_all(fx);
+            table.blobs.log.drop_all(effects);
         }
         if let Some(topic) = self.topics.remove(&id) {
             if let Some(due) = topic.due {
                 self.due.remove(&(due, id));
             }
-            topic.log.drop_all(fx);
+            topic.log.drop_all(effects);
             self.transfers.drop_source(id);
         }
         if let Some(queue) = self.queues.remove(&id) {
             if let Some(due) = queue.due {
                 self.due.remove(&(due, id));
             }
-            queue.log.drop_all(fx);
+            queue.log.drop_all(effects);
             self.transfers.drop_source(id);
         }
         if !self.dropped.contains_key(&id) {
@@ -370,7 +380,11 @@ impl Partition {
 
     /// Applies the items of a source partition that were not applied before. Skips items for a dropped queue. Stops at
     /// an item for an unknown queue: earlier items stay applied, and the source resends the rest.
-    fn deliver(&mut self, c: Deliver, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
+    fn deliver(
+        &mut self,
+        c: Deliver,
+        effects: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
         let source = PartitionId(c.source);
         for item in c.items {
             if item.number <= self.transfers.applied_from(source) {
@@ -381,10 +395,10 @@ impl Partition {
             let shared = index.and_then(|index| c.shared.get(index));
             if let Some(record) = shared.filter(|_| !dropped) {
                 let record = published(record, item.queue, &item.suffix);
-                self.on_queue(item.queue, 0, |q, at| q.take_published(at, fx, record))?;
+                self.on_queue(item.queue, 0, |q, at| q.add_published(at, effects, record))?;
             } else if let Some(record) = item.record.filter(|_| !dropped) {
                 self.on_queue(item.queue, 0, |queue, at| {
-                    queue.deliver(at, fx, record, QueueId(item.source))
+                    queue.deliver(at, effects, record, QueueId(item.source))
                 })?;
             }
             self.transfers.set_applied(source, item.number);
@@ -393,18 +407,18 @@ impl Partition {
     }
 
     /// Releases the outbox items that a destination has applied.
-    fn delivered(&mut self, c: &Delivered, fx: &mut Effects) -> outcome::Kind {
+    fn delivered(&mut self, c: &Delivered, effects: &mut Effects) -> outcome::Kind {
         let destination = PartitionId(c.destination);
         for item in self.transfers.delivered(destination, c.through) {
             let from = item.from_queue;
             if let Some(queue) = self.queues.get_mut(&from) {
-                queue.log.release(item.position, fx);
+                queue.log.release(item.position, effects);
             } else if let Some(topic) = self.topics.get_mut(&from) {
                 let is_original = match item.kind {
                     OutboxKind::Publish { is_original, .. } => is_original,
                     OutboxKind::DeadLetter { .. } | OutboxKind::Move { .. } => false,
                 };
-                topic.release(item.position, is_original, fx);
+                topic.release(item.position, is_original, effects);
             }
             self.reschedule(from);
         }
@@ -413,13 +427,17 @@ impl Partition {
 
     /// Moves messages into outboxes. Skips a message unless it is ready (generation 0) or claimed with the given
     /// generation.
-    fn move_out(&mut self, c: MoveOut, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
+    fn move_out(
+        &mut self,
+        c: MoveOut,
+        effects: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
         let source = QueueId(c.queue);
         let taken: Vec<_> = self.on_queue(c.queue, 0, |queue, at| {
             let taken = c
                 .moves
                 .into_iter()
-                .filter(|m| queue.take(at, fx, m.position, m.generation));
+                .filter(|m| queue.take(at, effects, m.position, m.generation));
             let taken: Vec<_> = taken.collect();
             for m in &taken {
                 queue.log.hold(m.position);
@@ -435,7 +453,7 @@ impl Partition {
             };
             self.transfers
                 .push(to, QueueId(m.to_queue), (source, m.position), kind);
-            fx.add_outbox(to);
+            effects.add_outbox(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
@@ -444,14 +462,14 @@ impl Partition {
     fn remove_messages(
         &mut self,
         c: proto::RemoveMessages,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let mut removals = c.removals;
         self.on_queue(c.queue, 0, |queue, _| {
             removals.retain(|removal| queue.remove_ready(&removal.group, removal.position));
             for removal in &removals {
                 match removal.to_queue {
-                    0 => queue.log.mark_dead(removal.position, fx),
+                    0 => queue.log.mark_dead(removal.position, effects),
                     _ => queue.log.hold(removal.position),
                 }
             }
@@ -466,7 +484,7 @@ impl Partition {
             };
             self.transfers
                 .push(to, QueueId(removal.to_queue), from, kind);
-            fx.add_outbox(to);
+            effects.add_outbox(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
@@ -483,12 +501,12 @@ impl Partition {
     fn apply_catalog(
         &mut self,
         c: proto::Catalog,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(catalog) = &mut self.catalog else {
             return Err(Misconfigured::default());
         };
-        let outcome = catalog.apply(self.at, self.format, c, fx);
+        let outcome = catalog.apply(self.at, self.format, c, effects);
         Ok(outcome::Kind::Catalog(Box::new(outcome)))
     }
 }

@@ -25,7 +25,7 @@ use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 use crate::catalog::Catalog;
 use crate::effects::Effects;
 use crate::format::Format;
-use crate::proposal_dedup::{ProposalDedup, Seen};
+use crate::proposal_dedup::{ProposalDedup, ProposalStatus};
 use crate::proto::{Outcome, Proposal, command, outcome};
 use crate::shard::Shard;
 use crate::table::{Table, Transactions};
@@ -66,7 +66,7 @@ pub struct Partition {
     dropped_order: BTreeSet<(Timestamp, QueueId)>,
     transfers: Transfers,
     deletions: Deletions,
-    remembered: ProposalDedup,
+    proposal_dedup: ProposalDedup,
     /// Only in partition 0.
     catalog: Option<Catalog>,
 }
@@ -90,7 +90,7 @@ impl Partition {
             dropped_order: BTreeSet::new(),
             transfers: Transfers::default(),
             deletions: Deletions::default(),
-            remembered: ProposalDedup::default(),
+            proposal_dedup: ProposalDedup::default(),
             catalog: (id == PartitionId::CATALOG).then(Catalog::default),
         }
     }
@@ -115,9 +115,9 @@ impl Partition {
         let remembered = origin != 0 && sequence != 0;
         if remembered {
             let seen = self
-                .remembered
+                .proposal_dedup
                 .lookup(self.at, origin, sequence, acknowledged_through);
-            if let Seen::Before(mut outcomes) = seen {
+            if let ProposalStatus::Duplicate(mut outcomes) = seen {
                 for (command, outcome) in commands.iter().zip(&mut outcomes) {
                     self.reattach(command.kind.as_ref(), outcome);
                 }
@@ -131,7 +131,7 @@ impl Partition {
             })
             .collect();
         if remembered {
-            self.remembered.remember(origin, sequence, &outcomes);
+            self.proposal_dedup.remember(origin, sequence, &outcomes);
         }
         outcomes
     }
@@ -156,7 +156,7 @@ impl Partition {
     /// Ends the claims, delays and retentions that are due, and evicts expired proposers, transaction tokens and
     /// tombstones.
     fn advance(&mut self, effects: &mut Effects) {
-        self.remembered.advance(self.at);
+        self.proposal_dedup.advance(self.at);
         self.transactions.advance(self.at);
         while let Some((at, queue)) = self.dropped_order.first().copied() {
             let old = at.plus_millis(DROPPED_REMEMBERED_MS) <= self.at;

@@ -13,7 +13,7 @@ use crate::proto::{
 };
 use crate::standard::StandardQueue;
 use crate::trace::ArrivalCause;
-use crate::view::{Counts, QueueView, Selection, Waiting};
+use crate::view::{Counts, MessageView, QueueView, Selection};
 
 /// The two kinds of index; they have the same methods.
 #[expect(clippy::large_enum_variant, reason = "most queues are standard")]
@@ -77,15 +77,20 @@ impl Queue {
         }
     }
 
-    pub(super) fn send(&mut self, at: Timestamp, fx: &mut Effects, message: NewMessage) -> Sent {
-        with_context!(self, at, fx, send(message))
+    pub(super) fn send(
+        &mut self,
+        at: Timestamp,
+        effects: &mut Effects,
+        message: NewMessage,
+    ) -> Sent {
+        with_context!(self, at, effects, send(message))
     }
 
     /// Adds a dead letter, or a message that was moved from `source`.
     pub(super) fn deliver(
         &mut self,
         at: Timestamp,
-        fx: &mut Effects,
+        effects: &mut Effects,
         mut record: Record,
         source: QueueId,
     ) {
@@ -93,22 +98,31 @@ impl Queue {
             0 => ArrivalCause::Moved(source),
             _ => ArrivalCause::DeadLetter,
         };
-        fx.arrivals
-            .extend(record.arrive(self.log.queue(), self.log.next_position(), at, cause));
-        with_context!(self, at, fx, deliver(record));
+        effects.arrivals.extend(record.arrive(
+            self.log.queue(),
+            self.log.next_position(),
+            at,
+            cause,
+        ));
+        with_context!(self, at, effects, deliver(record));
     }
 
     /// Adds a published message as if it had been sent. A FIFO queue does not deduplicate it: the topic already did, in
     /// its own five-minute window, and the transfer may have taken arbitrarily long.
-    pub(super) fn take_published(&mut self, at: Timestamp, fx: &mut Effects, mut record: Record) {
-        fx.arrivals.extend(record.arrive(
+    pub(super) fn add_published(
+        &mut self,
+        at: Timestamp,
+        effects: &mut Effects,
+        mut record: Record,
+    ) {
+        effects.arrivals.extend(record.arrive(
             self.log.queue(),
             self.log.next_position(),
             at,
             ArrivalCause::Published,
         ));
         if self.config.fifo {
-            with_context!(self, at, fx, deliver(record));
+            with_context!(self, at, effects, deliver(record));
             return;
         }
         let message = NewMessage {
@@ -118,63 +132,73 @@ impl Queue {
             trace: record.trace,
             ..NewMessage::default()
         };
-        self.send(at, fx, message);
+        self.send(at, effects, message);
     }
 
-    pub(super) fn receive(&mut self, at: Timestamp, fx: &mut Effects, r: &Receive) -> Received {
-        with_context!(self, at, fx, receive(r))
+    pub(super) fn receive(
+        &mut self,
+        at: Timestamp,
+        effects: &mut Effects,
+        r: &Receive,
+    ) -> Received {
+        with_context!(self, at, effects, receive(r))
     }
 
     pub(super) fn delete(
         &mut self,
         at: Timestamp,
-        fx: &mut Effects,
+        effects: &mut Effects,
         receipt: &ReceiptRef,
     ) -> DeleteResult {
-        with_context!(self, at, fx, delete(receipt))
+        with_context!(self, at, effects, delete(receipt))
     }
 
     pub(super) fn change_visibility(
         &mut self,
         at: Timestamp,
-        fx: &mut Effects,
+        effects: &mut Effects,
         change: &NewVisibility,
     ) -> VisibilityResult {
-        with_context!(self, at, fx, change_visibility(change))
+        with_context!(self, at, effects, change_visibility(change))
     }
 
-    pub(super) fn resolve(&mut self, at: Timestamp, fx: &mut Effects, changes: &[ClaimResolution]) {
+    pub(super) fn resolve(
+        &mut self,
+        at: Timestamp,
+        effects: &mut Effects,
+        changes: &[ClaimResolution],
+    ) {
         for change in changes {
-            with_context!(self, at, fx, resolve(change));
+            with_context!(self, at, effects, resolve(change));
         }
-        self.advance(at, fx);
+        self.advance(at, effects);
     }
 
-    pub(super) fn advance(&mut self, at: Timestamp, fx: &mut Effects) {
-        with_context!(self, at, fx, advance());
+    pub(super) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
+        with_context!(self, at, effects, advance());
     }
 
-    pub(super) fn purge(&mut self, at: Timestamp, fx: &mut Effects) {
-        with_context!(self, at, fx, purge());
+    pub(super) fn purge(&mut self, at: Timestamp, effects: &mut Effects) {
+        with_context!(self, at, effects, purge());
     }
 
     pub(super) fn discard(
         &mut self,
         at: Timestamp,
-        fx: &mut Effects,
+        effects: &mut Effects,
         positions: &std::ops::Range<u64>,
     ) {
-        with_context!(self, at, fx, discard(positions));
+        with_context!(self, at, effects, discard(positions));
     }
 
     pub(super) fn take(
         &mut self,
         at: Timestamp,
-        fx: &mut Effects,
+        effects: &mut Effects,
         position: u64,
         generation: u32,
     ) -> bool {
-        with_context!(self, at, fx, take(position, generation))
+        with_context!(self, at, effects, take(position, generation))
     }
 
     pub(super) fn remove_ready(&mut self, group: &str, position: u64) -> bool {
@@ -189,11 +213,11 @@ impl Queue {
         index!(&self.index, peek_ready(max))
     }
 
-    pub(super) fn waiting(&self, from: u64, max: usize) -> Vec<Waiting> {
+    pub(super) fn waiting(&self, from: u64, max: usize) -> Vec<MessageView> {
         index!(&self.index, waiting(from, max))
     }
 
-    pub(super) fn select(&self, selection: Selection, from: u64, max: usize) -> Vec<Waiting> {
+    pub(super) fn select(&self, selection: Selection, from: u64, max: usize) -> Vec<MessageView> {
         match (selection, &self.index) {
             (Selection::Available, _) => self.waiting(from, max),
             (Selection::InFlight, Index::Standard(queue)) => {
@@ -234,7 +258,7 @@ impl Queue {
             fifo: self.config.fifo,
             counts,
             oldest_ready_at: oldest_ready.and_then(|p| self.log.time_of(p)),
-            taken: self.log.appended(),
+            accepted: self.log.appended(),
             in_flight_full,
             claimable: !in_flight_full && index!(&self.index, has_claimable()),
         }

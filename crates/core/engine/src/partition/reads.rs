@@ -10,7 +10,7 @@ use crate::catalog::Catalog;
 use crate::effects::BlockRef;
 use crate::log::Log;
 use crate::transfer::OutboxItem;
-use crate::view::{Location, LogSlice, QueueView, Selection, ShardView, Waiting};
+use crate::view::{Location, LogSlice, MessageView, QueueView, Selection, ShardView};
 
 impl Partition {
     /// The partition's ID.
@@ -34,7 +34,7 @@ impl Partition {
     }
 
     /// Like `queue`, but also finds a stream queue, its dead-letter queue, or an empty implicit queue.
-    pub fn claims_of(&self, queue: QueueId) -> Option<QueueView> {
+    pub fn view_any_queue(&self, queue: QueueId) -> Option<QueueView> {
         let on_stream = self.stream_queue(queue.0);
         let view = on_stream.map(|found| self.view_stream_queue(found));
         view.or_else(|| self.queue(queue))
@@ -102,13 +102,13 @@ impl Partition {
     }
 
     /// The block after this one in its queue, shard or archive.
-    pub fn block_behind(&self, block: BlockRef) -> Option<BlockRef> {
-        self.any_log(block.queue)?.block_behind(block.first)
+    pub fn block_after(&self, block: BlockRef) -> Option<BlockRef> {
+        self.any_log(block.queue)?.block_after(block.first)
     }
 
     /// Bounds for the position of the first record of a shard or an archive that arrived at `at` or later; see
     /// `Log::first_since`.
-    pub fn shard_since(&self, log: LogId, at: Timestamp) -> Option<(u64, u64)> {
+    pub fn position_bounds_at(&self, log: LogId, at: Timestamp) -> Option<(u64, u64)> {
         Some(self.log_to_read(log)?.first_since(at))
     }
 
@@ -138,7 +138,7 @@ impl Partition {
     /// Up to `max` waiting messages of a queue, starting at `from`. They are in position order, which approximates send
     /// order and not delivery order. Empty if the queue is not stored here. Reads only the index; see `locate` for
     /// payloads.
-    pub fn waiting(&self, queue: QueueId, from: u64, max: usize) -> Vec<Waiting> {
+    pub fn waiting(&self, queue: QueueId, from: u64, max: usize) -> Vec<MessageView> {
         self.queues
             .get(&queue)
             .map_or_else(Vec::new, |queue| queue.waiting(from, max))
@@ -151,7 +151,7 @@ impl Partition {
         selection: Selection,
         from: u64,
         max: usize,
-    ) -> Vec<Waiting> {
+    ) -> Vec<MessageView> {
         self.queues
             .get(&queue)
             .map_or_else(Vec::new, |queue| queue.select(selection, from, max))

@@ -159,7 +159,7 @@ impl Partition {
         let destinations = self.outbox_destinations().into_iter();
         let items = destinations.flat_map(|to| self.outbox(to, usize::MAX));
         let ids = self
-            .numbers()
+            .resource_ids()
             .into_iter()
             .chain(self.dropped.keys().copied());
         ids.chain(items.map(|item| item.to_queue))
@@ -170,31 +170,31 @@ impl Partition {
     /// An open shard that this partition lacks is created with `missing_start` as its first position.
     fn conform_to(&mut self, catalog: &Catalog, missing_start: u64) -> Vec<Inconsistency> {
         let mut found = Vec::new();
-        let desired = catalog.numbers_in(self.id);
+        let desired = catalog.resource_ids_in(self.id);
         let is_subscribed = |id: &QueueId| catalog.implicit_queue(*id).is_some();
         // The catalog may be from before an Unsubscribe.
         self.dropped.retain(|id, _| !is_subscribed(id));
         self.dropped_order.retain(|(_, id)| !is_subscribed(id));
         for id in self
-            .numbers()
+            .resource_ids()
             .difference(&desired)
             .filter(|id| !is_subscribed(id))
         {
-            found.extend((!catalog.is_gone(*id)).then_some(Inconsistency::Orphaned(*id)));
+            found.extend((!catalog.is_deleted(*id)).then_some(Inconsistency::Orphaned(*id)));
             self.drop_queue(*id, &mut Effects::default());
         }
         for id in desired {
-            let (version, was_dropped) = (self.version_of(id), self.was_dropped(id));
+            let (version, was_dropped) = (self.config_version_of(id), self.was_dropped(id));
             self.force_configuration(catalog, id);
             if catalog
-                .command_towards(id, self.id, self.version_of(id))
+                .reconcile_command(id, self.id, self.config_version_of(id))
                 .is_some()
             {
                 // An uncommitted catalog entry gave the id to a resource of another kind.
                 found.push(Inconsistency::Orphaned(id));
                 self.drop_queue(id, &mut Effects::default());
                 self.force_configuration(catalog, id);
-            } else if was_dropped || version > self.version_of(id) {
+            } else if was_dropped || version > self.config_version_of(id) {
                 found.push(Inconsistency::Reverted(id));
             }
             if version.is_none()

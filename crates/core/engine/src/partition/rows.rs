@@ -36,7 +36,7 @@ impl Partition {
             header.u64(self.implicit_start);
         }
         rows.put(Table::Header, &[], header.finish());
-        self.remembered.encode(&mut rows);
+        self.proposal_dedup.encode(&mut rows);
         self.transfers.encode(&mut rows);
         self.deletions.encode(&mut rows);
         for (queue, at) in &self.dropped {
@@ -91,7 +91,7 @@ impl Partition {
 
     fn load_header(&mut self, value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "header");
-        self.format = Format::of(r.u64()?).ok_or(RestoreError::Format)?;
+        self.format = Format::from_number(r.u64()?).ok_or(RestoreError::Format)?;
         let id = r.u32()?;
         if id != self.id.0 {
             return Err(RestoreError::OtherPartition(id));
@@ -121,7 +121,7 @@ impl Partition {
             .ok_or(RestoreError::Format)?;
         match table {
             Table::Header => Err(RestoreError::Format),
-            Table::Proposer | Table::Outcome => self.remembered.load(table, key, value),
+            Table::Proposer | Table::Outcome => self.proposal_dedup.load(table, key, value),
             Table::Dropped => {
                 let id = QueueId(u64::from_be_bytes(key_field(key, 0, "dropped queue")?));
                 let at = Reader::new(value, "dropped queue").time()?;

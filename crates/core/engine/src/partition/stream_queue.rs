@@ -58,7 +58,7 @@ impl Partition {
             fifo: false,
             counts,
             oldest_ready_at: None,
-            taken: 0,
+            accepted: 0,
             // The in-flight limit applies per shard, and a receive reports it.
             in_flight_full: false,
             claimable: counts.ready > 0,
@@ -71,7 +71,7 @@ impl Partition {
         &mut self,
         queue: StreamQueue,
         c: &Receive,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> outcome::Kind {
         let at = self.at;
         let mut logs = self.logs_of(queue);
@@ -95,7 +95,7 @@ impl Partition {
                 messages_max,
                 ..c.clone()
             };
-            match shard_queue.receive((at, self.format), queue.side, &receive, fx) {
+            match shard_queue.receive((at, self.format), queue.side, &receive, effects) {
                 Some(claims) => received.claimed.extend(claims.iter().map(|claim| Claimed {
                     position: claim.position,
                     receive_count: claim.receive_count,
@@ -116,9 +116,9 @@ impl Partition {
     pub(super) fn acknowledge(&mut self, queue: StreamQueue, c: &Delete) -> outcome::Kind {
         let results = c.receipts.iter().map(|receipt| {
             let result = self.with_shard(queue, receipt.log, |shard| {
-                let is_there = shard.has(receipt.position);
+                let exists = shard.has(receipt.position);
                 let shard_queue = shard.queues.get_mut(&queue.number)?;
-                Some(shard_queue.acknowledge(queue.side, receipt, is_there))
+                Some(shard_queue.acknowledge(queue.side, receipt, exists))
             });
             result.unwrap_or(DeleteResult::NotFound).into()
         });
@@ -130,16 +130,16 @@ impl Partition {
         &mut self,
         queue: StreamQueue,
         c: &ChangeVisibility,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> outcome::Kind {
         let at = self.at;
         let results = c.changes.iter().map(|change| {
             let log = change.receipt.map_or(0, |receipt| receipt.log);
             let result = self.with_shard(queue, log, |shard| {
                 let shard_queue = shard.queues.get_mut(&queue.number)?;
-                Some(shard_queue.change_visibility(at, queue.side, change, fx))
+                Some(shard_queue.change_visibility(at, queue.side, change, effects))
             });
-            result.unwrap_or(VisibilityResult::Gone).into()
+            result.unwrap_or(VisibilityResult::NotFound).into()
         });
         let results = results.collect();
         outcome::Kind::ChangeVisibility(ChangeVisibilityOutcome { results })
@@ -148,7 +148,7 @@ impl Partition {
     pub(super) fn restore_records(
         &mut self,
         c: &proto::RestoreRecords,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let queue = self.stream_queue(c.queue);
         let queue = queue.filter(|queue| queue.side == Side::Live);
@@ -156,7 +156,7 @@ impl Partition {
         let results = c.receipts.iter().map(|receipt| {
             let result = self.with_shard(queue, receipt.log, |shard| {
                 let shard_queue = shard.queues.get_mut(&queue.number)?;
-                Some(shard_queue.restore(receipt, fx))
+                Some(shard_queue.restore(receipt, effects))
             });
             result.unwrap_or(DeleteResult::NotFound).into()
         });
@@ -167,7 +167,7 @@ impl Partition {
     pub(super) fn uncount_receives(
         &mut self,
         c: &proto::UncountReceives,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let queue = self
             .stream_queue(c.queue)
@@ -177,7 +177,7 @@ impl Partition {
                 shard
                     .queues
                     .get_mut(&queue.number)?
-                    .uncount(queue.side, receipt, fx);
+                    .uncount(queue.side, receipt, effects);
                 Some(())
             });
         }
@@ -188,7 +188,7 @@ impl Partition {
         &mut self,
         queue: StreamQueue,
         c: &proto::ResolveClaims,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let (at, number) = (self.at, queue.number);
         for change in &c.claims {
@@ -197,8 +197,8 @@ impl Partition {
                 shard
                     .queues
                     .get_mut(&number)?
-                    .resolve(at, queue.side, change, fx);
-                shard.advance_queues(at, fx);
+                    .resolve(at, queue.side, change, effects);
+                shard.advance_queues(at, effects);
                 Some(())
             });
         }

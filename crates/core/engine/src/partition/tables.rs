@@ -9,11 +9,12 @@ use super::Partition;
 use super::topics::Kind;
 use crate::effects::Effects;
 use crate::proto::{
-    Done, Misconfigured, Misread, QueryTable, ReadItems, ReadItemsReply, TableConfig, TablePage,
-    TableSizeReply, TokenResult, WriteItems, WriteItemsOutcome, WriteResult, WriteStatus, outcome,
+    Done, Misconfigured, QueryTable, ReadItems, ReadItemsReply, TableConfig, TablePage,
+    TableSizeReply, TableUnavailable, TokenResult, WriteItems, WriteItemsOutcome, WriteResult,
+    WriteStatus, outcome,
 };
 use crate::shard::Shard;
-use crate::table::{Change, Known, Table};
+use crate::table::{Change, Table, TokenStatus};
 
 impl Partition {
     pub(super) fn configure_table(
@@ -62,9 +63,13 @@ impl Partition {
         };
         if !c.token.is_empty() {
             match self.transactions.lookup(&c.token, &c.fingerprint) {
-                Known::Done => return Ok(respond(Vec::new(), TokenResult::DoneBefore)),
-                Known::Other => return Ok(respond(Vec::new(), TokenResult::OtherRequest)),
-                Known::No => {}
+                TokenStatus::SameRequest => {
+                    return Ok(respond(Vec::new(), TokenResult::DoneBefore));
+                }
+                TokenStatus::OtherRequest => {
+                    return Ok(respond(Vec::new(), TokenResult::OtherRequest));
+                }
+                TokenStatus::Unknown => {}
             }
         }
         let mut results = Vec::with_capacity(c.writes.len());
@@ -161,9 +166,9 @@ impl Partition {
         for one in &read.reads {
             match self.table_of(one.table, one.version) {
                 Ok(table) => reply.items.push(table.get(one)),
-                Err(why) => {
+                Err(error) => {
                     return ReadItemsReply {
-                        misread: Some(misread(&why)),
+                        unavailable: Some(unavailable(&error)),
                         ..ReadItemsReply::default()
                     };
                 }
@@ -183,17 +188,17 @@ impl Partition {
     pub fn query_table(&self, query: &QueryTable) -> TablePage {
         match self.table_of(query.table, query.version) {
             Ok(table) => table.query(query),
-            Err(why) => TablePage {
-                misread: Some(misread(&why)),
+            Err(error) => TablePage {
+                unavailable: Some(unavailable(&error)),
                 ..TablePage::default()
             },
         }
     }
 }
 
-fn misread(why: &Misconfigured) -> Misread {
-    Misread {
-        table: why.queue,
-        dropped: why.dropped,
+fn unavailable(error: &Misconfigured) -> TableUnavailable {
+    TableUnavailable {
+        table: error.queue,
+        dropped: error.dropped,
     }
 }

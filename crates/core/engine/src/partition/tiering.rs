@@ -37,7 +37,7 @@ impl Partition {
     pub(super) fn complete_upload(
         &mut self,
         c: CompleteUpload,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let rejected = self.misconfigured(c.log);
         let shard = self.shards.get_mut(&QueueId(c.log)).ok_or(rejected)?;
@@ -46,7 +46,7 @@ impl Partition {
             .pending
             .take_if(|object| object.id == c.id)
             .ok_or(rejected)?;
-        shard.log.offload_through(object.last, fx);
+        shard.log.offload_through(object.last, effects);
         shard.tier.objects.push(&object);
         Ok(outcome::Kind::Done(Done {}))
     }

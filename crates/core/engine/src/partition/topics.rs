@@ -11,13 +11,13 @@ use crate::proto::{
     ReplayOutcome, TopicConfig, outcome,
 };
 use crate::topic::fan_out::{FAN_OUTS_MAX, FanOut};
-use crate::topic::{Out, Topic, WAITING_ITEMS_MAX};
+use crate::topic::{OutboxContext, Topic, WAITING_ITEMS_MAX};
 
 impl Partition {
     pub(super) fn configure_topic(
         &mut self,
         config: Option<TopicConfig>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(config) = config else {
             return Ok(outcome::Kind::Done(Done {}));
@@ -27,7 +27,7 @@ impl Partition {
             return Err(self.misconfigured(id.0));
         }
         match self.topics.entry(id) {
-            Entry::Occupied(topic) => topic.into_mut().configure(self.at, config, fx),
+            Entry::Occupied(topic) => topic.into_mut().configure(self.at, config, effects),
             Entry::Vacant(entry) => {
                 entry.insert(Topic::new(config));
             }
@@ -40,7 +40,7 @@ impl Partition {
     pub(super) fn publish(
         &mut self,
         c: Publish,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let id = QueueId(c.topic);
         let at = self.at;
@@ -60,7 +60,7 @@ impl Partition {
             let stored = c
                 .messages
                 .into_iter()
-                .map(|message| topic.start_fan_out(at, message, c.fan_out_through, fx))
+                .map(|message| topic.start_fan_out(at, message, c.fan_out_through, effects))
                 .collect();
             self.reschedule(id);
             return Ok(respond(PublishStatus::Done, stored));
@@ -78,9 +78,9 @@ impl Partition {
         if self.transfers.waiting() >= WAITING_ITEMS_MAX {
             return Ok(respond(PublishStatus::Full, Vec::new()));
         }
-        let out = &mut Out {
+        let out = &mut OutboxContext {
             transfers: &mut self.transfers,
-            effects: fx,
+            effects,
         };
         let messages = c.messages.into_iter();
         let published = messages.map(|message| topic.publish(at, self.format, message, out));
@@ -92,7 +92,7 @@ impl Partition {
     pub(super) fn continue_fan_out(
         &mut self,
         c: ContinueFanOut,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let id = QueueId(c.topic);
         let Some(topic) = self.topics.get_mut(&id) else {
@@ -104,9 +104,9 @@ impl Partition {
             topic.continue_fan_out(
                 self.at,
                 c,
-                &mut Out {
+                &mut OutboxContext {
                     transfers: &mut self.transfers,
-                    effects: fx,
+                    effects,
                 },
             )
         };
@@ -127,14 +127,14 @@ impl Partition {
     pub(super) fn replay(
         &mut self,
         c: Replay,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(topic) = self.topics.get_mut(&QueueId(c.topic)) else {
             return Err(self.misconfigured(c.topic));
         };
-        let out = &mut Out {
+        let out = &mut OutboxContext {
             transfers: &mut self.transfers,
-            effects: fx,
+            effects,
         };
         Ok(outcome::Kind::Replay(topic.replay(c, out)))
     }

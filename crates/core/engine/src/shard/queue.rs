@@ -96,7 +96,7 @@ struct ClaimState {
 #[derive(Default)]
 struct Records {
     /// Never received. Always empty for dead letters.
-    untouched: Ranges,
+    unreceived: Ranges,
     returned: BTreeMap<u64, ReceiveHistory>,
     claims: BTreeMap<u64, ClaimState>,
     /// The claims by the time at which they end.
@@ -106,7 +106,7 @@ struct Records {
 impl Records {
     fn pop(&mut self) -> Option<(u64, ReceiveHistory)> {
         let returned = self.returned.pop_first();
-        returned.or_else(|| Some((self.untouched.pop_first()?, ReceiveHistory::default())))
+        returned.or_else(|| Some((self.unreceived.pop_first()?, ReceiveHistory::default())))
     }
 
     fn history(&self, position: u64) -> Option<ReceiveHistory> {
@@ -115,7 +115,7 @@ impl Records {
     }
 
     fn holds(&self, position: u64) -> bool {
-        self.history(position).is_some() || self.untouched.contains(position)
+        self.history(position).is_some() || self.unreceived.contains(position)
     }
 
     /// Removes a claimed or returned record.
@@ -137,14 +137,14 @@ impl Records {
 
     fn ready(&self) -> u64 {
         let returned = self.returned.len() as u64;
-        self.untouched.len().saturating_add(returned)
+        self.unreceived.len().saturating_add(returned)
     }
 
     /// Removes all records up to `through`, and returns their number.
     fn expire_through(&mut self, through: u64) -> u64 {
-        let mut gone = Vec::new();
-        self.untouched.remove_through(through, &mut gone);
-        let mut count: u64 = gone.iter().map(|(first, end)| end - first).sum();
+        let mut removed = Vec::new();
+        self.unreceived.remove_through(through, &mut removed);
+        let mut count: u64 = removed.iter().map(|(first, end)| end - first).sum();
         let claimed = self.claims.range(..=through).map(|(position, _)| *position);
         let returned = self
             .returned
@@ -200,7 +200,7 @@ impl ShardQueue {
     pub(crate) fn arrived(&mut self, first: u64, end: u64, effects: &mut Effects) {
         let first = first.max(self.config.from);
         if first < end {
-            self.live.untouched.add(first, end);
+            self.live.unreceived.add(first, end);
             let count = u32::try_from(end - first).unwrap_or(u32::MAX);
             effects.add_wake(Side::Live.id(self.config.queue), count);
         }
@@ -209,7 +209,7 @@ impl ShardQueue {
     /// Removes records that the log has lost.
     pub(crate) fn discard(&mut self, positions: std::ops::Range<u64>) {
         for position in positions {
-            self.live.untouched.remove(position);
+            self.live.unreceived.remove(position);
             self.live.remove_received(position);
             self.dead.remove_received(position);
         }
@@ -221,15 +221,15 @@ impl ShardQueue {
         self.config = config;
         let returned = self.live.returned.iter();
         let returned = returned.map(|(position, history)| (*position, *history));
-        let too_often = returned.filter(|(_, history)| self.is_too_often(*history));
-        let too_often: Vec<_> = too_often.collect();
-        for (position, history) in too_often {
+        let exhausted = returned.filter(|(_, history)| self.is_at_receive_limit(*history));
+        let exhausted: Vec<_> = exhausted.collect();
+        for (position, history) in exhausted {
             self.live.returned.remove(&position);
             self.return_record(Side::Live, position, history, effects);
         }
     }
 
-    fn is_too_often(&self, history: ReceiveHistory) -> bool {
+    fn is_at_receive_limit(&self, history: ReceiveHistory) -> bool {
         let max = self.config.receive_count_max;
         max > 0 && history.receive_count() >= max
     }
@@ -242,7 +242,7 @@ impl ShardQueue {
         history: ReceiveHistory,
         effects: &mut Effects,
     ) {
-        let to = if self.is_too_often(history) {
+        let to = if self.is_at_receive_limit(history) {
             Side::Dead
         } else {
             side
@@ -265,7 +265,7 @@ impl ShardQueue {
         let visible_at = at.plus_millis(timeout_ms.min(CLAIM_MS_MAX));
         let requested = receive.messages_max.min(RECEIVE_MESSAGES_MAX) as usize;
         let count_max = self.config.receive_count_max;
-        let last_hold = Hold::of_last_claim(format, at, visible_at)
+        let last_hold = Hold::for_last_claim(format, at, visible_at)
             .filter(|_| side == Side::Live && count_max > 0);
         let records = self.side(side);
         let capacity = STREAM_QUEUE_IN_FLIGHT_MAX.saturating_sub(records.claims.len());
@@ -273,7 +273,7 @@ impl ShardQueue {
             return None;
         }
         let mut claimed = Vec::new();
-        let mut at_once = Vec::new();
+        let mut zero_timeout = Vec::new();
         while claimed.len() < requested.min(capacity) {
             let Some((position, history)) = records.pop() else {
                 break;
@@ -292,10 +292,10 @@ impl ShardQueue {
                 records.claim(position, visible_at, history);
             } else {
                 // With a timeout of 0, the record becomes visible again, but not to this same receive.
-                at_once.push((position, history));
+                zero_timeout.push((position, history));
             }
         }
-        for (position, history) in at_once {
+        for (position, history) in zero_timeout {
             self.return_record(side, position, history, effects);
         }
         Some(claimed)
@@ -307,7 +307,7 @@ impl ShardQueue {
         &mut self,
         side: Side,
         receipt: &ReceiptRef,
-        is_there: bool,
+        exists: bool,
     ) -> DeleteResult {
         let position = receipt.position;
         match self.side(side).history(position) {
@@ -315,7 +315,7 @@ impl ShardQueue {
                 self.side(side).remove_received(position);
                 DeleteResult::Deleted
             }
-            None if is_there && !self.live.holds(position) && !self.dead.holds(position) => {
+            None if exists && !self.live.holds(position) && !self.dead.holds(position) => {
                 DeleteResult::Deleted
             }
             _ => DeleteResult::NotFound,
@@ -331,12 +331,12 @@ impl ShardQueue {
         effects: &mut Effects,
     ) -> VisibilityResult {
         let Some(receipt) = &change.receipt else {
-            return VisibilityResult::Gone;
+            return VisibilityResult::NotFound;
         };
         let position = receipt.position;
         let records = self.side(side);
         let Some(history) = records.history(position) else {
-            return VisibilityResult::Gone;
+            return VisibilityResult::NotFound;
         };
         let claim = records.claims.get(&position);
         let Some(claim) = claim.filter(|_| history.generation == receipt.generation) else {
@@ -477,15 +477,19 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
         w.u64(*queue);
         w.u64(of.expired);
     });
-    let untouched = queues.iter().flat_map(|(queue, of)| {
-        let ranges = of.live.untouched.iter();
+    let unreceived = queues.iter().flat_map(|(queue, of)| {
+        let ranges = of.live.unreceived.iter();
         ranges.map(move |range| (*queue, range))
     });
-    rows.put_all(SECTION_UNRECEIVED, untouched, |w, (queue, (first, end))| {
-        w.u64(queue);
-        w.u64(first);
-        w.u64(end);
-    });
+    rows.put_all(
+        SECTION_UNRECEIVED,
+        unreceived,
+        |w, (queue, (first, end))| {
+            w.u64(queue);
+            w.u64(first);
+            w.u64(end);
+        },
+    );
     let sides = || {
         queues
             .iter()
@@ -534,7 +538,7 @@ pub(super) fn load(
             if first >= end {
                 return Err(bad);
             }
-            queue.live.untouched.add(first, end);
+            queue.live.unreceived.add(first, end);
             continue;
         }
         let side = match r.u64()? {

@@ -66,20 +66,20 @@ impl Delayed {
             .filter(|(_, f)| *f <= through)
             .copied()
             .collect();
-        let mut gone = Vec::with_capacity(touched.len());
+        let mut removed = Vec::with_capacity(touched.len());
         for key in touched {
             let Some(run) = self.runs.remove(&key) else {
                 continue;
             };
             let cut = run.end.min(through.saturating_add(1));
             self.len -= cut - run.first;
-            gone.push(DelayedRun { end: cut, ..run });
+            removed.push(DelayedRun { end: cut, ..run });
             if cut < run.end {
                 self.runs
                     .insert((key.0, cut), DelayedRun { first: cut, ..run });
             }
         }
-        gone
+        removed
     }
 
     pub(super) fn len(&self) -> u64 {

@@ -3,21 +3,23 @@
 use std::collections::BTreeMap;
 
 use super::StandardQueue;
-use crate::view::Waiting;
+use crate::view::MessageView;
 
 impl StandardQueue {
-    pub(crate) fn in_flight(&self, from: u64) -> impl Iterator<Item = Waiting> {
-        self.claims.range(from..).map(|(position, claim)| Waiting {
-            position: *position,
-            receive_count: claim.history.receive_count,
-            first_received_at: claim.history.first_received_at,
-            visible_at: Some(claim.visible_at),
-            blocked_messages: 0,
-        })
+    pub(crate) fn in_flight(&self, from: u64) -> impl Iterator<Item = MessageView> {
+        self.claims
+            .range(from..)
+            .map(|(position, claim)| MessageView {
+                position: *position,
+                receive_count: claim.history.receive_count,
+                first_received_at: claim.history.first_received_at,
+                visible_at: Some(claim.visible_at),
+                blocked_messages: 0,
+            })
     }
 
     /// Visits all runs, because they are ordered by time.
-    pub(crate) fn delayed(&self, from: u64, max: usize) -> Vec<Waiting> {
+    pub(crate) fn delayed(&self, from: u64, max: usize) -> Vec<MessageView> {
         let (mut lowest, mut end) = (BTreeMap::new(), u64::MAX);
         for (due, run) in self.delayed.iter() {
             for position in (run.first.max(from)..run.end.min(end)).take(max) {
@@ -31,10 +33,10 @@ impl StandardQueue {
         }
         lowest
             .into_iter()
-            .map(|(position, due)| Waiting {
+            .map(|(position, due)| MessageView {
                 position,
                 visible_at: Some(due),
-                ..Waiting::default()
+                ..MessageView::default()
             })
             .collect()
     }

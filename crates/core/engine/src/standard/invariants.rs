@@ -42,7 +42,7 @@ enum Step {
     Ship,
     /// Releases outbox items that were never shipped.
     ReleaseUnshipped,
-    Pass {
+    AdvanceTime {
         ms: u64,
     },
     Purge,
@@ -62,7 +62,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (position(), prop_oneof![Just(0), Just(DLQ.0)]).prop_map(|(position, to_queue)| Step::Remove { position, to_queue }),
         2 => Just(Step::Ship),
         1 => Just(Step::ReleaseUnshipped),
-        4 => prop_oneof![0..3_000_u64, 0..70_000_u64].prop_map(|ms| Step::Pass { ms }),
+        4 => prop_oneof![0..3_000_u64, 0..70_000_u64].prop_map(|ms| Step::AdvanceTime { ms }),
         1 => Just(Step::Purge),
     ]
 }
@@ -129,7 +129,7 @@ impl Harness {
                 };
                 self.run(command::Kind::Delivered(delivered));
             }
-            Step::Pass { ms } => self.tick(ms),
+            Step::AdvanceTime { ms } => self.tick(ms),
             Step::Purge => drop(self.run(command::Kind::Purge(Purge { queue: Q.0 }))),
         }
     }
@@ -163,7 +163,7 @@ fn check_tenants(tenants: &TenantQueues) {
         let returned = tenant.ready.returned.iter();
         returned.map(move |(position, ..)| (position, *id))
     });
-    assert_eq!(grouped.of_returned, returned.collect());
+    assert_eq!(grouped.tenant_by_returned, returned.collect());
 }
 
 proptest! {

@@ -116,7 +116,7 @@ impl Ranges {
     }
 
     /// Removes all positions up to `through`, and appends them to `removed`.
-    pub(crate) fn remove_through(&mut self, through: u64, gone: &mut Vec<(u64, u64)>) {
+    pub(crate) fn remove_through(&mut self, through: u64, removed: &mut Vec<(u64, u64)>) {
         while let Some((first, end)) = self.ranges.first_key_value().map(|(f, e)| (*f, *e))
             && first <= through
         {
@@ -126,7 +126,7 @@ impl Ranges {
                 self.ranges.insert(cut, end);
             }
             self.len -= cut - first;
-            gone.push((first, cut));
+            removed.push((first, cut));
         }
     }
 
@@ -148,21 +148,21 @@ impl Ranges {
 /// The ready messages of one tenant.
 #[derive(Default)]
 pub(super) struct Ready {
-    pub(super) untouched: Ranges,
+    pub(super) unreceived: Ranges,
     pub(super) returned: Returned,
 }
 
 impl Ready {
     pub(super) fn len(&self) -> u64 {
-        self.untouched.len.saturating_add(self.returned.len())
+        self.unreceived.len.saturating_add(self.returned.len())
     }
 
     /// The next returned message, if it ranks before all unreceived messages.
     fn first_returned(&self) -> Option<(DeliveryRank, u64)> {
         let first = self.returned.first()?;
-        let untouched = self.untouched.first().map(DeliveryRank::at);
-        untouched
-            .is_none_or(|untouched| first.0 < untouched)
+        let unreceived = self.unreceived.first().map(DeliveryRank::at);
+        unreceived
+            .is_none_or(|unreceived| first.0 < unreceived)
             .then_some(first)
     }
 
@@ -170,37 +170,37 @@ impl Ready {
     pub(super) fn head(&self) -> Option<DeliveryRank> {
         match self.first_returned() {
             Some((rank, position)) => Some(rank.or_at(position)),
-            None => self.untouched.first().map(DeliveryRank::at),
+            None => self.unreceived.first().map(DeliveryRank::at),
         }
     }
 
     pub(super) fn pop(&mut self) -> Option<(u64, ReceiveHistory)> {
         match self.first_returned() {
             Some((_, position)) => Some((position, self.returned.remove(position)?)),
-            None => Some((self.untouched.pop_first()?, ReceiveHistory::default())),
+            None => Some((self.unreceived.pop_first()?, ReceiveHistory::default())),
         }
     }
 
     pub(super) fn lowest(&self) -> Option<u64> {
-        [self.returned.lowest(), self.untouched.first()]
+        [self.returned.lowest(), self.unreceived.first()]
             .into_iter()
             .flatten()
             .min()
     }
 
     pub(super) fn contains(&self, position: u64) -> bool {
-        self.returned.contains(position) || self.untouched.contains(position)
+        self.returned.contains(position) || self.unreceived.contains(position)
     }
 
     pub(super) fn remove(&mut self, position: u64) -> bool {
-        self.returned.remove(position).is_some() || self.untouched.remove(position)
+        self.returned.remove(position).is_some() || self.unreceived.remove(position)
     }
 
     /// Every position, returned first.
     pub(super) fn positions(&self) -> impl Iterator<Item = u64> + '_ {
-        let untouched = self.untouched.iter().flat_map(|(first, end)| first..end);
+        let unreceived = self.unreceived.iter().flat_map(|(first, end)| first..end);
         let returned = self.returned.iter().map(|(position, ..)| position);
-        returned.chain(untouched)
+        returned.chain(unreceived)
     }
 
     /// Adds the messages from `from` on to `found`, retaining the `max` lowest positions.
@@ -210,10 +210,10 @@ impl Ready {
         max: usize,
         found: &mut BTreeMap<u64, ReceiveHistory>,
     ) {
-        let untouched = self.untouched.positions_from(from);
-        let untouched = untouched.map(|position| (position, ReceiveHistory::default()));
+        let unreceived = self.unreceived.positions_from(from);
+        let unreceived = unreceived.map(|position| (position, ReceiveHistory::default()));
         merge_lowest(self.returned.from(from), max, found);
-        merge_lowest(untouched, max, found);
+        merge_lowest(unreceived, max, found);
     }
 }
 
@@ -251,9 +251,9 @@ mod tests {
         assert!(r.remove(3));
         assert!(!r.remove(3));
         assert_eq!(r.iter().collect::<Vec<_>>(), [(1, 3), (4, 8)]);
-        let mut gone = Vec::new();
-        r.remove_through(5, &mut gone);
-        assert_eq!(gone, [(1, 3), (4, 6)]);
+        let mut removed = Vec::new();
+        r.remove_through(5, &mut removed);
+        assert_eq!(removed, [(1, 3), (4, 6)]);
         assert_eq!(r.iter().collect::<Vec<_>>(), [(6, 8)]);
         assert_eq!(r.len, 2);
         assert_eq!(
@@ -284,7 +284,7 @@ mod tests {
             first_received_at: Timestamp::from_millis(5),
         };
         let mut ready = Ready::default();
-        ready.untouched.add(10, 20);
+        ready.unreceived.add(10, 20);
         ready
             .returned
             .insert(12_000, history, DeliveryRank::default());

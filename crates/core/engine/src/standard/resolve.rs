@@ -26,7 +26,7 @@ impl StandardQueue {
         self.timers.remove(&(claim.visible_at, position));
         if resolution == Resolution::Release {
             self.tenants
-                .give_back(claim.tenant, position, claim.history, 0);
+                .return_message(claim.tenant, position, claim.history, 0);
             self.claims.remove(&position);
             context.wake(1);
         } else {

@@ -49,10 +49,10 @@ impl Returned {
     }
 
     /// Removes all positions up to `through`, and appends them to `removed`.
-    pub(super) fn remove_through(&mut self, through: u64, gone: &mut Vec<(u64, u64)>) {
+    pub(super) fn remove_through(&mut self, through: u64, removed: &mut Vec<(u64, u64)>) {
         while let Some(position) = self.lowest().filter(|lowest| *lowest <= through) {
             self.remove(position);
-            gone.push((position, position + 1));
+            removed.push((position, position + 1));
         }
     }
 

@@ -48,10 +48,10 @@ impl StandardQueue {
         });
         let ungrouped = std::iter::once((UNGROUPED, &self.tenants.ungrouped));
         let ready = ungrouped.chain(grouped.map(|(id, tenant)| (*id, &tenant.ready)));
-        let untouched = ready
+        let unreceived = ready
             .clone()
-            .flat_map(|(id, of)| of.untouched.iter().map(move |range| (id, range)));
-        rows.put_all(SECTION_UNRECEIVED, untouched, |w, (id, (first, end))| {
+            .flat_map(|(id, of)| of.unreceived.iter().map(move |range| (id, range)));
+        rows.put_all(SECTION_UNRECEIVED, unreceived, |w, (id, (first, end))| {
             w.u64(id);
             w.u64(first);
             w.u64(end);
@@ -93,7 +93,7 @@ impl StandardQueue {
             w.u64(id);
             w.u64(position);
             write_history(w, &history);
-            w.u64(rank.behind);
+            w.u64(rank.after);
             w.u64(rank.sequence);
         });
         if self.tenants.rank_allocator.last > 0 {
@@ -132,7 +132,7 @@ impl StandardQueue {
                     let history = read_history(r)?;
                     let rank = if section == SECTION_RANKED {
                         DeliveryRank {
-                            behind: r.u64()?,
+                            after: r.u64()?,
                             sequence: r.u64()?,
                         }
                     } else {

@@ -35,7 +35,7 @@ pub(super) struct GroupedTenants {
     /// (lowest ready position, tenant) of the same tenants.
     pub(super) lowest: BTreeSet<(u64, TenantId)>,
     /// By position: the tenant of each ready message that returned from a claim, unless it is [`UNGROUPED`].
-    pub(super) of_returned: BTreeMap<u64, TenantId>,
+    pub(super) tenant_by_returned: BTreeMap<u64, TenantId>,
 }
 
 /// A tenant's entries in `GroupedTenants::order` and `GroupedTenants::lowest`.
@@ -52,7 +52,7 @@ impl GroupedTenants {
             by_group: BTreeMap::new(),
             order: BTreeSet::new(),
             lowest: BTreeSet::new(),
-            of_returned: BTreeMap::new(),
+            tenant_by_returned: BTreeMap::new(),
         }
     }
 }
@@ -174,8 +174,8 @@ impl TenantQueues {
         }
         let empty = |t: &Tenant| t.in_flight == 0 && t.delayed == 0 && t.ready.len() == 0;
         if after.is_none() && grouped.by_id.get(&tenant).is_some_and(empty) {
-            if let Some(gone) = grouped.by_id.remove(&tenant) {
-                grouped.by_group.remove(&gone.group);
+            if let Some(removed) = grouped.by_id.remove(&tenant) {
+                grouped.by_group.remove(&removed.group);
             }
             if grouped.by_id.is_empty() {
                 self.grouped = None;
@@ -185,13 +185,13 @@ impl TenantQueues {
 
     /// Adds the positions `[first, end)`, which were never received.
     pub(super) fn add(&mut self, tenant: TenantId, first: u64, end: u64) {
-        self.change(tenant, |ready, _, _| ready.untouched.add(first, end));
+        self.change(tenant, |ready, _, _| ready.unreceived.add(first, end));
     }
 
     /// Makes the tenant's delayed positions `[first, end)` ready.
     pub(super) fn delay_ended(&mut self, tenant: TenantId, first: u64, end: u64) {
         self.change(tenant, |ready, _, delayed| {
-            ready.untouched.add(first, end);
+            ready.unreceived.add(first, end);
             *delayed = delayed.saturating_sub(end - first);
         });
     }
@@ -204,7 +204,7 @@ impl TenantQueues {
     }
 
     /// Subtracts `count` removed messages from the tenant's delayed count.
-    pub(super) fn undelayed(&mut self, tenant: TenantId, count: u64) {
+    pub(super) fn remove_delayed(&mut self, tenant: TenantId, count: u64) {
         self.change(tenant, |_, _, delayed| {
             *delayed = delayed.saturating_sub(count)
         });
@@ -240,14 +240,14 @@ impl TenantQueues {
 
     /// Makes an in-flight message ready again, ranked after position `after`. 0 ranks it before all unreceived
     /// messages.
-    pub(super) fn give_back(
+    pub(super) fn return_message(
         &mut self,
         tenant: TenantId,
         position: u64,
         history: ReceiveHistory,
-        behind: u64,
+        after: u64,
     ) {
-        let rank = self.rank_allocator.next(behind);
+        let rank = self.rank_allocator.next(after);
         self.change(tenant, |ready, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1);
             ready.returned.insert(position, history, rank);
@@ -279,7 +279,7 @@ impl TenantQueues {
         if tenant != UNGROUPED
             && let Some(grouped) = &mut self.grouped
         {
-            grouped.of_returned.insert(position, tenant);
+            grouped.tenant_by_returned.insert(position, tenant);
         }
     }
 
@@ -353,19 +353,21 @@ impl TenantQueues {
 
     /// Removes every ready message up to `through`; returns them as ranges.
     pub(super) fn remove_through(&mut self, through: u64) -> Vec<(u64, u64)> {
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         while let Some((lowest, tenant)) = self.lowest_with_tenant()
             && lowest <= through
         {
             self.change(tenant, |ready, _, _| {
-                ready.untouched.remove_through(through, &mut gone);
-                ready.returned.remove_through(through, &mut gone);
+                ready.unreceived.remove_through(through, &mut removed);
+                ready.returned.remove_through(through, &mut removed);
             });
         }
         if let Some(grouped) = &mut self.grouped {
-            grouped.of_returned = grouped.of_returned.split_off(&through.saturating_add(1));
+            grouped.tenant_by_returned = grouped
+                .tenant_by_returned
+                .split_off(&through.saturating_add(1));
         }
-        gone
+        removed
     }
 
     /// The lowest ready position and its tenant.
@@ -431,13 +433,13 @@ impl TenantQueues {
 
     fn tenant_of_returned(&self, position: u64) -> TenantId {
         let grouped = self.grouped.as_ref();
-        let found = grouped.and_then(|grouped| grouped.of_returned.get(&position));
+        let found = grouped.and_then(|grouped| grouped.tenant_by_returned.get(&position));
         found.copied().unwrap_or(UNGROUPED)
     }
 
     fn unindex_returned(&mut self, position: u64) {
         if let Some(grouped) = &mut self.grouped {
-            grouped.of_returned.remove(&position);
+            grouped.tenant_by_returned.remove(&position);
         }
     }
 }

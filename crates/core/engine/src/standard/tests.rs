@@ -70,7 +70,7 @@ fn visibility_can_be_changed_for_twelve_hours_from_the_receive() {
     assert_eq!(harness.woken(), 1);
     assert_eq!(harness.change(1, 1, 5), VisibilityResult::NotInFlight);
     assert_eq!(harness.receive(1)[0].receive_count, 2);
-    assert_eq!(harness.change(9, 1, 5), VisibilityResult::Gone);
+    assert_eq!(harness.change(9, 1, 5), VisibilityResult::NotFound);
 }
 
 #[test]
@@ -528,7 +528,10 @@ fn waiting_lists_messages_of_all_tenants_by_position() {
         "not in this partition"
     );
     assert_eq!(
-        (harness.counts(), harness.partition.queue(Q).unwrap().taken),
+        (
+            harness.counts(),
+            harness.partition.queue(Q).unwrap().accepted
+        ),
         ((6, 0, 0), 6)
     );
 }

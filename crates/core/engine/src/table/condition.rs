@@ -126,7 +126,7 @@ fn read_operand(operand: Option<&proto::Operand>) -> Result<Operand<'_>, Malform
 
 impl Operand<'_> {
     /// The operand's value for an item; `None` if the item does not have it.
-    fn of<'a>(&'a self, item: &'a Item) -> Option<Cow<'a, AttributeValue>> {
+    fn evaluate<'a>(&'a self, item: &'a Item) -> Option<Cow<'a, AttributeValue>> {
         match self {
             Self::Path(path) => find(item, path).map(Cow::Borrowed),
             Self::Value(value) => Some(Cow::Borrowed(value)),
@@ -157,24 +157,34 @@ impl Step<'_> {
         match self {
             Self::Compare(comparator, left, right) => compare(
                 *comparator,
-                left.of(item).as_deref(),
-                right.of(item).as_deref(),
+                left.evaluate(item).as_deref(),
+                right.evaluate(item).as_deref(),
             ),
             Self::Between(operand, low, high) => {
-                let operand = operand.of(item);
-                compare(Comparator::Ge, operand.as_deref(), low.of(item).as_deref())
-                    && compare(Comparator::Le, operand.as_deref(), high.of(item).as_deref())
+                let operand = operand.evaluate(item);
+                compare(
+                    Comparator::Ge,
+                    operand.as_deref(),
+                    low.evaluate(item).as_deref(),
+                ) && compare(
+                    Comparator::Le,
+                    operand.as_deref(),
+                    high.evaluate(item).as_deref(),
+                )
             }
             Self::AnyOf(operand, list) => {
-                let operand = operand.of(item);
-                operand.is_some() && list.iter().any(|one| one.of(item) == operand)
+                let operand = operand.evaluate(item);
+                operand.is_some() && list.iter().any(|one| one.evaluate(item) == operand)
             }
             Self::Exists(path, expected) => find(item, path).is_some() == *expected,
             Self::HasType(path, name) => {
                 find(item, path).is_some_and(|value| value.type_name() == *name)
             }
             Self::BeginsWith(left, right) => {
-                match (left.of(item).as_deref(), right.of(item).as_deref()) {
+                match (
+                    left.evaluate(item).as_deref(),
+                    right.evaluate(item).as_deref(),
+                ) {
                     (Some(AttributeValue::S(text)), Some(AttributeValue::S(head))) => {
                         text.starts_with(head)
                     }
@@ -185,7 +195,10 @@ impl Step<'_> {
                 }
             }
             Self::Contains(left, right) => {
-                match (left.of(item).as_deref(), right.of(item).as_deref()) {
+                match (
+                    left.evaluate(item).as_deref(),
+                    right.evaluate(item).as_deref(),
+                ) {
                     (Some(left), Some(right)) => contains(left, right),
                     _ => false,
                 }

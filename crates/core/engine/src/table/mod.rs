@@ -31,7 +31,7 @@ pub(crate) use feed::FEED_RETENTION_HOURS;
 use key::Key;
 
 pub(crate) use rows::{SECTION_TABLE, SECTION_TABLE_ROWS};
-pub(crate) use transactions::{Known, Transactions};
+pub(crate) use transactions::{TokenStatus, Transactions};
 
 /// The state of one table.
 pub(crate) struct Table {
@@ -134,18 +134,18 @@ impl Table {
             indexes: Vec::new(),
             bytes: 0,
         };
-        table.take(config);
+        table.apply_config(config);
         table
     }
 
     /// Applies a newer configuration, and backfills new indexes. The key schema never changes.
     pub(crate) fn configure(&mut self, config: TableConfig) {
         if config.version > self.config.version {
-            self.take(config);
+            self.apply_config(config);
         }
     }
 
-    fn take(&mut self, config: TableConfig) {
+    fn apply_config(&mut self, config: TableConfig) {
         let mut had: BTreeMap<String, (IndexConfig, BTreeMap<Key, Key>)> = BTreeMap::new();
         let before = std::mem::take(&mut self.config.indexes);
         for (config, entries) in before.into_iter().zip(std::mem::take(&mut self.indexes)) {
@@ -243,7 +243,10 @@ impl Table {
         if item_size(item) > ITEM_BYTES_MAX {
             return Err(WriteStatus::ItemTooLarge.into());
         }
-        if let Some((name, _)) = item.iter().find(|(_, value)| !value.is_shallow()) {
+        if let Some((name, _)) = item
+            .iter()
+            .find(|(_, value)| !value.is_within_nesting_limit())
+        {
             return Err(write_error(WriteStatus::TooDeep, name));
         }
         for index in &self.config.indexes {

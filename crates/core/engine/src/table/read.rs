@@ -50,8 +50,10 @@ impl Table {
             };
             Some(index)
         };
-        let own = self.schema();
-        let schema = index.map_or(&own, |(config, _)| config.key.as_ref().unwrap_or(&own));
+        let table_schema = self.schema();
+        let schema = index.map_or(&table_schema, |(config, _)| {
+            config.key.as_ref().unwrap_or(&table_schema)
+        });
         let Some(run) = run_of(schema, query) else {
             return TablePage::default();
         };
@@ -59,7 +61,7 @@ impl Table {
             .ok()
             .filter(|_| !query.after.is_empty())
             .and_then(|after| {
-                let row = key::of_item(&own, &after)?;
+                let row = key::of_item(&table_schema, &after)?;
                 match index {
                     None => Some(row),
                     Some((config, _)) => super::entry_of(config, &after, &row),
@@ -72,7 +74,7 @@ impl Table {
             bounds.0.as_ref().map(Vec::as_slice),
             bounds.1.as_ref().map(Vec::as_slice),
         );
-        let mut page = Page::new(query, &own, index.map(|(config, _)| config));
+        let mut page = Page::new(query, &table_schema, index.map(|(config, _)| config));
         match index {
             None => {
                 let rows = self.rows.range::<[u8], _>(bounds).map(|(_, row)| row);

@@ -13,13 +13,13 @@ const TOKENS_MAX: usize = 65_536;
 
 /// The result of a token lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Known {
+pub(crate) enum TokenStatus {
     /// The token has not been used.
-    No,
+    Unknown,
     /// The token was used for the same request.
-    Done,
+    SameRequest,
     /// The token was used for a different request.
-    Other,
+    OtherRequest,
 }
 
 /// The tokens of one partition.
@@ -44,11 +44,11 @@ impl Transactions {
     }
 
     /// Looks up a token for a request with this fingerprint.
-    pub(crate) fn lookup(&self, token: &Bytes, fingerprint: &Bytes) -> Known {
+    pub(crate) fn lookup(&self, token: &Bytes, fingerprint: &Bytes) -> TokenStatus {
         match self.done.get(token) {
-            None => Known::No,
-            Some((_, known)) if known == fingerprint => Known::Done,
-            Some(_) => Known::Other,
+            None => TokenStatus::Unknown,
+            Some((_, known)) if known == fingerprint => TokenStatus::SameRequest,
+            Some(_) => TokenStatus::OtherRequest,
         }
     }
 
@@ -88,14 +88,14 @@ mod tests {
         let t = Timestamp::from_millis;
         let (token, one, two) = (Bytes::from("t"), Bytes::from("1"), Bytes::from("2"));
         let mut known = Transactions::default();
-        assert_eq!(known.lookup(&token, &one), Known::No);
+        assert_eq!(known.lookup(&token, &one), TokenStatus::Unknown);
         known.remember(t(5), token.clone(), one.clone());
-        assert_eq!(known.lookup(&token, &one), Known::Done);
-        assert_eq!(known.lookup(&token, &two), Known::Other);
+        assert_eq!(known.lookup(&token, &one), TokenStatus::SameRequest);
+        assert_eq!(known.lookup(&token, &two), TokenStatus::OtherRequest);
         known.advance(t(5 + TRANSACTION_TOKEN_MS - 1));
-        assert_eq!(known.lookup(&token, &one), Known::Done);
+        assert_eq!(known.lookup(&token, &one), TokenStatus::SameRequest);
         known.advance(t(5 + TRANSACTION_TOKEN_MS));
-        assert_eq!(known.lookup(&token, &one), Known::No);
+        assert_eq!(known.lookup(&token, &one), TokenStatus::Unknown);
         assert!(known.by_time.is_empty());
     }
 }

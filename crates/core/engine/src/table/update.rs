@@ -152,10 +152,10 @@ fn combine<'a>(
         (SetOperator::Minus, Some(N(left)), Some(N(right))) => left.plus(&right.negated()),
         _ => return Err(WriteStatus::WrongOperandType),
     };
-    Ok(vec![Cow::Owned(N(sum.map_err(of_number)?))])
+    Ok(vec![Cow::Owned(N(sum.map_err(number_error_status)?))])
 }
 
-fn of_number(error: NumberError) -> WriteStatus {
+fn number_error_status(error: NumberError) -> WriteStatus {
     match error {
         NumberError::TooPrecise => WriteStatus::NumberTooPrecise,
         NumberError::Overflow | NumberError::Underflow => WriteStatus::NumberTooLarge,
@@ -235,7 +235,7 @@ fn add(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), WriteS
             | AttributeValue::Bs(_)),
         ) => value,
         (Some(AttributeValue::N(old)), AttributeValue::N(more)) => {
-            AttributeValue::N(old.plus(&more).map_err(of_number)?)
+            AttributeValue::N(old.plus(&more).map_err(number_error_status)?)
         }
         (Some(AttributeValue::Ss(old)), AttributeValue::Ss(more)) => {
             AttributeValue::Ss(old | &more)

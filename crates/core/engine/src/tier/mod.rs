@@ -77,7 +77,7 @@ impl ShardTier {
     pub(crate) fn abandon_upload(&mut self, at: Timestamp, deletions: &mut Deletions) {
         if let Some(object) = self.pending.take() {
             for delay_ms in [DELETE_DELAY_MS, DELETE_AGAIN_DELAY_MS] {
-                deletions.push(at.plus_millis(delay_ms), Page::of(&object));
+                deletions.push(at.plus_millis(delay_ms), Page::from_object(&object));
             }
         }
     }
@@ -87,7 +87,7 @@ impl ShardTier {
             rows.put(SECTION_KEY, 0, key.to_vec());
         }
         if let Some(object) = &self.pending {
-            rows.put(SECTION_PENDING, 0, Page::of(object).encoded());
+            rows.put(SECTION_PENDING, 0, Page::from_object(object).encoded());
         }
         for page in self.objects.pages() {
             rows.put(SECTION_OBJECTS, page.oldest().first, page.encoded());

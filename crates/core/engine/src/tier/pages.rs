@@ -28,7 +28,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    pub(crate) fn of(object: &TieredObject) -> Self {
+    pub(crate) fn from_object(object: &TieredObject) -> Self {
         let mut entry = Vec::with_capacity(ENTRY_BYTES);
         for number in [object.cluster, object.id, object.first, object.last] {
             entry.put_u64(number);
@@ -142,7 +142,7 @@ impl ObjectIndex {
     pub(crate) fn push(&mut self, object: &TieredObject) {
         self.count += 1;
         self.bytes += u64::from(object.bytes);
-        let new = Page::of(object);
+        let new = Page::from_object(object);
         match self.pages.back_mut() {
             Some(page) if page.len() < PAGE_ENTRIES_MAX => {
                 page.entries = [&page.entries[..], &new.entries[..]].concat().into();

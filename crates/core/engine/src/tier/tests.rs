@@ -199,7 +199,7 @@ fn an_object_expires_with_its_last_record() {
     assert!(f.delete_after(DELETE_DELAY_MS).is_empty());
     assert_eq!(
         f.partition
-            .shard_since(LOG, Timestamp::from_millis(2 * MINUTE_MS)),
+            .position_bounds_at(LOG, Timestamp::from_millis(2 * MINUTE_MS)),
         Some((2, 3))
     );
     f.expire_through(3);
@@ -262,7 +262,13 @@ fn an_uncounted_receive_creates_no_dead_letter() {
             receipts,
         }));
         f.advance(10);
-        let ready = |queue| f.partition.claims_of(QueueId(queue)).unwrap().counts.ready;
+        let ready = |queue| {
+            f.partition
+                .view_any_queue(QueueId(queue))
+                .unwrap()
+                .counts
+                .ready
+        };
         assert_eq!((ready(QUEUE), ready(QUEUE + 1)), (1, 1));
     }
 }

@@ -4,7 +4,7 @@
 
 use levada_types::Timestamp;
 
-use super::{Out, Topic};
+use super::{OutboxContext, Topic};
 use crate::effects::Effects;
 use crate::proto::{ContinueFanOut, PublishStatus, Published, PublishedMessage, Record};
 
@@ -60,7 +60,7 @@ impl Topic {
         &mut self,
         at: Timestamp,
         command: ContinueFanOut,
-        out: &mut Out<'_>,
+        out: &mut OutboxContext<'_>,
     ) -> PublishStatus {
         let fan_out = self.fan_outs.get_mut(&command.position);
         let Some(fan_out) = fan_out

@@ -10,7 +10,7 @@ use levada_types::{PartitionId, QueueId, Timestamp};
 use proptest::prelude::*;
 
 use crate::listing;
-use crate::model::{Changed, Fifo, Got, Message, ReceiveRequest, Settings, Standard};
+use crate::model::{Changed, Fifo, Message, ReceiveRequest, ReceiveResult, Settings, Standard};
 use crate::steps::{Op, ops, settings};
 use crate::support::Node;
 
@@ -297,7 +297,7 @@ impl World {
         let side = &mut self.sides[index];
         side.node
             .confirm(Timestamp::from_millis(self.at), &received);
-        let got: Got = model!(&mut side.model, receive(self.at, request));
+        let got: ReceiveResult = model!(&mut side.model, receive(self.at, request));
         let claims = |claimed: &proto::Claimed| {
             (
                 claimed.position,
@@ -389,7 +389,7 @@ impl World {
         let expected = match model!(model, change(self.at, position, generation, timeout_ms)) {
             Changed::Done => proto::VisibilityResult::Changed,
             Changed::NotInFlight => proto::VisibilityResult::NotInFlight,
-            Changed::Gone => proto::VisibilityResult::Gone,
+            Changed::NotFound => proto::VisibilityResult::NotFound,
             Changed::TooLong => proto::VisibilityResult::TooLong,
         };
         assert_eq!(changed.results, [expected as i32]);

@@ -273,7 +273,7 @@ impl World {
                     VisibilityResult::NotInFlight
                 }
             }
-            _ => VisibilityResult::Gone,
+            _ => VisibilityResult::NotFound,
         };
         assert_eq!(got.results, [expected as i32]);
     }
@@ -331,7 +331,11 @@ impl World {
     fn check(&self, before: &[Vec<(u64, u64)>; 2], is_of_several: bool) {
         for dead in [false, true] {
             let id = QUEUE + u64::from(dead);
-            let view = self.node.partition.claims_of(QueueId(id)).expect("a queue");
+            let view = self
+                .node
+                .partition
+                .view_any_queue(QueueId(id))
+                .expect("a queue");
             let visible = self.visible(dead);
             assert_eq!(view.counts.ready, visible.len() as u64, "visible in {id}");
             assert_eq!(view.claimable_now(), !visible.is_empty());

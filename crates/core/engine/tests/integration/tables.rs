@@ -345,10 +345,10 @@ proptest! {
             for ((result, would_be), op) in done.results.iter().zip(&would_be).zip(&several) {
                 let failed = result.status() == WriteStatus::ConditionFailed;
                 prop_assert_eq!(!failed, *would_be);
-                let told = (!result.item.is_empty()).then(|| decode_item(&result.item).unwrap());
+                let returned = (!result.item.is_empty()).then(|| decode_item(&result.item).unwrap());
                 let of = if failed { &model } else { &after };
                 // A deleted row returns no new item.
-                prop_assert_eq!(told.as_ref(), of.get(&key_of(op)));
+                prop_assert_eq!(returned.as_ref(), of.get(&key_of(op)));
             }
             if all {
                 model = after;
@@ -407,15 +407,15 @@ fn outdated_or_dropped_table_returns_misconfigured() {
                 version: 2,
                 ..query(1)
             })
-            .misread
+            .unavailable
             .is_some()
     );
     node.one(
         t(0),
         command::Kind::DropQueue(proto::DropQueue { queue: TABLE }),
     );
-    let gone = node.one(t(0), ahead(1));
-    assert!(matches!(gone, outcome::Kind::Misconfigured(m) if m.dropped));
+    let deleted = node.one(t(0), ahead(1));
+    assert!(matches!(deleted, outcome::Kind::Misconfigured(m) if m.dropped));
     let back = node.one(t(0), config(3, false));
     assert!(
         matches!(back, outcome::Kind::Misconfigured(m) if m.dropped),

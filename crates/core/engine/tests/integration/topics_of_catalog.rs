@@ -346,7 +346,7 @@ impl World {
         let resource_count = catalog.resource_count_in(PartitionId(2));
         assert_eq!(resource_count, self.topics.len());
         let before = self.at_ms / 2;
-        let old = catalog.subscriptions_pending_since(Timestamp::from_millis(before), 1_000);
+        let old = catalog.subscriptions_pending_before(Timestamp::from_millis(before), 1_000);
         let old: Vec<u64> = old.into_iter().map(|found| found.number).collect();
         let pending = self
             .subscriptions

@@ -39,7 +39,7 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>
         ..Environment::default()
     };
     environment.host.blocking = Blocking::Inline;
-    let options = NodeOptions::alone(dir.path(), 1);
+    let options = NodeOptions::single_node(dir.path(), 1);
     let node = Node::start_in(environment, options).await;
     let node = node.expect("the node starts");
     wait_ready(&node).await;

@@ -31,7 +31,7 @@ pub(crate) fn member_options(
         members: addresses.iter().map(ToString::to_string).collect(),
         peers_address: addresses[index].to_string(),
         http_address: format!("127.0.0.1:{}", 4566 + index),
-        ..NodeOptions::alone(dir.join(format!("n{index}")), partitions)
+        ..NodeOptions::single_node(dir.join(format!("n{index}")), partitions)
     }
 }
 

@@ -2,7 +2,7 @@
 //! users.
 
 use bytes::Bytes;
-use levada_broker::{Before, PutResult};
+use levada_broker::{Precondition, PutResult};
 use levada_node::NodeOptions;
 use levada_types::{AccountId, Region};
 
@@ -11,12 +11,12 @@ use crate::cluster::start_node;
 #[tokio::test(flavor = "multi_thread")]
 async fn shared_store_supports_conditional_writes_listing_and_deletion() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = start_node(NodeOptions::alone(dir.path(), 2)).await;
+    let node = start_node(NodeOptions::single_node(dir.path(), 2)).await;
     let broker = node.broker();
     let get = async |kind: &str, name: &str| broker.get_shared(kind, name).await.expect("a leader");
-    let put = async |kind: &str, name: &str, value: &'static str, before: Before| {
+    let put = async |kind: &str, name: &str, value: &'static str, precondition: Precondition| {
         let value = Bytes::from_static(value.as_bytes());
-        let put = broker.put_shared(kind, name, value, &before).await;
+        let put = broker.put_shared(kind, name, value, &precondition).await;
         put.expect("a leader")
     };
     // Reads and deletes succeed before the table exists.
@@ -27,19 +27,25 @@ async fn shared_store_supports_conditional_writes_listing_and_deletion() {
         .await
         .expect("deleting a missing value succeeds");
 
-    assert_eq!(put("k", "a", "1", Before::Nothing).await, PutResult::Done);
     assert_eq!(
-        put("k", "a", "2", Before::Nothing).await,
+        put("k", "a", "1", Precondition::Absent).await,
+        PutResult::Done
+    );
+    assert_eq!(
+        put("k", "a", "2", Precondition::Absent).await,
         PutResult::Changed
     );
-    let other = Before::Value(Bytes::from_static(b"0"));
+    let other = Precondition::Value(Bytes::from_static(b"0"));
     assert_eq!(put("k", "a", "2", other).await, PutResult::Changed);
     assert_eq!(get("k", "a").await, Some(Bytes::from_static(b"1")));
-    let same = Before::Value(Bytes::from_static(b"1"));
+    let same = Precondition::Value(Bytes::from_static(b"1"));
     assert_eq!(put("k", "a", "2", same).await, PutResult::Done);
-    assert_eq!(put("k", "c", "3", Before::Anything).await, PutResult::Done);
-    assert_eq!(put("k", "b", "4", Before::Anything).await, PutResult::Done);
-    assert_eq!(put("l", "a", "5", Before::Nothing).await, PutResult::Done);
+    assert_eq!(put("k", "c", "3", Precondition::Any).await, PutResult::Done);
+    assert_eq!(put("k", "b", "4", Precondition::Any).await, PutResult::Done);
+    assert_eq!(
+        put("l", "a", "5", Precondition::Absent).await,
+        PutResult::Done
+    );
 
     let page = broker.list_shared("k", None, 2).await.expect("a leader");
     let names: Vec<&str> = page.iter().map(|(name, _)| name.as_str()).collect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{
-    Broker, Change, Letters, Put, ReceiveOptions, Resharding, Stream, StreamQueue, StreamReceipt,
+    Broker, Change, Put, ReceiveOptions, RecordSet, Resharding, Stream, StreamQueue, StreamReceipt,
     StreamRecord,
 };
 use levada_engine::proto::{CatalogError, DeleteResult, StreamQueueRow, StreamRow, StreamStatus};
@@ -59,7 +59,7 @@ async fn change<C: Future<Output = Change<Arc<Stream>>>>(
 }
 
 /// Puts one record into each sixteenth of the hash key range.
-async fn put_all_over(broker: &Broker, first: u32) {
+async fn put_across_hash_range(broker: &Broker, first: u32) {
     let stream = current(broker).await;
     let records = (0..16).map(|n: u32| StreamRecord {
         span: None,
@@ -82,9 +82,9 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
             attempt: None,
             wait_ms: 20_000,
         };
-        let received = broker.receive_from_stream(queue, Letters::Live, options);
+        let received = broker.receive_from_stream(queue, RecordSet::Live, options);
         let guarded = received.await.expect("a response");
-        let messages = guarded.hand_over().await.messages;
+        let messages = guarded.confirm().await.messages;
         assert!(!messages.is_empty(), "{} of {count} received", found.len());
         let stream = current(broker).await;
         let number = queue.row().queue;
@@ -101,7 +101,7 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
                 }
             })
             .collect();
-        let results = broker.acknowledge_in_stream(&now, Letters::Live, &receipts);
+        let results = broker.acknowledge_in_stream(&now, RecordSet::Live, &receipts);
         let results = results.await.expect("a leader");
         assert!(results.iter().all(|r| *r == DeleteResult::Deleted));
         let data = messages.iter().map(|message| {
@@ -133,7 +133,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         .expect("a leader")
         .expect("a new name");
     settled(&broker).await;
-    put_all_over(&broker, 900).await;
+    put_across_hash_range(&broker, 900).await;
     change(&broker, |stream| {
         let mut row = stream.row.clone();
         row.queues.push(StreamQueueRow {
@@ -153,7 +153,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         let (broker, queue) = (broker.clone(), queue.clone());
         async move { drain(&broker, &queue, 6 * 16).await }
     });
-    put_all_over(&broker, 0).await;
+    put_across_hash_range(&broker, 0).await;
     let steps = [
         Resharding::Split(0, 1 << 127),
         Resharding::Split(1, 1 << 126),
@@ -167,12 +167,12 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         })
         .await;
         // The records arrive while parents are closed and children opened, and afterwards.
-        put_all_over(broker, first).await;
+        put_across_hash_range(broker, first).await;
         first += 16;
     }
     settled(&broker).await;
-    put_all_over(&broker, first).await;
-    put_all_over(&broker, first + 16).await;
+    put_across_hash_range(&broker, first).await;
+    put_across_hash_range(&broker, first + 16).await;
     let mut found = tokio::time::timeout(Duration::from_secs(120), reader)
         .await
         .expect("in time")

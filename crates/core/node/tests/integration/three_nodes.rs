@@ -241,13 +241,15 @@ async fn restarted_cluster_retains_acknowledged_messages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn node_with_wiped_directory_rejoins_as_new_member() {
-    comes_back_as_a_newcomer(|dir| std::fs::remove_dir_all(dir).expect("the directory is deleted"))
-        .await;
+    assert_rejoins_as_new_member(|dir| {
+        std::fs::remove_dir_all(dir).expect("the directory is deleted")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn node_with_damaged_log_rejoins_as_new_member() {
-    comes_back_as_a_newcomer(|dir| {
+    assert_rejoins_as_new_member(|dir| {
         for file in std::fs::read_dir(dir.join("log")).expect("the log's directory") {
             let path = file.expect("a file").path();
             let mut bytes = std::fs::read(&path).expect("its bytes");
@@ -262,7 +264,7 @@ async fn node_with_damaged_log_rejoins_as_new_member() {
     // The damaged files are retained next to the new ones.
 }
 
-async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
+async fn assert_rejoins_as_new_member(damage: impl FnOnce(&Path)) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let mut nodes = start_all(&dir, &addresses).await;
@@ -276,7 +278,7 @@ async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
     }
     let before = nodes[2].status();
     nodes.remove(2).shutdown().await;
-    harm(&dir.path().join("n2"));
+    damage(&dir.path().join("n2"));
     let back = start_node(member_options(dir.path(), &addresses, 2, PARTITIONS)).await;
     assert_ne!(back.status().node, before.node);
     // The cluster has recovered when the new node is a voter in every partition.

@@ -34,8 +34,8 @@ async fn create_queue(broker: &Broker, n: usize) -> Arc<Queue> {
         name: format!("q{n}"),
         ..CreateQueue::default()
     };
-    let made = broker.create_queue(command).await.expect("a leader");
-    made.expect("a new name")
+    let created = broker.create_queue(command).await.expect("a leader");
+    created.expect("a new name")
 }
 
 async fn counted(broker: &Broker, queues: &[Arc<Queue>]) -> u64 {

@@ -7,9 +7,9 @@ use std::fmt;
 
 use levada_types::{NodeId, PartitionId};
 
-use super::{MOVES_AT_ONCE, Plan, Reported, set_of};
+use super::{CONCURRENT_MOVES_MAX, ObservedState, Plan, replica_set};
 use crate::Liveness;
-use crate::replica_sets::{Sets, crowding, swap};
+use crate::replica_sets::{ReplicaSets, crowding, swap};
 
 /// Usable space that a node must have left after receiving a replica. It covers the log and new writes.
 const HEADROOM_BYTES: u64 = 256 * 1024 * 1024;
@@ -39,7 +39,7 @@ impl fmt::Display for Blocked {
     }
 }
 
-impl Reported {
+impl ObservedState {
     fn has_space(&self, node: NodeId, bytes: u64) -> bool {
         let usable = self.usable_bytes.get(&node);
         usable.is_none_or(|usable| *usable >= bytes.saturating_add(HEADROOM_BYTES))
@@ -62,7 +62,8 @@ impl Plan {
     pub fn with_unhealthy(mut self, mut unhealthy: BTreeMap<NodeId, Liveness>) -> Self {
         unhealthy.retain(|node, _| self.members.contains(node));
         for (node, candidate) in &mut self.candidates {
-            candidate.takes &= matches!(unhealthy.get(node), None | Some(Liveness::Down));
+            candidate.accepts_replicas &=
+                matches!(unhealthy.get(node), None | Some(Liveness::Down));
         }
         self.unhealthy = unhealthy;
         self
@@ -70,12 +71,12 @@ impl Plan {
 
     /// Excludes from rebalancing the members that have no space for the largest partition, and unreachable members without
     /// replicas: after a restart of the whole cluster, the failure detector does not remember that those were dead.
-    pub fn with_report(mut self, report: &Reported) -> Self {
+    pub fn with_report(mut self, report: &ObservedState) -> Self {
         let largest = report.stored_bytes.values().copied().max().unwrap_or(0);
-        let mut in_use: BTreeSet<NodeId> = self.rows().flat_map(set_of).collect();
+        let mut in_use: BTreeSet<NodeId> = self.rows().flat_map(replica_set).collect();
         in_use.extend(self.joining);
         for (node, candidate) in &mut self.candidates {
-            candidate.takes &= report.has_space(*node, largest)
+            candidate.accepts_replicas &= report.has_space(*node, largest)
                 && (report.up.contains(node) || in_use.contains(node));
         }
         self
@@ -83,14 +84,14 @@ impl Plan {
 
     /// Whether a replica set includes a member that is not healthy.
     pub fn uses_unhealthy_member(&self) -> bool {
-        let mut nodes = self.rows().flat_map(set_of);
+        let mut nodes = self.rows().flat_map(replica_set);
         nodes.any(|node| self.unhealthy.contains_key(&node))
     }
 
     /// The partitions that have a replica on a dead member, and whether it can be replaced.
-    pub fn repairs(&self, report: &Reported) -> BTreeMap<PartitionId, Result<(), Blocked>> {
+    pub fn repairs(&self, report: &ObservedState) -> BTreeMap<PartitionId, Result<(), Blocked>> {
         let repairs = self.rows().filter(|row| row.started).filter_map(|row| {
-            let (partition, set) = (PartitionId(row.partition), set_of(row));
+            let (partition, set) = (PartitionId(row.partition), replica_set(row));
             set.iter().find(|node| self.is_dead(**node, report))?;
             Some((partition, self.targets(partition, &set, report).map(drop)))
         });
@@ -98,7 +99,7 @@ impl Plan {
     }
 
     /// Whether the member is dead. The report is more recent than the failure detector.
-    pub fn is_dead(&self, node: NodeId, report: &Reported) -> bool {
+    pub fn is_dead(&self, node: NodeId, report: &ObservedState) -> bool {
         self.unhealthy.get(&node) == Some(&Liveness::Dead) && !report.up.contains(&node)
     }
 
@@ -107,7 +108,7 @@ impl Plan {
         &self,
         partition: PartitionId,
         set: &BTreeSet<NodeId>,
-        report: &Reported,
+        report: &ObservedState,
     ) -> Result<Vec<NodeId>, Blocked> {
         if !report.has_majority(partition) {
             return Err(Blocked::NoMajority);
@@ -125,7 +126,7 @@ impl Plan {
     }
 
     /// The sets after cancelling the moves whose target is down or full; `None` if there is no such move.
-    pub(super) fn cancelled_sets(&self, report: &Reported) -> Option<Sets> {
+    pub(super) fn cancelled_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let (mut sets, mut cancelled) = (self.sets(), false);
         for (partition, set) in &mut sets {
             let Some(votes) = report.votes.get(partition).filter(|votes| votes.settled) else {
@@ -147,7 +148,7 @@ impl Plan {
     }
 
     /// The sets after starting the next few repairs; `None` if nothing can be repaired.
-    pub(super) fn repaired_sets(&self, report: &Reported) -> Option<Sets> {
+    pub(super) fn repaired_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let mut repairs = self.repairs(report);
         repairs.retain(|_, repair| repair.is_ok());
         if repairs.is_empty() {
@@ -162,7 +163,7 @@ impl Plan {
             moves.extend(target.map(|node| (*partition, *node)));
         }
         for partition in repairs.into_keys() {
-            if moves.len() >= MOVES_AT_ONCE {
+            if moves.len() >= CONCURRENT_MOVES_MAX {
                 break;
             }
             if moves.contains_key(&partition) || !report.votes.get(&partition)?.settled {
@@ -175,7 +176,9 @@ impl Plan {
             let best = targets.into_iter().min_by_key(|node| {
                 (
                     crowding(&self.candidates, &swap(set, dead, *node)),
-                    self.candidates.get(node).is_none_or(|c| !c.takes),
+                    self.candidates
+                        .get(node)
+                        .is_none_or(|c| !c.accepts_replicas),
                     sets.values().filter(|set| set.contains(node)).count(),
                     is_busy(node),
                 )
@@ -199,13 +202,13 @@ mod tests {
     const P1: PartitionId = PartitionId(1);
 
     /// A cluster with one partition, in which node 1 is dead.
-    fn cluster(members: u64, set: &[u64], voters: &[u64]) -> (Plan, Reported) {
+    fn cluster(members: u64, set: &[u64], voters: &[u64]) -> (Plan, ObservedState) {
         let (mut plan, mut report) = (plan_of(members, &[Some(set)]), report(members, &[voters]));
         fail(&mut plan, &mut report, 1, Liveness::Dead);
         (plan, report)
     }
 
-    fn fail(plan: &mut Plan, report: &mut Reported, node: u64, state: Liveness) {
+    fn fail(plan: &mut Plan, report: &mut ObservedState, node: u64, state: Liveness) {
         let mut unhealthy = plan.unhealthy.clone();
         unhealthy.insert(NodeId(node), state);
         *plan = plan.clone().with_unhealthy(unhealthy);
@@ -213,7 +216,7 @@ mod tests {
     }
 
     /// Applies the plan, completing each move immediately. Returns the number of moves.
-    fn converge(plan: &mut Plan, report: &mut Reported) -> usize {
+    fn converge(plan: &mut Plan, report: &mut ObservedState) -> usize {
         let mut moves = 0;
         for _ in 0..500 {
             let rows = plan.next_rows(report);
@@ -222,14 +225,14 @@ mod tests {
             }
             let before = moves;
             for row in rows {
-                let (partition, set) = (PartitionId(row.partition), set_of(&row));
+                let (partition, set) = (PartitionId(row.partition), replica_set(&row));
                 let votes = report.votes.get_mut(&partition).unwrap();
                 assert!(set.difference(&votes.voters).all(|n| report.up.contains(n)));
                 moves += usize::from(votes.voters != set);
                 votes.voters = set;
                 plan.rows.insert(partition, Some(row));
             }
-            assert!(moves - before <= MOVES_AT_ONCE);
+            assert!(moves - before <= CONCURRENT_MOVES_MAX);
         }
         panic!("the plan does not converge");
     }
@@ -297,7 +300,7 @@ mod tests {
                 prop_assert_eq!(converge(&mut plan, &mut report), 0);
                 fail(&mut plan, &mut report, node, Liveness::Dead);
                 converge(&mut plan, &mut report);
-                prop_assert_eq!(plan.unfinished(), None);
+                prop_assert_eq!(plan.pending_work(), None);
                 for set in plan.sets().values() {
                     prop_assert!(set.len() == 3 && set.is_subset(&report.up));
                     prop_assert_eq!(zone_count(set), zone_count(&report.up));

@@ -9,7 +9,7 @@ async fn follower_with_ten_entries(path: &Path) -> Follower {
     let follower = Follower::start_as(path, NO_ELECTION_MS, roster).await;
     let appended = follower.append(1, None, &ids(1, 0..=9), id(1, 9)).await;
     assert!(appended.is_ok());
-    follower.has_applied(9).await;
+    follower.wait_applied(9).await;
     follower
 }
 
@@ -28,7 +28,7 @@ async fn heartbeat_for_missing_entry_fences_the_follower() {
         entries: Vec::new(),
         leader_commit: None,
     };
-    let reply = follower.call(method::HEARTBEAT, append_to(heartbeat, FOLLOWER));
+    let reply = follower.call(method::HEARTBEAT, encode_append(heartbeat, FOLLOWER));
     assert!(reply.await.is_err());
     let expected = Fence::Reverted(NodeId(LEADER));
     assert_eq!(fence_reason(&follower), Some(expected));

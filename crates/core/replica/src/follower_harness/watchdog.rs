@@ -36,6 +36,9 @@ fn runtime_shutdown_does_not_abort_the_process() {
     let handle = runtime.handle().clone();
     drop(runtime);
     // Like a worker thread that still polls the watchdog after another has cancelled the Raft task.
-    handle.block_on(Group::end_with_replica(follower.group.clone(), host));
+    handle.block_on(Group::abort_on_unexpected_exit(
+        follower.group.clone(),
+        host,
+    ));
     assert!(!follower.ended.load(Ordering::SeqCst));
 }

@@ -18,11 +18,11 @@ use super::ProposeError;
 
 /// Maximum size of a proposal that shares an entry, in bytes. A larger one gains nothing from batching, and would delay
 /// the others while it is copied and sent.
-pub(super) const JOINING_BYTES_MAX: usize = 64 * 1024;
+pub(super) const BATCHED_PROPOSAL_BYTES_MAX: usize = 64 * 1024;
 /// Maximum bytes of proposals in one entry. The first proposal is always included, whatever its size.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of queued proposals. Each proposal queue has one in flight, plus one for each retry.
-const WAITING_MAX: usize = 1_024;
+const QUEUED_MAX: usize = 1_024;
 /// How long an entry waits for as many proposals as the previous one had. This is the resolution of the runtime's
 /// timers.
 const BATCH_LINGER: Duration = Duration::from_millis(1);
@@ -33,12 +33,12 @@ pub(super) type ProposeResult = Result<Vec<Outcome>, ProposeError>;
 #[derive(Default)]
 pub(super) struct Batches {
     state: Mutex<State>,
-    more: Notify,
+    batch_ready: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    waiting: Vec<Waiting>,
+    waiting: Vec<QueuedProposal>,
     /// Whether a task is writing the waiting proposals.
     is_running: bool,
     /// Number of proposals in the previous entry.
@@ -57,7 +57,7 @@ impl State {
     }
 }
 
-struct Waiting {
+struct QueuedProposal {
     proposal: Bytes,
     reply: oneshot::Sender<ProposeResult>,
 }
@@ -69,22 +69,22 @@ impl Batches {
 
     /// Queues a proposal. Returns a receiver for its outcomes, and whether the caller must call [`run`](Self::run)
     /// because no task is running.
-    pub(super) fn join(
+    pub(super) fn push(
         &self,
         proposal: Bytes,
     ) -> Result<(oneshot::Receiver<ProposeResult>, bool), ProposeError> {
         let (reply, outcomes) = oneshot::channel();
         let mut state = self.state();
-        if state.waiting.len() >= WAITING_MAX {
+        if state.waiting.len() >= QUEUED_MAX {
             // Without a quorum, proposals accumulate because callers time out and retry.
             state.drop_abandoned();
         }
-        if state.waiting.len() >= WAITING_MAX {
+        if state.waiting.len() >= QUEUED_MAX {
             return Err(ProposeError::Unknown);
         }
-        state.waiting.push(Waiting { proposal, reply });
+        state.waiting.push(QueuedProposal { proposal, reply });
         if state.has_enough() {
-            self.more.notify_one();
+            self.batch_ready.notify_one();
         }
         let must_run = !std::mem::replace(&mut state.is_running, true);
         Ok((outcomes, must_run))
@@ -130,7 +130,7 @@ impl Batches {
         let until = Instant::now() + BATCH_LINGER;
         loop {
             // `push` notifies when there are enough. The notification may be stale, so check again.
-            let more = self.more.notified();
+            let more = self.batch_ready.notified();
             if self.state().has_enough() {
                 return;
             }
@@ -145,7 +145,7 @@ impl Batches {
         let mut state = self.state();
         state.drop_abandoned();
         let mut bytes = 0;
-        let within = |waiting: &&Waiting| {
+        let within = |waiting: &&QueuedProposal| {
             bytes += waiting.proposal.len();
             bytes <= BATCH_BYTES_MAX
         };
@@ -197,7 +197,7 @@ mod tests {
         }
 
         fn propose(&self, name: u8) -> oneshot::Receiver<ProposeResult> {
-            let (outcomes, must_run) = self.batches.join(Bytes::from(vec![name])).unwrap();
+            let (outcomes, must_run) = self.batches.push(Bytes::from(vec![name])).unwrap();
             if must_run {
                 let batches = self.batches.clone();
                 let (written, write_permits) = (self.written.clone(), self.write_permits.clone());
@@ -286,15 +286,15 @@ mod tests {
     async fn queue_length_and_entry_size_are_bounded() {
         let batches = Batches::default();
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX / 2 + 1]);
-        let retained: Vec<_> = (0..WAITING_MAX)
-            .map(|_| batches.join(large.clone()).unwrap().0)
+        let retained: Vec<_> = (0..QUEUED_MAX)
+            .map(|_| batches.push(large.clone()).unwrap().0)
             .collect();
-        assert!(matches!(batches.join(large), Err(ProposeError::Unknown)));
+        assert!(matches!(batches.push(large), Err(ProposeError::Unknown)));
         assert_eq!(batches.take().0.len(), 1, "two are too large together");
-        let _last = batches.join(Bytes::new()).unwrap();
+        let _last = batches.push(Bytes::new()).unwrap();
         drop(retained);
         // The queue is full, but all proposals except one are abandoned, so a new one is accepted.
-        let _next = batches.join(Bytes::new()).unwrap();
+        let _next = batches.push(Bytes::new()).unwrap();
         assert_eq!(batches.take().0.len(), 2);
         assert_eq!(batches.take().0.len(), 0);
     }

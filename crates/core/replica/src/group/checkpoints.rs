@@ -13,7 +13,7 @@ use super::Group;
 use crate::machine::Saved;
 
 /// Timeout for writing a checkpoint.
-const SAVE_MAX: Duration = Duration::from_secs(60);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// openraft ignores a checkpoint trigger until it has processed the completion of the previous one, so the trigger is
 /// retried.
 const TRIGGER_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -34,7 +34,7 @@ impl Group {
         self.checkpoint().await?;
         let newest = self.applied.saved().borrow().newest;
         // A member that lacks a purged entry would need a snapshot instead.
-        if self.applied.last_index() == newest && Some(self.settled_index()) >= newest {
+        if self.applied.last_index() == newest && Some(self.replicated_index()) >= newest {
             self.save_until(|saved| saved.previous >= newest).await?;
         }
         Ok(())
@@ -60,11 +60,14 @@ impl Group {
     async fn save_until(&self, is_enough: impl Fn(&Saved) -> bool) -> io::Result<()> {
         let trigger = self.raft.trigger();
         let mut saved = self.applied.saved();
-        let until = Instant::now() + SAVE_MAX;
+        let until = Instant::now() + SAVE_TIMEOUT;
         while !is_enough(&saved.borrow_and_update()) {
             if Instant::now() >= until {
-                let why = format!("the checkpoint timed out after {} s", SAVE_MAX.as_secs());
-                return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+                let reason = format!(
+                    "the checkpoint timed out after {} s",
+                    SAVE_TIMEOUT.as_secs()
+                );
+                return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
             trigger.snapshot().await.map_err(io::Error::other)?;
             let _in_time = timeout(TRIGGER_RETRY_INTERVAL, saved.changed()).await;

@@ -7,7 +7,7 @@ use levada_types::boxed;
 use tokio::sync::OwnedRwLockWriteGuard;
 
 use super::Group;
-use crate::backup::{CutPoint, Frozen};
+use crate::backup::{CutPoint, FrozenState};
 
 /// Delays a leader's new writes until it is dropped.
 pub struct WriteBarrier {
@@ -36,7 +36,7 @@ impl Group {
     }
 
     /// The state at a cut point. `None` if the replica has not reached it, or skipped it by installing a snapshot. Blocks the thread.
-    pub fn freeze(&self, point: &CutPoint) -> Option<Arc<Frozen>> {
+    pub fn freeze(&self, point: &CutPoint) -> Option<Arc<FrozenState>> {
         self.applied.freeze_cut_points();
         point.frozen.get().cloned()
     }

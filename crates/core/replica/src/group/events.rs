@@ -19,7 +19,7 @@ const ARRIVALS_MAX: usize = 16_384;
 /// Accumulates the effects of applied entries until the listener takes them.
 #[derive(Debug)]
 pub struct Events {
-    pending: Mutex<Pending>,
+    pending: Mutex<PendingEvents>,
     notify: Notify,
     catalog_generation: AtomicU64,
     row_changes: Arc<RowChanges>,
@@ -29,7 +29,7 @@ pub struct Events {
 
 /// The effects of all entries applied since the listener's last call.
 #[derive(Debug, Default)]
-pub struct Pending {
+pub struct PendingEvents {
     /// Queues in which messages became claimable, and how many.
     pub wake: BTreeMap<QueueId, u32>,
     /// Queues in which messages expired, and how many.
@@ -149,7 +149,7 @@ impl Events {
     }
 
     /// Reports that a block of the partition could not be read.
-    pub(crate) fn unreadable(&self, block: BlockId) {
+    pub(crate) fn report_unreadable(&self, block: BlockId) {
         let mut pending = self.pending.lock().unwrap_or_else(|e| e.into_inner());
         if pending.unreadable.len() < UNREADABLE_MAX {
             pending.unreadable.insert(block);
@@ -160,7 +160,7 @@ impl Events {
 
     /// Waits for new effects or an earlier due time, and takes the effects. Supports only one caller.
     #[boxed]
-    pub async fn next(&self) -> Pending {
+    pub async fn next(&self) -> PendingEvents {
         self.notify.notified().await;
         std::mem::take(&mut *self.pending.lock().unwrap_or_else(|e| e.into_inner()))
     }

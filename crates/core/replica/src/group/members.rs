@@ -14,7 +14,7 @@ use super::{Group, ProposeError, leader_of};
 use crate::config::TypeConfig;
 
 /// A learner that makes no progress for this long is removed, and added again later.
-pub(super) const LEARNING_STALL: Duration = Duration::from_secs(10);
+pub(super) const LEARNER_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Group {
     /// Initializes the group with its first members. Must be called on one node only; repeated calls have no effect.
@@ -54,7 +54,7 @@ impl Group {
 
     /// Adds a learner, and waits until it has every entry that was in the log at the time of the call. Leader only.
     #[boxed]
-    pub async fn learn(&self, new: NodeId, address: &str) -> Result<(), ProposeError> {
+    pub async fn add_learner(&self, new: NodeId, address: &str) -> Result<(), ProposeError> {
         if let Err(error) = self.compact_for_learner().await {
             tracing::warn!(partition = %self.id(), %error, "failed to write a checkpoint; the new replica will replay the log");
         }
@@ -81,7 +81,7 @@ impl Group {
             let before = progress();
             let waited = self
                 .raft
-                .wait(Some(LEARNING_STALL))
+                .wait(Some(LEARNER_STALL_TIMEOUT))
                 .metrics(settled, "new replica catches up")
                 .await;
             match waited {
@@ -112,11 +112,11 @@ impl Group {
     pub async fn set_voters(
         &self,
         voters: BTreeSet<NodeId>,
-        others_learn: bool,
+        retain_as_learners: bool,
     ) -> Result<(), ProposeError> {
         let voters = voters.into_iter().map(|node| node.0).collect();
         self.raft
-            .change_membership(ChangeMembers::ReplaceAllVoters(voters), others_learn)
+            .change_membership(ChangeMembers::ReplaceAllVoters(voters), retain_as_learners)
             .await
             .map_err(membership_change_error)?;
         Ok(())

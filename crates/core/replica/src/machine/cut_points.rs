@@ -4,7 +4,7 @@ use std::io;
 use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 
 use super::{Applied, State, block_id};
-use crate::backup::{CutPoint, Frozen};
+use crate::backup::{CutPoint, FrozenState};
 
 impl State {
     fn index(&self) -> u64 {
@@ -44,7 +44,7 @@ impl Applied {
         }
         let blocks = state.partition.blocks().into_iter();
         let blocks: Vec<_> = blocks.map(|block| block_id(self.id, block)).collect();
-        let frozen = Arc::new(Frozen {
+        let frozen = Arc::new(FrozenState {
             applied_index: index,
             rows: state.partition.snapshot(),
             objects: state.partition.tiered_objects().collect(),

@@ -21,18 +21,20 @@ use crate::receive_limit::ReceiveLimit;
 use crate::{codec, proto};
 
 /// How long a vote request waits for this node to detect by itself that the leader's process has exited.
-const DEATH_NOTICE: Duration = Duration::from_millis(60);
+const DEATH_DETECTION_TIMEOUT: Duration = Duration::from_millis(60);
 
 impl Replicas {
     /// Whether the node's process is known to have exited. Waits briefly, because this node may detect the exit a few
     /// milliseconds later than the candidate did.
     async fn is_dead(&self, node: NodeId) -> bool {
         let mut dead = self.dead.subscribe();
-        let seen = dead.wait_for(|gone| gone.contains(&node));
-        tokio::time::timeout(DEATH_NOTICE, seen).await.is_ok()
+        let seen = dead.wait_for(|dead_nodes| dead_nodes.contains(&node));
+        tokio::time::timeout(DEATH_DETECTION_TIMEOUT, seen)
+            .await
+            .is_ok()
     }
 
-    fn expect_group(&self, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
+    fn require_group(&self, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
         self.group(partition).ok_or_else(|| {
             RemoteError::new(
                 error_code::NO_SUCH_PARTITION,
@@ -41,7 +43,7 @@ impl Replicas {
         })
     }
 
-    fn expect_me(&self, to: u64) -> Result<(), RemoteError> {
+    fn check_recipient(&self, to: u64) -> Result<(), RemoteError> {
         if to == self.node.0 {
             return Ok(());
         }
@@ -61,7 +63,7 @@ impl Replicas {
         partition: PartitionId,
         body: Bytes,
     ) -> Result<Bytes, RemoteError> {
-        let group = self.expect_group(partition)?;
+        let group = self.require_group(partition)?;
         match method {
             method::HEARTBEAT => self.heartbeat(from, &group, body).await,
             method::VOTE | method::PRE_VOTE => self.vote(&group, method, body).await,
@@ -75,7 +77,7 @@ impl Replicas {
             method::SNAPSHOT_BEGIN => {
                 let begin: proto::SnapshotBegin =
                     codec::decode(body, "snapshot").map_err(malformed)?;
-                self.expect_me(begin.to)?;
+                self.check_recipient(begin.to)?;
                 self.incoming
                     .begin(from, partition, begin)
                     .map_err(malformed)
@@ -97,7 +99,7 @@ impl Replicas {
                     self.incoming.end(from, partition, end).map_err(malformed)?;
                 let vote = group.install(vote, snapshot).await.map_err(stopped)?;
                 self.receive_limit.installed(partition);
-                let vote = Some(codec::vote_to(&vote));
+                let vote = Some(codec::vote_to_proto(&vote));
                 Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
             }
             other => Err(RemoteError::new(
@@ -113,8 +115,8 @@ impl Replicas {
         group: &Group,
         body: Bytes,
     ) -> Result<Bytes, RemoteError> {
-        let (rpc, to) = network::append_from(body).map_err(malformed)?;
-        self.expect_me(to)?;
+        let (rpc, to) = network::decode_append(body).map_err(malformed)?;
+        self.check_recipient(to)?;
         if !group.guard.admits(&rpc) {
             return Err(stopped(
                 "the leader lacks entries that this replica has committed",
@@ -140,7 +142,7 @@ impl Replicas {
             }
             _ => group.record_heartbeat(),
         }
-        Ok(network::append_reply_to(
+        Ok(network::encode_append_reply(
             reply.into_stream_result(prev, last),
         ))
     }
@@ -153,10 +155,10 @@ impl Replicas {
             None => group.read_index().await,
         };
         let index = index.map_err(|error| match error {
-            ProposeError::Stopped(why) => RemoteError::new(error_code::STOPPED, why),
+            ProposeError::Stopped(reason) => RemoteError::new(error_code::STOPPED, reason),
             other => RemoteError::new(error_code::NOT_LEADER, other.to_string()),
         })?;
-        let has_committed = match request.committed.as_ref().map(codec::log_id_from) {
+        let has_committed = match request.committed.as_ref().map(codec::log_id_from_proto) {
             Some(id) => GroupLog::new(group.id(), self.log.clone()).contains(&id),
             None => Ok(None),
         };
@@ -172,7 +174,7 @@ impl Replicas {
 
     async fn vote(&self, group: &Group, method: u32, body: Bytes) -> Result<Bytes, RemoteError> {
         let request: proto::VoteRequest = codec::decode(body, "vote request").map_err(malformed)?;
-        self.expect_me(request.to)?;
+        self.check_recipient(request.to)?;
         if self.must_not_vote(group.id()).map_err(malformed)? {
             let message = format!(
                 "this node cannot vote until its replica of {} has been restored",
@@ -182,11 +184,11 @@ impl Replicas {
         }
         let mut rpc = VoteRequest::<TypeConfig>::new(
             codec::required_vote(request.vote).map_err(malformed)?,
-            request.last.as_ref().map(codec::log_id_from),
+            request.last.as_ref().map(codec::log_id_from_proto),
         );
         // The lease of an exited process is void. This node does not trust the candidate on that: it must itself have
         // seen the connection break, followed by "connection refused".
-        let leader_is_gone = match group.leader() {
+        let leader_is_dead = match group.leader() {
             Some(leader)
                 if leader != self.node
                     && method == method::VOTE
@@ -196,16 +198,16 @@ impl Replicas {
             }
             _ => false,
         };
-        rpc.leadership_transfer = request.leadership_transfer || leader_is_gone;
+        rpc.leadership_transfer = request.leadership_transfer || leader_is_dead;
         let reply = if method == method::VOTE {
             group.raft().vote(rpc).await.map_err(stopped)?
         } else {
             group.raft().pre_vote(rpc).await.map_err(stopped)?
         };
         let reply = proto::VoteReply {
-            vote: Some(codec::vote_to(&reply.vote)),
+            vote: Some(codec::vote_to_proto(&reply.vote)),
             granted: reply.vote_granted,
-            last: reply.last_log_id.as_ref().map(codec::log_id_to),
+            last: reply.last_log_id.as_ref().map(codec::log_id_to_proto),
         };
         Ok(reply.encode_to_vec().into())
     }
@@ -233,13 +235,13 @@ impl Replicas {
         let mut replies = std::pin::pin!(group.raft().stream_append(requests));
         while let Some(Ok(reply)) = replies.next().await {
             if outbound
-                .send(network::append_reply_to(reply))
+                .send(network::encode_append_reply(reply))
                 .await
                 .is_err()
             {
                 return;
             }
-            group.release_settled();
+            group.release_replicated_entries();
         }
     }
 }
@@ -251,7 +253,7 @@ async fn transfer(group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
     let rpc = TransferLeaderRequest::<TypeConfig>::new(
         from,
         request.to,
-        request.last.as_ref().map(codec::log_id_from),
+        request.last.as_ref().map(codec::log_id_from_proto),
     );
     let reply = match group
         .raft()

@@ -187,7 +187,7 @@ impl FlowControl {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{request, request_of};
+    use super::super::tests::{request, request_with};
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
@@ -198,7 +198,7 @@ mod tests {
         let (mut flow, mut now) = (FlowControl::default(), Instant::now());
         for _ in 0..=HEAVY_LOAD_REQUESTS {
             now += interval;
-            assert_eq!(flow.sent(&request_of(0, 1..2, bytes), now), None);
+            assert_eq!(flow.sent(&request_with(0, 1..2, bytes), now), None);
         }
         (flow, now)
     }
@@ -207,7 +207,7 @@ mod tests {
         let (mut flow, now) = after(3 * MS, HEAVY);
         flow.record_response(true);
         flow.record_response(true);
-        let pause = flow.sent(&request_of(0, 1..2, HEAVY), now + 3 * MS);
+        let pause = flow.sent(&request_with(0, 1..2, HEAVY), now + 3 * MS);
         assert_eq!(pause, Some(BATCH_DELAY_MAX));
         (flow, now + 15 * MS)
     }
@@ -232,7 +232,7 @@ mod tests {
     fn long_linger_that_saved_nothing_is_not_repeated() {
         let (mut flow, now) = after(5 * MS, HEAVY);
         flow.sent(&request(1, 0), now + 10 * MS);
-        flow.sent(&request_of(1, 2..3, HEAVY), now + 11 * MS);
+        flow.sent(&request_with(1, 2..3, HEAVY), now + 11 * MS);
         assert_eq!(flow.commit_linger(), None);
     }
 
@@ -247,7 +247,7 @@ mod tests {
             for missed_quorum in responses {
                 now += 3 * MS;
                 flow.record_response(*missed_quorum);
-                assert_eq!(flow.sent(&request_of(0, 1..2, bytes), now), None);
+                assert_eq!(flow.sent(&request_with(0, 1..2, bytes), now), None);
             }
         }
     }
@@ -258,7 +258,7 @@ mod tests {
             let (mut flow, now) = after(MS, bytes);
             flow.record_response(true);
             flow.record_response(true);
-            for request in [request_of(0, 1..2, bytes), request_of(4, 2..6, bytes)] {
+            for request in [request_with(0, 1..2, bytes), request_with(4, 2..6, bytes)] {
                 assert_eq!(flow.sent(&request, now + MS), Some(pause));
             }
         }
@@ -271,7 +271,7 @@ mod tests {
         second.batching_slot = first.batching_slot.clone();
         second.record_response(true);
         second.record_response(true);
-        let entry = request_of(0, 1..2, HEAVY);
+        let entry = request_with(0, 1..2, HEAVY);
         assert_eq!(second.sent(&entry, now + 3 * MS), None);
         assert_eq!(first.sent(&request(1, 0), now + 5 * MS), None);
         assert_eq!(second.sent(&entry, now + 6 * MS), Some(BATCH_DELAY_MAX));
@@ -284,7 +284,7 @@ mod tests {
         flow.batching_slot = BatchingSlot::new(disk.clone());
         flow.record_response(true);
         flow.record_response(true);
-        let entry = request_of(0, 1..2, HEAVY);
+        let entry = request_with(0, 1..2, HEAVY);
         disk.set(true);
         assert_eq!(flow.sent(&entry, now + 3 * MS), None);
         disk.set(false);
@@ -293,19 +293,23 @@ mod tests {
 
     #[test]
     fn batching_continues_only_while_quorum_commits_without_the_follower() {
-        let merged = request_of(4, 2..6, HEAVY);
+        let merged = request_with(4, 2..6, HEAVY);
         let (mut flow, now) = batching();
         assert_eq!(flow.sent(&merged, now), Some(BATCH_DELAY_MAX));
-        for (why, request, later) in [
-            ("needed", request_of(1, 2..6, HEAVY), Duration::ZERO),
-            ("one entry", request_of(2, 2..3, HEAVY), Duration::ZERO),
+        for (reason, request, later) in [
+            ("needed", request_with(1, 2..6, HEAVY), Duration::ZERO),
+            ("one entry", request_with(2, 2..3, HEAVY), Duration::ZERO),
             ("no entry", request(1, 0), Duration::ZERO),
-            ("far behind", request_of(200, 2..200, HEAVY), Duration::ZERO),
-            ("expired", request_of(4, 2..6, HEAVY), BATCHING_DURATION),
+            (
+                "far behind",
+                request_with(200, 2..200, HEAVY),
+                Duration::ZERO,
+            ),
+            ("expired", request_with(4, 2..6, HEAVY), BATCHING_DURATION),
         ] {
             let (mut flow, now) = batching();
-            assert_eq!(flow.sent(&request, now + later), None, "{why}");
-            assert_eq!(flow.sent(&merged, now + later + MS), None, "{why}");
+            assert_eq!(flow.sent(&request, now + later), None, "{reason}");
+            assert_eq!(flow.sent(&merged, now + later + MS), None, "{reason}");
         }
     }
 }

@@ -67,12 +67,12 @@ async fn serve_some(connections: Connections) -> (SocketAddr, oneshot::Sender<()
 }
 
 /// A link whose frames the test itself writes and reads.
-struct Raw {
+struct RawLink {
     out: mpsc::Sender<Frames>,
     inbound: Streaming<Frames>,
 }
 
-impl Raw {
+impl RawLink {
     async fn open(addr: SocketAddr, metadata: &[(&'static str, &str)]) -> Result<Self, Status> {
         let client = PeerClient::connect(format!("http://{addr}")).await;
         let mut client = client
@@ -136,11 +136,11 @@ async fn link_with_missing_or_invalid_metadata_is_rejected() {
             "the gRPC metadata value levada-cluster is not a number",
         ),
     ];
-    for (metadata, words) in cases {
-        let error = Raw::open(addr, metadata).await.err().expect("rejected");
+    for (metadata, expected_message) in cases {
+        let error = RawLink::open(addr, metadata).await.err().expect("rejected");
         assert_eq!(
             (error.code(), error.message()),
-            (Code::InvalidArgument, words)
+            (Code::InvalidArgument, expected_message)
         );
     }
 }
@@ -148,7 +148,7 @@ async fn link_with_missing_or_invalid_metadata_is_rejected() {
 #[tokio::test]
 async fn invalid_frames_are_ignored() {
     let (addr, _running) = serve().await;
-    let mut raw = Raw::good(addr).await;
+    let mut raw = RawLink::good(addr).await;
     let kinds = [0, 2, 3, 5, 6, 8, 9, 10, 11, 99, -1];
     let garbage = |call| {
         kinds.map(|kind| Frame {
@@ -176,7 +176,7 @@ async fn invalid_frames_are_ignored() {
 #[tokio::test]
 async fn ping_returns_pong() {
     let (addr, _running) = serve().await;
-    let mut raw = Raw::good(addr).await;
+    let mut raw = RawLink::good(addr).await;
     raw.send(vec![frame(4, FrameKind::Ping)]).await;
     assert_eq!(
         raw.next().await.expect("frames"),
@@ -187,7 +187,7 @@ async fn ping_returns_pong() {
 #[tokio::test]
 async fn stream_exceeding_its_window_is_stopped() {
     let (addr, _running) = serve().await;
-    let mut raw = Raw::good(addr).await;
+    let mut raw = RawLink::good(addr).await;
     raw.send(vec![frame(1, FrameKind::StreamOpen)]).await;
     let items = vec![frame(1, FrameKind::StreamItem); STREAM_WINDOW_UNITS as usize];
     raw.send(items).await;
@@ -203,7 +203,7 @@ async fn stream_exceeding_its_window_is_stopped() {
 #[tokio::test]
 async fn oversized_body_returns_error_and_oversized_message_closes_link() {
     let (addr, _running) = serve().await;
-    let mut raw = Raw::good(addr).await;
+    let mut raw = RawLink::good(addr).await;
     let large = |bytes: usize| Frame {
         body: vec![0; bytes].into(),
         ..frame(1, FrameKind::Call)
@@ -224,13 +224,13 @@ async fn oversized_body_returns_error_and_oversized_message_closes_link() {
     raw.send(vec![large(MESSAGE_BYTES_MAX + 1)]).await;
     let ended = raw.next().await;
     assert!(ended.is_ok_and(|frames| frames.is_empty()) || raw.inbound.message().await.is_err());
-    Raw::good(addr).await.echoes(1).await;
+    RawLink::good(addr).await.echoes(1).await;
 }
 
 #[tokio::test]
 async fn invalid_http2_closes_only_its_own_connection() {
     let (addr, _running) = serve().await;
-    let mut good = Raw::good(addr).await;
+    let mut good = RawLink::good(addr).await;
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     for bytes in [
         &[0xff; 4096][..],
@@ -261,7 +261,7 @@ async fn ends(mut raw: TcpStream) {
 async fn only_connections_without_a_link_time_out() {
     const FIRST_LINK: Duration = Duration::from_millis(500);
     let (addr, _running) = serve_some(Connections::new(8, FIRST_LINK)).await;
-    let mut good = Raw::good(addr).await;
+    let mut good = RawLink::good(addr).await;
     let silent = TcpStream::connect(addr).await.expect("connected");
     let mut polite = TcpStream::connect(addr).await.expect("connected");
     polite.write_all(PREFACE).await.expect("written");
@@ -272,14 +272,14 @@ async fn only_connections_without_a_link_time_out() {
 #[tokio::test]
 async fn idle_connections_are_evicted_to_admit_a_peer() {
     let (addr, _running) = serve_some(Connections::new(4, TIMEOUT * 2)).await;
-    let mut first = Raw::good(addr).await;
-    let mut strangers = Vec::new();
+    let mut first = RawLink::good(addr).await;
+    let mut idle_clients = Vec::new();
     for _ in 0..6 {
-        strangers.push(TcpStream::connect(addr).await.expect("connected"));
+        idle_clients.push(TcpStream::connect(addr).await.expect("connected"));
     }
-    let mut second = Raw::good(addr).await;
+    let mut second = RawLink::good(addr).await;
     second.echoes(1).await;
     first.echoes(1).await;
     // The oldest idle connection was closed to admit the peer.
-    ends(strangers.remove(0)).await;
+    ends(idle_clients.remove(0)).await;
 }

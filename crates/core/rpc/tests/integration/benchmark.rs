@@ -23,20 +23,20 @@ fn cpu_secs() -> f64 {
     nanos.sum::<f64>() / 1e9
 }
 
-async fn calls(peer: &Peer, method: u32, bytes: usize, at_once: usize, total: usize) {
+async fn calls(peer: &Peer, method: u32, bytes: usize, concurrency: usize, total: usize) {
     let body = Bytes::from(vec![1; bytes]);
     let call = || peer.call(Class::Raft, method, 1, body.clone(), TIMEOUT);
     let (started, cpu) = (Instant::now(), cpu_secs());
-    let mut waiting: FuturesUnordered<_> = (0..at_once).map(|_| call()).collect();
+    let mut waiting: FuturesUnordered<_> = (0..concurrency).map(|_| call()).collect();
     for number in 0..total {
         let response = waiting.next().await.expect("a call");
         assert_eq!(response.expect("a response").len(), bytes);
-        if number + at_once < total {
+        if number + concurrency < total {
             waiting.push(call());
         }
     }
     report(
-        &format!("{at_once:4} calls of {bytes:6} B, method {method}"),
+        &format!("{concurrency:4} calls of {bytes:6} B, method {method}"),
         total,
         started,
         cpu,
@@ -76,7 +76,7 @@ async fn items(peer: &Peer, bytes: usize, total: usize) {
 }
 
 /// Measures the latency of Raft calls while the bulk link is saturated.
-async fn raft_beside_bulk(peer: &Peer) {
+async fn raft_during_bulk(peer: &Peer) {
     let large = Bytes::from(vec![5; 4 * 1024 * 1024]);
     let bulk = peer.clone();
     let bulk = tokio::spawn(async move {
@@ -117,9 +117,9 @@ async fn measure_throughput_and_latency() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     calls(&peer, ECHO, 100, 1, 5_000).await;
-    for (at_once, total) in [(1, 10_000), (16, 50_000), (64, 100_000), (512, 200_000)] {
-        calls(&peer, ECHO, 100, at_once, total).await;
-        calls(&peer, LATER, 100, at_once, total).await;
+    for (concurrency, total) in [(1, 10_000), (16, 50_000), (64, 100_000), (512, 200_000)] {
+        calls(&peer, ECHO, 100, concurrency, total).await;
+        calls(&peer, LATER, 100, concurrency, total).await;
     }
     calls(&peer, ECHO, 16 * 1024, 16, 20_000).await;
     calls(&peer, ECHO, 256 * 1024, 8, 2_000).await;
@@ -127,7 +127,7 @@ async fn measure_throughput_and_latency() {
     items(&peer, 16 * 1024, 20_000).await;
     items(&peer, 1024 * 1024, 500).await;
     idle(&peer).await;
-    raft_beside_bulk(&peer).await;
+    raft_during_bulk(&peer).await;
     // By now the connection has been up for long enough to count as stable.
     let (killed, watch) = (Instant::now(), peer.state());
     node.kill();

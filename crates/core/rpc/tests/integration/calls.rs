@@ -19,7 +19,7 @@ async fn calls_succeed_in_every_class() {
             let response = peer.call(class, method, 3, body.clone(), TIMEOUT).await;
             assert_eq!(response, Ok(body));
         }
-        let who = peer.call(class, WHO, 0, Bytes::new(), TIMEOUT).await;
+        let who = peer.call(class, CALLER, 0, Bytes::new(), TIMEOUT).await;
         let expected = format!("Caller {{ node: NodeId(41), cluster: 9, class: {class:?} }}");
         assert_eq!(who, Ok(Bytes::from(expected)));
     }
@@ -60,13 +60,14 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
         .await
         .expect_err("too large");
     assert_eq!(error, CallError::TooLarge { bytes });
-    let words = "the RPC request body (16777217 bytes) exceeds the limit of 16777216 bytes";
-    assert_eq!(error.to_string(), words);
+    let expected_message =
+        "the RPC request body (16777217 bytes) exceeds the limit of 16777216 bytes";
+    assert_eq!(error.to_string(), expected_message);
 
     let size = u32::try_from(bytes).expect("fits");
     let response = peer.call(Class::Bulk, GROW, size, Bytes::new(), TIMEOUT);
-    let words = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
-    let expected = RemoteError::new(code::TOO_LARGE, words);
+    let expected_message = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
+    let expected = RemoteError::new(code::TOO_LARGE, expected_message);
     assert_eq!(response.await, Err(CallError::Remote(expected)));
 
     let (sender, mut receiver) = peer
@@ -114,12 +115,12 @@ async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
                 Err(error) => panic!("{error}"),
             }
         }
-        let least = if class == Class::Request {
+        let min = if class == Class::Request {
             8_000
         } else {
             10_000
         };
-        assert!(completed >= least, "{completed} of {class:?}");
+        assert!(completed >= min, "{completed} of {class:?}");
     }
 }
 

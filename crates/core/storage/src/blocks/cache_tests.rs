@@ -21,7 +21,7 @@ struct Watch {
     uncached: AtomicU64,
     is_slow: AtomicBool,
     /// Called before each write.
-    meanwhile: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    before_write: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 struct Watched<T>(T, Arc<Watch>);
@@ -70,8 +70,8 @@ impl DiskFile for Watched<Arc<dyn DiskFile>> {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        if let Some(meanwhile) = self.1.meanwhile.get() {
-            meanwhile();
+        if let Some(before_write) = self.1.before_write.get() {
+            before_write();
         }
         self.0.write_at(bytes, offset)
     }
@@ -174,7 +174,7 @@ fn concurrent_readers_of_a_block_share_one_disk_read() {
 
 /// Syncs the blocks at 0 and 100, and puts the block at `first(n)` during the `n`th write. Returns the blocks found
 /// after a restart.
-fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
+fn synced_during_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
     // More than half a segment, so that each is written alone.
     const RECORD_BYTES: usize = 4_000;
     let dir = tempfile::tempdir().unwrap();
@@ -182,7 +182,7 @@ fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
     let watched = BlockOptions {
         disk: Arc::new(Watched(RealDisk, watch.clone())),
         unwritten_bytes: 64 << 20,
-        work: Work::OnCall,
+        work: WorkMode::Manual,
         ..options()
     };
     let store = Arc::new(BlockStore::open(dir.path(), watched).unwrap());
@@ -191,7 +191,7 @@ fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
     put(&store, 0);
     put(&store, 100);
     let (beside, writes) = (Arc::downgrade(&store), AtomicU64::new(0));
-    watch.meanwhile.get_or_init(|| {
+    watch.before_write.get_or_init(|| {
         Box::new(move || {
             if let Some(first) = first(writes.fetch_add(1, SeqCst)) {
                 put(&beside.upgrade().unwrap(), first);
@@ -207,13 +207,13 @@ fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
 
 #[test]
 fn sync_completes_despite_continuous_puts() {
-    let found = synced_beside_puts(|write| (write < 50).then_some(200 + 100 * write));
+    let found = synced_during_puts(|write| (write < 50).then_some(200 + 100 * write));
     assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
 }
 
 #[test]
 fn sync_includes_a_block_replaced_during_the_sync() {
-    let found = synced_beside_puts(|write| (write == 0).then_some(100));
+    let found = synced_during_puts(|write| (write == 0).then_some(100));
     assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
 }
 
@@ -226,7 +226,7 @@ fn syncs_are_small_unless_the_writer_is_behind() {
         let dir = tempfile::tempdir().unwrap();
         let options = BlockOptions {
             unwritten_bytes: budget,
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..BlockOptions::default()
         };
         let store = BlockStore::open(dir.path(), options).unwrap();
@@ -243,7 +243,7 @@ fn with_backlogs(dir: &Path) -> BlockStore {
     let options = BlockOptions {
         backlog_blocks: 2,
         unwritten_bytes: 64 << 20,
-        work: Work::OnCall,
+        work: WorkMode::Manual,
         ..options()
     };
     BlockStore::open(dir, options).unwrap()
@@ -308,7 +308,7 @@ fn backlog_blocks_are_cached_for_eight_segments_after_a_read() {
 }
 
 /// Opens a directory with three single-block segments per scanner thread.
-fn open_backlog(watch: &Arc<Watch>, work: Work) -> io::Result<()> {
+fn open_backlog(watch: &Arc<Watch>, work: WorkMode) -> io::Result<()> {
     let dir = tempfile::tempdir().unwrap();
     let firsts = || (0..3 * scan::SCANNERS_MAX as u64).map(|n| 100 * n);
     let store = BlockStore::open(dir.path(), options()).unwrap();
@@ -329,7 +329,10 @@ fn open_backlog(watch: &Arc<Watch>, work: Work) -> io::Result<()> {
 
 #[test]
 fn startup_scan_is_parallel_except_in_manual_mode() {
-    for (work, threads) in [(Work::OnThreads, scan::SCANNERS_MAX), (Work::OnCall, 1)] {
+    for (work, threads) in [
+        (WorkMode::OnThreads, scan::SCANNERS_MAX),
+        (WorkMode::Manual, 1),
+    ] {
         let watch = Arc::default();
         open_backlog(&watch, work).unwrap();
         assert_eq!(watch.readers.lock().unwrap().len(), threads);
@@ -342,6 +345,6 @@ fn open_fails_if_a_scanner_gets_a_read_error() {
         failing_read: Some(20),
         ..Watch::default()
     };
-    let error = open_backlog(&watch.into(), Work::OnThreads).unwrap_err();
+    let error = open_backlog(&watch.into(), WorkMode::OnThreads).unwrap_err();
     assert_eq!(error.to_string(), "a bad sector");
 }

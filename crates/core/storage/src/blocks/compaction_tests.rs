@@ -20,7 +20,7 @@ fn open(dir: &Path, disk: Arc<dyn Disk>) -> BlockStore {
         cache_bytes: 0,
         open_files_max: 2,
         compaction_delay: Duration::MAX,
-        work: Work::OnCall,
+        work: WorkMode::Manual,
         fatal: Arc::new(|_| {}),
         disk,
         ..options()
@@ -90,7 +90,7 @@ fn corrupt_block_delays_compaction_until_it_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
     let live = fill(&store, 2);
-    let Found::OnDisk { location, .. } = store.shared.index().find(id(P1, 21)) else {
+    let Lookup::OnDisk { location, .. } = store.shared.index().find(id(P1, 21)) else {
         panic!("the block is not on disk");
     };
     flip_bit(&location.file.path, 8 * (location.offset + 500)).unwrap();

@@ -77,7 +77,7 @@ fn power_cuts(seed: u64) {
                     );
                 }
                 Err(BlockError::Missing(_) | BlockError::Corrupt { .. }) => {
-                    let may_be_gone = expected.dropped_since || expected.synced.is_none();
+                    let may_be_missing = expected.dropped_since || expected.synced.is_none();
                     // A partially written new version hides the older one. That is allowed: the block was replaced, and
                     // no sync has confirmed the new version.
                     let replaced = !expected.since.is_empty();
@@ -90,7 +90,7 @@ fn power_cuts(seed: u64) {
                         },
                     );
                     assert!(
-                        may_be_gone || replaced,
+                        may_be_missing || replaced,
                         "seed {seed}: {first} was synced but is missing"
                     );
                 }

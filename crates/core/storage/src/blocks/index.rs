@@ -48,7 +48,7 @@ struct Block {
 }
 
 /// The result of looking up a block.
-pub(super) enum Found {
+pub(super) enum Lookup {
     Missing,
     Resident(BlockRecords),
     OnDisk {
@@ -60,7 +60,7 @@ pub(super) enum Found {
 }
 
 /// A block that is waiting to be written.
-pub(super) struct ToWrite {
+pub(super) struct PendingWrite {
     pub(super) id: BlockId,
     pub(super) put: u64,
     pub(super) records: BlockRecords,
@@ -125,7 +125,7 @@ impl Index {
         origins: Arc<[Origin]>,
         backlog_blocks: usize,
     ) {
-        self.uncount(id);
+        self.subtract_log_bytes(id);
         let (mut older, mut pins) = (Vec::new(), 0);
         if let Some(mut old) = self.blocks.remove(&id) {
             self.release_memory(&old);
@@ -154,8 +154,8 @@ impl Index {
         );
         self.unwritten.insert(put, id);
         self.unwritten_bytes += memory_bytes;
-        let mut of_its_log = self.blocks.range(BlockId { first: 0, ..id }..=id);
-        if of_its_log.nth(backlog_blocks).is_some() {
+        let mut same_log = self.blocks.range(BlockId { first: 0, ..id }..=id);
+        if same_log.nth(backlog_blocks).is_some() {
             self.backlog.insert(put);
         }
     }
@@ -181,7 +181,7 @@ impl Index {
     }
 
     /// Subtracts a block from the size of its log.
-    fn uncount(&mut self, id: BlockId) {
+    fn subtract_log_bytes(&mut self, id: BlockId) {
         let log = (id.partition, id.log);
         if let Some((block, bytes)) = self.blocks.get_mut(&id).zip(self.log_bytes.get_mut(&log)) {
             *bytes -= std::mem::take(&mut block.payload_bytes);
@@ -198,7 +198,7 @@ impl Index {
 
     /// Drops a block. Returns true if it was never written.
     pub(super) fn drop_block(&mut self, id: BlockId) -> bool {
-        self.uncount(id);
+        self.subtract_log_bytes(id);
         let Some(block) = self.blocks.get_mut(&id) else {
             return false;
         };
@@ -338,9 +338,9 @@ impl Index {
         }
     }
 
-    pub(super) fn find(&mut self, id: BlockId) -> Found {
+    pub(super) fn find(&mut self, id: BlockId) -> Lookup {
         if let Some(records) = self.resident(id) {
-            return Found::Resident(records);
+            return Lookup::Resident(records);
         }
         let Some(Block {
             put,
@@ -349,11 +349,11 @@ impl Index {
             ..
         }) = self.blocks.get_mut(&id)
         else {
-            return Found::Missing;
+            return Lookup::Missing;
         };
         let read_lock = shared.upgrade().unwrap_or_default();
         *shared = Arc::downgrade(&read_lock);
-        Found::OnDisk {
+        Lookup::OnDisk {
             put: *put,
             location: location.clone(),
             read_lock,
@@ -445,7 +445,7 @@ impl Index {
 
     /// The first put number that a sync request does not wait for. Waiting for all puts would never finish under
     /// continuous load. The limit does cover later puts that may have replaced a block that the request waits for.
-    pub(super) fn owed_before(&self, request: &SyncRequest) -> u64 {
+    pub(super) fn sync_put_limit(&self, request: &SyncRequest) -> u64 {
         request.requested_at.max(self.replaced_before)
     }
 
@@ -456,7 +456,7 @@ impl Index {
         puts: impl RangeBounds<u64>,
         partition: Option<PartitionId>,
         max_bytes: usize,
-    ) -> Vec<ToWrite> {
+    ) -> Vec<PendingWrite> {
         let mut bytes = 0;
         self.unwritten
             .range(puts)
@@ -466,7 +466,7 @@ impl Index {
                 let fits = bytes == 0 || bytes + block.memory_bytes <= max_bytes;
                 bytes += block.memory_bytes.max(1);
                 let records = block.records.clone()?;
-                fits.then_some(ToWrite {
+                fits.then_some(PendingWrite {
                     id: *id,
                     put: *put,
                     records,
@@ -477,7 +477,7 @@ impl Index {
     }
 
     /// The oldest unwritten block whose log has a backlog.
-    pub(super) fn next_of_backlog(&self) -> Option<ToWrite> {
+    pub(super) fn next_of_backlog(&self) -> Option<PendingWrite> {
         let put = *self.backlog.first()?;
         self.take_unwritten(put..=put, None, 0).pop()
     }
@@ -486,12 +486,12 @@ impl Index {
     /// block is cached only if `is_read`, that is, if the store has had recent reads.
     pub(super) fn written(
         &mut self,
-        written: &ToWrite,
+        written: &PendingWrite,
         location: BlockLocation,
         cache_bytes: usize,
         is_read: bool,
     ) {
-        let ToWrite { id, put, .. } = *written;
+        let PendingWrite { id, put, .. } = *written;
         let Some(block) = self.blocks.get_mut(&id).filter(|block| block.put == put) else {
             return;
         };

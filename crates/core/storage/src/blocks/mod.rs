@@ -44,14 +44,14 @@ pub use scrub::ScrubReader;
 pub use stats::BlockStats;
 pub use verify::{VerifiedBlocks, verify};
 
-use crate::Work;
+use crate::WorkMode;
 use crate::cipher::Cipher;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
 use crate::log::Origin;
 use crate::log::location::is_linked;
 use crate::space::Headroom;
-use index::{Found, Index};
+use index::{Index, Lookup};
 use linked::EntryCache;
 use open_files::OpenFiles;
 use writer::Writer;
@@ -128,7 +128,7 @@ pub struct BlockOptions {
     /// The disk that holds the files.
     pub disk: Arc<dyn Disk>,
     /// Which thread writes. With [`WorkMode::Manual`], a call that waits for a sync does the work itself.
-    pub work: Work,
+    pub work: WorkMode,
     /// The cipher for payloads, if encryption is enabled.
     pub cipher: Option<Arc<Cipher>>,
 }
@@ -155,7 +155,7 @@ impl Default for BlockOptions {
             open_files_max: Budget::current().cached_files,
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
-            work: Work::OnThreads,
+            work: WorkMode::OnThreads,
             cipher: None,
         }
     }
@@ -166,7 +166,7 @@ pub struct BlockStore {
     shared: Arc<Shared>,
     writer: Option<JoinHandle<()>>,
     /// The writer, in manual mode.
-    on_call: Option<Mutex<Writer>>,
+    manual_writer: Option<Mutex<Writer>>,
 }
 
 struct Shared {
@@ -218,27 +218,27 @@ impl BlockStore {
         shared.release(shared.index());
         let writer = Writer::new(shared.clone());
         match shared.options.work {
-            Work::OnThreads => {
+            WorkMode::OnThreads => {
                 let thread = std::thread::Builder::new()
                     .name("block-write".to_owned())
                     .spawn(move || writer.run())?;
                 Ok(Self {
                     shared,
                     writer: Some(thread),
-                    on_call: None,
+                    manual_writer: None,
                 })
             }
-            Work::OnCall => Ok(Self {
+            WorkMode::Manual => Ok(Self {
                 shared,
                 writer: None,
-                on_call: Some(Mutex::new(writer)),
+                manual_writer: Some(Mutex::new(writer)),
             }),
         }
     }
 
     /// With [`WorkMode::Manual`]: runs one job of the writer. Returns false if there is none.
     pub fn work(&self) -> bool {
-        let Some(writer) = &self.on_call else {
+        let Some(writer) = &self.manual_writer else {
             return false;
         };
         let mut writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
@@ -377,12 +377,12 @@ impl BlockStore {
     fn try_read_block(&self, id: BlockId) -> Result<Option<BlockRecords>, BlockError> {
         let found = self.shared.index().find(id);
         let (put, location, read_lock) = match found {
-            Found::Missing => return Err(BlockError::Missing(id)),
-            Found::Resident(records) => {
+            Lookup::Missing => return Err(BlockError::Missing(id)),
+            Lookup::Resident(records) => {
                 self.shared.stats.count_hit();
                 return Ok(Some(records));
             }
-            Found::OnDisk {
+            Lookup::OnDisk {
                 put,
                 location,
                 read_lock,

@@ -8,7 +8,7 @@
 const SEGMENTS_CACHED: u64 = 8;
 
 /// Tracks whether there were reads recently, measured in bytes written since.
-pub(super) struct Readers {
+pub(super) struct ReadActivity {
     cached_bytes_max: u64,
     /// The read count at the last call.
     reads: u64,
@@ -16,7 +16,7 @@ pub(super) struct Readers {
     bytes_left: u64,
 }
 
-impl Readers {
+impl ReadActivity {
     pub(super) fn new(segment_bytes: u64) -> Self {
         Self {
             cached_bytes_max: segment_bytes.saturating_mul(SEGMENTS_CACHED),
@@ -26,12 +26,12 @@ impl Readers {
     }
 
     /// Whether the `bytes` written since the last call are likely to be read. `reads` is the total since startup.
-    pub(super) fn are_behind(&mut self, bytes: u64, reads: u64) -> bool {
+    pub(super) fn expects_reads(&mut self, bytes: u64, reads: u64) -> bool {
         if std::mem::replace(&mut self.reads, reads) != reads {
             self.bytes_left = self.cached_bytes_max;
         }
-        let are_behind = self.bytes_left > 0;
+        let expects_reads = self.bytes_left > 0;
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
-        are_behind
+        expects_reads
     }
 }

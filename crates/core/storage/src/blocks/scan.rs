@@ -15,7 +15,7 @@ use super::linked::{self, EntryCache};
 use super::open_files::OpenFiles;
 use super::segment::{BlockLocation, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
-use crate::Work;
+use crate::WorkMode;
 use crate::cipher::Cipher;
 
 /// Bytes per read while searching for the next block after a corrupt header.
@@ -60,12 +60,12 @@ pub(super) fn scan(
     dir: &Path,
     open_files: &Arc<OpenFiles>,
     cipher: Option<&Cipher>,
-    work: Work,
+    work: WorkMode,
 ) -> io::Result<(Index, u64)> {
     let mut segments = open_segments(dir, open_files)?;
     match work {
-        Work::OnThreads => scan_side_by_side(&mut segments)?,
-        Work::OnCall => segments.iter_mut().try_for_each(scan_segment)?,
+        WorkMode::OnThreads => scan_in_parallel(&mut segments)?,
+        WorkMode::Manual => segments.iter_mut().try_for_each(scan_segment)?,
     }
     let mut index = Index::default();
     let mut locations: BTreeMap<BlockId, Vec<BlockLocation>> = BTreeMap::new();
@@ -152,7 +152,7 @@ fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scan
     Ok(segments)
 }
 
-fn scan_side_by_side(segments: &mut [Scanned]) -> io::Result<()> {
+fn scan_in_parallel(segments: &mut [Scanned]) -> io::Result<()> {
     let share = segments.len().div_ceil(SCANNERS_MAX).max(1);
     std::thread::scope(|scope| {
         let mut scanners = Vec::new();

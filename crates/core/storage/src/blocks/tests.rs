@@ -150,7 +150,7 @@ fn empty_segments_are_deleted_and_sparse_ones_compacted() {
 }
 
 /// Two hundred blocks in more than a dozen segments.
-fn backlog(dir: &Path, compaction_delay: Duration, work: Work) -> BlockStore {
+fn backlog(dir: &Path, compaction_delay: Duration, work: WorkMode) -> BlockStore {
     let options = BlockOptions {
         compaction_delay,
         work,
@@ -168,7 +168,7 @@ fn backlog(dir: &Path, compaction_delay: Duration, work: Work) -> BlockStore {
 fn backlog_consumed_within_the_delay_is_not_compacted() {
     let copied = |compaction_delay| {
         let dir = tempfile::tempdir().unwrap();
-        let store = backlog(dir.path(), compaction_delay, Work::OnCall);
+        let store = backlog(dir.path(), compaction_delay, WorkMode::Manual);
         for first in 0..200 {
             store.drop_block(id(P1, first));
             while store.work() {}
@@ -183,7 +183,7 @@ fn backlog_consumed_within_the_delay_is_not_compacted() {
 #[test]
 fn idle_store_compacts_after_the_delay() {
     let dir = tempfile::tempdir().unwrap();
-    let store = backlog(dir.path(), Duration::from_millis(200), Work::OnThreads);
+    let store = backlog(dir.path(), Duration::from_millis(200), WorkMode::OnThreads);
     for first in (0..200).filter(|first| first % 10 != 0) {
         store.drop_block(id(P1, first));
     }

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use levada_descriptors::Budget;
 
-use super::index::Found;
+use super::index::Lookup;
 use super::linked::EntryCache;
 use super::open_files::OpenFiles;
 use super::{BlockId, scan};
-use crate::Work;
+use crate::WorkMode;
 use crate::cipher::Cipher;
 use crate::disk::RealDisk;
 
@@ -20,7 +20,7 @@ use crate::disk::RealDisk;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VerifiedBlocks {
     /// Blocks that passed verification.
-    pub whole: BTreeSet<BlockId>,
+    pub intact: BTreeSet<BlockId>,
     /// Blocks that failed verification, each with the reason.
     pub damaged: Vec<(BlockId, String)>,
 }
@@ -28,7 +28,7 @@ pub struct VerifiedBlocks {
 /// Reads and verifies all blocks of a directory. Blocks the thread until every file has been read.
 pub fn verify(dir: &Path, cipher: Option<&Cipher>) -> io::Result<VerifiedBlocks> {
     let open_files = OpenFiles::new(Arc::new(RealDisk), Budget::current().cached_files);
-    let (mut index, _) = scan::scan(dir, &open_files, cipher, Work::OnThreads)?;
+    let (mut index, _) = scan::scan(dir, &open_files, cipher, WorkMode::OnThreads)?;
     let mut verified = VerifiedBlocks::default();
     let ids: Vec<BlockId> = index
         .partitions()
@@ -37,12 +37,12 @@ pub fn verify(dir: &Path, cipher: Option<&Cipher>) -> io::Result<VerifiedBlocks>
         .collect();
     let cache = EntryCache::default();
     for id in ids {
-        let Found::OnDisk { location, .. } = index.find(id) else {
+        let Lookup::OnDisk { location, .. } = index.find(id) else {
             continue;
         };
         match scan::read_block(id, &location, cipher, &cache) {
             Ok(_) => {
-                verified.whole.insert(id);
+                verified.intact.insert(id);
             }
             Err(error) if error.is_out_of_descriptors() => return Err(io::Error::other(error)),
             Err(error) => verified.damaged.push((id, error.to_string())),
@@ -73,7 +73,7 @@ mod tests {
         }
         store.sync_all().unwrap();
         drop(store);
-        assert_eq!(verify(dir.path(), None).unwrap().whole.len(), 2);
+        assert_eq!(verify(dir.path(), None).unwrap().intact.len(), 2);
         let file = std::fs::read_dir(dir.path())
             .unwrap()
             .next()
@@ -84,6 +84,6 @@ mod tests {
         bytes[at] ^= 1;
         std::fs::write(file.path(), bytes).unwrap();
         let verified = verify(dir.path(), None).unwrap();
-        assert_eq!((verified.whole.len(), verified.damaged.len()), (1, 1));
+        assert_eq!((verified.intact.len(), verified.damaged.len()), (1, 1));
     }
 }

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use self::links::StoredForm;
 use super::format::encode;
-use super::index::{SyncRequest, ToWrite};
-use super::readers::Readers;
+use super::index::{PendingWrite, SyncRequest};
+use super::readers::ReadActivity;
 use super::segment::{BlockLocation, Segment, SegmentFile};
 use super::{Index, Shared, scan};
 use crate::disk::{DiskFile, sync_dir};
@@ -45,9 +45,9 @@ pub(super) struct Writer {
     dirty: BTreeMap<u64, Arc<dyn DiskFile>>,
     unsynced_bytes: u64,
     /// Tracks all reads of blocks.
-    readers: Readers,
+    readers: ReadActivity,
     /// Tracks the reads that missed the cache.
-    file_readers: Readers,
+    file_readers: ReadActivity,
     next_segment: u64,
     /// False if the file system has rejected a hard link.
     can_link: bool,
@@ -68,7 +68,7 @@ enum Job {
     Sync(Vec<SyncRequest>),
     Delete(Vec<Segment>),
     WriteBehind,
-    Write(ToWrite),
+    Write(PendingWrite),
     Compact(u64),
     End,
 }
@@ -124,7 +124,7 @@ fn fail(shared: &Shared, e: &io::Error, waiting: Vec<SyncRequest>) {
 fn reply(requests: Vec<SyncRequest>, result: impl Fn() -> io::Result<()>) {
     for request in requests {
         // The caller waits without a timeout, so this fails only if its thread has died.
-        let _gone = request.done.send(result());
+        let _ignored = request.done.send(result());
     }
 }
 
@@ -138,8 +138,8 @@ impl Writer {
             .map_or(1, |last| last + 1);
         let segment_bytes = usize::try_from(shared.options.segment_bytes).unwrap_or(WRITE_BYTES);
         Self {
-            readers: Readers::new(shared.options.segment_bytes),
-            file_readers: Readers::new(shared.options.segment_bytes),
+            readers: ReadActivity::new(shared.options.segment_bytes),
+            file_readers: ReadActivity::new(shared.options.segment_bytes),
             shared,
             write_bytes: WRITE_BYTES.min(segment_bytes),
             waiting: Vec::new(),
@@ -206,7 +206,7 @@ impl Writer {
         loop {
             let chunk = {
                 let index = self.shared.index();
-                let puts = from..index.owed_before(request);
+                let puts = from..index.sync_put_limit(request);
                 index.take_unwritten(puts, request.partition, self.write_bytes)
             };
             let Some(last) = chunk.last() else {
@@ -233,7 +233,7 @@ impl Writer {
     }
 
     /// Writes blocks to the end of the current segment.
-    fn write(&mut self, blocks: &[ToWrite]) -> io::Result<()> {
+    fn write(&mut self, blocks: &[PendingWrite]) -> io::Result<()> {
         let forms = blocks
             .iter()
             .map(|block| self.stored_form(block))
@@ -241,7 +241,7 @@ impl Writer {
         self.write_forms(blocks, forms)
     }
 
-    fn write_forms(&mut self, blocks: &[ToWrite], forms: Vec<StoredForm>) -> io::Result<()> {
+    fn write_forms(&mut self, blocks: &[PendingWrite], forms: Vec<StoredForm>) -> io::Result<()> {
         if blocks.is_empty() {
             return Ok(());
         }
@@ -311,7 +311,7 @@ impl Writer {
 
     fn record_written(
         &mut self,
-        blocks: &[ToWrite],
+        blocks: &[PendingWrite],
         locations: Vec<BlockLocation>,
         number: u64,
         end: u64,
@@ -326,7 +326,7 @@ impl Writer {
             .iter()
             .filter_map(|location| Some(u64::from(location.header.link?.bytes)))
             .sum();
-        let is_read = self.readers.are_behind(bytes + linked, reads);
+        let is_read = self.readers.expects_reads(bytes + linked, reads);
         let mut index = self.shared.index();
         index.extend_segment(number, end, full);
         for (block, location) in blocks.iter().zip(locations) {
@@ -368,7 +368,7 @@ impl Writer {
 
     fn sync_dirty(&mut self) -> io::Result<()> {
         let reads = self.shared.stats.misses.load(Relaxed);
-        let is_read = self.file_readers.are_behind(self.unsynced_bytes, reads);
+        let is_read = self.file_readers.expects_reads(self.unsynced_bytes, reads);
         for (_, file) in std::mem::take(&mut self.dirty) {
             file.sync()?;
             if !is_read {

@@ -23,7 +23,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 pub(super) type Row = (Bytes, Bytes);
 
 /// Sorts the rows by key. Of several rows with the same key, only the last is retained.
-pub(super) fn in_order(rows: &[Row]) -> Cow<'_, [Row]> {
+pub(super) fn sort_rows(rows: &[Row]) -> Cow<'_, [Row]> {
     if rows.is_sorted_by(|a, b| a.0 < b.0) {
         return Cow::Borrowed(rows);
     }
@@ -145,10 +145,10 @@ mod tests {
     #[test]
     fn later_row_wins_for_duplicate_key() {
         let ordered = rows(&[("a", "1"), ("b", "2")]);
-        assert!(matches!(in_order(&ordered), Cow::Borrowed(_)));
+        assert!(matches!(sort_rows(&ordered), Cow::Borrowed(_)));
         let mixed = rows(&[("b", "0"), ("c", "1"), ("a", "1"), ("b", "2"), ("b", "3")]);
         assert_eq!(
-            *in_order(&mixed),
+            *sort_rows(&mixed),
             *rows(&[("a", "1"), ("b", "3"), ("c", "1")])
         );
     }

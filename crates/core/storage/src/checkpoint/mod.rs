@@ -34,7 +34,7 @@ use sled::{Db, IVec, Tree};
 pub(crate) use rewrite::scratch_dir;
 pub use scrub::{Capture, Throttle};
 
-use difference::{Difference, Row, in_order};
+use difference::{Difference, Row, sort_rows};
 use row::{MANIFEST_KEY, Manifest, ROW_PREFIX, RowsCrc};
 use sync::DirectorySync;
 
@@ -47,9 +47,9 @@ const TREE_PREFIX: u8 = b'p';
 
 /// How long to wait for sled's threads to release a store that this process has closed. They finish their writes after
 /// the close returns. No other process can have the store open; see `identity`.
-const STILL_CLOSING_MAX: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between checks whether sled has released the store.
-const STILL_CLOSING_PAUSE: Duration = Duration::from_millis(2);
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Waits up to [`CLOSE_TIMEOUT`] until the store in `dir` is closed. After the timeout, opening it fails with sled's
 /// own error.
@@ -59,11 +59,11 @@ fn wait_until_closed(dir: &Path) -> io::Result<()> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(e) => return Err(e),
     };
-    let until = Instant::now() + STILL_CLOSING_MAX;
+    let until = Instant::now() + CLOSE_TIMEOUT;
     loop {
         match file.try_lock() {
             Err(TryLockError::WouldBlock) if Instant::now() < until => {
-                std::thread::sleep(STILL_CLOSING_PAUSE);
+                std::thread::sleep(CLOSE_POLL_INTERVAL);
             }
             Ok(()) | Err(TryLockError::WouldBlock) => return Ok(()),
             Err(TryLockError::Error(e)) => return Err(e),
@@ -160,7 +160,7 @@ pub enum CheckpointError {
 }
 
 impl CheckpointError {
-    fn of_sled(path: &Path, reason: String) -> Self {
+    fn from_sled(path: &Path, reason: String) -> Self {
         let path = path.to_owned();
         if crate::is_system_error(&reason) {
             return Self::System { path, reason };
@@ -191,18 +191,18 @@ pub struct CheckpointStore {
     /// Tree names of the generations found to be damaged. A save overwrites these before an intact one.
     damaged: Mutex<BTreeSet<IVec>>,
     /// The newest generation that was loaded or saved for each partition. A verification must find it on the disk.
-    newest: Mutex<BTreeMap<PartitionId, Age>>,
+    newest: Mutex<BTreeMap<PartitionId, Recency>>,
 }
 
 /// Orders generations. The newer one compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Age {
+struct Recency {
     applied_index: u64,
     save: u64,
 }
 
-impl Age {
-    fn of(manifest: &Manifest) -> Self {
+impl Recency {
+    fn from_manifest(manifest: &Manifest) -> Self {
         Self {
             applied_index: manifest.meta.applied_index,
             save: manifest.save,
@@ -218,7 +218,7 @@ impl CheckpointStore {
             .cache_capacity(SLED_CACHE_BYTES)
             // Each save flushes explicitly, so no periodic flush is needed.
             .flush_every_ms(None);
-        let unusable = |reason| CheckpointError::of_sled(dir, reason);
+        let unusable = |reason| CheckpointError::from_sled(dir, reason);
         // sled's recovery discards everything after a file that it fails to open.
         levada_descriptors::check_available().map_err(|e| unusable(e.to_string()))?;
         wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
@@ -252,17 +252,17 @@ impl CheckpointStore {
     }
 
     /// Encrypts the rows, if encryption is enabled, and sorts them by stored key.
-    fn stored<'a>(&self, partition: PartitionId, rows: &'a [Row]) -> Cow<'a, [Row]> {
+    fn encode_rows<'a>(&self, partition: PartitionId, rows: &'a [Row]) -> Cow<'a, [Row]> {
         let Some(cipher) = &self.cipher else {
-            return in_order(rows);
+            return sort_rows(rows);
         };
         let encrypt_row = |(key, value): &Row| cipher.encrypt_row(partition.0, (key, value));
         let encrypted: Vec<Row> = rows.iter().map(encrypt_row).collect();
-        Cow::Owned(in_order(&encrypted).into_owned())
+        Cow::Owned(sort_rows(&encrypted).into_owned())
     }
 
     /// Decrypts stored rows, if encryption is enabled. The result is sorted by key.
-    fn restored(&self, partition: PartitionId, rows: Vec<Row>) -> Result<Vec<Row>, CipherError> {
+    fn decode_rows(&self, partition: PartitionId, rows: Vec<Row>) -> Result<Vec<Row>, CipherError> {
         let Some(cipher) = &self.cipher else {
             return Ok(rows);
         };
@@ -282,21 +282,21 @@ impl CheckpointStore {
         rows: &[(Bytes, Bytes)],
     ) -> Result<SaveReport, CheckpointError> {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
-        let rows = self.stored(partition, rows);
+        let rows = self.encode_rows(partition, rows);
         levada_descriptors::wait_until_available();
-        self.guard(|db| {
+        self.with_db(|db| {
             let trees = open_trees(db, partition)?;
-            let ages = [self.age(&trees[0])?, self.age(&trees[1])?];
-            let saved = || ages.iter().flatten();
-            if saved().any(|age| age.applied_index > meta.applied_index) {
+            let recencies = [self.recency(&trees[0])?, self.recency(&trees[1])?];
+            let saved = || recencies.iter().flatten();
+            if saved().any(|recency| recency.applied_index > meta.applied_index) {
                 return Ok(SaveReport::default());
             }
-            let older = &trees[usize::from(ages[1] < ages[0])];
+            let older = &trees[usize::from(recencies[1] < recencies[0])];
             let difference = Difference::between(older, &rows)?;
             let mut crc = RowsCrc::default();
             rows.iter().for_each(|(key, value)| crc.add(key, value));
             let manifest = Manifest {
-                save: saved().map(|age| age.save).max().unwrap_or(0) + 1,
+                save: saved().map(|recency| recency.save).max().unwrap_or(0) + 1,
                 meta,
                 count: rows.len() as u64,
                 rows_crc: crc.value(),
@@ -306,7 +306,8 @@ impl CheckpointStore {
             older.apply_batch(last)?;
             self.flush(db)?;
             self.damaged().remove(&older.name());
-            self.newest().insert(partition, Age::of(&manifest));
+            self.newest()
+                .insert(partition, Recency::from_manifest(&manifest));
             Ok(difference.report())
         })
     }
@@ -315,7 +316,7 @@ impl CheckpointStore {
     pub fn load(&self, partition: PartitionId) -> Result<Option<Checkpoint>, CheckpointError> {
         // The database must not be replaced while its trees are in use.
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
-        let generations = self.guard(|db| {
+        let generations = self.with_db(|db| {
             let known: BTreeSet<_> = db.tree_names().into_iter().collect();
             let mut generations = Vec::new();
             for name in GENERATIONS.map(|g| tree_name(partition, g)) {
@@ -328,23 +329,24 @@ impl CheckpointStore {
             }
             Ok(generations)
         })?;
-        let (mut whole, mut reasons) = (Vec::new(), Vec::new());
+        let (mut intact, mut reasons) = (Vec::new(), Vec::new());
         for (manifest, tree) in generations {
             match manifest {
-                Ok(manifest) => whole.push((manifest, tree)),
+                Ok(manifest) => intact.push((manifest, tree)),
                 Err(reason) => reasons.push(reason),
             }
         }
-        whole.sort_by_key(|(manifest, _)| std::cmp::Reverse(Age::of(manifest)));
-        for (manifest, tree) in whole {
-            let read = self.guard(|_| read_rows(&tree, &manifest))?;
+        intact.sort_by_key(|(manifest, _)| std::cmp::Reverse(Recency::from_manifest(manifest)));
+        for (manifest, tree) in intact {
+            let read = self.with_db(|_| read_rows(&tree, &manifest))?;
             let restored = |rows| {
-                let rows = self.restored(partition, rows);
+                let rows = self.decode_rows(partition, rows);
                 rows.map_err(|e| e.to_string())
             };
             match read.and_then(restored) {
                 Ok(rows) => {
-                    self.newest().insert(partition, Age::of(&manifest));
+                    self.newest()
+                        .insert(partition, Recency::from_manifest(&manifest));
                     let generation = match reasons.is_empty() {
                         true => Generation::Newest,
                         false => Generation::Previous {
@@ -374,7 +376,7 @@ impl CheckpointStore {
 
     /// Like [`Self::load`], but fails if entries are missing between the checkpoint and `floor`, the start of the log.
     /// sled can silently open with an older state (ADR 3).
-    pub fn load_reaching(
+    pub fn load_for_log(
         &self,
         partition: PartitionId,
         floor: u64,
@@ -395,7 +397,7 @@ impl CheckpointStore {
     pub fn remove(&self, partition: PartitionId) -> Result<(), CheckpointError> {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         levada_descriptors::wait_until_available();
-        self.guard(|db| {
+        self.with_db(|db| {
             for generation in GENERATIONS {
                 db.drop_tree(tree_name(partition, generation))?;
             }
@@ -407,7 +409,7 @@ impl CheckpointStore {
 
     /// The partitions that have a checkpoint, intact or not.
     pub fn partitions(&self) -> Result<Vec<PartitionId>, CheckpointError> {
-        self.guard(|db| {
+        self.with_db(|db| {
             let mut partitions = BTreeSet::new();
             for name in db.tree_names() {
                 if let [TREE_PREFIX, number @ .., _] = &*name
@@ -423,25 +425,25 @@ impl CheckpointStore {
 
     /// The size of the directory in bytes.
     pub fn disk_bytes(&self) -> Result<u64, CheckpointError> {
-        self.guard(Db::size_on_disk)
+        self.with_db(Db::size_on_disk)
     }
 
     fn damaged(&self) -> MutexGuard<'_, BTreeSet<IVec>> {
         self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn newest(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Age>> {
+    fn newest(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Recency>> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How recent a generation is. A damaged one counts as empty, so it is overwritten first.
-    fn age(&self, tree: &Tree) -> sled::Result<Option<Age>> {
+    fn recency(&self, tree: &Tree) -> sled::Result<Option<Recency>> {
         if self.damaged().contains(&tree.name()) {
             return Ok(None);
         }
         let manifest = tree.get(MANIFEST_KEY)?;
         let manifest = manifest.and_then(|bytes| Manifest::decode(&bytes).ok());
-        Ok(manifest.as_ref().map(Age::of))
+        Ok(manifest.as_ref().map(Recency::from_manifest))
     }
 
     /// Makes everything durable, which sled's own flush does not.
@@ -453,8 +455,8 @@ impl CheckpointStore {
     }
 
     /// Calls sled. An error or a panic closes the store permanently.
-    fn guard<T>(&self, call: impl FnOnce(&Db) -> sled::Result<T>) -> Result<T, CheckpointError> {
-        let unusable = |reason| CheckpointError::of_sled(&self.path, reason);
+    fn with_db<T>(&self, call: impl FnOnce(&Db) -> sled::Result<T>) -> Result<T, CheckpointError> {
+        let unusable = |reason| CheckpointError::from_sled(&self.path, reason);
         let reason = {
             let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
             let Some(db) = &*db else {

@@ -65,7 +65,7 @@ impl CheckpointStore {
 
     fn copy_if_needed(&self, to: &Path) -> io::Result<bool> {
         let corrupt = self
-            .guard(discardable_corrupt_trees)
+            .with_db(discardable_corrupt_trees)
             .map_err(io::Error::other)?;
         if !corrupt.is_empty() {
             tracing::warn!(
@@ -91,7 +91,7 @@ impl CheckpointStore {
         let file_bytes = fs::metadata(self.path.join("db"))?
             .len()
             .saturating_sub(FILE_BYTES_MIN);
-        let free_bytes = Space::of(&self.path)?
+        let free_bytes = Space::for_path(&self.path)?
             .free_bytes
             .saturating_sub(FILE_BYTES_MIN);
         let limit = (blob_bytes * 2 / 3)
@@ -101,7 +101,7 @@ impl CheckpointStore {
         if limit == 0 || blob_bytes + file_bytes < bytes_min {
             return Ok(false);
         }
-        self.guard(|db| has_fewer_bytes(db, limit))
+        self.with_db(|db| has_fewer_bytes(db, limit))
             .map_err(io::Error::other)
     }
 
@@ -109,8 +109,8 @@ impl CheckpointStore {
         fs::create_dir(to)?;
         fs::set_permissions(to, fs::metadata(&self.path)?.permissions())?;
         let copy = Self::open(to).map_err(io::Error::other)?;
-        let copied = self.guard(|old| {
-            Ok(copy.guard(|new| {
+        let copied = self.with_db(|old| {
+            Ok(copy.with_db(|new| {
                 let mut export = old.export();
                 export.retain(|(_, name, _)| !trees.contains(name.as_slice()));
                 new.import(export);

@@ -18,7 +18,7 @@ use super::difference::Row;
 use super::rewrite::{exchange, scratch_dir};
 use super::row::{MANIFEST_KEY, Manifest};
 use super::sync::if_exists;
-use super::{Age, CheckpointMeta, CheckpointStore, GENERATIONS, tree_name, visit_rows};
+use super::{CheckpointMeta, CheckpointStore, GENERATIONS, Recency, tree_name, visit_rows};
 use crate::Space;
 use crate::disk::{Disk as _, RealDisk, remove_dir};
 use crate::fatal::panic_text;
@@ -78,10 +78,10 @@ impl CheckpointStore {
             let new = Self::open(scratch).map_err(io::Error::other)?;
             let new = new.with_cipher(self.cipher.clone());
             let stored = self.newest().clone();
-            for (partition, age) in stored {
+            for (partition, recency) in stored {
                 let (meta, rows) = capture(partition)?;
                 // The log may be purged up to the stored checkpoint.
-                if meta.applied_index < age.applied_index {
+                if meta.applied_index < recency.applied_index {
                     let reason = format!("{partition} is installing a snapshot");
                     return Err(io::Error::other(reason));
                 }
@@ -99,7 +99,7 @@ impl CheckpointStore {
     pub(super) fn switch_to(
         &self,
         scratch: &Path,
-        newest: BTreeMap<PartitionId, Age>,
+        newest: BTreeMap<PartitionId, Recency>,
     ) -> io::Result<()> {
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         super::close(db.take());
@@ -135,7 +135,7 @@ impl CheckpointStore {
             let file = if_exists(fs::metadata(self.path.join(name)))?;
             needed = needed.saturating_add(file.map_or(0, |file| file.len()));
         }
-        if Space::of(scratch.parent().unwrap_or(&self.path))?.free_bytes < needed {
+        if Space::for_path(scratch.parent().unwrap_or(&self.path))?.free_bytes < needed {
             let reason = format!(
                 "a temporary copy of the checkpoints requires {} MiB of free disk space; free up disk space",
                 needed >> 20
@@ -191,7 +191,7 @@ fn update_copy(from: &Path, to: &Path, throttle: &Throttle<'_>) -> io::Result<()
 
 fn find_damage(
     copy: &Path,
-    expected: &BTreeMap<PartitionId, Age>,
+    expected: &BTreeMap<PartitionId, Recency>,
     throttle: &Throttle<'_>,
 ) -> io::Result<Option<String>> {
     let config = sled::Config::new()
@@ -217,7 +217,7 @@ fn find_damage(
 
 fn check_generations(
     db: &Db,
-    expected: &BTreeMap<PartitionId, Age>,
+    expected: &BTreeMap<PartitionId, Recency>,
     throttle: &Throttle<'_>,
 ) -> sled::Result<Result<(), String>> {
     let mut unthrottled_bytes = 0;
@@ -240,7 +240,7 @@ fn check_generations(
                 Err(reason) => Err(reason),
             };
             match checked {
-                Ok(manifest) => newest = newest.max(Some(Age::of(&manifest))),
+                Ok(manifest) => newest = newest.max(Some(Recency::from_manifest(&manifest))),
                 Err(reason) => return Ok(Err(format!("{partition}: {reason}"))),
             }
         }

@@ -142,7 +142,7 @@ fn sled_panic_closes_the_store_without_aborting() {
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(1), &rows(0..3, 1)).unwrap();
     let error = store
-        .guard::<()>(|_| panic!("assertion of sled's"))
+        .with_db::<()>(|_| panic!("assertion of sled's"))
         .unwrap_err();
     assert!(error.to_string().contains("assertion of sled's"), "{error}");
     let error = store.load(P).unwrap_err();
@@ -208,7 +208,7 @@ fn corrupt_sled_files_never_yield_wrong_rows() {
             }
         }
         // The log was purged up to the sixth save, so an older checkpoint is rejected.
-        if let Ok(found) = store.load_reaching(P, 7) {
+        if let Ok(found) = store.load_for_log(P, 7) {
             assert!(found.is_some_and(|found| found.meta.applied_index >= 6));
         }
     }
@@ -219,8 +219,8 @@ fn corrupt_sled_files_never_yield_wrong_rows() {
 fn gap_between_checkpoint_and_log_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
-    assert_eq!(store.load_reaching(P, 1).unwrap(), None);
-    let error = store.load_reaching(P, 2).unwrap_err();
+    assert_eq!(store.load_for_log(P, 1).unwrap(), None);
+    let error = store.load_for_log(P, 2).unwrap_err();
     assert!(matches!(
         error,
         CheckpointError::Behind {
@@ -230,8 +230,8 @@ fn gap_between_checkpoint_and_log_is_an_error() {
         }
     ));
     store.save(P, meta(9), &rows(0..3, 1)).unwrap();
-    assert_eq!(store.load_reaching(P, 10).unwrap().unwrap().meta, meta(9));
-    let error = store.load_reaching(P, 11).unwrap_err();
+    assert_eq!(store.load_for_log(P, 10).unwrap().unwrap().meta, meta(9));
+    let error = store.load_for_log(P, 11).unwrap_err();
     assert!(error.to_string().contains("starts at entry 11"), "{error}");
 }
 
@@ -243,13 +243,13 @@ fn interrupted_multi_batch_save_leaves_other_generation_intact() {
     store.save(P, meta(2), &rows(0..2_500, 2)).unwrap();
     let rows_of_third = rows(1_000..4_000, 3);
     // Writes all batches but the last.
-    let started = store.guard(|db| {
+    let started = store.with_db(|db| {
         let trees = open_trees(db, P)?;
         let difference = Difference::between(&trees[0], &rows_of_third)?;
         difference.write(db, &trees[0], &rows_of_third)?;
-        Ok((store.age(&trees[0])?, store.age(&trees[1])?))
+        Ok((store.recency(&trees[0])?, store.recency(&trees[1])?))
     });
-    let second = Age {
+    let second = Recency {
         applied_index: 2,
         save: 2,
     };
@@ -276,13 +276,13 @@ fn open_waits_for_sled_to_release_its_lock() {
     let held = File::open(dir.path().join("db")).unwrap();
     held.try_lock().unwrap();
     std::thread::scope(|scope| {
-        let (tell, told) = std::sync::mpsc::channel();
+        let (started_tx, started_rx) = std::sync::mpsc::channel();
         let opening = scope.spawn(move || {
-            tell.send(()).unwrap();
+            started_tx.send(()).unwrap();
             CheckpointStore::open(dir.path()).map(drop)
         });
-        told.recv().unwrap();
-        std::thread::sleep(10 * STILL_CLOSING_PAUSE);
+        started_rx.recv().unwrap();
+        std::thread::sleep(10 * CLOSE_POLL_INTERVAL);
         drop(held);
         opening.join().unwrap().unwrap();
     });
@@ -296,7 +296,7 @@ fn saving_an_older_checkpoint_after_a_newer_one_is_ignored() {
     store.save(P, meta(101), &rows(0..9, 2)).unwrap();
     let report = store.save(P, meta(51), &rows(0..9, 3)).unwrap();
     assert_eq!(report, SaveReport::default());
-    let loaded = store.load_reaching(P, 102).unwrap().unwrap();
+    let loaded = store.load_for_log(P, 102).unwrap().unwrap();
     assert_eq!((loaded.meta, loaded.rows), (meta(101), rows(0..9, 2)));
     // It has not overwritten the previous generation either.
     tamper(&store, b'B', |tree| {
@@ -317,10 +317,7 @@ fn applied_index_determines_the_newest_generation() {
         manifest.save = 3;
         tree.insert(MANIFEST_KEY, manifest.encode()).unwrap();
     });
-    assert_eq!(
-        store.load_reaching(P, 102).unwrap().unwrap().meta,
-        meta(101)
-    );
+    assert_eq!(store.load_for_log(P, 102).unwrap().unwrap().meta, meta(101));
     // The next save overwrites the older checkpoint.
     store.save(P, meta(120), &rows(0..9, 4)).unwrap();
     tamper(&store, b'A', |tree| {

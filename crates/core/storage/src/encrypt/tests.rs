@@ -103,11 +103,11 @@ fn check(dir: &DataDir) {
 }
 
 /// Whether any file under `dir` contains the given bytes.
-fn shows(dir: &Path, what: &[u8]) -> bool {
+fn contains_bytes(dir: &Path, what: &[u8]) -> bool {
     std::fs::read_dir(dir).unwrap().flatten().any(|entry| {
         let path = entry.path();
         match path.is_dir() {
-            true => shows(&path, what),
+            true => contains_bytes(&path, what),
             false => std::fs::read(&path)
                 .unwrap()
                 .windows(what.len())
@@ -123,7 +123,7 @@ fn new_directory_never_contains_plaintext() {
     data.unlock(Some(&keys(1, None))).unwrap();
     fill(&data);
     check(&data);
-    assert!(!shows(dir.path(), SECRET) && !shows(dir.path(), b"a name"));
+    assert!(!contains_bytes(dir.path(), SECRET) && !contains_bytes(dir.path(), b"a name"));
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(None).unwrap();
     fill(&data);
-    assert!(shows(dir.path(), SECRET));
+    assert!(contains_bytes(dir.path(), SECRET));
     // Interrupted while the copies are written: the originals remain valid.
     let stores = DataDir::store_dirs(dir.path());
     let reported = std::cell::RefCell::new(Vec::new());
@@ -151,7 +151,7 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     check(&data);
     data.unlock(Some(&keys(1, None))).unwrap();
     check(&data);
-    assert!(!shows(dir.path(), SECRET) && !shows(dir.path(), b"a name"));
+    assert!(!contains_bytes(dir.path(), SECRET) && !contains_bytes(dir.path(), b"a name"));
     // Interrupted while the copies are installed: the next start installs the rest.
     std::fs::create_dir(dir.path().join(WORK_DIR)).unwrap();
     std::fs::rename(&stores[2], dir.path().join(WORK_DIR).join("checkpoints")).unwrap();
@@ -177,14 +177,14 @@ fn master_key_rotation_rewraps_the_data_key() {
     ));
     assert!(matches!(
         expect_error(&mut data, Some(&keys(2, None))),
-        MasterKeyError::Other { .. }
+        MasterKeyError::WrongKey { .. }
     ));
     data.unlock(Some(&keys(2, Some(1)))).unwrap();
     drop(data);
     let mut data = DataDir::open(dir.path()).unwrap();
     assert!(matches!(
         expect_error(&mut data, Some(&keys(1, None))),
-        MasterKeyError::Other { .. }
+        MasterKeyError::WrongKey { .. }
     ));
     data.unlock(Some(&keys(2, None))).unwrap();
     check(&data);

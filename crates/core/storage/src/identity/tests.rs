@@ -101,13 +101,13 @@ fn emptied_directory_gets_a_new_node_id() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.set_cluster(7, "a").unwrap();
-    let was = data.node_id();
+    let old_id = data.node_id();
     std::fs::write(data.log_path().join("entries"), "x").unwrap();
     std::fs::create_dir(dir.path().join(SIGNING_DIR)).unwrap();
     std::fs::write(dir.path().join(SIGNING_DIR).join("key"), "x").unwrap();
     data.empty().unwrap();
     let new = DataDir::open(dir.path()).unwrap();
-    assert_ne!(new.node_id(), was);
+    assert_ne!(new.node_id(), old_id);
     assert_eq!(new.node().cluster_id, None);
     assert!(!new.log_path().join("entries").exists());
     assert!(!dir.path().join(SIGNING_DIR).exists());
@@ -138,9 +138,9 @@ fn used(path: &Path) -> NodeId {
 }
 
 /// Asserts that the directory belongs to a new node, and that all of the old node's data was set aside.
-fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
+fn expect_set_aside(path: &Path, old_id: NodeId, aside: &Path) {
     let new = DataDir::open(path).unwrap();
-    assert_ne!(new.node_id(), was);
+    assert_ne!(new.node_id(), old_id);
     assert_eq!(new.node().cluster_id, None);
     for subdir in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR] {
         let retained = std::fs::read_to_string(aside.join(subdir).join("file"));
@@ -148,7 +148,7 @@ fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
         assert!(!path.join(subdir).join("file").exists());
     }
     let retained = std::fs::read_to_string(aside.join(NODE_FILE)).unwrap();
-    assert!(retained.contains(&was.0.to_string()), "{retained}");
+    assert!(retained.contains(&old_id.0.to_string()), "{retained}");
     assert!(aside.join("notes").exists());
     assert!(path.join(TLS_DIR).join("file").exists(), "clients trust it");
     assert!(path.join("lost+found").exists());
@@ -159,10 +159,10 @@ fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
 fn set_aside_moves_data_to_subdirectory_and_creates_new_node() {
     let dir = tempfile::tempdir().unwrap();
     for n in 1..3 {
-        let was = used(dir.path());
+        let old_id = used(dir.path());
         let aside = DataDir::open(dir.path()).unwrap().set_aside().unwrap();
         assert_eq!(aside, dir.path().join(format!("damaged-{n}")));
-        expect_set_aside(dir.path(), was, &aside);
+        expect_set_aside(dir.path(), old_id, &aside);
     }
 }
 
@@ -172,8 +172,8 @@ fn open_resumes_an_interrupted_set_aside() {
     const ENTRIES: [&str; 5] = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, "notes"];
     for moved in 0..=ENTRIES.len() + 1 {
         let dir = tempfile::tempdir().unwrap();
-        let was = used(dir.path());
-        aside::start(dir.path(), NODE_FILE).unwrap();
+        let old_id = used(dir.path());
+        set_aside::start(dir.path(), NODE_FILE).unwrap();
         for subdir in ENTRIES.iter().take(moved) {
             std::fs::rename(
                 dir.path().join(subdir),
@@ -182,11 +182,11 @@ fn open_resumes_an_interrupted_set_aside() {
             .unwrap();
         }
         if moved > ENTRIES.len() {
-            make_node(&dir.path().join(NODE_FILE)).unwrap();
+            create_node(&dir.path().join(NODE_FILE)).unwrap();
         }
         assert_eq!(DataDir::peek(dir.path()).unwrap(), None);
         drop(DataDir::open(dir.path()).unwrap());
-        expect_set_aside(dir.path(), was, &dir.path().join("damaged-1"));
+        expect_set_aside(dir.path(), old_id, &dir.path().join("damaged-1"));
         assert!(!dir.path().join("set-aside").exists());
     }
 }
@@ -194,9 +194,9 @@ fn open_resumes_an_interrupted_set_aside() {
 #[test]
 fn set_aside_that_fails_to_start_leaves_the_node_unchanged() {
     let dir = tempfile::tempdir().unwrap();
-    let was = used(dir.path());
+    let old_id = used(dir.path());
     std::fs::create_dir(dir.path().join("set-aside")).unwrap();
-    assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), was);
+    assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), old_id);
     for n in 1..=100 {
         std::fs::create_dir(dir.path().join(format!("damaged-{n}"))).unwrap();
     }
@@ -207,7 +207,7 @@ fn set_aside_that_fails_to_start_leaves_the_node_unchanged() {
             .contains("delete those you no longer need"),
         "{error}"
     );
-    assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), was);
+    assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), old_id);
 }
 
 #[test]

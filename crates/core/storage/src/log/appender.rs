@@ -18,9 +18,9 @@ const PAGE_BYTES: usize = 4_096;
 /// Maximum size of one disk write, which also bounds the appender's buffer.
 const WRITE_BYTES_MAX: usize = 2 << 20;
 /// Bytes that a small write to unwritten pages zeroes ahead of itself.
-const AHEAD_BYTES: usize = 512 << 10;
+const ZERO_AHEAD_BYTES: usize = 512 << 10;
 /// Larger writes do not zero ahead, because the saving would not offset writing each page twice.
-const SMALL_BYTES_MAX: usize = AHEAD_BYTES / 8;
+const SMALL_BYTES_MAX: usize = ZERO_AHEAD_BYTES / 8;
 
 /// The writer of one file.
 pub(super) struct Appender {
@@ -101,11 +101,11 @@ impl Appender {
         if self.unwritten.is_some_and(|from| from < padded_end) {
             if bytes.len() <= SMALL_BYTES_MAX {
                 let available = self.size.saturating_sub(padded_end);
-                padded += available.min(AHEAD_BYTES as u64) as usize / PAGE_BYTES * PAGE_BYTES;
+                padded += available.min(ZERO_AHEAD_BYTES as u64) as usize / PAGE_BYTES * PAGE_BYTES;
             }
             self.unwritten = Some(first + padded as u64);
         }
-        let pages = self.pages.of_len(padded);
+        let pages = self.pages.with_len(padded);
         pages[before..len].copy_from_slice(bytes);
         pages[len..].fill(0);
         let whole = len - len % PAGE_BYTES;
@@ -145,7 +145,7 @@ struct Pages {
 
 impl Pages {
     /// Returns a buffer of `len` bytes. The first page retains its contents when the buffer grows.
-    fn of_len(&mut self, len: usize) -> &mut [u8] {
+    fn with_len(&mut self, len: usize) -> &mut [u8] {
         if self.memory.len() < self.start + len {
             let mut memory = vec![0; len.next_power_of_two() + PAGE_BYTES];
             let address = memory.as_ptr().addr();

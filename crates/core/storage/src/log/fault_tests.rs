@@ -19,7 +19,7 @@ const PARTITIONS: u32 = 3;
 const KEYS: [StateKey; 2] = [StateKey::VOTE, StateKey::COMMITTED];
 
 impl Model {
-    fn of(log: &LogStore) -> io::Result<Self> {
+    fn from_log(log: &LogStore) -> io::Result<Self> {
         let mut model = Self::default();
         for p in 0..PARTITIONS {
             let partition = PartitionId(p);
@@ -57,7 +57,7 @@ struct Driver {
 }
 
 impl Driver {
-    fn below(&mut self, bound: u64) -> u64 {
+    fn random_below(&mut self, bound: u64) -> u64 {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
@@ -77,15 +77,16 @@ impl Driver {
     }
 
     fn step(&mut self, log: &LogStore, dead: &Arc<AtomicBool>) {
-        let p = self.below(u64::from(PARTITIONS)) as u32;
+        let p = self.random_below(u64::from(PARTITIONS)) as u32;
         let partition = PartitionId(p);
         let at = p as usize;
         let mut entries = self.model.entries.remove(&p).unwrap_or_default();
         let last = entries.last_key_value().map(|(index, _)| *index);
         let done = self.done(dead);
-        match self.below(20) {
+        match self.random_below(20) {
             0 => {
-                let last_retained = last.map_or(0, |last| last.saturating_sub(self.below(6)));
+                let last_retained =
+                    last.map_or(0, |last| last.saturating_sub(self.random_below(6)));
                 entries.retain(|index, _| *index <= last_retained);
                 self.next[at] = self.next[at]
                     .min(last_retained + 1)
@@ -93,34 +94,34 @@ impl Driver {
                 log.truncate_after(partition, last_retained, done);
             }
             1 => {
-                let through = self.next[at] - 1 - self.below(8).min(self.next[at] - 1);
+                let through = self.next[at] - 1 - self.random_below(8).min(self.next[at] - 1);
                 entries.retain(|index, _| *index > through);
                 log.purge_through(partition, through);
             }
             2 => {
-                let through = self.next[at] + self.below(30);
+                let through = self.next[at] + self.random_below(30);
                 entries.clear();
                 self.next[at] = through + 1;
                 log.purge_through(partition, through);
             }
             3 | 4 => {
-                let key = KEYS[self.below(2) as usize];
-                let value = Bytes::from(self.below(u64::MAX).to_le_bytes().to_vec());
+                let key = KEYS[self.random_below(2) as usize];
+                let value = Bytes::from(self.random_below(u64::MAX).to_le_bytes().to_vec());
                 self.model.state.insert((p, key.0), value.clone());
                 log.put_state(partition, key, value, done);
             }
-            5 if self.below(4) == 0 => {
+            5 if self.random_below(4) == 0 => {
                 entries.clear();
                 self.next[at] = 1;
                 self.model.state.retain(|key, _| key.0 != p);
                 log.remove_partition(partition, done);
             }
             _ => {
-                let count = 1 + self.below(4);
+                let count = 1 + self.random_below(4);
                 let batch: Vec<_> = (self.next[at]..self.next[at] + count)
                     .map(|index| LogEntry {
                         index,
-                        bytes: vec![self.random as u8; self.below(9_000) as usize].into(),
+                        bytes: vec![self.random as u8; self.random_below(9_000) as usize].into(),
                     })
                     .collect();
                 self.next[at] += count;
@@ -153,7 +154,7 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> LogOptions {
 }
 
 /// Opens the log, retrying after each power cut.
-fn open_at_last(path: &Path, disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> LogStore {
+fn open_with_retries(path: &Path, disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> LogStore {
     loop {
         match LogStore::open(path, fault_options(disk, dead)) {
             Ok(log) if disk.has_power() => return log,
@@ -189,12 +190,12 @@ fn power_cuts(seed: u64) {
     };
     for _ in 0..6 {
         let dead = Arc::new(AtomicBool::new(false));
-        if driver.below(4) == 0 {
-            disk.arm(Fault::PowerCut, driver.below(6));
+        if driver.random_below(4) == 0 {
+            disk.arm(Fault::PowerCut, driver.random_below(6));
         }
-        let log = open_at_last(&path, &disk, &dead);
+        let log = open_with_retries(&path, &disk, &dead);
         disk.disarm();
-        let found = Model::of(&log).unwrap();
+        let found = Model::from_log(&log).unwrap();
         let acknowledged = driver.acknowledged.swap(0, Ordering::SeqCst) as usize;
         if !driver.history.is_empty() {
             let survived = driver.history[acknowledged..]
@@ -212,13 +213,13 @@ fn power_cuts(seed: u64) {
             driver.next[p as usize] = last.map_or(floor, |(index, _)| index + 1);
         }
         driver.history = vec![found];
-        let after = driver.below(120);
+        let after = driver.random_below(120);
         disk.arm(Fault::PowerCut, after);
         let mut steps = 0;
         while !dead.load(Ordering::SeqCst) && steps < 150 {
             driver.step(&log, &dead);
             steps += 1;
-            if driver.below(4) == 0 {
+            if driver.random_below(4) == 0 {
                 // Waits for all earlier operations.
                 let (done, rx) = waiter();
                 log.truncate_after(P0, u64::MAX, done);
@@ -340,7 +341,7 @@ fn flipped_bit_is_never_returned_as_data() {
             Err(e) => panic!("bit {bit}: {e}"),
             // A log that can be opened can be read completely.
             Ok(log) => {
-                let model = Model::of(&log).unwrap();
+                let model = Model::from_log(&log).unwrap();
                 let found = model.entries.get(&0).cloned().unwrap_or_default();
                 assert!(found.iter().all(|(i, b)| all[*i as usize - 1].bytes == *b));
                 assert!(

@@ -76,11 +76,11 @@ impl Linger {
         took: Duration,
         now: Instant,
     ) {
-        let most = match bytes {
+        let sample_max = match bytes {
             ..=SMALL_BYTES_MAX => 2 * self.sync + SYNC_STEP,
             _ => self.sync,
         };
-        let sync = (7 * self.sync + took.min(most)) / 8;
+        let sync = (7 * self.sync + took.min(sample_max)) / 8;
         self.sync = sync;
         self.slow_disk.set(sync >= SLOW_SYNC);
         self.expected.clear();

@@ -149,7 +149,7 @@ struct EntryState {
 }
 
 impl TrackedEntry {
-    pub(super) fn of(bytes: &Bytes) -> Option<Arc<Self>> {
+    pub(super) fn for_large_entry(bytes: &Bytes) -> Option<Arc<Self>> {
         (bytes.len() >= ENTRY_BYTES_MIN).then(Arc::default)
     }
 

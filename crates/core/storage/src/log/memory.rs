@@ -27,7 +27,7 @@ pub(super) struct PartitionLog {
     first: u64,
     last: u64,
     /// Whether the disk holds a truncation marker, which the next append must remove.
-    cut: bool,
+    has_truncation_mark: bool,
     /// The newest entries, ending at `last`.
     cache: VecDeque<Cached>,
     pub(super) state: BTreeMap<u8, Bytes>,
@@ -46,11 +46,16 @@ fn cost(bytes: &Bytes) -> usize {
 }
 
 impl PartitionLog {
-    pub(super) fn new(first: u64, last: u64, cut: bool, state: BTreeMap<u8, Bytes>) -> Self {
+    pub(super) fn new(
+        first: u64,
+        last: u64,
+        has_truncation_mark: bool,
+        state: BTreeMap<u8, Bytes>,
+    ) -> Self {
         Self {
             first,
             last,
-            cut,
+            has_truncation_mark,
             cache: VecDeque::new(),
             state,
         }
@@ -181,7 +186,7 @@ impl Memory {
                 return Err(AppendError::Hole { index: start, last });
             }
             Some((_, last)) if start <= last => {
-                self.cut_after(partition, start - 1);
+                self.remove_after(partition, start - 1);
                 true
             }
             Some(_) => false,
@@ -192,12 +197,12 @@ impl Memory {
             }
         };
         let log = self.entry(partition);
-        let overwrites = std::mem::take(&mut log.cut) || overlaps;
+        let overwrites = std::mem::take(&mut log.has_truncation_mark) || overlaps;
         log.last += entries.len() as u64;
         let last = log.last;
         log.cache.extend(entries.iter().map(|e| Cached {
             bytes: e.bytes.clone(),
-            tracked: TrackedEntry::of(&e.bytes),
+            tracked: TrackedEntry::for_large_entry(&e.bytes),
             seq,
         }));
         self.cache_bytes += entries.iter().map(|e| cost(&e.bytes)).sum::<usize>();
@@ -208,15 +213,15 @@ impl Memory {
     /// Removes the entries after `index`. Returns true if there were any.
     pub(super) fn truncate_after(&mut self, partition: PartitionId, index: u64) -> bool {
         let log = self.entry(partition);
-        let cuts = log.bounds().is_some_and(|(_, last)| index < last);
-        if cuts {
-            self.cut_after(partition, index);
-            self.entry(partition).cut = true;
+        let truncates = log.bounds().is_some_and(|(_, last)| index < last);
+        if truncates {
+            self.remove_after(partition, index);
+            self.entry(partition).has_truncation_mark = true;
         }
-        cuts
+        truncates
     }
 
-    fn cut_after(&mut self, partition: PartitionId, index: u64) {
+    fn remove_after(&mut self, partition: PartitionId, index: u64) {
         let log = self.entry(partition);
         let index = index.max(log.first.saturating_sub(1));
         let mut freed = 0;
@@ -241,7 +246,7 @@ impl Memory {
         log.first = first;
         log.last = log.last.max(index);
         let empties = log.first > log.last;
-        log.cut |= empties;
+        log.has_truncation_mark |= empties;
         self.cache_bytes -= freed;
         Some(Purged { first, empties })
     }

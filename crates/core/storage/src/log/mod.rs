@@ -48,7 +48,7 @@ pub use stats::{LogStats, SYNC_BUCKETS_US};
 #[cfg(feature = "fault")]
 pub use tail::newest_file;
 
-use crate::Work;
+use crate::WorkMode;
 use crate::cipher::Cipher;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
@@ -61,7 +61,7 @@ use threads::Threads;
 /// Maximum bytes queued for the writer before callers block. A slow disk writes this much in about a second.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// State keys from this value up are reserved for the log itself.
-const STATE_KEY_OWN: u8 = 0xF0;
+const STATE_KEY_RESERVED_MIN: u8 = 0xF0;
 /// The key of the last valid index after a truncation.
 const KEY_END: u8 = 0xF0;
 /// The key of the first valid index after a purge.
@@ -107,7 +107,7 @@ impl StateKey {
 
     /// A key of the caller's choice, below `0xF0`.
     pub const fn new(key: u8) -> Option<Self> {
-        if key < STATE_KEY_OWN {
+        if key < STATE_KEY_RESERVED_MIN {
             Some(Self(key))
         } else {
             None
@@ -135,7 +135,7 @@ pub struct LogOptions {
     /// The disk that holds the files.
     pub disk: Arc<dyn Disk>,
     /// Which thread writes. The writer also triggers the purging of old files.
-    pub work: Work,
+    pub work: WorkMode,
     /// The cipher for entries, if encryption is enabled. State values are not encrypted: they hold only numbers and
     /// member addresses.
     pub cipher: Option<Arc<Cipher>>,
@@ -162,7 +162,7 @@ impl Default for LogOptions {
             cache_bytes: 64 << 20,
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
-            work: Work::OnThreads,
+            work: WorkMode::OnThreads,
             cipher: None,
         }
     }
@@ -218,11 +218,11 @@ struct Operation {
     seq: u64,
     queued_at: Instant,
     bytes: usize,
-    what: What,
+    kind: OperationKind,
     done: Option<Done>,
 }
 
-enum What {
+enum OperationKind {
     Append {
         records: Vec<Record>,
         /// One element per record.
@@ -294,7 +294,7 @@ impl LogStore {
                 .map(|entry| Some(memory.cached_entry(partition, entry.index)?.tracked))
                 .collect();
             let records = entries.into_iter().map(Record::from).collect();
-            Ok(What::Append {
+            Ok(OperationKind::Append {
                 records,
                 tracked,
                 overwrites,
@@ -310,11 +310,11 @@ impl LogStore {
     /// Drops the entries after `index`.
     pub fn truncate_after(&self, partition: PartitionId, index: u64, done: Done) {
         self.submit(partition, 0, Some(done), |memory, _| {
-            let cuts = memory.truncate_after(partition, index);
-            Ok(if cuts {
-                What::Truncate { last: index }
+            let truncates = memory.truncate_after(partition, index);
+            Ok(if truncates {
+                OperationKind::Truncate { last: index }
             } else {
-                What::Nothing
+                OperationKind::Nothing
             })
         });
     }
@@ -325,7 +325,7 @@ impl LogStore {
         self.submit(partition, 0, None, |memory, _| {
             // A delayed purge must not lower the floor set by an earlier one.
             let purged = memory.purge_through(partition, index);
-            Ok(purged.map_or(What::Nothing, What::Purge))
+            Ok(purged.map_or(OperationKind::Nothing, OperationKind::Purge))
         });
     }
 
@@ -343,7 +343,7 @@ impl LogStore {
     /// Deletes in the background the files that earlier purges have emptied, however small the log is. A few remaining
     /// entries of a partition are copied out of them first. The newest file stays.
     pub fn shrink(&self) {
-        self.submit(NODE_STATE, 0, None, |_, _| Ok(What::Shrink));
+        self.submit(NODE_STATE, 0, None, |_, _| Ok(OperationKind::Shrink));
     }
 
     /// Evicts the entries up to and including `index` from memory, except those that are not on disk yet. They remain
@@ -360,7 +360,7 @@ impl LogStore {
         self.shared.front().deferred.remove(&(partition, key));
         self.submit(partition, value.len(), Some(done), |memory, _| {
             memory.put_state(partition, key.0, value.clone());
-            Ok(What::Put { key: key.0, value })
+            Ok(OperationKind::Put { key: key.0, value })
         });
     }
 
@@ -388,7 +388,7 @@ impl LogStore {
         self.shared.front().deferred.retain(is_other);
         self.submit(partition, 0, Some(done), |memory, _| {
             memory.remove(partition);
-            Ok(What::Remove)
+            Ok(OperationKind::Remove)
         });
     }
 
@@ -487,7 +487,7 @@ impl LogStore {
         partition: PartitionId,
         bytes: usize,
         done: Option<Done>,
-        prepare: impl FnOnce(&mut Memory, u64) -> io::Result<What>,
+        prepare: impl FnOnce(&mut Memory, u64) -> io::Result<OperationKind>,
     ) {
         let shared = &*self.shared;
         let mut front = shared.front();
@@ -502,7 +502,7 @@ impl LogStore {
         } else {
             let seq = front.next_seq;
             match prepare(&mut front.memory, seq) {
-                Ok(what) => {
+                Ok(kind) => {
                     front.next_seq += 1;
                     front.queue_bytes += bytes;
                     front.queue.push_back(Operation {
@@ -510,7 +510,7 @@ impl LogStore {
                         seq,
                         queued_at: Instant::now(),
                         bytes,
-                        what,
+                        kind,
                         done,
                     });
                     shared

@@ -22,8 +22,8 @@ use crate::fatal::panic_text;
 use crate::is_system_error;
 
 use super::{
-    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_OWN, Shared, SlowDiskFlag,
-    files, tail, writer,
+    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_RESERVED_MIN, Shared,
+    SlowDiskFlag, files, tail, writer,
 };
 
 /// Number of recovery threads. The log is short, and the machine has other work at startup.
@@ -151,22 +151,24 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
     let mut state = BTreeMap::new();
     let mut end = None;
     let mut floor = None;
-    let mut strange = None;
+    let mut unknown_key = None;
     engine
         .scan_raw_messages(region, None, None, false, |key, value| {
             match *key {
                 [KEY_END] => end = number(value).filter(|&end| end != NO_END),
                 [KEY_FLOOR] => floor = number(value),
-                [key] if key < STATE_KEY_OWN => {
+                [key] if key < STATE_KEY_RESERVED_MIN => {
                     state.insert(key, Bytes::copy_from_slice(value));
                 }
-                _ => strange = Some(format!("unknown state key {key:?} in Raft group {region}")),
+                _ => {
+                    unknown_key = Some(format!("unknown state key {key:?} in Raft group {region}"))
+                }
             }
             true
         })
         .map_err(|e| e.to_string())?;
-    if let Some(strange) = strange {
-        return Err(strange);
+    if let Some(unknown_key) = unknown_key {
+        return Err(unknown_key);
     }
     let floor = floor.unwrap_or(0);
     let on_disk = engine.first_index(region).zip(engine.last_index(region));

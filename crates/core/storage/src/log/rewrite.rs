@@ -34,7 +34,7 @@ impl Position {
         record.read_at(&mut bytes, 0)?;
         let (numbers, _) = bytes.as_chunks();
         let [file, len] = [numbers[0], numbers[1]].map(u64::from_le_bytes);
-        Ok(tail::crc_fits(&bytes, 0).then_some(Self { file, len }))
+        Ok(tail::crc_matches(&bytes, 0).then_some(Self { file, len }))
     }
 
     fn write(self, record: &dyn DiskFile) -> io::Result<()> {
@@ -139,7 +139,7 @@ mod tests {
     use super::super::tests::{P0, entry, options};
     use super::super::{LogOptions, LogStore, StateKey};
     use super::*;
-    use crate::Work;
+    use crate::WorkMode;
 
     const IDLE: [PartitionId; 2] = [PartitionId(1), PartitionId(2)];
 
@@ -147,7 +147,7 @@ mod tests {
     fn rewritten() -> (tempfile::TempDir, PathBuf, Vec<u8>) {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..options()
         };
         let log = LogStore::open(dir.path(), options).unwrap();

@@ -57,7 +57,9 @@ impl Spares {
             }
         }
         let target = (prefill_bytes / file_bytes).min(self.count_max);
-        while *count < target && Space::of(&self.dir)?.free_bytes >= LOW_SPACE_BYTES + file_bytes {
+        while *count < target
+            && Space::for_path(&self.dir)?.free_bytes >= LOW_SPACE_BYTES + file_bytes
+        {
             let path = self.path(*count + 1);
             if let Err(error) = self.fill(&path, file_bytes) {
                 tracing::warn!(%error, "failed to preallocate a Raft log file");
@@ -124,7 +126,7 @@ mod tests {
     use super::super::tests::{P0, entry, options};
     use super::super::{LogOptions, LogStore};
     use super::*;
-    use crate::Work;
+    use crate::WorkMode;
 
     fn inodes(dir: &Path, suffix: &str) -> Vec<u64> {
         let paths = files::with_suffix(dir, suffix).unwrap().into_values();
@@ -135,7 +137,7 @@ mod tests {
     fn purged_files_are_reused_after_restart_and_deleted_by_shrink() {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             prefill_bytes: 0,
             ..options()
         };

@@ -128,7 +128,7 @@ impl Batch {
     /// The batch at this offset, if its footer is intact.
     fn at(bytes: &[u8], at: usize, signature: u32) -> Option<Self> {
         let batch = Self::header_at(bytes, at)?;
-        crc_fits(bytes.get(batch.footer..batch.end)?, signature).then_some(batch)
+        crc_matches(bytes.get(batch.footer..batch.end)?, signature).then_some(batch)
     }
 
     /// The extent that a plausible header declares. It may exceed the file.
@@ -152,12 +152,12 @@ impl Batch {
 
     fn entries_intact(&self, bytes: &[u8]) -> bool {
         let entries = &bytes[self.entries..self.footer];
-        entries.is_empty() || crc_fits(entries, 0)
+        entries.is_empty() || crc_matches(entries, 0)
     }
 }
 
 /// Whether `bytes` end with a valid checksum of the rest.
-pub(super) fn crc_fits(bytes: &[u8], signature: u32) -> bool {
+pub(super) fn crc_matches(bytes: &[u8], signature: u32) -> bool {
     bytes
         .split_last_chunk::<CRC_LEN>()
         .is_some_and(|(content, crc)| {

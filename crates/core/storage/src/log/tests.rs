@@ -28,7 +28,7 @@ fn open(dir: &Path) -> LogStore {
 pub(super) fn waiter() -> (Done, Receiver<io::Result<()>>) {
     let (tx, rx) = channel();
     let done = Box::new(move |result| {
-        let _gone = tx.send(result);
+        let _ignored = tx.send(result);
     });
     (done, rx)
 }
@@ -348,20 +348,20 @@ fn two_stores_never_return_each_others_entries() {
 fn manual_mode_writes_only_when_work_is_called() {
     let dir = tempfile::tempdir().unwrap();
     let options = LogOptions {
-        work: crate::Work::OnCall,
+        work: crate::WorkMode::Manual,
         ..options()
     };
     let log = LogStore::open(&dir.path().join("log"), options.clone()).unwrap();
-    let (done, heard) = waiter();
+    let (done, result) = waiter();
     log.append(P0, vec![entry(1, 10), entry(2, 10)], done);
-    assert!(heard.try_recv().is_err());
+    assert!(result.try_recv().is_err());
     assert_eq!(
         log.bounds(P0),
         Some((1, 2)),
         "the entries are readable immediately"
     );
     assert!(log.work());
-    heard.recv_timeout(WAIT).unwrap().unwrap();
+    result.recv_timeout(WAIT).unwrap().unwrap();
     assert!(!log.work(), "there is nothing more to write");
     // In manual mode, closing the log discards the queued operations.
     log.append(P0, vec![entry(3, 10)], waiter().0);
@@ -382,15 +382,15 @@ fn image(from: &Path, to: &Path) {
 #[test]
 fn repeated_kills_leave_no_orphaned_files() {
     let dir = tempfile::tempdir().unwrap();
-    let at = |life: u64| dir.path().join(life.to_string());
+    let at = |run: u64| dir.path().join(run.to_string());
     std::fs::create_dir(at(0)).unwrap();
     let mut next = 1;
-    for life in 0..12 {
+    for run in 0..12 {
         let options = LogOptions {
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..options()
         };
-        let log = LogStore::open(&at(life).join("log"), options).unwrap();
+        let log = LogStore::open(&at(run).join("log"), options).unwrap();
         // Creates more files than the log retains as spares.
         for _ in 0..20 {
             let (done, written) = waiter();
@@ -401,7 +401,7 @@ fn repeated_kills_leave_no_orphaned_files() {
         }
         log.purge_through(P0, next - 5);
         log.work();
-        image(&at(life), &at(life + 1));
+        image(&at(run), &at(run + 1));
     }
     open(&at(12));
     let files = files::numbered(&at(12).join("log")).unwrap();
@@ -414,7 +414,7 @@ fn repeated_kills_leave_no_orphaned_files() {
 fn partition_that_pins_old_files_gets_a_purge_request() {
     let dir = tempfile::tempdir().unwrap();
     let options = LogOptions {
-        work: Work::OnCall,
+        work: WorkMode::Manual,
         ..options()
     };
     let log = LogStore::open(&dir.path().join("log"), options).unwrap();

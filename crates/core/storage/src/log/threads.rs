@@ -19,7 +19,7 @@ use levada_types::PartitionId;
 use super::entry::{Record, Records};
 use super::writer::Writer;
 use super::{LogEntry, Shared};
-use crate::Work;
+use crate::WorkMode;
 use crate::fatal::panic_text;
 
 /// Maximum number of queued reads. Each one blocks its caller's thread.
@@ -39,30 +39,30 @@ pub(super) struct Threads {
     reads: Option<SyncSender<ReadRequest>>,
     purge_requests: Arc<Mutex<BTreeSet<PartitionId>>>,
     /// The writer, in manual mode.
-    on_call: Option<Mutex<OnCall>>,
+    manual_writer: Option<Mutex<ManualWriter>>,
     handles: Vec<JoinHandle<()>>,
 }
 
 /// The writer for [`WorkMode::Manual`]. It waits for each purge, which still runs on the purge thread: a purge reads,
 /// and one thread must not read two stores (see the module documentation).
-struct OnCall {
+struct ManualWriter {
     writer: Writer,
     purge: SyncSender<()>,
     purged: Receiver<()>,
 }
 
 impl Threads {
-    pub(super) fn start(shared: &Arc<Shared>, work: Work) -> io::Result<Self> {
+    pub(super) fn start(shared: &Arc<Shared>, work: WorkMode) -> io::Result<Self> {
         let (reads, read_requests) = sync_channel(READS_WAITING_MAX);
         // One pending signal is enough, because a purge covers all partitions.
         let (purge, purge_signals) = sync_channel(1);
-        // Only used with `Work::OnCall`.
+        // Only used with `WorkMode::Manual`.
         let (done, purged) = sync_channel(1);
         let purge_requests = Arc::new(Mutex::new(BTreeSet::new()));
         let mut threads = Self {
             reads: Some(reads),
             purge_requests: purge_requests.clone(),
-            on_call: None,
+            manual_writer: None,
             handles: Vec::new(),
         };
         let reader = shared.clone();
@@ -73,7 +73,7 @@ impl Threads {
         })?;
         let mut writer = Writer::default();
         match work {
-            Work::OnThreads => {
+            WorkMode::OnThreads => {
                 let writes = shared.clone();
                 threads.spawn("log-write", move || {
                     writer.run(&writes, &|| match purge.try_send(()) {
@@ -81,8 +81,8 @@ impl Threads {
                     });
                 })?;
             }
-            Work::OnCall => {
-                threads.on_call = Some(Mutex::new(OnCall {
+            WorkMode::Manual => {
+                threads.manual_writer = Some(Mutex::new(ManualWriter {
                     writer,
                     purge,
                     purged,
@@ -94,12 +94,12 @@ impl Threads {
 
     /// See [`super::LogStore::work`].
     pub(super) fn work(&self, shared: &Shared) -> bool {
-        let Some(on_call) = &self.on_call else {
+        let Some(manual_writer) = &self.manual_writer else {
             return false;
         };
-        let on_call = &mut *on_call.lock().unwrap_or_else(PoisonError::into_inner);
-        let (purge, purged) = (&on_call.purge, &on_call.purged);
-        on_call.writer.write_queued(shared, None, &|| {
+        let manual_writer = &mut *manual_writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let (purge, purged) = (&manual_writer.purge, &manual_writer.purged);
+        manual_writer.writer.write_queued(shared, None, &|| {
             // If the purger has stopped, it has already called the fatal hook.
             if purge.send(()).is_ok() {
                 let _ended = purged.recv();
@@ -123,7 +123,7 @@ impl Threads {
         range: Range<u64>,
         max_bytes: usize,
     ) -> io::Result<Vec<LogEntry>> {
-        let gone = || io::Error::other("the Raft log reader has stopped");
+        let stopped = || io::Error::other("the Raft log reader has stopped");
         let (reply, result) = sync_channel(1);
         let request = ReadRequest {
             region,
@@ -133,10 +133,10 @@ impl Threads {
         };
         self.reads
             .as_ref()
-            .ok_or_else(gone)?
+            .ok_or_else(stopped)?
             .send(request)
-            .map_err(|_| gone())?;
-        result.recv().map_err(|_| gone())?
+            .map_err(|_| stopped())?;
+        result.recv().map_err(|_| stopped())?
     }
 
     pub(super) fn take_purge_requests(&self) -> Vec<PartitionId> {
@@ -150,7 +150,7 @@ impl Threads {
     /// Waits for the threads, which end once the store is marked as closed.
     pub(super) fn join(&mut self) {
         self.reads = None;
-        self.on_call = None;
+        self.manual_writer = None;
         for handle in self.handles.drain(..).rev() {
             // A callback may hold the last reference to the store, in which case this runs on the writer thread.
             if handle.thread().id() != std::thread::current().id() && handle.join().is_err() {
@@ -199,7 +199,7 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
             )),
         };
         // The caller waits without a timeout, so this fails only if its thread has died.
-        let _gone = reply.send(result);
+        let _ignored = reply.send(result);
     }
 }
 

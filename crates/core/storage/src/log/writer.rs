@@ -17,8 +17,8 @@ use super::linger::Linger;
 use super::location::{Location, TrackedEntry};
 use super::memory::Purged;
 use super::{
-    KEY_END, KEY_FLOOR, NO_END, NODE_STATE, Operation, QUEUE_BYTES_MAX, Shared, StateKey, What,
-    region,
+    KEY_END, KEY_FLOOR, NO_END, NODE_STATE, Operation, OperationKind, QUEUE_BYTES_MAX, Shared,
+    StateKey, region,
 };
 use crate::fatal::panic_text;
 
@@ -101,7 +101,7 @@ impl Writer {
         }
         let purged = operations
             .iter()
-            .any(|op| matches!(op.what, What::Purge(_) | What::Shrink));
+            .any(|op| matches!(op.kind, OperationKind::Purge(_) | OperationKind::Shrink));
         let took = match write(shared, &mut self.batch, operations) {
             Ok(took) => took,
             Err(reason) => {
@@ -186,11 +186,11 @@ fn write(
         .map_err(|e| format!("failed to add state to the Raft log: {e}"))?;
     let overwrites = operations.iter().any(|op| {
         matches!(
-            op.what,
-            What::Append {
+            op.kind,
+            OperationKind::Append {
                 overwrites: true,
                 ..
-            } | What::Remove
+            } | OperationKind::Remove
         )
     });
     let _guard = overwrites.then(|| {
@@ -236,8 +236,8 @@ fn add(
     op: &mut Operation,
 ) -> raft_engine::Result<()> {
     let region = region(op.partition);
-    match &mut op.what {
-        What::Append {
+    match &mut op.kind {
+        OperationKind::Append {
             records,
             tracked,
             overwrites,
@@ -262,10 +262,10 @@ fn add(
             // The cache has these entries too. Holding them here would prevent an eviction from freeing their memory.
             records.clear();
         }
-        What::Truncate { last } => {
+        OperationKind::Truncate { last } => {
             batch.put(region, vec![KEY_END], last.to_le_bytes().to_vec())?;
         }
-        What::Purge(Purged { first, empties }) => {
+        OperationKind::Purge(Purged { first, empties }) => {
             batch.put(region, vec![KEY_FLOOR], first.to_le_bytes().to_vec())?;
             if *empties {
                 // Overwritten entries may still be in the rewrite queue. Recovery would treat them as valid again,
@@ -274,10 +274,10 @@ fn add(
             }
             batch.add_command(region, Command::Compact { index: *first });
         }
-        What::Put { key, value } => batch.put(region, vec![*key], value.to_vec())?,
-        What::Remove => batch.add_command(region, Command::Clean),
-        What::Shrink => shared.must_shrink.store(true, Release),
-        What::Nothing => {}
+        OperationKind::Put { key, value } => batch.put(region, vec![*key], value.to_vec())?,
+        OperationKind::Remove => batch.add_command(region, Command::Clean),
+        OperationKind::Shrink => shared.must_shrink.store(true, Release),
+        OperationKind::Nothing => {}
     }
     Ok(())
 }
@@ -348,13 +348,13 @@ mod tests {
     use super::super::tests::{P0, entry, options, wait as wait_for};
     use super::super::{LogOptions, LogStore};
     use super::*;
-    use crate::Work;
+    use crate::WorkMode;
 
     /// Asserts that a writer with partition 0 queued and partition 1 expected lingers until `end` is called.
     fn waits_until(end: impl FnOnce(&LogStore)) {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             ..options()
         };
         let log = LogStore::open(&dir.path().join("log"), options).unwrap();

@@ -19,7 +19,7 @@ pub struct Frame {
     /// the previous one.
     pub at_ns: Option<i64>,
     /// The duration in nanoseconds, if the stream specifies it.
-    pub lasts_ns: Option<u64>,
+    pub duration_ns: Option<u64>,
     /// Whether this is a keyframe.
     pub is_key: bool,
     /// The encoded frame.
@@ -47,7 +47,7 @@ pub fn frames(header: &Header, fragment: &Bytes) -> Result<Vec<Frame>, Unreadabl
 
 /// The properties that a BlockGroup specifies for its block.
 struct Group {
-    lasts_ns: Option<u64>,
+    duration_ns: Option<u64>,
     is_key: bool,
 }
 
@@ -59,14 +59,14 @@ fn group(
 ) -> Result<(), Unreadable> {
     let mut found = None;
     let mut group = Group {
-        lasts_ns: None,
+        duration_ns: None,
         is_key: true,
     };
     for element in Elements(content) {
         match element? {
             (id::BLOCK, content) => found = Some(content),
             (id::BLOCK_DURATION, content) => {
-                group.lasts_ns = Some(unsigned(content)?.saturating_mul(header.scale_ns));
+                group.duration_ns = Some(unsigned(content)?.saturating_mul(header.scale_ns));
             }
             (id::REFERENCE_BLOCK, _) => group.is_key = false,
             _ => {}
@@ -100,15 +100,15 @@ fn block(
         return Err(Unreadable("a fragment has too many frames"));
     }
     let frame_ns = header.tracks[track].frame_ns;
-    let lasts_ns = group
-        .and_then(|group| group.lasts_ns)
-        .map(|lasts_ns| lasts_ns / laced.len().max(1) as u64)
+    let duration_ns = group
+        .and_then(|group| group.duration_ns)
+        .map(|duration_ns| duration_ns / laced.len().max(1) as u64)
         .or(frame_ns);
     for (index, data) in laced.into_iter().enumerate() {
         frames.push(Frame {
             track,
             at_ns: (index == 0).then(|| ticks * header.scale_ns as i64),
-            lasts_ns,
+            duration_ns,
             is_key: group.map_or(flags & 0x80 != 0, |group| group.is_key),
             data: fragment.slice_ref(data),
         });

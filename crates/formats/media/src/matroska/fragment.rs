@@ -24,9 +24,9 @@ struct Group {
     left: u64,
     /// The group's frame and its track index.
     frame: Option<(Frame, usize)>,
-    lasts_ticks: Option<u64>,
+    duration_ticks: Option<u64>,
     /// Whether the frame references another frame.
-    refers: bool,
+    has_reference: bool,
 }
 
 /// The time range of one track's frames.
@@ -124,8 +124,8 @@ impl Fragment {
         if let Some(group) = self.group.take_if(|group| group.left == 0)
             && let Some((mut frame, track)) = group.frame
         {
-            frame.key = !group.refers;
-            self.add(frame, track, group.lasts_ticks);
+            frame.key = !group.has_reference;
+            self.add(frame, track, group.duration_ticks);
         }
         self.group.is_none() && self.left == Some(0)
     }
@@ -182,16 +182,16 @@ impl Fragment {
     }
 
     /// Sets the duration of the current group's frame.
-    pub(super) fn frame_lasts(&mut self, ticks: u64) {
+    pub(super) fn set_frame_duration(&mut self, ticks: u64) {
         if let Some(group) = &mut self.group {
-            group.lasts_ticks = Some(ticks);
+            group.duration_ticks = Some(ticks);
         }
     }
 
     /// Records that the current group's frame references another. The reference may precede or follow the block.
-    pub(super) fn frame_refers(&mut self) {
+    pub(super) fn mark_frame_dependent(&mut self) {
         if let Some(group) = &mut self.group {
-            group.refers = true;
+            group.has_reference = true;
         }
     }
 
@@ -225,7 +225,7 @@ impl Fragment {
             return Ok(None);
         }
         let video = tracks.iter().position(Track::is_video);
-        let lasts_ns = |track: usize| -> Option<u64> {
+        let duration_ns = |track: usize| -> Option<u64> {
             let span = self.spans.get(track)?.as_ref()?;
             let between = self.ns(span.first, span.last);
             let last = match (span.last_ticks, tracks.get(track)?.frame_ns) {
@@ -235,13 +235,13 @@ impl Fragment {
             };
             Some(between + last.min(SPAN_MS_MAX * 1_000_000))
         };
-        let lasts_ns = video
-            .and_then(lasts_ns)
-            .or_else(|| (0..tracks.len()).filter_map(lasts_ns).max())
+        let duration_ns = video
+            .and_then(duration_ns)
+            .or_else(|| (0..tracks.len()).filter_map(duration_ns).max())
             .unwrap_or(0);
         let key_first = video.is_none_or(|video| self.key_first[video]);
         Ok(Some((
-            (lasts_ns + 500_000) / 1_000_000,
+            (duration_ns + 500_000) / 1_000_000,
             key_first,
             self.frames,
         )))
@@ -251,7 +251,7 @@ impl Fragment {
         u64::from(last.abs_diff(first)) * self.scale_ns
     }
 
-    fn add(&mut self, frame: Frame, track: usize, lasts_ticks: Option<u64>) {
+    fn add(&mut self, frame: Frame, track: usize, duration_ticks: Option<u64>) {
         self.frames = self.frames.saturating_add(frame.count);
         match &mut self.spans[track] {
             Some(span) => {
@@ -260,7 +260,7 @@ impl Fragment {
                 if frame.ticks >= span.last {
                     span.last = frame.ticks;
                     span.last_frames = frame.count;
-                    span.last_ticks = lasts_ticks;
+                    span.last_ticks = duration_ticks;
                 }
             }
             empty => {
@@ -270,7 +270,7 @@ impl Fragment {
                     last: frame.ticks,
                     steps: 0,
                     last_frames: frame.count,
-                    last_ticks: lasts_ticks,
+                    last_ticks: duration_ticks,
                 });
             }
         }

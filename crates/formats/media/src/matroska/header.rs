@@ -43,7 +43,7 @@ pub struct Track {
     /// The default frame duration in nanoseconds, if specified.
     pub frame_ns: Option<u64>,
     /// Whether the container compresses or encrypts the frames.
-    pub is_wrapped: bool,
+    pub has_content_encoding: bool,
 }
 
 impl Track {
@@ -118,7 +118,7 @@ fn track(entry: &[u8]) -> Result<Track, Malformed> {
         codec: String::new(),
         codec_private: Bytes::new(),
         frame_ns: None,
-        is_wrapped: false,
+        has_content_encoding: false,
     };
     let (mut kind, mut video, mut audio) = (0, &[][..], &[][..]);
     for element in Elements(entry) {
@@ -133,7 +133,7 @@ fn track(entry: &[u8]) -> Result<Track, Malformed> {
                 text.trim_end_matches('\0').clone_into(&mut track.codec);
             }
             (id::CODEC_PRIVATE, content) => track.codec_private = Bytes::copy_from_slice(content),
-            (id::CONTENT_ENCODINGS, content) => track.is_wrapped = !content.is_empty(),
+            (id::CONTENT_ENCODINGS, content) => track.has_content_encoding = !content.is_empty(),
             (id::VIDEO, content) => video = content,
             (id::AUDIO, content) => audio = content,
             _ => {}

@@ -9,7 +9,7 @@ use super::ebml::{HEAD_BYTES_MAX, Head, Malformed, head, id, number, put, unsign
 use super::fragment::{Fragment, Frame};
 use super::header::{self, SCALE_DEFAULT_NS, Track};
 use super::input::Input;
-use super::tags::{Meaning, meaning};
+use super::tags::{TagKind, classify};
 
 /// The maximum total size of the retained header elements.
 const HEADER_BYTES_MAX: usize = 1 << 20;
@@ -257,7 +257,7 @@ impl Splitter {
         };
         if let Some(fragment) = &self.fragment {
             if fragment.holds(head.id) {
-                return self.within(head, &front[head.bytes..]);
+                return self.cluster_element(head, &front[head.bytes..]);
             }
             // This element ends a Cluster of unknown size. Tags may also appear between frames, so they are classified
             // once they are buffered.
@@ -266,12 +266,12 @@ impl Splitter {
             }
         }
         self.input.skip(head.bytes);
-        self.between(head, &front[..head.bytes])?;
+        self.top_level_element(head, &front[..head.bytes])?;
         Ok(true)
     }
 
     /// Handles an element outside any Cluster.
-    fn between(&mut self, head: Head, raw: &[u8]) -> Result<(), SplitError> {
+    fn top_level_element(&mut self, head: Head, raw: &[u8]) -> Result<(), SplitError> {
         if self.header.is_none() && self.tracks.is_empty() && head.id != id::EBML {
             return Err(SplitError::Malformed(
                 "the stream does not begin with an EBML header",
@@ -347,10 +347,10 @@ impl Splitter {
                     return Err(SplitError::TooManyTracks);
                 }
             }
-            id::TAGS => match meaning(content)? {
-                Meaning::Own => {}
-                Meaning::Foreign => return Ok(()),
-                Meaning::EndOfFragment => return self.end_fragment(),
+            id::TAGS => match classify(content)? {
+                TagKind::Producer => {}
+                TagKind::Echoed => return Ok(()),
+                TagKind::EndOfFragment => return self.end_fragment(),
             },
             _ => {}
         }
@@ -375,7 +375,7 @@ impl Splitter {
     }
 
     /// Handles an element inside a Cluster, given the start of its content. Returns false if more input is needed.
-    fn within(&mut self, head: Head, content: &[u8]) -> Result<bool, SplitError> {
+    fn cluster_element(&mut self, head: Head, content: &[u8]) -> Result<bool, SplitError> {
         let Some(fragment) = &mut self.fragment else {
             return Ok(false);
         };
@@ -409,8 +409,8 @@ impl Splitter {
                     self.pieces.push(Piece::Data(lead));
                 }
             }
-            id::BLOCK_DURATION => fragment.frame_lasts(unsigned(content)?),
-            id::REFERENCE_BLOCK => fragment.frame_refers(),
+            id::BLOCK_DURATION => fragment.set_frame_duration(unsigned(content)?),
+            id::REFERENCE_BLOCK => fragment.mark_frame_dependent(),
             _ => {}
         }
         // The children of a BlockGroup are parsed individually.

@@ -41,18 +41,18 @@ pub fn tags(pairs: &[(&str, &str)]) -> Bytes {
 
 /// The meaning of a Tags element from a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Meaning {
+pub(super) enum TagKind {
     /// The previous fragment has ended.
     EndOfFragment,
     /// The tags come from a GetMedia response, and do not describe this stream.
-    Foreign,
+    Echoed,
     /// The producer's custom metadata.
-    Own,
+    Producer,
 }
 
 /// Classifies the content of a Tags element.
-pub(super) fn meaning(content: &[u8]) -> Result<Meaning, Malformed> {
-    let mut meaning = Meaning::Own;
+pub(super) fn classify(content: &[u8]) -> Result<TagKind, Malformed> {
+    let mut meaning = TagKind::Producer;
     for element in Elements(content) {
         let (id::TAG, tag) = element? else { continue };
         for element in Elements(tag) {
@@ -61,10 +61,8 @@ pub(super) fn meaning(content: &[u8]) -> Result<Meaning, Malformed> {
             };
             for element in Elements(simple) {
                 match element? {
-                    (id::TAG_NAME, END_OF_FRAGMENT) => return Ok(Meaning::EndOfFragment),
-                    (id::TAG_NAME, name) if name.starts_with(RESERVED) => {
-                        meaning = Meaning::Foreign
-                    }
+                    (id::TAG_NAME, END_OF_FRAGMENT) => return Ok(TagKind::EndOfFragment),
+                    (id::TAG_NAME, name) if name.starts_with(RESERVED) => meaning = TagKind::Echoed,
                     _ => {}
                 }
             }

@@ -9,7 +9,7 @@ use crate::matroska::Frame;
 
 use super::Codecs;
 use super::boxes::{put, put_full, u32s};
-use super::movie::{Listed, MOVIE_SCALE, put_movie};
+use super::movie::{MOVIE_SCALE, MovieTrack, put_movie};
 use super::samples::{Sample, samples};
 
 /// Builds the sample tables of an MP4 file.
@@ -41,14 +41,14 @@ impl Clip {
             if let (Some(last), Some(first)) = (listed.last_mut(), samples.first()) {
                 let mut next = first.decoded_at;
                 if next <= last.decoded_at {
-                    next = last.decoded_at + u64::from(last.lasts.max(1));
+                    next = last.decoded_at + u64::from(last.duration.max(1));
                     let late = next - first.decoded_at;
                     for sample in &mut samples {
                         sample.decoded_at += late;
                     }
                 }
                 // Extend the last frame over any gap, so that the tracks stay synchronized.
-                last.lasts = u32::try_from(next - last.decoded_at).unwrap_or(u32::MAX);
+                last.duration = u32::try_from(next - last.decoded_at).unwrap_or(u32::MAX);
             }
             chunk.push((
                 samples.len() as u32,
@@ -110,10 +110,13 @@ impl Clip {
             };
             let samples = &self.samples[track_index];
             let starts_at = (starts_us - start) * u128::from(MOVIE_SCALE) / 1_000_000;
-            listed.push(Listed {
+            listed.push(MovieTrack {
                 track,
                 starts_at: u32::try_from(starts_at).unwrap_or(u32::MAX),
-                lasts: samples.iter().map(|sample| u64::from(sample.lasts)).sum(),
+                duration: samples
+                    .iter()
+                    .map(|sample| u64::from(sample.duration))
+                    .sum(),
                 tables: &tables[track_index],
             });
         }
@@ -123,15 +126,15 @@ impl Clip {
     fn put_samples(&self, out: &mut Vec<u8>, track: usize, data_at: u64) {
         let samples = &self.samples[track];
         put_full(out, b"stts", 0, 0, |out| {
-            put_runs(out, samples.iter().map(|sample| sample.lasts))
+            put_runs(out, samples.iter().map(|sample| sample.duration))
         });
-        if samples.iter().any(|sample| sample.shown_after != 0) {
+        if samples.iter().any(|sample| sample.composition_offset != 0) {
             put_full(out, b"ctts", 1, 0, |out| {
                 put_runs(
                     out,
                     samples
                         .iter()
-                        .map(|sample| sample.shown_after.cast_unsigned()),
+                        .map(|sample| sample.composition_offset.cast_unsigned()),
                 );
             });
         }

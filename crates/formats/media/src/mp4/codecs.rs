@@ -17,7 +17,7 @@ const AAC_RATES: [u32; 13] = [
 
 /// The MP4 description of a track.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Described {
+pub(super) struct Mp4Track {
     /// The track's index in the stream's header.
     pub(super) track: usize,
     /// Ticks per second.
@@ -34,12 +34,12 @@ pub(super) struct Described {
 /// The playable tracks of a stream. A player can switch seamlessly between streams with equal values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Codecs {
-    pub(super) tracks: Vec<Described>,
+    pub(super) tracks: Vec<Mp4Track>,
 }
 
 impl Codecs {
     /// Selects the first playable video track and the first playable audio track, and ignores the others.
-    pub fn of(header: &Header) -> Result<Self, Unplayable> {
+    pub fn from_header(header: &Header) -> Result<Self, Unplayable> {
         let mut tracks = Vec::new();
         let (mut video, mut audio) = (false, false);
         for (track_index, track) in header.tracks.iter().enumerate() {
@@ -80,7 +80,7 @@ impl Codecs {
     }
 }
 
-impl Described {
+impl Mp4Track {
     /// Writes the sample entry, which configures the decoder.
     pub(super) fn put_entry(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.entry);
@@ -88,11 +88,11 @@ impl Described {
 }
 
 /// Returns `None` if the track is not supported.
-fn describe(track_index: usize, track: &Track) -> Result<Option<Described>, Unplayable> {
+fn describe(track_index: usize, track: &Track) -> Result<Option<Mp4Track>, Unplayable> {
     let wrong = || Unplayable::CodecPrivate(track.number);
     let private = &track.codec_private[..];
     let describe = match track.codec.as_str() {
-        _ if track.is_wrapped => return Ok(None),
+        _ if track.has_content_encoding => return Ok(None),
         "V_MPEG4/ISO/AVC" | "V_MPEG/ISO/AVC" => avc,
         "V_MPEGH/ISO/HEVC" | "V_MPEG/ISO/HEVC" => hevc,
         codec if codec == "A_AAC" || codec.starts_with("A_AAC/") => aac,
@@ -106,7 +106,7 @@ fn describe(track_index: usize, track: &Track) -> Result<Option<Described>, Unpl
         .ok_or_else(wrong)
 }
 
-fn avc(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
+fn avc(track_index: usize, track: &Track, private: &[u8]) -> Option<Mp4Track> {
     let [1, profile, compatibility, level, _, ..] = *private else {
         return None;
     };
@@ -114,7 +114,7 @@ fn avc(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
     picture(track_index, track, codec, b"avc1", b"avcC", private)
 }
 
-fn hevc(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
+fn hevc(track_index: usize, track: &Track, private: &[u8]) -> Option<Mp4Track> {
     // One byte of version; profile, compatibility, constraints, level.
     let [1, profile, a, b, c, d, constraints @ .., level] = private.get(..13)? else {
         return None;
@@ -143,7 +143,7 @@ fn picture(
     name: &[u8; 4],
     config: &[u8; 4],
     private: &[u8],
-) -> Option<Described> {
+) -> Option<Mp4Track> {
     let Kind::Video { width, height } = track.kind else {
         return None;
     };
@@ -166,7 +166,7 @@ fn picture(
         .frame_ns
         .map(|ns| ticks(ns, VIDEO_SCALE))
         .filter(|ticks| *ticks > 0);
-    Some(Described {
+    Some(Mp4Track {
         track: track_index,
         scale: VIDEO_SCALE,
         frame_ticks,
@@ -176,7 +176,7 @@ fn picture(
     })
 }
 
-fn aac(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
+fn aac(track_index: usize, track: &Track, private: &[u8]) -> Option<Mp4Track> {
     let Kind::Audio { channels, .. } = track.kind else {
         return None;
     };
@@ -205,7 +205,7 @@ fn aac(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
         u32s(out, &[u32::from(u16::try_from(rate).unwrap_or(0)) << 16]);
         put_full(out, b"esds", 0, 0, |out| descriptors(out, private));
     });
-    Some(Described {
+    Some(Mp4Track {
         track: track_index,
         scale: rate,
         frame_ticks: Some(AAC_SAMPLES),

@@ -1,7 +1,7 @@
 //! Writes the `moov` box, which describes the tracks of a fragmented or complete MP4 file.
 
 use super::boxes::{put, put_full, u16s, u32s};
-use super::codecs::Described;
+use super::codecs::Mp4Track;
 
 /// The movie timescale, in ticks per second.
 pub(super) const MOVIE_SCALE: u32 = 1000;
@@ -10,29 +10,29 @@ pub(super) const MOVIE_SCALE: u32 = 1000;
 const MATRIX: [u32; 9] = [0x0001_0000, 0, 0, 0, 0x0001_0000, 0, 0, 0, 0x4000_0000];
 
 /// A track of a movie, with its samples.
-pub(super) struct Listed<'a> {
-    pub(super) track: &'a Described,
+pub(super) struct MovieTrack<'a> {
+    pub(super) track: &'a Mp4Track,
     /// The start time in the movie's timescale.
     pub(super) starts_at: u32,
     /// The duration in the track's timescale.
-    pub(super) lasts: u64,
+    pub(super) duration: u64,
     /// Writes the sample tables in `stbl`.
     pub(super) tables: &'a dyn Fn(&mut Vec<u8>),
 }
 
-impl Listed<'_> {
+impl MovieTrack<'_> {
     /// The duration in the movie's timescale, excluding the start offset.
-    fn lasts_ms(&self) -> u32 {
-        let ms = self.lasts.saturating_mul(MOVIE_SCALE.into()) / u64::from(self.track.scale);
+    fn duration_ms(&self) -> u32 {
+        let ms = self.duration.saturating_mul(MOVIE_SCALE.into()) / u64::from(self.track.scale);
         u32::try_from(ms).unwrap_or(u32::MAX)
     }
 }
 
 /// Writes the `moov` box. With `in_segments`, it declares a fragmented movie without samples of its own.
-pub(super) fn put_movie(out: &mut Vec<u8>, tracks: &[Listed<'_>], in_segments: bool) {
+pub(super) fn put_movie(out: &mut Vec<u8>, tracks: &[MovieTrack<'_>], in_segments: bool) {
     let ends_at = tracks
         .iter()
-        .map(|track| track.starts_at.saturating_add(track.lasts_ms()));
+        .map(|track| track.starts_at.saturating_add(track.duration_ms()));
     let ends_at = ends_at.max().unwrap_or(0);
     put(out, b"moov", |out| {
         put_full(out, b"mvhd", 0, 0, |out| {
@@ -57,13 +57,13 @@ pub(super) fn put_movie(out: &mut Vec<u8>, tracks: &[Listed<'_>], in_segments: b
     });
 }
 
-fn put_track(out: &mut Vec<u8>, number: u32, listed: &Listed<'_>) {
+fn put_track(out: &mut Vec<u8>, number: u32, listed: &MovieTrack<'_>) {
     let track = listed.track;
-    let lasts_ms = listed.lasts_ms();
+    let duration_ms = listed.duration_ms();
     let volume = if track.picture.is_some() { 0 } else { 0x0100 };
     // Enabled, in the movie.
     put_full(out, b"tkhd", 0, 3, |out| {
-        let ends_at = listed.starts_at.saturating_add(lasts_ms);
+        let ends_at = listed.starts_at.saturating_add(duration_ms);
         u32s(out, &[0, 0, number, 0, ends_at, 0, 0]);
         u16s(out, &[0, 0, volume, 0]);
         u32s(out, &MATRIX);
@@ -75,14 +75,14 @@ fn put_track(out: &mut Vec<u8>, number: u32, listed: &Listed<'_>) {
             // An empty edit for the start offset, followed by the whole track.
             put_full(out, b"elst", 0, 0, |out| {
                 u32s(out, &[2, listed.starts_at, u32::MAX, 0x0001_0000]);
-                u32s(out, &[lasts_ms, 0, 0x0001_0000]);
+                u32s(out, &[duration_ms, 0, 0x0001_0000]);
             });
         });
     }
     put(out, b"mdia", |out| {
         put_full(out, b"mdhd", 1, 0, |out| {
             u32s(out, &[0, 0, 0, 0, track.scale]);
-            out.extend_from_slice(&listed.lasts.to_be_bytes());
+            out.extend_from_slice(&listed.duration.to_be_bytes());
             // The undetermined language `und`, with five bits per letter.
             u16s(out, &[0x55C4, 0]);
         });

@@ -6,7 +6,7 @@ use crate::matroska::Frame;
 
 use super::Codecs;
 use super::boxes::{put, put_full, u32s};
-use super::movie::{Listed, put_movie};
+use super::movie::{MovieTrack, put_movie};
 use super::samples::{Sample, samples};
 
 /// The sample flags of a keyframe and of a dependent frame.
@@ -25,10 +25,10 @@ pub fn init_segment(codecs: &Codecs) -> Bytes {
         put_full(out, b"stsz", 0, 0, |out| u32s(out, &[0, 0]));
         put_full(out, b"stco", 0, 0, |out| u32s(out, &[0]));
     };
-    let listed = codecs.tracks.iter().map(|track| Listed {
+    let listed = codecs.tracks.iter().map(|track| MovieTrack {
         track,
         starts_at: 0,
-        lasts: 0,
+        duration: 0,
         tables: &tables,
     });
     put_movie(&mut out, &listed.collect::<Vec<_>>(), true);
@@ -91,10 +91,10 @@ fn put_run(out: &mut Vec<u8>, samples: &[Sample]) -> usize {
             u32s(
                 out,
                 &[
-                    sample.lasts,
+                    sample.duration,
                     sample.bytes,
                     flags,
-                    sample.shown_after.cast_unsigned(),
+                    sample.composition_offset.cast_unsigned(),
                 ],
             );
         }

@@ -53,9 +53,9 @@ impl Condition {
         let text = value.text().unwrap_or_default();
         COMPARISON_COST
             + match self {
-                Self::Equals(Scalar::Text(own) | Scalar::OutOfRange(own))
-                | Self::Prefix(own)
-                | Self::Suffix(own) => own.len() / COMPARED_BYTES,
+                Self::Equals(Scalar::Text(operand) | Scalar::OutOfRange(operand))
+                | Self::Prefix(operand)
+                | Self::Suffix(operand) => operand.len() / COMPARED_BYTES,
                 Self::IgnoreCase(_)
                 | Self::PrefixIgnoringCase(_)
                 | Self::SuffixIgnoringCase(_)

@@ -6,7 +6,7 @@ use levada_types::limits::{FILTER_TERMS_MAX, PATTERN_KEYS_MAX};
 
 use super::condition::Condition;
 use super::message::{ArrayTree, Found, Message, ROOT};
-use super::tree::{Key, Node, is_satisfied, multiplied};
+use super::tree::{Key, Node, expand_alternatives, is_satisfied};
 use crate::work::Budget;
 
 /// A set of satisfied terms, with one bit per term.
@@ -34,7 +34,7 @@ pub(crate) fn matches(nodes: &[Node], message: &Message<'_>) -> bool {
         return true;
     }
     // The parser has limited their number.
-    let alternatives = multiplied(nodes, usize::MAX).unwrap_or_default();
+    let alternatives = expand_alternatives(nodes, usize::MAX).unwrap_or_default();
     let keys: usize = alternatives.iter().map(Vec::len).sum();
     message.budget.spend(keys * LOOKUP_COST)
         && alternatives
@@ -74,7 +74,7 @@ fn matches_together(terms: &[&Key], message: &Message<'_>) -> bool {
             return false;
         }
     }
-    together(holding, full, message.tree(), budget)
+    combine_masks(holding, full, message.tree(), budget)
 }
 
 pub(super) fn holds(term: &Key, message: &Message<'_>) -> bool {
@@ -108,7 +108,7 @@ fn accepts_absence(term: &Key, budget: &Budget) -> bool {
 
 /// Combines the masks from the innermost nodes outward. All terms satisfied in an object combine, but only one element
 /// of each array can be used.
-fn together(
+fn combine_masks(
     mut holding: BTreeMap<u32, Masks>,
     full: Mask,
     tree: &ArrayTree,

@@ -2,7 +2,7 @@
 //!
 //! AWS uses one library for both. Event patterns have a few more operators and different limits.
 
-use super::scalar::Numbers;
+use super::scalar::NumberFormat;
 
 /// Which language a text is in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,10 +14,10 @@ pub(crate) enum Language {
 }
 
 impl Language {
-    pub(super) const fn numbers(self) -> Numbers {
+    pub(super) const fn numbers(self) -> NumberFormat {
         match self {
-            Self::Policies => Numbers::OF_POLICIES,
-            Self::Patterns => Numbers::OF_PATTERNS,
+            Self::Policies => NumberFormat::FILTER_POLICY,
+            Self::Patterns => NumberFormat::EVENT_PATTERN,
         }
     }
 

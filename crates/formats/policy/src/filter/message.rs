@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde_json::Value as Event;
 
 use super::attribute::{FilterAttribute, Shape};
-use super::scalar::{Numbers, Value};
+use super::scalar::{NumberFormat, Value};
 use crate::json::{JsonError, Reader, Token};
 use crate::work::Budget;
 
@@ -43,7 +43,7 @@ pub(super) struct Found<'a> {
 
 impl<'a> Message<'a> {
     /// The attributes that a policy has conditions on.
-    pub(super) fn of_attributes(
+    pub(super) fn from_attributes(
         attributes: &[FilterAttribute<'a>],
         known: &Known<'_>,
         budget: &'a Budget,
@@ -60,7 +60,7 @@ impl<'a> Message<'a> {
             };
             let mut put = |value| found.push((Arc::clone(&path), Found { value, node: ROOT }));
             match shape {
-                Shape::Number => put(Value::number(attribute.value, Numbers::OF_POLICIES)),
+                Shape::Number => put(Value::number(attribute.value, NumberFormat::FILTER_POLICY)),
                 Shape::Array => match elements(attribute.value) {
                     Ok(values) => values.into_iter().for_each(put),
                     // Publish rejects such an attribute. If a message has one anyway, compare it as text.
@@ -78,22 +78,22 @@ impl<'a> Message<'a> {
     }
 
     /// The leaves of a body that a policy has conditions on; `None` if the body is not one JSON object.
-    pub(super) fn of_body(body: &'a str, known: &Known<'_>, budget: &'a Budget) -> Option<Self> {
-        Self::of_json(body, Numbers::OF_POLICIES, known, budget)
+    pub(super) fn from_body(body: &'a str, known: &Known<'_>, budget: &'a Budget) -> Option<Self> {
+        Self::from_json(body, NumberFormat::FILTER_POLICY, known, budget)
     }
 
     /// Like [`Self::from_body`], for the JSON text of an event.
-    pub(crate) fn of_event_text(
+    pub(crate) fn from_event_text(
         event: &'a str,
         known: &Known<'_>,
         budget: &'a Budget,
     ) -> Option<Self> {
-        Self::of_json(event, Numbers::OF_PATTERNS, known, budget)
+        Self::from_json(event, NumberFormat::EVENT_PATTERN, known, budget)
     }
 
-    fn of_json(
+    fn from_json(
         body: &'a str,
-        numbers: Numbers,
+        numbers: NumberFormat,
         known: &Known<'_>,
         budget: &'a Budget,
     ) -> Option<Self> {
@@ -114,7 +114,7 @@ impl<'a> Message<'a> {
     }
 
     /// The leaves of an event that a pattern has conditions on, or `None` if the event is not an object.
-    pub(crate) fn of_event(
+    pub(crate) fn from_event(
         event: &'a Event,
         known: &Known<'_>,
         budget: &'a Budget,
@@ -175,13 +175,13 @@ fn elements(text: &str) -> Result<Vec<Value<'_>>, JsonError> {
             Token::End => return Ok(values),
             Token::ArrayStart | Token::ObjectStart => depth += 1,
             Token::ArrayEnd | Token::ObjectEnd => depth -= 1,
-            token if depth <= 1 => values.extend(leaf(token, Numbers::OF_POLICIES)),
+            token if depth <= 1 => values.extend(leaf(token, NumberFormat::FILTER_POLICY)),
             _ => {}
         }
     }
 }
 
-fn leaf(token: Token<'_>, numbers: Numbers) -> Option<Value<'_>> {
+fn leaf(token: Token<'_>, numbers: NumberFormat) -> Option<Value<'_>> {
     match token {
         Token::Text(text) => Some(Value::Text(text)),
         Token::Number(text) => Some(Value::number(text, numbers)),
@@ -275,7 +275,7 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
-    fn take(&mut self, token: Token<'a>, numbers: Numbers) {
+    fn take(&mut self, token: Token<'a>, numbers: NumberFormat) {
         match token {
             Token::Field(name) => self.enter(&name),
             Token::ObjectStart => self.start_object(),
@@ -305,7 +305,12 @@ impl<'w, 'a> Walk<'w, 'a> {
             }
             Event::String(text) => self.put(|| Some(Value::Text(Cow::Borrowed(text)))),
             Event::Number(number) => {
-                self.put(|| Some(Value::number(number.to_string(), Numbers::OF_PATTERNS)));
+                self.put(|| {
+                    Some(Value::number(
+                        number.to_string(),
+                        NumberFormat::EVENT_PATTERN,
+                    ))
+                });
             }
             Event::Bool(true) => self.put(|| Some(Value::True)),
             Event::Bool(false) => self.put(|| Some(Value::False)),

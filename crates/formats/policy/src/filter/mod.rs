@@ -104,14 +104,14 @@ impl FilterPolicy {
     /// Whether a message with these attributes passes, whatever the policy's scope is.
     pub fn matches_attributes(&self, attributes: &[FilterAttribute<'_>], budget: &Budget) -> bool {
         self.is_unfiltered()
-            || self.matches(&Message::of_attributes(attributes, &self.known(), budget))
+            || self.matches(&Message::from_attributes(attributes, &self.known(), budget))
     }
 
     /// Whether a message with this body passes, whatever the policy's scope is. A body that is not a JSON object passes
     /// no policy with conditions.
     pub fn matches_body(&self, body: &str, budget: &Budget) -> bool {
         self.is_unfiltered()
-            || Message::of_body(body, &self.known(), budget)
+            || Message::from_body(body, &self.known(), budget)
                 .is_some_and(|message| self.matches(&message))
     }
 
@@ -141,9 +141,9 @@ impl FilterPolicy {
         let known = self.known();
         let read = |scope| match scope {
             FilterScope::MessageAttributes => {
-                Some(Message::of_attributes(attributes, &known, budget))
+                Some(Message::from_attributes(attributes, &known, budget))
             }
-            FilterScope::MessageBody => Message::of_body(body, &known, budget),
+            FilterScope::MessageBody => Message::from_body(body, &known, budget),
         };
         let (noun, other, location) = match self.scope {
             FilterScope::MessageAttributes => {

@@ -15,19 +15,19 @@ const WHOLE_DIGITS_MAX: i64 = 10;
 
 /// The precision and range of numbers in a language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Numbers {
+pub(crate) struct NumberFormat {
     max: i64,
     decimals: usize,
 }
 
-impl Numbers {
+impl NumberFormat {
     /// The format for filter policies.
-    pub(crate) const OF_POLICIES: Self = Self {
+    pub(crate) const FILTER_POLICY: Self = Self {
         max: FILTER_NUMBER_MAX,
         decimals: FILTER_NUMBER_DECIMALS,
     };
     /// The format for event patterns.
-    pub(crate) const OF_PATTERNS: Self = Self {
+    pub(crate) const EVENT_PATTERN: Self = Self {
         max: PATTERN_NUMBER_MAX,
         decimals: PATTERN_NUMBER_DECIMALS,
     };
@@ -63,7 +63,7 @@ pub(super) enum Value<'a> {
 
 impl Scalar {
     /// A number as it is written in a policy.
-    pub(super) fn number(text: &str, numbers: Numbers) -> Self {
+    pub(super) fn number(text: &str, numbers: NumberFormat) -> Self {
         units(text, numbers).map_or_else(|| Self::OutOfRange(text.into()), Self::Number)
     }
 
@@ -82,7 +82,7 @@ impl Scalar {
 
 impl<'a> Value<'a> {
     /// A number as it is written in a message.
-    pub(super) fn number(text: impl Into<Cow<'a, str>>, numbers: Numbers) -> Self {
+    pub(super) fn number(text: impl Into<Cow<'a, str>>, numbers: NumberFormat) -> Self {
         let text = text.into();
         match units(&text, numbers) {
             Some(number) => Self::Number(number),
@@ -100,7 +100,7 @@ impl<'a> Value<'a> {
 }
 
 /// Parses a number into fixed-point units. Returns `None` if it is invalid or out of range. Takes linear time.
-pub(super) fn units(text: &str, numbers: Numbers) -> Option<i64> {
+pub(super) fn units(text: &str, numbers: NumberFormat) -> Option<i64> {
     let (negative, rest) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
         b'+' => (false, &text[1..]),
@@ -159,10 +159,10 @@ fn power(text: &str) -> Option<i64> {
 mod tests {
     use super::*;
 
-    const UNITS_MAX: i64 = Numbers::OF_POLICIES.units_max();
+    const UNITS_MAX: i64 = NumberFormat::FILTER_POLICY.units_max();
 
     fn units(text: &str) -> Option<i64> {
-        super::units(text, Numbers::OF_POLICIES)
+        super::units(text, NumberFormat::FILTER_POLICY)
     }
 
     #[test]
@@ -218,7 +218,11 @@ mod tests {
             ("9999999999.999999", None),
         ];
         for (text, expected) in cases {
-            assert_eq!(super::units(text, Numbers::OF_PATTERNS), expected, "{text}");
+            assert_eq!(
+                super::units(text, NumberFormat::EVENT_PATTERN),
+                expected,
+                "{text}"
+            );
         }
     }
 }

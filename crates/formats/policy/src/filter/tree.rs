@@ -52,7 +52,7 @@ pub(crate) fn is_satisfied(nodes: &[Node], passes: &dyn Fn(&Key) -> bool) -> boo
     })
 }
 
-/// The size of the result of [`multiplied`].
+/// The size of the result of [`expand_alternatives`].
 pub(crate) struct Expansion {
     pub(crate) alternatives: usize,
     /// The keys of the longest alternative.
@@ -61,7 +61,7 @@ pub(crate) struct Expansion {
 
 impl Expansion {
     /// Takes time linear in the number of nodes, and allocates nothing.
-    pub(crate) fn of(nodes: &[Node]) -> Self {
+    pub(crate) fn measure(nodes: &[Node]) -> Self {
         let (mut alternatives, mut keys_max) = (1_usize, 0);
         for node in nodes {
             let Node::Or(branches) = node else {
@@ -69,7 +69,7 @@ impl Expansion {
                 continue;
             };
             let (mut sum, mut longest) = (0_usize, 0);
-            for branch in branches.iter().map(|branch| Self::of(branch)) {
+            for branch in branches.iter().map(|branch| Self::measure(branch)) {
                 sum = sum.saturating_add(branch.alternatives);
                 longest = longest.max(branch.keys_max);
             }
@@ -84,7 +84,10 @@ impl Expansion {
 }
 
 /// Expands `$or` into at most `max` alternatives, each a list of keys that must all match.
-pub(super) fn multiplied(nodes: &[Node], most: usize) -> Result<Vec<Vec<&Key>>, FilterError> {
+pub(super) fn expand_alternatives(
+    nodes: &[Node],
+    max: usize,
+) -> Result<Vec<Vec<&Key>>, FilterError> {
     let mut all = vec![Vec::new()];
     for node in nodes {
         match node {
@@ -96,8 +99,8 @@ pub(super) fn multiplied(nodes: &[Node], most: usize) -> Result<Vec<Vec<&Key>>, 
             Node::Or(alternatives) => {
                 let mut longer = Vec::new();
                 for alternative in alternatives {
-                    let more = multiplied(alternative, most)?;
-                    if longer.len() + more.len() * all.len() > most {
+                    let more = expand_alternatives(alternative, max)?;
+                    if longer.len() + more.len() * all.len() > max {
                         return Err(FilterError::TooComplex);
                     }
                     for more in more {

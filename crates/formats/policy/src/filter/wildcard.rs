@@ -115,21 +115,21 @@ mod tests {
 
     #[test]
     fn invalid_wildcard_patterns_are_rejected() {
-        let told = |pattern| Wildcard::parse(pattern).err();
+        let error_of = |pattern| Wildcard::parse(pattern).err();
         assert_eq!(
-            told("a**"),
+            error_of("a**"),
             Some("Consecutive wildcard characters at pos 2".to_owned())
         );
         assert_eq!(
-            told(r"\a"),
+            error_of(r"\a"),
             Some("Invalid escape character at pos 1".to_owned())
         );
         assert_eq!(
-            told("x\\"),
+            error_of("x\\"),
             Some("Invalid escape character at pos 2".to_owned())
         );
         assert_eq!(
-            told(r"\***"),
+            error_of(r"\***"),
             Some("Consecutive wildcard characters at pos 3".to_owned())
         );
     }

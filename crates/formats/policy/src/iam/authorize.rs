@@ -48,7 +48,7 @@ pub struct Denial {
 
 impl Denial {
     /// No resource policy grants access: the resource belongs to another account, or does not exist.
-    pub const NOT_OPENED: Self = Self::not_allowed(PolicyKind::Resource);
+    pub const NOT_SHARED: Self = Self::not_allowed(PolicyKind::Resource);
 
     const fn denied(kind: PolicyKind) -> Self {
         Self {
@@ -65,7 +65,7 @@ impl Denial {
     }
 
     /// The ending of AWS's access denied message. `action` must be spelled as the service spells it.
-    pub fn words(self, action: &str) -> String {
+    pub fn message_suffix(self, action: &str) -> String {
         let kind = match self.kind {
             PolicyKind::Identity => "identity-based policy",
             PolicyKind::Resource => "resource-based policy",
@@ -87,7 +87,7 @@ impl Denial {
 
 impl fmt::Display for Denial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.words("requested").trim_start())
+        f.write_str(self.message_suffix("requested").trim_start())
     }
 }
 
@@ -97,7 +97,7 @@ impl Policies<'_> {
     /// # Errors
     /// Returns the first denial in AWS's evaluation order.
     pub fn authorize(&self, request: &Request<'_>) -> Result<(), Denial> {
-        let of = |policies: &[Arc<Policy>]| together(policies, request);
+        let of = |policies: &[Arc<Policy>]| evaluate_all(policies, request);
         let identity = of(self.identity);
         let boundary = self.boundary.map(|policy| policy.evaluate(request).outcome);
         let session = self.session.map(of);
@@ -164,7 +164,7 @@ fn statement_grantee(statement: &Statement, caller: Caller<'_>) -> Grantee {
     let covers = |names: &[&str]| {
         let caller = Caller::Aws { account: "", names };
         let principals = statement.principals.as_ref();
-        principals.is_some_and(|listed| listed.has(|principals| principals.have(&caller)))
+        principals.is_some_and(|listed| listed.has(|principals| principals.contains(&caller)))
     };
     // A topic's default statement names its account as `Principal: *` with a condition on `aws:SourceOwner`.
     let tests = |key: &str| {
@@ -186,7 +186,7 @@ fn statement_grantee(statement: &Statement, caller: Caller<'_>) -> Grantee {
 }
 
 /// The combined outcome of several policies.
-fn together(policies: &[Arc<Policy>], request: &Request<'_>) -> Outcome {
+fn evaluate_all(policies: &[Arc<Policy>], request: &Request<'_>) -> Outcome {
     let costs = policies.iter().map(|policy| policy.cost(request));
     if policies.len() > 1 && costs.fold(0, usize::saturating_add) > EVALUATION_COST_MAX {
         return Outcome::Deny;

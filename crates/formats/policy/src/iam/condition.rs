@@ -2,8 +2,8 @@
 //!
 //! Source: "IAM JSON policy elements: Condition operators", "Single-valued vs. multivalued context keys".
 
+use super::datetime::parse_epoch_ms;
 use super::keys::is_unsupported;
-use super::moment::moment_ms;
 use super::pattern::{Pattern, Syntax};
 use super::request::Context;
 use crate::cidr::Cidr;
@@ -41,7 +41,7 @@ enum Operands {
     TextIgnoringCase(Vec<Pattern>),
     Arn(Vec<Pattern>),
     Number(Order, Vec<f64>),
-    MomentMs(Order, Vec<i64>),
+    DateMs(Order, Vec<i64>),
     Bool(Vec<bool>),
     Address(Vec<Cidr>),
     /// `Null`: whether the key must be missing.
@@ -84,7 +84,7 @@ enum Kind {
     Like,
     Arn,
     Number(Order),
-    Moment(Order),
+    Date(Order),
     Bool,
     Address,
     Null,
@@ -110,12 +110,12 @@ impl Operator {
             "numericlessthanequals" => (Kind::Number(Order::LessOrEqual), false),
             "numericgreaterthan" => (Kind::Number(Order::Greater), false),
             "numericgreaterthanequals" => (Kind::Number(Order::GreaterOrEqual), false),
-            "dateequals" => (Kind::Moment(Order::Equal), false),
-            "datenotequals" => (Kind::Moment(Order::Equal), true),
-            "datelessthan" => (Kind::Moment(Order::Less), false),
-            "datelessthanequals" => (Kind::Moment(Order::LessOrEqual), false),
-            "dategreaterthan" => (Kind::Moment(Order::Greater), false),
-            "dategreaterthanequals" => (Kind::Moment(Order::GreaterOrEqual), false),
+            "dateequals" => (Kind::Date(Order::Equal), false),
+            "datenotequals" => (Kind::Date(Order::Equal), true),
+            "datelessthan" => (Kind::Date(Order::Less), false),
+            "datelessthanequals" => (Kind::Date(Order::LessOrEqual), false),
+            "dategreaterthan" => (Kind::Date(Order::Greater), false),
+            "dategreaterthanequals" => (Kind::Date(Order::GreaterOrEqual), false),
             "bool" => (Kind::Bool, false),
             "ipaddress" => (Kind::Address, false),
             "notipaddress" => (Kind::Address, true),
@@ -267,9 +267,9 @@ impl Condition {
             Operands::Arn(patterns) => patterns.iter().any(|one| one.matches_arn(value, context)),
             Operands::Number(order, numbers) => number(value)
                 .is_some_and(|this| numbers.iter().any(|that| order.holds(&this, that))),
-            Operands::MomentMs(order, moments) => moment_ms(value)
+            Operands::DateMs(order, moments) => parse_epoch_ms(value)
                 .is_some_and(|this| moments.iter().any(|that| order.holds(&this, that))),
-            Operands::Bool(bools) => truth(value).is_some_and(|this| bools.contains(&this)),
+            Operands::Bool(bools) => parse_bool(value).is_some_and(|this| bools.contains(&this)),
             Operands::Address(ranges) => ranges.iter().any(|range| range.contains(value)),
             Operands::Absent(_) | Operands::Nothing => false,
         }
@@ -298,17 +298,19 @@ fn parse_operands(kind: Kind, texts: &[&str], variables: bool) -> Result<Operand
             order,
             each(texts, |text| number(text).ok_or_else(|| no("number", text)))?,
         ),
-        Kind::Moment(order) => Operands::MomentMs(
+        Kind::Date(order) => Operands::DateMs(
             order,
             each(texts, |text| {
-                moment_ms(text).ok_or_else(|| no("date", text))
+                parse_epoch_ms(text).ok_or_else(|| no("date", text))
             })?,
         ),
         Kind::Bool => Operands::Bool(each(texts, |text| {
-            truth(text).ok_or_else(|| no("boolean", text))
+            parse_bool(text).ok_or_else(|| no("boolean", text))
         })?),
         Kind::Address => Operands::Address(each(texts, Cidr::parse_or_address)?),
-        Kind::Null => match each(texts, |text| truth(text).ok_or_else(|| no("boolean", text)))?[..]
+        Kind::Null => match each(texts, |text| {
+            parse_bool(text).ok_or_else(|| no("boolean", text))
+        })?[..]
         {
             [absent] => Operands::Absent(absent),
             _ => return Err("only one value is allowed".to_owned()),
@@ -343,7 +345,7 @@ fn number(text: &str) -> Option<f64> {
     number.is_finite().then_some(number)
 }
 
-fn truth(text: &str) -> Option<bool> {
+fn parse_bool(text: &str) -> Option<bool> {
     if text.eq_ignore_ascii_case("true") {
         Some(true)
     } else if text.eq_ignore_ascii_case("false") {

@@ -19,12 +19,12 @@ pub struct Decision {
     /// The outcome.
     pub outcome: Outcome,
     /// Each statement, in the policy's order.
-    pub considered: Vec<Considered>,
+    pub considered: Vec<StatementResult>,
 }
 
 /// The result of evaluating one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Considered {
+pub struct StatementResult {
     /// The statement's `Sid`.
     pub sid: Option<String>,
     /// Whether the statement's effect is Deny.
@@ -94,7 +94,7 @@ impl Decision {
 }
 
 /// A statement's name in brackets, if it has one.
-struct Sid<'a>(&'a Considered);
+struct Sid<'a>(&'a StatementResult);
 
 impl fmt::Display for Sid<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

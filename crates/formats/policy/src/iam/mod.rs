@@ -10,10 +10,10 @@
 mod authorize;
 mod condition;
 mod cost;
+mod datetime;
 mod decision;
 mod error;
 mod keys;
-mod moment;
 mod parse;
 mod pattern;
 mod positions;
@@ -24,7 +24,7 @@ mod request;
 pub use authorize::{Denial, Policies, PolicyKind};
 use condition::Condition;
 pub use cost::EVALUATION_COST_MAX;
-pub use decision::{Considered, Decision, Mismatch, Outcome};
+pub use decision::{Decision, Mismatch, Outcome, StatementResult};
 pub use error::PolicyError;
 pub use keys::ConditionKey;
 use pattern::Pattern;
@@ -168,7 +168,7 @@ impl Policy {
                     (false, _) => Outcome::Allow,
                 };
             }
-            considered.push(Considered {
+            considered.push(StatementResult {
                 sid: statement.sid.clone(),
                 denies: statement.denies,
                 mismatch,
@@ -219,7 +219,7 @@ impl Statement {
     fn mismatch(&self, request: &Request<'_>) -> Option<Mismatch> {
         let context = request.context;
         let is_for = match &self.principals {
-            Some(principals) => principals.has(|principals| principals.have(&request.caller)),
+            Some(principals) => principals.has(|principals| principals.contains(&request.caller)),
             None => self.denies,
         };
         if !is_for {

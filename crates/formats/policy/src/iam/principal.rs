@@ -61,7 +61,7 @@ impl Principals {
     }
 
     /// Whether the caller is one of them.
-    pub(super) fn have(&self, caller: &Caller<'_>) -> bool {
+    pub(super) fn contains(&self, caller: &Caller<'_>) -> bool {
         if self.anyone {
             return true;
         }

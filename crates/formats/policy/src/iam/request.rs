@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::datetime;
 use super::keys::ConditionKey;
-use super::moment;
 
 /// The properties of a request that policies evaluate.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ impl Context {
     }
 
     /// The context of a service principal that accesses an account's resource on behalf of a source resource.
-    pub fn of_service(
+    pub fn for_service(
         service: &str,
         (owner, region): (&str, &str),
         (source_account, source_arn): (&str, &str),
@@ -128,7 +128,7 @@ impl Context {
     /// Adds the current time, in milliseconds since 1970: `aws:CurrentTime` and `aws:EpochTime`.
     pub fn insert_now(&mut self, now_ms: u64) {
         let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
-        self.insert("aws:CurrentTime", moment::written(now_ms));
+        self.insert("aws:CurrentTime", datetime::format_iso8601(now_ms));
         self.insert("aws:EpochTime", (now_ms / 1_000).to_string());
     }
 

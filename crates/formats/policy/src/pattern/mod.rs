@@ -85,7 +85,7 @@ impl Pattern {
 
     /// The number of ways to choose among the branches of its `$or` operators.
     pub fn combinations(&self) -> usize {
-        Expansion::of(&self.0.nodes).alternatives
+        Expansion::measure(&self.0.nodes).alternatives
     }
 
     /// The strings that the pattern accepts for a field, in any branch. `None` stands for other values, which an operator or
@@ -105,13 +105,13 @@ impl Pattern {
 
     /// Whether an event matches. An event that is not an object never matches.
     pub fn matches(&self, event: &Value, budget: &Budget) -> bool {
-        Message::of_event(event, &|path| self.shared_path(path), budget)
+        Message::from_event(event, &|path| self.shared_path(path), budget)
             .is_some_and(|event| evaluate::matches(&self.0.nodes, &event))
     }
 
     /// Why the JSON text of an event does not match, or `None` if it does.
     pub fn mismatch(&self, event: &str, budget: &Budget) -> Option<Mismatch> {
-        let Some(message) = Message::of_event_text(event, &|path| self.shared_path(path), budget)
+        let Some(message) = Message::from_event_text(event, &|path| self.shared_path(path), budget)
         else {
             return Some(Mismatch::not_json());
         };
@@ -124,7 +124,7 @@ impl Pattern {
                 }
                 None
             };
-            Message::of_event_text(event, &visit, budget);
+            Message::from_event_text(event, &visit, budget);
             if let Some(hint) = hint.get() {
                 mismatch.add_hint(hint);
             }

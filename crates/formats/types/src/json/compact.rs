@@ -101,8 +101,8 @@ mod tests {
                 "1, column: 2]",
             ),
         ] {
-            let told = compact(text).map_err(|error| error.described(text));
-            assert_eq!(told, Err(format!("{message}\n at {source} {location}")));
+            let actual = compact(text).map_err(|error| error.message_with_location(text));
+            assert_eq!(actual, Err(format!("{message}\n at {source} {location}")));
         }
         for text in [
             "",

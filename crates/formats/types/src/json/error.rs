@@ -3,7 +3,7 @@
 /// Maximum number of source characters that an error quotes, as in Jackson.
 const QUOTED_CHARS: usize = 500;
 /// Replaces the source text in a syntax error, as on AWS.
-const LEFT_OUT: &str = "REDACTED (`StreamReadFeature.INCLUDE_SOURCE_IN_LOCATION` disabled)";
+const REDACTED_SOURCE: &str = "REDACTED (`StreamReadFeature.INCLUDE_SOURCE_IN_LOCATION` disabled)";
 
 /// A JSON syntax error.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,7 +19,7 @@ impl JsonError {
     }
 
     /// Formats the error message, followed by the location in `text`.
-    pub fn described(&self, text: &str) -> String {
+    pub fn message_with_location(&self, text: &str) -> String {
         format!("{}\n at {}", self.message, redacted_location(text, self.at))
     }
 }
@@ -27,7 +27,7 @@ impl JsonError {
 /// `[Source: REDACTED ...; line: 1, column: 10]`, for a text that is not JSON.
 pub(super) fn redacted_location(text: &str, at: usize) -> String {
     let (line, column) = line_and_column(text, at);
-    format!("[Source: {LEFT_OUT}; line: {line}, column: {column}]")
+    format!("[Source: {REDACTED_SOURCE}; line: {line}, column: {column}]")
 }
 
 /// `[Source: (String)"..."; line: 1, column: 10]`, for a text that is JSON but not a valid policy.
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn long_source_text_is_truncated_in_errors() {
-        let told = located(&format!("[{}", " ".repeat(600)), 601);
-        assert!(told.ends_with("\"[truncated 101 chars]; line: 1, column: 602]"));
+        let actual = located(&format!("[{}", " ".repeat(600)), 601);
+        assert!(actual.ends_with("\"[truncated 101 chars]; line: 1, column: 602]"));
     }
 }

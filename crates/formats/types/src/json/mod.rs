@@ -141,12 +141,12 @@ impl<'a> Reader<'a> {
         self.skip_blanks();
         match self.expect {
             Expect::Root => self.value(),
-            Expect::Nothing => self.nothing(),
+            Expect::Nothing => self.expect_end(),
             Expect::First | Expect::Next => self.entry(),
         }
     }
 
-    fn nothing(&mut self) -> Result<Token<'a>, JsonError> {
+    fn expect_end(&mut self) -> Result<Token<'a>, JsonError> {
         match self.peek() {
             None => Ok(Token::End),
             Some(found) => Err(self.unexpected(found, "expected the end of the text")),
@@ -155,7 +155,7 @@ impl<'a> Reader<'a> {
 
     fn entry(&mut self) -> Result<Token<'a>, JsonError> {
         let Some(open) = self.open.last().copied() else {
-            return self.nothing();
+            return self.expect_end();
         };
         let Some(mut found) = self.peek() else {
             return Err(self.unclosed(open));
@@ -247,7 +247,7 @@ impl<'a> Reader<'a> {
             Some('t') => self.literal("true", Token::True)?,
             Some('f') => self.literal("false", Token::False)?,
             Some('n') => self.literal("null", Token::Null)?,
-            Some(found) => return Err(self.no_value(found)),
+            Some(found) => return Err(self.unexpected_value(found)),
         };
         self.location = self.at;
         self.after_value();

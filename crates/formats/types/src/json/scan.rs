@@ -87,7 +87,7 @@ impl<'a> Reader<'a> {
             't' => '\t',
             'u' => self.unicode()?,
             _ => {
-                let message = format!("Unrecognized character escape {}", named(found));
+                let message = format!("Unrecognized character escape {}", describe_char(found));
                 return Err(JsonError::new(message, self.at));
             }
         })
@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
         Err(JsonError::new(message, self.at + length))
     }
 
-    pub(super) fn no_value(&mut self, found: char) -> JsonError {
+    pub(super) fn unexpected_value(&mut self, found: char) -> JsonError {
         if found.is_alphabetic() {
             return match self.literal("", Token::Null) {
                 Err(error) => error,
@@ -197,7 +197,10 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn unexpected(&self, found: char, expected: &str) -> JsonError {
-        let message = format!("Unexpected character ({}): {expected}", named(found));
+        let message = format!(
+            "Unexpected character ({}): {expected}",
+            describe_char(found)
+        );
         JsonError::new(message, self.at)
     }
 
@@ -229,7 +232,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Formats a character as Jackson does in error messages.
-fn named(found: char) -> String {
+fn describe_char(found: char) -> String {
     let code = u32::from(found);
     if found.is_control() {
         format!("(CTRL-CHAR, code {code})")

@@ -42,7 +42,7 @@ impl<'a> Builder<'a> {
     fn next(&mut self) -> Result<Token<'a>, String> {
         self.reader
             .next()
-            .map_err(|error| error.described(self.text))
+            .map_err(|error| error.message_with_location(self.text))
     }
 
     fn value(&mut self, token: Token<'a>) -> Result<Json, String> {

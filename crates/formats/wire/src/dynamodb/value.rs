@@ -440,7 +440,7 @@ mod tests {
 
     #[test]
     fn invalid_values_return_aws_error_messages() {
-        for (item, told) in [
+        for (item, expected) in [
             (r#"{"a":{}}"#, "Supplied AttributeValue is empty"),
             (
                 r#"{"a":{"S":"x","N":"1"}}"#,
@@ -465,7 +465,11 @@ mod tests {
         ] {
             let error = read(item).unwrap_err();
             assert_eq!(error.query_code, "ValidationException", "{item}");
-            assert!(error.message.contains(told), "{item}: {}", error.message);
+            assert!(
+                error.message.contains(expected),
+                "{item}: {}",
+                error.message
+            );
         }
         for item in [
             r#"{"a":"x"}"#,

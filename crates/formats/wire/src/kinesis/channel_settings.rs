@@ -1,7 +1,7 @@
 //! The settings of a channel, which Firehose stores and applies.
 
 /// Declares structures that appear unchanged in both requests and responses.
-macro_rules! told_again {
+macro_rules! round_trip_shapes {
     ($($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
     })*) => {$(
@@ -24,7 +24,7 @@ macro_rules! told_again {
     )*};
 }
 
-told_again! {
+round_trip_shapes! {
     /// The format of a stream's records.
     pub struct RecordConfiguration {
         /// A `RecordFormatType`.

@@ -13,7 +13,7 @@ use crate::protocol::member::Absent;
 /// The text is not a number of the expected kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("invalid shard ID, hash key or sequence number")]
-pub struct NotANumber;
+pub struct InvalidNumber;
 
 /// The prefix of every sequence number, as on AWS.
 const SEQUENCE_PREFIX: &str = "49";
@@ -88,20 +88,20 @@ impl serde::Serialize for SequenceNumber {
 impl Absent for SequenceNumber {}
 
 impl FromStr for SequenceNumber {
-    type Err = NotANumber;
-    fn from_str(s: &str) -> Result<Self, NotANumber> {
-        let digits = s.strip_prefix(SEQUENCE_PREFIX).ok_or(NotANumber)?;
+    type Err = InvalidNumber;
+    fn from_str(s: &str) -> Result<Self, InvalidNumber> {
+        let digits = s.strip_prefix(SEQUENCE_PREFIX).ok_or(InvalidNumber)?;
         if digits.len() != SEQUENCE_LEN - SEQUENCE_PREFIX.len()
             || !digits.bytes().all(|b| b.is_ascii_digit())
         {
-            return Err(NotANumber);
+            return Err(InvalidNumber);
         }
-        let part = |from: usize, to: usize| digits[from..to].parse().map_err(|_| NotANumber);
+        let part = |from: usize, to: usize| digits[from..to].parse().map_err(|_| InvalidNumber);
         Ok(Self {
             opened_secs: part(0, 11)?,
             epoch: part(11, 24)?,
             position: part(24, 44)?,
-            shard: u32::try_from(part(44, 54)?).map_err(|_| NotANumber)?,
+            shard: u32::try_from(part(44, 54)?).map_err(|_| InvalidNumber)?,
         })
     }
 }
@@ -112,7 +112,7 @@ pub struct HashKey(pub u128);
 
 impl HashKey {
     /// Hashes a partition key.
-    pub fn of_partition_key(key: &str) -> Self {
+    pub fn from_partition_key(key: &str) -> Self {
         Self(u128::from_be_bytes(Md5::digest(key.as_bytes()).into()))
     }
 }
@@ -124,12 +124,12 @@ impl fmt::Display for HashKey {
 }
 
 impl FromStr for HashKey {
-    type Err = NotANumber;
-    fn from_str(s: &str) -> Result<Self, NotANumber> {
+    type Err = InvalidNumber;
+    fn from_str(s: &str) -> Result<Self, InvalidNumber> {
         if pattern::HASH_KEY.matches(s) {
-            s.parse().map(Self).map_err(|_| NotANumber)
+            s.parse().map(Self).map_err(|_| InvalidNumber)
         } else {
-            Err(NotANumber)
+            Err(InvalidNumber)
         }
     }
 }
@@ -160,19 +160,19 @@ impl fmt::Display for ShardId {
 }
 
 impl FromStr for ShardId {
-    type Err = NotANumber;
+    type Err = InvalidNumber;
     /// Accepts the same forms as AWS: the digits alone, or any word, a hyphen and the digits. Leading zeros are
     /// optional.
-    fn from_str(s: &str) -> Result<Self, NotANumber> {
+    fn from_str(s: &str) -> Result<Self, InvalidNumber> {
         let mut parts = s.split('-');
         let first = parts.next().unwrap_or("");
         let digits = parts.next().filter(|p| !p.is_empty()).unwrap_or(first);
         if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return Err(NotANumber);
+            return Err(InvalidNumber);
         }
         match digits.parse() {
             Ok(n) if n <= SHARD_NUMBER_MAX => Ok(Self(n)),
-            _ => Err(NotANumber),
+            _ => Err(InvalidNumber),
         }
     }
 }
@@ -183,9 +183,9 @@ mod tests {
 
     #[test]
     fn hash_keys_are_limited_to_128_bits() {
-        let most = "340282366920938463463374607431768211455";
-        assert_eq!(most.parse(), Ok(HashKey(u128::MAX)));
-        assert_eq!(HashKey(u128::MAX).to_string(), most);
+        let max = "340282366920938463463374607431768211455";
+        assert_eq!(max.parse(), Ok(HashKey(u128::MAX)));
+        assert_eq!(HashKey(u128::MAX).to_string(), max);
         for bad in [
             "340282366920938463463374607431768211456",
             "",
@@ -193,9 +193,9 @@ mod tests {
             "00",
             "1e3",
         ] {
-            assert_eq!(bad.parse::<HashKey>(), Err(NotANumber), "{bad}");
+            assert_eq!(bad.parse::<HashKey>(), Err(InvalidNumber), "{bad}");
         }
-        let of_key = HashKey::of_partition_key("key");
+        let of_key = HashKey::from_partition_key("key");
         assert_eq!(of_key.0, 0x3c6e_0b8a_9c15_224a_8228_b9a9_8ca1_531d);
     }
 
@@ -235,7 +235,7 @@ mod tests {
             "49590338271490256608559692538361571095921575989136588898",
             &text.replace("17000", "+7000"),
         ] {
-            assert_eq!(bad.parse::<SequenceNumber>(), Err(NotANumber), "{bad}");
+            assert_eq!(bad.parse::<SequenceNumber>(), Err(InvalidNumber), "{bad}");
         }
     }
 
@@ -260,7 +260,7 @@ mod tests {
             "2.14E4",
             "a-b",
         ] {
-            assert_eq!(bad.parse::<ShardId>(), Err(NotANumber), "{bad}");
+            assert_eq!(bad.parse::<ShardId>(), Err(InvalidNumber), "{bad}");
         }
     }
 }

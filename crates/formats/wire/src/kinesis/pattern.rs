@@ -119,10 +119,10 @@ mod tests {
     #[test]
     fn name_and_number_patterns_match_only_valid_values() {
         check(&NAME, &["a", "A.b_c-9"], &["", "a b", "a/b", "é", "a\n"]);
-        let most = "9".repeat(39);
+        let max = "9".repeat(39);
         check(
             &HASH_KEY,
-            &["0", "1", "10", &most],
+            &["0", "1", "10", &max],
             &["", "00", "01", "-1", "1.0", &"1".repeat(40), " 1"],
         );
         check(

@@ -118,7 +118,7 @@ pub struct StreamReference<'a> {
 
 impl<'a> StreamReference<'a> {
     /// Combines `StreamName` and `StreamARN`. At least one is required, and they must name the same stream.
-    pub fn of(name: Option<&'a str>, arn: Option<&'a str>) -> Result<Self, KinesisError> {
+    pub fn new(name: Option<&'a str>, arn: Option<&'a str>) -> Result<Self, KinesisError> {
         let Some(arn) = arn else {
             // AWS documents the rule but not the error. This message follows that of `ListShards`.
             let name = name.ok_or_else(|| {
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn stream_reference_accepts_name_arn_or_both() {
-        let of = |name, arn| StreamReference::of(name, arn).map_err(|e| e.message.into_owned());
+        let of = |name, arn| StreamReference::new(name, arn).map_err(|e| e.message.into_owned());
         let by_name = of(Some("orders.eu"), None).unwrap();
         assert_eq!((by_name.name, by_name.arn), ("orders.eu", None));
         let by_arn = of(None, Some(ARN)).unwrap();

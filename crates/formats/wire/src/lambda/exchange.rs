@@ -14,7 +14,7 @@ const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A supervisor's report about one process. Without an `id`, it means that the process is ready for an event.
 #[derive(Clone, PartialEq, Message)]
-pub struct Said {
+pub struct ProcessReport {
     /// The process number, starting at 1. 0 in a heartbeat.
     #[prost(uint32, tag = "1")]
     pub process: u32,
@@ -35,7 +35,7 @@ pub struct Said {
     pub is_leaving: bool,
     /// The process is running an invocation that it received on another connection.
     #[prost(bool, tag = "7")]
-    pub is_at_work: bool,
+    pub is_busy: bool,
     /// In a heartbeat: the processes that a function host has started for the function.
     #[prost(uint32, tag = "8")]
     pub hosted_processes: u32,
@@ -43,7 +43,7 @@ pub struct Said {
 
 /// A node's message that assigns an invocation to a process.
 #[derive(Clone, PartialEq, Message)]
-pub struct Given {
+pub struct Assignment {
     /// The process number. 0 in a heartbeat.
     #[prost(uint32, tag = "1")]
     pub process: u32,
@@ -76,7 +76,7 @@ pub struct Given {
 /// The received bytes are not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("malformed message between a function supervisor and a node")]
-pub struct NoMessage;
+pub struct InvalidMessage;
 
 /// Writes a message with its length prefix.
 pub fn write(message: &impl Message, to: &mut BytesMut) {
@@ -107,19 +107,19 @@ impl Reader {
     ///
     /// # Errors
     /// The message is too long or malformed.
-    pub fn message<M: Message + Default>(&mut self) -> Result<Option<M>, NoMessage> {
+    pub fn message<M: Message + Default>(&mut self) -> Result<Option<M>, InvalidMessage> {
         let Some(length) = self.length() else {
             return Ok(None);
         };
         if length > MESSAGE_BYTES_MAX {
-            return Err(NoMessage);
+            return Err(InvalidMessage);
         }
         if self.0.len() < HEAD_BYTES + length {
             return Ok(None);
         }
         self.0.advance(HEAD_BYTES);
         let message = self.0.split_to(length).freeze();
-        M::decode(message).map(Some).map_err(|_| NoMessage)
+        M::decode(message).map(Some).map_err(|_| InvalidMessage)
     }
 }
 
@@ -129,25 +129,25 @@ mod tests {
 
     #[test]
     fn messages_are_reassembled_from_any_chunking() {
-        let one = Said {
+        let one = ProcessReport {
             process: 3,
             id: "a".to_owned(),
             payload: Bytes::from_static(b"null"),
-            ..Said::default()
+            ..ProcessReport::default()
         };
         let mut bytes = BytesMut::new();
-        for message in [&one, &Said::default(), &one] {
+        for message in [&one, &ProcessReport::default(), &one] {
             write(message, &mut bytes);
         }
         for piece in [1, 7, bytes.len()] {
             let (mut reader, mut read) = (Reader::default(), Vec::new());
             for data in bytes.chunks(piece) {
                 reader.push(data);
-                while let Some(message) = reader.message::<Said>().unwrap() {
+                while let Some(message) = reader.message::<ProcessReport>().unwrap() {
                     read.push(message);
                 }
             }
-            assert_eq!(read, [one.clone(), Said::default(), one.clone()]);
+            assert_eq!(read, [one.clone(), ProcessReport::default(), one.clone()]);
         }
     }
 
@@ -156,7 +156,7 @@ mod tests {
         for bytes in [&b"GET / HTTP/1.1"[..], &[0, 0, 0, 1, 0xFF]] {
             let mut reader = Reader::default();
             reader.push(bytes);
-            assert_eq!(reader.message::<Said>(), Err(NoMessage));
+            assert_eq!(reader.message::<ProcessReport>(), Err(InvalidMessage));
         }
     }
 }

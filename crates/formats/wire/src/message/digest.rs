@@ -21,19 +21,19 @@ pub struct Md5(pub [u8; 16]);
 
 impl Md5 {
     /// Computes the digest of `bytes`.
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn compute(bytes: &[u8]) -> Self {
         Self(Hasher::digest(bytes).into())
     }
 
     /// Computes the digest of each input, in order. This is faster than hashing them one at a time.
-    pub fn of_each(texts: &[&[u8]]) -> Vec<Self> {
+    pub fn compute_all(texts: &[&[u8]]) -> Vec<Self> {
         let mut digests = Vec::with_capacity(texts.len());
         for texts in texts.chunks(SIMD_WIDTH) {
-            if simd::are_quicker(texts) {
+            if simd::is_faster(texts) {
                 let filled = std::array::from_fn(|slot| texts.get(slot).copied().unwrap_or(&[]));
                 digests.extend(simd::digests(filled).map(Self).iter().take(texts.len()));
             } else {
-                digests.extend(texts.iter().map(|text| Self::of(text)));
+                digests.extend(texts.iter().map(|text| Self::compute(text)));
             }
         }
         digests
@@ -130,23 +130,23 @@ mod tests {
             texts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..2 * SIMD_WIDTH + 2),
         ) {
             let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
-            let alone: Vec<Md5> = texts.iter().map(|text| Md5::of(text)).collect();
-            prop_assert_eq!(Md5::of_each(&texts), alone);
+            let alone: Vec<Md5> = texts.iter().map(|text| Md5::compute(text)).collect();
+            prop_assert_eq!(Md5::compute_all(&texts), alone);
         }
     }
 
     fn map(attributes: &[(&str, &str, &[u8])]) -> MessageAttributeMap {
         let value = |data_type: &str, value: &[u8]| {
-            let mut made = MessageAttributeValue {
+            let mut attribute = MessageAttributeValue {
                 data_type: data_type.to_owned(),
                 ..MessageAttributeValue::default()
             };
-            if made.is_binary() {
-                made.binary_value = Some(value.to_vec().into());
+            if attribute.is_binary() {
+                attribute.binary_value = Some(value.to_vec().into());
             } else {
-                made.string_value = Some(String::from_utf8(value.to_vec()).unwrap());
+                attribute.string_value = Some(String::from_utf8(value.to_vec()).unwrap());
             }
-            made
+            attribute
         };
         attributes
             .iter()
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn digests_match_values_recorded_from_aws() {
         assert_eq!(
-            Md5::of(b"msg").to_string(),
+            Md5::compute(b"msg").to_string(),
             "6e2baaf3b97dbeef01c0043275f9a0e7"
         );
         let general = ("General", "String", &b"Kenobi"[..]);

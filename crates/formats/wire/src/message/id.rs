@@ -11,7 +11,7 @@ pub struct Uuid(pub [u8; 16]);
 
 impl Uuid {
     /// Builds a UUID from random bytes, overwriting the six version and variant bits.
-    pub fn of(mut bytes: [u8; 16]) -> Self {
+    pub fn from_random_bytes(mut bytes: [u8; 16]) -> Self {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
         Self(bytes)
@@ -73,7 +73,10 @@ mod tests {
 
     #[test]
     fn random_uuid_has_version_and_variant_bits() {
-        let (a, b) = (Uuid::of([0; 16]), Uuid::of([0xff; 16]));
+        let (a, b) = (
+            Uuid::from_random_bytes([0; 16]),
+            Uuid::from_random_bytes([0xff; 16]),
+        );
         assert_ne!(a, b);
         let text = a.text();
         assert_eq!(text.as_str().as_bytes()[14], b'4');

@@ -101,7 +101,7 @@ pub struct StoredNotification {
     pub subscribe_url: String,
     /// Whether the text is a platform-specific payload rather than the default message.
     #[prost(bool, tag = "10")]
-    pub is_platforms: bool,
+    pub is_platform_payload: bool,
     /// For an unsubscribe confirmation: the ARN of the ended subscription. The link resubscribes it.
     #[prost(string, tag = "11")]
     pub ended_subscription_arn: String,
@@ -118,7 +118,7 @@ impl StoredNotification {
 /// The payload is not a valid stored message: it is corrupt, or a newer version wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to decode a stored message: {0}")]
-pub struct NotAStoredMessage(#[from] prost::DecodeError);
+pub struct MessageDecodeError(#[from] prost::DecodeError);
 
 impl StoredMessage {
     /// Encodes the message as a log payload.
@@ -127,13 +127,13 @@ impl StoredMessage {
     }
 
     /// Decodes a log payload. The fields are slices of `payload`.
-    pub fn from_payload(payload: Bytes) -> Result<Self, NotAStoredMessage> {
+    pub fn from_payload(payload: Bytes) -> Result<Self, MessageDecodeError> {
         Ok(Self::decode(payload)?)
     }
 
     /// The body's digest.
     pub fn body_digest(&self) -> Md5 {
-        Md5::from_slice(&self.body_md5).unwrap_or_else(|| Md5::of(&self.body))
+        Md5::from_slice(&self.body_md5).unwrap_or_else(|| Md5::compute(&self.body))
     }
 }
 
@@ -250,7 +250,7 @@ mod tests {
     fn stored_format_is_stable() {
         let message = StoredMessage {
             body: Bytes::from_static(b"hi"),
-            body_md5: Bytes::copy_from_slice(&Md5::of(b"hi").0),
+            body_md5: Bytes::copy_from_slice(&Md5::compute(b"hi").0),
             attributes: vec![StoredAttribute {
                 name: Bytes::from_static(b"n"),
                 data_type: Bytes::from_static(b"Binary"),
@@ -266,7 +266,7 @@ mod tests {
         };
         let expected = [
             b"\x0a\x02hi\x12\x10".as_slice(),
-            &Md5::of(b"hi").0,
+            &Md5::compute(b"hi").0,
             b"\x1a\x10\x0a\x01n\x12\x06Binary\x18\x01\x22\x01\xff\x22\x02\x01\x01\x2a\x01t\x32\x01s\x3a\x01g\x42\x01d",
         ]
         .concat();

@@ -154,13 +154,13 @@ impl Violations {
     /// Checks that an integer is within inclusive bounds.
     pub fn int(&mut self, path: &str, value: Option<i64>, bounds: RangeInclusive<u32>) {
         let Some(value) = value else { return };
-        let (least, most) = bounds.into_inner();
-        if value < i64::from(least) {
-            let constraint = format!("Member must have value greater than or equal to {least}");
+        let (min, max) = bounds.into_inner();
+        if value < i64::from(min) {
+            let constraint = format!("Member must have value greater than or equal to {min}");
             self.add(path, Some(&value), constraint);
         }
-        if value > i64::from(most) {
-            let constraint = format!("Member must have value less than or equal to {most}");
+        if value > i64::from(max) {
+            let constraint = format!("Member must have value less than or equal to {max}");
             self.add(path, Some(&value), constraint);
         }
     }
@@ -198,22 +198,22 @@ impl Violations {
     }
 
     /// Checks a list of enum values.
-    pub fn some_of<T: Values>(
+    pub fn list_of<T: Values>(
         &mut self,
         path: &str,
         values: &Option<Vec<String>>,
         count_max: usize,
     ) {
         let Some(values) = values else { return };
-        let shown = list(values);
-        self.length(path, &shown, values.len(), 1..=count_max);
+        let formatted = list(values);
+        self.length(path, &formatted, values.len(), 1..=count_max);
         if values.iter().any(|v| T::from_name(v).is_none()) {
             let names: Vec<&str> = T::ALL.iter().map(|v| v.as_str()).collect();
             let constraint = format!(
                 "Member must satisfy constraint: [Member must satisfy enum value set: [{}]]",
                 names.join(", ")
             );
-            self.add(path, Some(&shown), constraint);
+            self.add(path, Some(&formatted), constraint);
         }
     }
 }

@@ -41,14 +41,14 @@ pub fn from_slice<T: DeserializeOwned>(body: &[u8]) -> Result<T, AwsError> {
 }
 
 /// Writes a document to `out`, which must not fail. Fails only for a shape that CBOR cannot represent.
-pub(super) fn write<T: Serialize>(value: &T, out: impl io::Write) -> Result<(), CannotEncode> {
-    ciborium::into_writer(value, out).map_err(|_| CannotEncode)
+pub(super) fn write<T: Serialize>(value: &T, out: impl io::Write) -> Result<(), EncodeError> {
+    ciborium::into_writer(value, out).map_err(|_| EncodeError)
 }
 
 /// The protocol cannot represent the shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to encode the value as CBOR")]
-pub struct CannotEncode;
+pub struct EncodeError;
 
 /// Writes a time.
 pub(super) fn write_epoch_millis<S: Serializer>(millis: i64, s: S) -> Result<S::Ok, S::Error> {

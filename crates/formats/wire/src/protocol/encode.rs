@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::Protocol;
-use super::cbor::{self, CannotEncode};
+use super::cbor::{self, EncodeError};
 use super::xml::XmlWriter;
 use crate::api::Api;
 use crate::error::AwsError;
@@ -73,7 +73,7 @@ pub trait Output: Serialize {
     /// Writes the members, without the element around them.
     fn write_xml(&self, xml: &mut XmlWriter);
     /// Hand-written JSON encoding for frequent responses. The result must equal serde's.
-    fn own_json(&self) -> Option<Vec<u8>> {
+    fn fast_json(&self) -> Option<Vec<u8>> {
         None
     }
 }
@@ -94,7 +94,7 @@ pub fn encode_output<T: Output>(
     } else if T::EMPTY {
         Encoded::ok(protocol, Vec::new())
     } else if protocol == Protocol::Json10
-        && let Some(json) = output.own_json()
+        && let Some(json) = output.fast_json()
     {
         Encoded::ok(protocol, json)
     } else {
@@ -194,7 +194,7 @@ pub fn document<T: Serialize>(
     value: &T,
     size_hint: usize,
     protocol: Protocol,
-) -> Result<Vec<u8>, CannotEncode> {
+) -> Result<Vec<u8>, EncodeError> {
     let mut buffer = Vec::with_capacity(size_hint);
     write_document(value, &mut buffer, protocol)?;
     Ok(buffer)
@@ -204,12 +204,12 @@ fn write_document<T: Serialize>(
     value: &T,
     mut out: impl io::Write,
     protocol: Protocol,
-) -> Result<(), CannotEncode> {
+) -> Result<(), EncodeError> {
     if matches!(protocol, Protocol::Cbor11 | Protocol::RpcCbor) {
         return cbor::write(value, out);
     }
     let mut json = serde_json::Serializer::with_formatter(&mut out, Json);
-    value.serialize(&mut json).map_err(|_| CannotEncode)
+    value.serialize(&mut json).map_err(|_| EncodeError)
 }
 
 /// A writer that collects a body in chunks.

@@ -368,7 +368,7 @@ pub fn texts<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
 
 /// For `deserialize_with`: a list of up to `TEXTS_MAX` strings, empty if null. Some clients resend every name that
 /// they have ever requested.
-pub fn many_texts<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
+pub fn long_text_list<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
     d.deserialize_any(ListVisitor::of_at_most(TEXTS_MAX))
         .map(Option::unwrap_or_default)
 }

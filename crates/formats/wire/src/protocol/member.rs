@@ -218,9 +218,9 @@ impl<'de> Member<'de> for Option<Blob> {
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
                 // Truncate the value, so that a large record does not cause a large error.
-                let shown: String = text.chars().take(QUOTED_CHARS_MAX).collect();
+                let formatted: String = text.chars().take(QUOTED_CHARS_MAX).collect();
                 Err(E::custom(format_args!(
-                    "'{shown}' can not be converted to a ByteBuffer"
+                    "'{formatted}' can not be converted to a ByteBuffer"
                 )))
             }
         }

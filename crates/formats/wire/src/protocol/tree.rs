@@ -21,7 +21,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    pub(crate) fn of(mut text: &[u8]) -> Self {
+    pub(crate) fn scan(mut text: &[u8]) -> Self {
         let mut counts = Self::default();
         let mut is_childless = false;
         while let Some((byte, rest)) = text.split_first() {
@@ -70,7 +70,7 @@ fn skip_string(mut text: &[u8]) -> &[u8] {
 /// # Errors
 /// The text is not valid, or its tree would exceed [`TREE_BYTES_MAX`].
 pub fn from_slice<'a, T: Deserialize<'a>>(text: &'a [u8]) -> serde_json::Result<T> {
-    if Counts::of(text).tree_bytes() > TREE_BYTES_MAX {
+    if Counts::scan(text).tree_bytes() > TREE_BYTES_MAX {
         return Err(serde_json::Error::custom(
             "the document has too many objects and values",
         ));
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn strings_and_their_escapes_are_skipped() {
-        let counts = Counts::of(br#"{"a\"{[,": {"\\": [1, {}]}, "b": {}} "\"#);
+        let counts = Counts::scan(br#"{"a\"{[,": {"\\": [1, {}]}, "b": {}} "\"#);
         assert_eq!((counts.objects, counts.parents, counts.elements), (4, 2, 4));
     }
 }

@@ -27,15 +27,15 @@ pub trait Plain: Display {
 impl Plain for bool {}
 impl Plain for u32 {}
 impl Plain for u64 {}
-impl Plain for Moment {
+impl Plain for XmlTimestamp {
     const IS_TEXT: bool = true;
 }
 
 /// Formats milliseconds since 1970 as `2026-12-24T10:30:00Z`, with a fraction if it is nonzero.
 #[derive(Clone, Copy, Debug)]
-pub struct Moment(pub u64);
+pub struct XmlTimestamp(pub u64);
 
-impl Display for Moment {
+impl Display for XmlTimestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (secs, millis) = (self.0 / 1_000, self.0 % 1_000);
         let (year, month, day) = date_of(i64::try_from(secs / 86_400).unwrap_or(0));

@@ -30,7 +30,7 @@ pub struct HostedBucket(pub String);
 
 impl HostedBucket {
     /// Finds the bucket in a lowercase host name without a port. `public_host` is the node's configured name.
-    pub fn of(host: &str, public_host: Option<&str>) -> Option<Self> {
+    pub fn from_host(host: &str, public_host: Option<&str>) -> Option<Self> {
         if Some(host) == public_host {
             return None;
         }
@@ -134,7 +134,7 @@ mod tests {
             ("localhost", None),
             ("127.0.0.1", None),
         ] {
-            let found = HostedBucket::of(host, Some("mq.example.com"));
+            let found = HostedBucket::from_host(host, Some("mq.example.com"));
             assert_eq!(found.map(|found| found.0).as_deref(), bucket, "{host}");
         }
     }

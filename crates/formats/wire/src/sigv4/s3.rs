@@ -6,8 +6,8 @@ use percent_encoding::percent_decode_str;
 use ring::hmac;
 
 use super::canonical::{encode, names};
-use super::verify::{digits, hash_digits, is_same};
-use super::{ALGORITHM, Signature, Signed, SigningKey, Terms};
+use super::verify::{constant_time_eq, digits, hash_digits};
+use super::{ALGORITHM, Signature, Signed, SigningKey, SigningParams};
 use crate::error::AwsError;
 use crate::s3::CONTENT_SHA256;
 
@@ -21,7 +21,7 @@ impl Signature {
     pub fn verify_s3(
         &self,
         head: &Parts,
-        terms: &Terms,
+        params: &SigningParams,
         key: SigningKey,
         hosts: &[&[u8]],
     ) -> Result<ChunkVerifier, AwsError> {
@@ -64,7 +64,7 @@ impl Signature {
                 body_hash,
             );
             key.has_signed(
-                &self.string_to_sign(&terms.time, &hash_digits(&canonical)),
+                &self.string_to_sign(&params.time, &hash_digits(&canonical)),
                 &self.signature,
             )
         };
@@ -76,7 +76,7 @@ impl Signature {
             return Err(AwsError::signature_does_not_match());
         }
         let scope = self
-            .string_to_sign(&terms.time, &[])
+            .string_to_sign(&params.time, &[])
             .split_off(ALGORITHM.len());
         Ok(ChunkVerifier {
             key,
@@ -98,7 +98,7 @@ fn reencoded(path: &str) -> String {
 
 impl SigningKey {
     fn has_signed(&self, text: &[u8], signature: &str) -> bool {
-        is_same(
+        constant_time_eq(
             &digits(hmac::sign(&self.0, text).as_ref()),
             signature.as_bytes(),
         )

@@ -1,6 +1,6 @@
 //! Verifies that a signature matches the request, is recent, and is scoped to the called service.
 //!
-//! [`Signature::terms`] runs the checks that need neither the key nor the body, so that a request can be rejected
+//! [`Signature::check_params`] runs the checks that need neither the key nor the body, so that a request can be rejected
 //! before its body is read. The order and wording of errors follow recorded AWS responses and "Troubleshoot Signature
 //! Version 4 requests".
 
@@ -35,7 +35,7 @@ const UNKNOWN_BODIES: [&str; 2] = ["UNSIGNED-PAYLOAD", "STREAMING-AWS4-HMAC-SHA2
 
 /// The signing parameters of a request, other than the signature and its scope.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct SigningParams {
     /// The declared signing time.
     pub(super) time: [u8; TIME_LEN],
     /// The session token of temporary credentials.
@@ -46,7 +46,7 @@ pub struct Terms {
 
 /// The first value of each header that affects signature verification.
 #[derive(Default)]
-struct Said<'h> {
+struct SignatureHeaders<'h> {
     amz_date: Option<&'h HeaderValue>,
     date: Option<&'h HeaderValue>,
     token: Option<&'h HeaderValue>,
@@ -54,22 +54,22 @@ struct Said<'h> {
     body_hash: Option<&'h HeaderValue>,
 }
 
-impl<'h> Said<'h> {
+impl<'h> SignatureHeaders<'h> {
     /// Collects the headers in one pass, which is faster than five hash lookups.
-    fn of(headers: &'h HeaderMap) -> Self {
-        let mut said = Self::default();
+    fn from_headers(headers: &'h HeaderMap) -> Self {
+        let mut declared = Self::default();
         for (name, value) in headers {
             let slot = match name.as_str() {
-                TIME => &mut said.amz_date,
-                "date" => &mut said.date,
-                TOKEN => &mut said.token,
-                TARGET => &mut said.target,
-                BODY_HASH => &mut said.body_hash,
+                TIME => &mut declared.amz_date,
+                "date" => &mut declared.date,
+                TOKEN => &mut declared.token,
+                TARGET => &mut declared.target,
+                BODY_HASH => &mut declared.body_hash,
                 _ => continue,
             };
             slot.get_or_insert(value);
         }
-        said
+        declared
     }
 }
 
@@ -86,12 +86,17 @@ impl Signature {
     ///
     /// # Errors
     /// Returns AWS's error for the first check that fails.
-    pub fn terms(&self, uri: &Uri, headers: &HeaderMap, now: BasicTime) -> Result<Terms, AwsError> {
+    pub fn check_params(
+        &self,
+        uri: &Uri,
+        headers: &HeaderMap,
+        now: BasicTime,
+    ) -> Result<SigningParams, AwsError> {
         let in_query = |expected: &str| {
             let mut pairs = form_urlencoded::parse(uri.query()?.as_bytes());
             pairs.find_map(|(name, value)| (name == expected).then(|| value.into_owned()))
         };
-        let said = Said::of(headers);
+        let declared = SignatureHeaders::from_headers(headers);
         if !self.presigned && in_query("X-Amz-Signature").is_some() {
             return Err(AwsError::wrong_signature(""));
         }
@@ -106,7 +111,7 @@ impl Signature {
             ));
         }
         // Otherwise an intermediary could change the request's action.
-        if said.target.is_some() && !signs_target {
+        if declared.target.is_some() && !signs_target {
             return Err(AwsError::wrong_signature(
                 "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
             ));
@@ -114,7 +119,7 @@ impl Signature {
         let written = if self.presigned {
             in_query("X-Amz-Date").map(Cow::Owned)
         } else {
-            said.amz_date.or(said.date).map(trimmed)
+            declared.amz_date.or(declared.date).map(trimmed)
         };
         let Some(written) = written.filter(|written| !written.is_empty()) else {
             return Err(AwsError::incomplete_signature(if self.presigned {
@@ -151,12 +156,12 @@ impl Signature {
         let token = if self.presigned {
             in_query("X-Amz-Security-Token")
         } else {
-            said.token.map(|token| trimmed(token).into_owned())
+            declared.token.map(|token| trimmed(token).into_owned())
         };
-        Ok(Terms {
+        Ok(SigningParams {
             time: text,
             token,
-            body_hash: said.body_hash.cloned(),
+            body_hash: declared.body_hash.cloned(),
         })
     }
 
@@ -164,7 +169,7 @@ impl Signature {
     ///
     /// # Errors
     /// The signature is scoped to another service.
-    pub fn is_for(&self, expected: &str) -> Result<(), AwsError> {
+    pub fn check_service(&self, expected: &str) -> Result<(), AwsError> {
         if self.service == expected {
             return Ok(());
         }
@@ -180,24 +185,26 @@ impl Signature {
     pub fn verify<'h>(
         &self,
         request: &Signed<'_>,
-        terms: &Terms,
+        params: &SigningParams,
         key: &SigningKey,
         hosts: impl IntoIterator<Item = &'h [u8]>,
     ) -> Result<(), AwsError> {
-        let said = terms.body_hash.as_ref();
-        let unknown = said.filter(|_| request.is_streamed).and_then(|said| {
-            let mut unknown = UNKNOWN_BODIES.into_iter();
-            unknown.find(|words| said.as_bytes() == words.as_bytes())
-        });
+        let declared = params.body_hash.as_ref();
+        let unknown = declared
+            .filter(|_| request.is_streamed)
+            .and_then(|declared| {
+                let mut unknown = UNKNOWN_BODIES.into_iter();
+                unknown.find(|words| declared.as_bytes() == words.as_bytes())
+            });
         let hashed = hash_digits(request.body);
         let body_hash = unknown.map_or(&hashed[..], str::as_bytes);
         let mut expected = None;
         for host in hosts {
             let canonical = request.canonical(&self.signed_headers, host, body_hash);
-            let to_sign = self.string_to_sign(&terms.time, &hash_digits(&canonical));
+            let to_sign = self.string_to_sign(&params.time, &hash_digits(&canonical));
             let right = digits(hmac::sign(&key.0, &to_sign).as_ref());
-            if is_same(&right, self.signature.as_bytes())
-                && said.is_none_or(|said| said.as_bytes() == body_hash)
+            if constant_time_eq(&right, self.signature.as_bytes())
+                && declared.is_none_or(|declared| declared.as_bytes() == body_hash)
             {
                 return Ok(());
             }
@@ -241,7 +248,7 @@ pub(super) fn hash_digits(bytes: &[u8]) -> [u8; DIGITS] {
 }
 
 /// Compares signatures in constant time.
-pub(super) fn is_same(right: &[u8; DIGITS], given: &[u8]) -> bool {
+pub(super) fn constant_time_eq(right: &[u8; DIGITS], given: &[u8]) -> bool {
     let words = |digits: &[u8; DIGITS]| -> [u64; 8] {
         std::array::from_fn(|n| u64::from_ne_bytes(digits.as_chunks().0[n]))
     };

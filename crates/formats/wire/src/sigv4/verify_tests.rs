@@ -53,7 +53,7 @@ impl Request {
     fn check(&self, now: &str, hosts: &[&str]) -> Result<(), AwsError> {
         let signature = self.signature();
         let now = BasicTime::parse(now).unwrap();
-        let terms = signature.terms(&self.uri, &self.headers, now)?;
+        let params = signature.check_params(&self.uri, &self.headers, now)?;
         let key = SigningKey::new(
             SECRET,
             &signature.date,
@@ -68,7 +68,7 @@ impl Request {
             body: &self.body,
         };
         let hosts = hosts.iter().map(|host| host.as_bytes());
-        signature.verify(&request, &terms, &key, hosts)
+        signature.verify(&request, &params, &key, hosts)
     }
 }
 
@@ -128,17 +128,21 @@ fn signature_may_use_any_host_name_of_the_server() {
     let get = "5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31";
     let request = vanilla(Method::GET, "/", get);
     assert_eq!(request.check(TIME, &["upstream:4566", HOST]), Ok(()));
-    let said = request.check(TIME, &["upstream:4566"]).unwrap_err();
+    let failure = request.check(TIME, &["upstream:4566"]).unwrap_err();
     assert_eq!(
-        (said.query_code, said.status),
+        (failure.query_code, failure.status),
         ("SignatureDoesNotMatch", 403)
     );
     // Client authors compare this text with the request that they signed.
-    assert!(said.message.contains("\nhost:upstream:4566\n"), "{said}");
     assert!(
-        said.message
+        failure.message.contains("\nhost:upstream:4566\n"),
+        "{failure}"
+    );
+    assert!(
+        failure
+            .message
             .contains("AWS4-HMAC-SHA256\n20150830T123600Z\n"),
-        "{said}"
+        "{failure}"
     );
 }
 
@@ -162,8 +166,8 @@ fn modified_request_is_rejected() {
         vanilla(Method::GET, "/", "00"),
         vanilla(Method::GET, "/", "not hexadecimal"),
     ] {
-        let said = request.check(TIME, &[HOST]).unwrap_err();
-        assert_eq!(said.query_code, "SignatureDoesNotMatch");
+        let failure = request.check(TIME, &[HOST]).unwrap_err();
+        assert_eq!(failure.query_code, "SignatureDoesNotMatch");
     }
 }
 
@@ -222,15 +226,15 @@ fn errors_identify_the_invalid_component() {
             "'20150830' != '20150831', from '20150831T000000Z'",
         ),
     ] {
-        let said = request.check("20150831T000000Z", &[HOST]).unwrap_err();
-        assert_eq!(said.query_code, code, "{said}");
-        assert!(said.message.contains(part), "{said}");
+        let failure = request.check("20150831T000000Z", &[HOST]).unwrap_err();
+        assert_eq!(failure.query_code, code, "{failure}");
+        assert!(failure.message.contains(part), "{failure}");
     }
     let signature = plain(&dated).signed("sqs", names, "00").signature();
-    assert_eq!(signature.is_for("sqs"), Ok(()));
-    let said = signature.is_for("sns").unwrap_err();
+    assert_eq!(signature.check_service("sqs"), Ok(()));
+    let failure = signature.check_service("sns").unwrap_err();
     assert_eq!(
-        said.message,
+        failure.message,
         "Credential should be scoped to correct service: 'sns'. "
     );
 }
@@ -243,18 +247,18 @@ fn presigned_url_is_valid_until_it_expires() {
         );
         Request::new(Method::GET, &uri, &[], "")
     };
-    let said = |request: Request, now: &str| {
+    let failure = |request: Request, now: &str| {
         let now = BasicTime::parse(now).unwrap();
         let signature = request.signature();
         signature
-            .terms(&request.uri, &request.headers, now)
-            .map(|terms| String::from_utf8(terms.time.into()).unwrap())
+            .check_params(&request.uri, &request.headers, now)
+            .map(|params| String::from_utf8(params.time.into()).unwrap())
     };
     assert_eq!(
-        said(url("X-Amz-Expires=60&"), "20150830T123700Z"),
+        failure(url("X-Amz-Expires=60&"), "20150830T123700Z"),
         Ok(TIME.to_owned())
     );
-    let expired = said(url("X-Amz-Expires=60&"), "20150830T123701Z").unwrap_err();
+    let expired = failure(url("X-Amz-Expires=60&"), "20150830T123701Z").unwrap_err();
     assert_eq!(
         expired.message,
         "Signature expired: 20150830T123700Z is now earlier than 20150830T123701Z"
@@ -265,13 +269,13 @@ fn presigned_url_is_valid_until_it_expires() {
         "X-Amz-Expires=0&",
         "X-Amz-Expires=soon&",
     ] {
-        let error = said(url(wrong), TIME).unwrap_err();
+        let error = failure(url(wrong), TIME).unwrap_err();
         assert_eq!(error.query_code, "IncompleteSignature", "{wrong}");
     }
     let mut twice = url("X-Amz-Expires=60&");
     twice = twice.signed("sqs", "host", "00");
     assert_eq!(
-        said(twice, TIME).unwrap_err().query_code,
+        failure(twice, TIME).unwrap_err().query_code,
         "SignatureDoesNotMatch"
     );
 }

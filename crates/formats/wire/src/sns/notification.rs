@@ -67,7 +67,7 @@ impl Envelope {
 
 impl Notification<'_> {
     /// Returns the notification with `is_replayed` replaced.
-    pub(super) fn with_mark(self, is_replayed: bool) -> Self {
+    pub(super) fn with_replayed(self, is_replayed: bool) -> Self {
         Self {
             is_replayed,
             ..self

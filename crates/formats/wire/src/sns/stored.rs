@@ -87,11 +87,11 @@ impl StoredMessage {
         let attributes = self.attribute_map();
         let document = notification
             .notification(text(&self.body), &attributes, sequence_number.as_deref())
-            .with_mark(self.is_replayed)
+            .with_replayed(self.is_replayed)
             .envelope(&notification.base_url, notification.signature().as_ref())
             .body(text(&self.subscription_arn));
         Self {
-            body_md5: Bytes::copy_from_slice(&Md5::of(&document).0),
+            body_md5: Bytes::copy_from_slice(&Md5::compute(&document).0),
             body: document.into(),
             sender_id: self.sender_id,
             trace_header: self.trace_header,

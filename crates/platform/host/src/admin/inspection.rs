@@ -106,7 +106,7 @@ impl<'a> Inspection<'a> {
         match self.call.caller_in(&self.scope.region) {
             None => Ok(()),
             Some(caller) if caller.account == self.scope.account => {
-                access.permit_by(&caller, policy, request)
+                access.permit_with_policy(&caller, policy, request)
             }
             Some(caller) => access.permit_account(&caller, &format!("levada:{}", self.call.name)),
         }

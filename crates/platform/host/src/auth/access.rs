@@ -71,19 +71,24 @@ impl Access {
 
     /// Whether access is allowed without evaluating policies: the caller is the root of the owning account, and either
     /// is unauthenticated or faces no `Deny` in the resource policy.
-    pub fn is_free(&self, caller: &Caller, owner: AccountId, policy: Option<&str>) -> bool {
+    pub fn is_implicitly_allowed(
+        &self,
+        caller: &Caller,
+        owner: AccountId,
+        policy: Option<&str>,
+    ) -> bool {
         let denies = |text| {
             let policy = self.policies.parsed(text);
             policy.is_some_and(|policy| policy.has_deny())
         };
-        let is_free = owner == caller.account
+        let is_allowed = owner == caller.account
             && caller
                 .principal()
                 .is_none_or(|principal| principal.is_root() && !policy.is_some_and(denies));
-        if is_free {
+        if is_allowed {
             caller.mark_policy_evaluated();
         }
-        is_free
+        is_allowed
     }
 
     /// Authorizes a request. `policy` is the resource policy. A policy that cannot be parsed grants nothing.
@@ -96,7 +101,7 @@ impl Access {
         policy: Option<&str>,
         access_request: AccessRequest<'_>,
     ) -> Result<(), Denial> {
-        if self.is_free(caller, access_request.owner, policy) {
+        if self.is_implicitly_allowed(caller, access_request.owner, policy) {
             return Ok(());
         }
         caller.mark_policy_evaluated();
@@ -135,7 +140,7 @@ impl Access {
             return as_root();
         };
         match principal.authorize(request, access_request.owner, policy) {
-            Err(rejection) if caller.is_reported() => {
+            Err(rejection) if caller.is_report_only() => {
                 let error = AwsError::access_denied(denial(
                     caller,
                     access_request.action,
@@ -146,7 +151,7 @@ impl Access {
                     .record(&caller.arn(), access_request.action, &error);
                 as_root()
             }
-            decided => decided,
+            result => result,
         }
     }
 
@@ -155,14 +160,14 @@ impl Access {
         &self,
         caller: &Caller,
         access_request: AccessRequest<'_>,
-        judge: impl FnOnce(&iam::Request<'_>) -> T,
+        evaluate: impl FnOnce(&iam::Request<'_>) -> T,
     ) -> T {
         let account = caller.account.to_string();
         let arn = caller.arn();
-        let of_role = caller
+        let role_arn = caller
             .principal()
             .map(|principal| principal.issuer_arn(caller.region.partition()));
-        let names = [arn.as_str(), of_role.as_deref().unwrap_or(&arn)];
+        let names = [arn.as_str(), role_arn.as_deref().unwrap_or(&arn)];
         let mut context = self.context_of(caller, access_request.owner);
         for (key, value) in access_request.keys {
             context.insert(key, *value);
@@ -170,7 +175,7 @@ impl Access {
         if let Some(tags) = access_request.tags {
             context.insert_resource_tags(access_request.action, tags);
         }
-        judge(&iam::Request {
+        evaluate(&iam::Request {
             caller: iam::Caller::Aws {
                 account: &account,
                 names: &names,
@@ -212,7 +217,7 @@ impl Access {
         if let Some(address) = caller.address() {
             context.insert("aws:SourceIp", address.to_string());
         }
-        for (key, value) in caller.named_tags() {
+        for (key, value) in caller.request_tags() {
             context.insert("aws:TagKeys", key.as_str());
             if let Some(value) = value {
                 context.insert(&format!("aws:RequestTag/{key}"), value.as_str());
@@ -243,7 +248,7 @@ impl Access {
                 tags: None,
             },
         )?;
-        self.permit_first_tags(caller, tag_action, resource)
+        self.permit_tag_on_create(caller, tag_action, resource)
     }
 
     /// Denies IAM calls to keys from `GetSessionToken` and `GetFederationToken`, whatever their policies allow. Source:
@@ -263,7 +268,7 @@ impl Access {
         "{} Keys from GetSessionToken and GetFederationToken cannot call {action}: use a long-term key or a role.",
         error.message
     ).into();
-        if caller.is_reported() {
+        if caller.is_report_only() {
             self.reports.record(&caller.arn(), action, &error);
             return Ok(());
         }
@@ -294,14 +299,14 @@ impl Access {
         caller: &Caller,
         access_request: AccessRequest<'_>,
     ) -> Result<(), AwsError> {
-        self.permit_by(caller, None, access_request)
+        self.permit_with_policy(caller, None, access_request)
     }
 
     /// Like [`Self::permit`], for a resource that can have a resource policy.
     ///
     /// # Errors
     /// Access is denied.
-    pub fn permit_by(
+    pub fn permit_with_policy(
         &self,
         caller: &Caller,
         policy: Option<&str>,
@@ -324,7 +329,7 @@ impl Access {
     ///
     /// # Errors
     /// Access is denied.
-    pub fn permit_too(
+    pub fn permit_dependent_action(
         &self,
         caller: &Caller,
         policy: Option<&str>,
@@ -333,8 +338,8 @@ impl Access {
         if caller.principal().is_none() {
             return Ok(());
         }
-        let permitted = self.permit_by(caller, policy, access_request);
-        if caller.is_reported() {
+        let permitted = self.permit_with_policy(caller, policy, access_request);
+        if caller.is_report_only() {
             Ok(())
         } else {
             permitted
@@ -345,13 +350,13 @@ impl Access {
     ///
     /// # Errors
     /// Access is denied.
-    pub fn permit_first_tags(
+    pub fn permit_tag_on_create(
         &self,
         caller: &Caller,
         tag: &str,
         resource: &str,
     ) -> Result<(), AwsError> {
-        if caller.named_tags().is_empty() {
+        if caller.request_tags().is_empty() {
             return Ok(());
         }
         let access_request = AccessRequest {
@@ -361,7 +366,7 @@ impl Access {
             keys: &[],
             tags: None,
         };
-        self.permit_too(caller, None, access_request)
+        self.permit_dependent_action(caller, None, access_request)
     }
 }
 
@@ -370,7 +375,7 @@ pub fn denial(caller: &Caller, action: &str, resource: &str, rejection: Denial) 
     format!(
         "User: {} is not authorized to perform: {action} on resource: {resource}{}",
         caller.arn(),
-        rejection.words(action)
+        rejection.message_suffix(action)
     )
 }
 
@@ -403,7 +408,7 @@ mod tests {
 
     const QUEUE: &str = "arn:aws:sqs:us-east-1:111111111111:orders";
 
-    fn decided(policy: Option<&str>, caller: u64) -> Result<(), Denial> {
+    fn check_send(policy: Option<&str>, caller: u64) -> Result<(), Denial> {
         let account = AccountId::from_number(caller).unwrap();
         let caller = Caller::internal(account, levada_types::Region::us_east_1());
         let owner = AccountId::from_number(111_111_111_111).unwrap();
@@ -419,22 +424,25 @@ mod tests {
 
     #[test]
     fn unknown_condition_operator_grants_nothing() {
-        let opened = |condition: &str| {
+        let with_condition = |condition: &str| {
             format!(
                 r#"{{"Statement": {{"Effect": "Allow", "Principal": {{"AWS": "222222222222"}}, "Action": "SQS:*",
                     "Resource": "{QUEUE}", "Condition": {condition}}}}}"#
             )
         };
-        let plain = opened("{}");
-        assert_eq!(decided(Some(&plain), 222_222_222_222), Ok(()));
+        let plain = with_condition("{}");
+        assert_eq!(check_send(Some(&plain), 222_222_222_222), Ok(()));
         let not_allowed = Err(Denial {
             kind: PolicyKind::Resource,
             is_explicit: false,
         });
-        assert_eq!(decided(Some(&plain), 333_333_333_333), not_allowed);
-        assert_eq!(decided(None, 222_222_222_222), not_allowed);
-        let strange = opened(r#"{"StringEqualz": {"aws:userid": "x"}}"#);
-        assert_eq!(decided(Some(&strange), 222_222_222_222), not_allowed);
+        assert_eq!(check_send(Some(&plain), 333_333_333_333), not_allowed);
+        assert_eq!(check_send(None, 222_222_222_222), not_allowed);
+        let unknown_operator = with_condition(r#"{"StringEqualz": {"aws:userid": "x"}}"#);
+        assert_eq!(
+            check_send(Some(&unknown_operator), 222_222_222_222),
+            not_allowed
+        );
     }
 
     #[test]
@@ -479,7 +487,7 @@ mod tests {
                 r#"{{"Version": "2012-10-17", "Statement": {{"Effect": "Allow", "Principal": "*",
                     "Action": "sqs:SendMessage", "Resource": "*", "Condition": {condition}}}}}"#
             );
-            let outcome = decided(Some(&policy), 222_222_222_222);
+            let outcome = check_send(Some(&policy), 222_222_222_222);
             assert_eq!(outcome.is_ok(), expected, "{condition}");
         }
     }

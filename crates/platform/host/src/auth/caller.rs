@@ -14,10 +14,10 @@ use levada_wire::sigv4::Signature;
 
 use crate::options::Options;
 use crate::quotas::Charge;
-use crate::web::hostnames::may_be_told;
+use crate::web::hostnames::is_safe_for_links;
 
 /// The host in queue URLs if the client sent no `Host` header (HTTP/1.0).
-const HOST_UNSAID: &str = "localhost:4566";
+const DEFAULT_HOST: &str = "localhost:4566";
 
 /// The X-Ray trace header. With `Root`, `Parent` and `Sampled` it has about 90 bytes.
 const TRACE: HeaderName = HeaderName::from_static("x-amzn-trace-id");
@@ -36,7 +36,7 @@ pub struct Caller {
     /// Whether the request carries credentials. A followed link, for example, does not.
     pub is_signed: bool,
     /// The authenticated identity. `None` if authentication is off.
-    proved: Option<Arc<Proved>>,
+    authenticated: Option<Arc<Authenticated>>,
     host: Option<HeaderValue>,
     is_tls: bool,
     /// The client's IP address. `None` for internal requests.
@@ -60,27 +60,27 @@ pub type NamedTag = (String, Option<String>);
 
 /// The state of an authenticated caller.
 #[derive(Debug)]
-pub struct Proved {
+pub struct Authenticated {
     principal: Arc<Principal>,
     /// Whether denials are only reported, and the request is still executed.
-    is_reported: bool,
+    is_report_only: bool,
     /// Whether the request has been checked against policies.
-    is_judged: AtomicBool,
+    is_policy_evaluated: AtomicBool,
     /// The tags in the request.
     tags: OnceLock<Vec<NamedTag>>,
 }
 
-impl Proved {
+impl Authenticated {
     /// Whether the request has been checked against policies, or needs no check. It must be true before a response is
     /// sent.
-    pub fn is_judged(&self) -> bool {
-        self.is_judged.load(Ordering::Relaxed)
+    pub fn is_policy_evaluated(&self) -> bool {
+        self.is_policy_evaluated.load(Ordering::Relaxed)
     }
 }
 
 impl Caller {
     /// Creates the caller from a request's head.
-    pub fn of(
+    pub fn from_request(
         uri: &Uri,
         headers: &HeaderMap,
         signature: Option<&Signature>,
@@ -103,7 +103,7 @@ impl Caller {
             account: account.unwrap_or(options.default_account),
             region: region.unwrap_or_else(|| default_region.clone()),
             is_signed,
-            proved: None,
+            authenticated: None,
             host: headers.get(header::HOST).cloned().or_else(authority),
             is_tls,
             address: Some(address),
@@ -124,7 +124,7 @@ impl Caller {
             account,
             region,
             is_signed: true,
-            proved: None,
+            authenticated: None,
             host: None,
             is_tls: false,
             address: None,
@@ -180,15 +180,15 @@ impl Caller {
         Self { local, ..self }
     }
 
-    /// Marks the caller as authenticated. With `is_reported`, denials are only reported and not enforced.
-    pub fn proved(self, principal: Arc<Principal>, is_reported: bool) -> Self {
+    /// Marks the caller as authenticated. With `is_report_only`, denials are only reported and not enforced.
+    pub fn authenticated_as(self, principal: Arc<Principal>, is_report_only: bool) -> Self {
         Self {
             account: principal.account,
-            proved: Some(Arc::new(Proved {
+            authenticated: Some(Arc::new(Authenticated {
                 // The root user needs no identity policy.
-                is_judged: AtomicBool::new(principal.is_root()),
+                is_policy_evaluated: AtomicBool::new(principal.is_root()),
                 principal,
-                is_reported,
+                is_report_only,
                 tags: OnceLock::new(),
             })),
             ..self
@@ -206,41 +206,48 @@ impl Caller {
     /// The same caller without its principal.
     pub fn unauthenticated(self) -> Self {
         Self {
-            proved: None,
+            authenticated: None,
             ..self
         }
     }
 
     /// The authenticated principal.
     pub fn principal(&self) -> Option<&Arc<Principal>> {
-        self.proved.as_ref().map(|proved| &proved.principal)
+        self.authenticated
+            .as_ref()
+            .map(|authenticated| &authenticated.principal)
     }
 
     /// Whether denials are only reported, and not enforced.
-    pub fn is_reported(&self) -> bool {
-        self.proved
+    pub fn is_report_only(&self) -> bool {
+        self.authenticated
             .as_ref()
-            .is_some_and(|proved| proved.is_reported)
+            .is_some_and(|authenticated| authenticated.is_report_only)
     }
 
     /// Records that the request has been checked against policies, or needs no check.
     pub fn mark_policy_evaluated(&self) {
-        if let Some(proved) = &self.proved {
-            proved.is_judged.store(true, Ordering::Relaxed);
+        if let Some(authenticated) = &self.authenticated {
+            authenticated
+                .is_policy_evaluated
+                .store(true, Ordering::Relaxed);
         }
     }
 
     /// Stores the request's tags for the condition keys of all later policy evaluations.
     pub fn set_request_tags(&self, tags: Vec<NamedTag>) {
-        if let Some(proved) = self.proved.as_ref().filter(|_| !tags.is_empty()) {
+        if let Some(authenticated) = self.authenticated.as_ref().filter(|_| !tags.is_empty()) {
             // A request that the tagging API forwards to another service sets the same tags again.
-            let _ = proved.tags.set(tags);
+            let _ = authenticated.tags.set(tags);
         }
     }
 
     /// The tags stored by [`Self::set_request_tags`].
-    pub fn named_tags(&self) -> &[NamedTag] {
-        let tags = self.proved.as_ref().and_then(|proved| proved.tags.get());
+    pub fn request_tags(&self) -> &[NamedTag] {
+        let tags = self
+            .authenticated
+            .as_ref()
+            .and_then(|authenticated| authenticated.tags.get());
         tags.map_or(&[], Vec::as_slice)
     }
 
@@ -251,8 +258,8 @@ impl Caller {
     }
 
     /// The authentication state, for code that outlives the caller. `None` if authentication is off.
-    pub fn proof(&self) -> Option<Arc<Proved>> {
-        self.proved.clone()
+    pub fn proof(&self) -> Option<Arc<Authenticated>> {
+        self.authenticated.clone()
     }
 
     /// The same caller, continuing the trace of an earlier request.
@@ -291,7 +298,7 @@ impl Caller {
         }
         let host = self.host.as_ref().and_then(|host| host.to_str().ok());
         let scheme = if self.is_tls { "https" } else { "http" };
-        format!("{scheme}://{}", host.unwrap_or(HOST_UNSAID))
+        format!("{scheme}://{}", host.unwrap_or(DEFAULT_HOST))
     }
 
     /// The scheme and host of links that are sent to third parties. The `Host` header is used only if no outsider can
@@ -303,7 +310,7 @@ impl Caller {
         let host = self.host.as_ref().and_then(|host| host.to_str().ok());
         match (self.local, host) {
             (Some(local), Some(host))
-                if options.public_url.is_none() && !may_be_told(host, local.ip()) =>
+                if options.public_url.is_none() && !is_safe_for_links(host, local.ip()) =>
             {
                 let scheme = if self.is_tls { "https" } else { "http" };
                 let local = SocketAddr::new(local.ip().to_canonical(), local.port());
@@ -375,7 +382,7 @@ pub(crate) mod tests {
         let address = IpAddr::from([0, 0, 0, 0, 0, 0xffff, 0x7f00, 1]);
         let uri = "/".parse().unwrap();
         let signature = levada_wire::sigv4::parse(&uri, &headers).unwrap();
-        Caller::of(
+        Caller::from_request(
             &uri,
             &headers,
             signature.as_ref(),

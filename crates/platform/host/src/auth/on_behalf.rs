@@ -34,7 +34,7 @@ impl OnBehalf<'_> {
             return Ok(());
         }
         let is_own = arn.split(':').nth(4) == Some(&caller.account.to_string());
-        if !is_own && !caller.is_reported() {
+        if !is_own && !caller.is_report_only() {
             return Err(AwsError::access_denied(
                 "Cross-account pass role is not allowed.",
             ));
@@ -51,7 +51,9 @@ impl OnBehalf<'_> {
             keys: &[("iam:PassedToService", service)],
             tags,
         };
-        self.host.access.permit_too(caller, None, access_request)
+        self.host
+            .access
+            .permit_dependent_action(caller, None, access_request)
     }
 
     /// Authorizes each of `actions` on a queue.
@@ -66,7 +68,7 @@ impl OnBehalf<'_> {
                 keys: &[],
                 tags: Some(&queue.tags),
             };
-            self.host.access.permit_too(
+            self.host.access.permit_dependent_action(
                 &self.caller.in_region(&queue.region),
                 policy,
                 access_request,
@@ -90,8 +92,10 @@ impl OnBehalf<'_> {
             tags: Some(&row.tags),
         };
         let policy = Some(row.policy.as_str()).filter(|policy| !policy.is_empty());
-        self.host
-            .access
-            .permit_too(&self.caller.in_region(region), policy, access_request)
+        self.host.access.permit_dependent_action(
+            &self.caller.in_region(region),
+            policy,
+            access_request,
+        )
     }
 }

@@ -13,11 +13,11 @@ use crate::host::Host;
 
 /// The interval between two checks. Together with [`CHECK_TIMEOUT`] it stays below the 10 s that
 /// docs/operations/security.md promises.
-pub const REAUTHORIZE_EVERY: Duration = Duration::from_secs(3);
+pub const REAUTHORIZE_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval for long polls, which are numerous and mostly idle.
-const POLL_REAUTHORIZE_EVERY: Duration = Duration::from_secs(5);
+const POLL_REAUTHORIZE_INTERVAL: Duration = Duration::from_secs(5);
 /// A check that takes longer counts as failed.
-const CHECK_MAX: Duration = Duration::from_secs(6);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl Host {
     /// The caller with its current policies, under the cluster's current mode. Reads only the local catalog.
@@ -41,11 +41,11 @@ impl Host {
         match identity.mode() {
             AuthMode::Open => Ok(caller),
             AuthMode::Report => Ok(match current() {
-                Ok(principal) => caller.proved(principal, true),
+                Ok(principal) => caller.authenticated_as(principal, true),
                 Err(_) => caller,
             }),
             AuthMode::Enforce if !identity.is_current() => Err(AwsError::service_unavailable()),
-            AuthMode::Enforce => Ok(caller.proved(current()?, false)),
+            AuthMode::Enforce => Ok(caller.authenticated_as(current()?, false)),
         }
     }
 
@@ -56,7 +56,7 @@ impl Host {
         authorize: impl Fn(&Caller) -> Result<(), Failure>,
     ) -> Failure {
         loop {
-            tokio::time::sleep(POLL_REAUTHORIZE_EVERY).await;
+            tokio::time::sleep(POLL_REAUTHORIZE_INTERVAL).await;
             let current = self.reauthenticate(caller).map_err(Failure::from);
             if let Err(failure) = current.and_then(|current| authorize(&current)) {
                 return failure;
@@ -77,11 +77,11 @@ impl Host {
         let (host, caller) = (self.handle(), caller.clone());
         Box::pin(async move {
             loop {
-                tokio::time::sleep(REAUTHORIZE_EVERY).await;
+                tokio::time::sleep(REAUTHORIZE_INTERVAL).await;
                 let Some(host) = host.upgrade() else {
                     return AwsError::service_unavailable().into();
                 };
-                let deadline = tokio::time::Instant::now() + CHECK_MAX;
+                let deadline = tokio::time::Instant::now() + CHECK_TIMEOUT;
                 // Fails on a node that is cut off, whose local replicas could otherwise keep serving a revoked reader.
                 if let Err(error) = host.is_auth_enforced().await {
                     return error.into();

@@ -9,16 +9,16 @@ use levada_wire::AwsError;
 use tracing::warn;
 
 /// The minimum interval between log lines for the same caller and error code.
-const SAID_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of tracked pairs of caller and error code. When it is reached, all may be logged again.
-const SAID_MAX: usize = 1_024;
+const LOGGED_MAX: usize = 1_024;
 
 /// Records the calls that `enforce` mode would reject.
 #[derive(Debug, Default)]
 pub struct Reports {
     count: AtomicU64,
     /// When each pair of caller and error code was last logged.
-    said: Mutex<HashMap<(String, &'static str), Instant>>,
+    last_logged: Mutex<HashMap<(String, &'static str), Instant>>,
 }
 
 impl Reports {
@@ -30,17 +30,23 @@ impl Reports {
     /// Records a call that was allowed, but that `enforce` mode would reject.
     pub fn record(&self, caller: &str, action: &str, error: &AwsError) {
         self.count.fetch_add(1, Ordering::Relaxed);
-        let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_logged = self
+            .last_logged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let key = (caller.to_owned(), error.query_code);
         let now = Instant::now();
-        if said.get(&key).is_some_and(|at| now - *at < SAID_EVERY) {
+        if last_logged
+            .get(&key)
+            .is_some_and(|at| now - *at < LOG_INTERVAL)
+        {
             return;
         }
-        if said.len() >= SAID_MAX {
-            said.clear();
+        if last_logged.len() >= LOGGED_MAX {
+            last_logged.clear();
         }
-        said.insert(key, now);
-        drop(said);
+        last_logged.insert(key, now);
+        drop(last_logged);
         // The first line has the reason. In a signature error, the whole request follows.
         let why = error.message.lines().next().unwrap_or_default();
         warn!(

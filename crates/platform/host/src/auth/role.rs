@@ -58,14 +58,14 @@ impl WorkerRole<'_> {
         };
         let caller =
             Caller::internal(self.account, region.clone()).sent_with(&http::HeaderMap::new(), true);
-        Some(caller.proved(Arc::clone(principal), false))
+        Some(caller.authenticated_as(Arc::clone(principal), false))
     }
 
     /// The role as a resource policy sees it.
     pub(crate) fn requester(&self, region: &Region) -> Requester {
         let root = Caller::internal(self.account, region.clone());
         match self.resolved.principal() {
-            Some(principal) => requester(&root.proved(Arc::clone(principal), false)),
+            Some(principal) => requester(&root.authenticated_as(Arc::clone(principal), false)),
             None => Requester::named(&self.arn(region).unwrap_or_else(|| root.arn())),
         }
     }
@@ -77,7 +77,7 @@ impl WorkerRole<'_> {
         };
         let arn = principal.principal_arn(source.split(':').nth(1).unwrap_or_default());
         host.identity()
-            .read_here(self.account, host.now_ms(), |account| {
+            .read_local(self.account, host.now_ms(), |account| {
                 account.trusts_service(role, &arn, service, source)
             })
     }

@@ -49,7 +49,7 @@ impl Host {
             self.options.check_region(&arn.region)?;
         }
         if remote::is_remote(route.target) {
-            remote::Resource::of(self, route).map_err(|error| match error.kind {
+            remote::Resource::from_route(self, route).map_err(|error| match error.kind {
                 ErrorKind::Invalid => {
                     levada_wire::AwsError::validation_exception(error.message).into()
                 }
@@ -91,9 +91,11 @@ impl Host {
             return Ok(());
         }
         let caller = caller.in_region(&target.region);
-        Ok(self
-            .access
-            .permit_too(&caller, policy, access_request(target, &keys_of(target)))?)
+        Ok(self.access.permit_dependent_action(
+            &caller,
+            policy,
+            access_request(target, &keys_of(target)),
+        )?)
     }
 
     /// Checks that a delivery is allowed now. The target need not exist.
@@ -126,7 +128,7 @@ impl Host {
         record: Option<&Record>,
     ) -> Result<TargetInfo, DeliveryError> {
         if remote::is_remote(route.target) {
-            remote::Resource::of(self, route)?;
+            remote::Resource::from_route(self, route)?;
         }
         let target = self
             .target_kind(route)

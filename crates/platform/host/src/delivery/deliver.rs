@@ -171,7 +171,7 @@ impl Host {
             .collect();
         let results = match self
             .check_delivery(route, None)
-            .and_then(|_| remote::Resource::of(self, route))
+            .and_then(|_| remote::Resource::from_route(self, route))
         {
             Ok(resource) => resource.send(&records).await,
             Err(error) => vec![Err(error.at_remote()); records.len()],

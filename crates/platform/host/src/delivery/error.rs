@@ -77,15 +77,15 @@ impl ErrorKind {
         }
     }
 
-    fn of(error: &AwsError) -> Self {
+    fn from_aws_error(error: &AwsError) -> Self {
         if error.is_account_quota {
             return Self::QuotaExceeded;
         }
-        Self::of_response(error.status, error.query_code).unwrap_or(Self::Failed)
+        Self::from_response(error.status, error.query_code).unwrap_or(Self::Failed)
     }
 
     /// Classifies an error of an AWS API, if its status or its code is known.
-    pub(crate) fn of_response(status: u16, code: &str) -> Option<Self> {
+    pub(crate) fn from_response(status: u16, code: &str) -> Option<Self> {
         let code = code
             .trim_start_matches("AWS.SimpleQueueService.")
             .trim_end_matches("Exception");
@@ -192,7 +192,7 @@ impl DeliveryError {
             (_, Some(429)) => ErrorKind::Throttled,
             (_, Some(401 | 403)) => ErrorKind::Denied,
             (_, Some(404 | 410)) => ErrorKind::NotFound,
-            (Verdict::Never, _) => ErrorKind::Failed,
+            (Verdict::PermanentFailure, _) => ErrorKind::Failed,
             _ => ErrorKind::Unavailable,
         };
         Some(kind.error(&report.detail).with_report(report.clone()))
@@ -219,7 +219,7 @@ impl<E: Into<Failure>> From<E> for DeliveryError {
         }
         let error = cause.clone().into_aws("delivery", &random::uuid().text());
         Self {
-            kind: ErrorKind::of(&error),
+            kind: ErrorKind::from_aws_error(&error),
             message: error.message.into_owned(),
             report: None,
             is_remote: false,

@@ -67,7 +67,7 @@ impl RouteKind {
     }
 
     /// A route of this kind in `account`.
-    pub const fn of(self, account: AccountId) -> Owner {
+    pub const fn for_account(self, account: AccountId) -> Owner {
         Owner {
             kind: self,
             account,

@@ -120,7 +120,7 @@ impl State {
                 self.waiters.remove(&account);
             }
             if !waiter.sender.is_closed() {
-                let owner = waiter.kind.of(account);
+                let owner = waiter.kind.for_account(account);
                 self.replace(owner, 0, waiter.bytes);
                 return Some((owner, waiter));
             }
@@ -367,7 +367,7 @@ mod tests {
     use super::*;
 
     fn owner(number: u64) -> Owner {
-        RouteKind::Rule.of(AccountId::from_number(number).unwrap())
+        RouteKind::Rule.for_account(AccountId::from_number(number).unwrap())
     }
 
     fn held(budget: &MemoryBudget) -> usize {

@@ -171,7 +171,7 @@ impl Evaluation<'_> {
         } else {
             (account.as_str(), route.source)
         };
-        let mut context = iam::Context::of_service(
+        let mut context = iam::Context::for_service(
             principal,
             (&owner, target.region.as_str()),
             source,

@@ -67,7 +67,7 @@ impl Host {
             Arn::parse(route.target).ok_or_else(unsupported)?,
         );
         let remote = remote::is_remote(arn.text)
-            .then(|| remote::Resource::of(self, route).map(Box::new))
+            .then(|| remote::Resource::from_route(self, route).map(Box::new))
             .transpose()?;
         for permission in self
             .source_permissions(route, &arn)

@@ -46,7 +46,7 @@ impl Ceiling {
         is_move: false,
     };
 
-    fn of(self, quota: u64) -> u64 {
+    fn for_quota(self, quota: u64) -> u64 {
         let overdraft = u64::from(self.may_overdraw) * quota.max(OVERDRAFT_BYTES_MIN);
         let allowance = u64::from(self.is_move) * (quota / MOVE_ALLOWANCE_DIVISOR);
         quota.saturating_add(overdraft).saturating_add(allowance)
@@ -330,7 +330,9 @@ impl Ledger {
     /// Whether the measured usage and `bytes` are below the ceiling.
     pub(super) fn fits(&self, account: AccountId, bytes: u64, ceiling: Ceiling) -> bool {
         let limit = self.settings.limits(Some(account)).stored_bytes;
-        limit.is_none_or(|limit| self.stored_by(account).saturating_add(bytes) < ceiling.of(limit))
+        limit.is_none_or(|limit| {
+            self.stored_by(account).saturating_add(bytes) < ceiling.for_quota(limit)
+        })
     }
 
     fn unmeasured(&self, account: AccountId) -> u64 {

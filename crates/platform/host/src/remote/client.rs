@@ -60,7 +60,7 @@ impl Resource<'_> {
         let code = code.rsplit('#').next().unwrap_or_default();
         let is_rejection =
             is_sender_fault && !OUTAGE_CODES.contains(&code.trim_end_matches("Exception"));
-        let kind = ErrorKind::of_response(status, code).unwrap_or(if is_rejection {
+        let kind = ErrorKind::from_response(status, code).unwrap_or(if is_rejection {
             ErrorKind::Failed
         } else {
             ErrorKind::Unavailable
@@ -160,7 +160,7 @@ impl Resource<'_> {
             origin: Origin::Operator,
             health: self.health,
             version: Version::Http1,
-            party: None,
+            identity_key: None,
             method: Method::POST,
             headers,
             body,

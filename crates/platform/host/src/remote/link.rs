@@ -105,13 +105,13 @@ impl Window {
 
     /// Records a request that transferred `size` and still holds its permits. `was_reduced` means that the window
     /// limited its size.
-    pub(super) fn adapt(&self, size: usize, elapsed: Duration, was_cut: bool) {
+    pub(super) fn adapt(&self, size: usize, elapsed: Duration, was_reduced: bool) {
         if elapsed > LATENCY_MAX {
             let in_flight = self.permits.held().max(size) as f64;
             let fitting = 2.0 * in_flight * LATENCY_TARGET.div_duration_f64(elapsed);
             self.permits
                 .resize(|old| old.min(fitting as usize).max(self.min));
-        } else if elapsed < LATENCY_TARGET && (was_cut || self.permits.is_contended()) {
+        } else if elapsed < LATENCY_TARGET && (was_reduced || self.permits.is_contended()) {
             self.permits.resize(|old| (old + size).min(self.max));
         }
     }

@@ -52,7 +52,7 @@ impl<'a> Resource<'a> {
     ///
     /// # Errors
     /// The route cannot use it.
-    pub fn of(host: &'a Host, route: &Route<'a>) -> Result<Self, DeliveryError> {
+    pub fn from_route(host: &'a Host, route: &Route<'a>) -> Result<Self, DeliveryError> {
         let unsupported = || {
             ErrorKind::Invalid.error(format!("{} is not supported. Only pipes can use remote endpoints, and only their queues, topics and streams.", route.target))
         };
@@ -117,7 +117,7 @@ pub(crate) struct RemoteTarget;
 
 impl Target for RemoteTarget {
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
-        let Resource { action, arn, .. } = Resource::of(host, route).ok()?;
+        let Resource { action, arn, .. } = Resource::from_route(host, route).ok()?;
         Some(TargetInfo {
             arn: route.target.to_owned(),
             owner: route.account,
@@ -131,7 +131,7 @@ impl Target for RemoteTarget {
 
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
-            Resource::of(write.host, write.route)?
+            Resource::from_route(write.host, write.route)?
                 .send(&[record])
                 .await
                 .remove(0)

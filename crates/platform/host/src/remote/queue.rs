@@ -102,7 +102,7 @@ pub struct ReceiveSlot {
     _permit: FairPermit,
     max: usize,
     /// Whether the window reduced `max`.
-    was_cut: bool,
+    was_reduced: bool,
     wait: Duration,
 }
 
@@ -149,7 +149,7 @@ impl Resource<'_> {
         ReceiveSlot {
             _permit: permit,
             max: count,
-            was_cut: count < max,
+            was_reduced: count < max,
             wait,
         }
     }
@@ -199,7 +199,7 @@ impl Resource<'_> {
             self.link.receives.adapt(
                 messages.len(),
                 elapsed,
-                slot.was_cut && messages.len() == slot.max,
+                slot.was_reduced && messages.len() == slot.max,
             );
         }
         if overdue.is_some() {

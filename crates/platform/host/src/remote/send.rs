@@ -116,19 +116,19 @@ impl Resource<'_> {
             }
             fits
         }));
-        let was_cut = batches.len() > records.len().div_ceil(BATCH_RECORDS_MAX)
+        let was_reduced = batches.len() > records.len().div_ceil(BATCH_RECORDS_MAX)
             && bytes_max < BATCH_BYTES_MAX;
         join_all(
             batches
                 .into_iter()
-                .map(|batch| self.send_batch(batch, was_cut)),
+                .map(|batch| self.send_batch(batch, was_reduced)),
         )
         .await
         .concat()
     }
 
-    async fn send_batch(&self, records: &[Record], was_cut: bool) -> Vec<DeliveryResult> {
-        match self.request_in_window(records, was_cut).await {
+    async fn send_batch(&self, records: &[Record], was_reduced: bool) -> Vec<DeliveryResult> {
+        match self.request_in_window(records, was_reduced).await {
             Ok(results) => results,
             // One record can make the endpoint reject the whole request.
             Err(error) if !error.is_outage() && records.len() > 1 => {
@@ -146,7 +146,7 @@ impl Resource<'_> {
     }
 
     /// Waits for capacity on the link before it encodes the request.
-    async fn request_in_window(&self, records: &[Record], was_cut: bool) -> BatchResult {
+    async fn request_in_window(&self, records: &[Record], was_reduced: bool) -> BatchResult {
         let bytes_max = if self.arn.service == "kinesis" {
             RECORDS_BYTES_MAX
         } else {
@@ -173,7 +173,7 @@ impl Resource<'_> {
         };
         let start = Instant::now();
         let results = self.request(records).await?;
-        window.adapt(bytes, start.elapsed(), was_cut);
+        window.adapt(bytes, start.elapsed(), was_reduced);
         Ok(results)
     }
 

@@ -91,7 +91,7 @@ impl StackContext<'_> {
             let request = request
                 .header(CONTENT_TYPE, Protocol::Json11.content_type())
                 .header("x-amz-target", format!("{prefix}.{action}"));
-            return Output::of(&self.send(request, input.to_string().into()).await?);
+            return Output::from_body(&self.send(request, input.to_string().into()).await?);
         }
         let mut form = format!("Action={action}");
         if let Some(Query::ByVersion(version)) = api.query {
@@ -101,7 +101,7 @@ impl StackContext<'_> {
         let request = request
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json");
-        let Output(mut document) = Output::of(&self.send(request, form.into()).await?)?;
+        let Output(mut document) = Output::from_body(&self.send(request, form.into()).await?)?;
         let result = document.pointer_mut(&format!("/{action}Response/{action}Result"));
         Ok(Output(result.map(Value::take).unwrap_or_default()))
     }
@@ -124,7 +124,7 @@ impl StackContext<'_> {
             .method(method)
             .uri(path)
             .header(CONTENT_TYPE, "application/json");
-        Output::of(&self.send(request, body).await?)
+        Output::from_body(&self.send(request, body).await?)
     }
 
     /// Sends any request, and returns the response body.
@@ -170,7 +170,7 @@ impl StackContext<'_> {
 pub struct Output(pub Value);
 
 impl Output {
-    fn of(body: &[u8]) -> Result<Self, Failure> {
+    fn from_body(body: &[u8]) -> Result<Self, Failure> {
         if body.is_empty() {
             return Ok(Self(Value::Null));
         }

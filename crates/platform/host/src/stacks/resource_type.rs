@@ -182,7 +182,7 @@ pub struct Provider {
 
 impl Provider {
     /// Registers a type.
-    pub const fn of<T: ResourceType>() -> Self {
+    pub const fn new<T: ResourceType>() -> Self {
         Self {
             schema: T::SCHEMA,
             read: |properties, findings| Some(Box::new(read::<T>(properties, findings)?)),

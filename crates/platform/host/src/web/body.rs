@@ -22,14 +22,14 @@ pub enum BodyError {
     /// It did not arrive in time.
     TooSlow,
     /// The connection broke, the framing is invalid, or the client aborted.
-    CutOff,
+    Incomplete,
     /// Other bodies have exhausted the memory budget.
-    TooMany,
+    MemoryExhausted,
 }
 
 impl From<Full> for BodyError {
     fn from(_: Full) -> Self {
-        Self::TooMany
+        Self::MemoryExhausted
     }
 }
 
@@ -46,7 +46,7 @@ pub struct Collected {
 pub async fn collect(
     mut body: Incoming,
     budget: RequestBudget<'_>,
-    longest: usize,
+    bytes_max: usize,
 ) -> Result<Collected, BodyError> {
     if body.is_end_stream() {
         return Ok(Collected {
@@ -54,15 +54,15 @@ pub async fn collect(
             _share: None,
         });
     }
-    let announced = body.size_hint().exact();
-    let announced = announced.map(|n| usize::try_from(n).unwrap_or(usize::MAX));
-    if announced.is_some_and(|n| n > longest) {
+    let content_length = body.size_hint().exact();
+    let content_length = content_length.map(|n| usize::try_from(n).unwrap_or(usize::MAX));
+    if content_length.is_some_and(|n| n > bytes_max) {
         return Err(BodyError::TooLong);
     }
     let mut counted = Counted::new(budget);
-    let first = match at_hand(&mut body).await? {
-        Some(bytes) if announced == Some(bytes.len()) => {
-            counted.reach(bytes.len())?;
+    let first = match try_first_frame(&mut body).await? {
+        Some(bytes) if content_length == Some(bytes.len()) => {
+            counted.grow_to(bytes.len())?;
             return Ok(Collected {
                 bytes,
                 _share: counted.share,
@@ -70,7 +70,7 @@ pub async fn collect(
         }
         first => first.unwrap_or_default(),
     };
-    let rest = read(body, first, announced, longest, &mut counted);
+    let rest = read(body, first, content_length, bytes_max, &mut counted);
     let bytes = tokio::time::timeout(BODY_READ_MAX, rest)
         .await
         .map_err(|_| BodyError::TooSlow)??;
@@ -86,9 +86,9 @@ pub async fn collect_call(
     head: &Parts,
     body: Incoming,
     budget: RequestBudget<'_>,
-    longest: usize,
+    bytes_max: usize,
 ) -> Result<(Collected, Option<SemaphorePermit<'static>>), BodyError> {
-    let body = collect(body, budget, longest).await?;
+    let body = collect(body, budget, bytes_max).await?;
     let bytes = if head.headers.contains_key(http::header::CONTENT_ENCODING) {
         // A few kilobytes can expand to megabytes. Other tasks run between such bodies, so a burst cannot occupy every thread.
         static DECOMPRESSING: Mutex<()> = Mutex::const_new(());
@@ -125,7 +125,7 @@ impl<'a> Counted<'a> {
     }
 
     /// Raises the charge to a total of `bytes`.
-    fn reach(&mut self, bytes: usize) -> Result<(), Full> {
+    fn grow_to(&mut self, bytes: usize) -> Result<(), Full> {
         if self.budget.is_small(bytes) || bytes == self.bytes {
             return Ok(());
         }
@@ -141,13 +141,13 @@ impl<'a> Counted<'a> {
 
 /// Returns the data that arrived with the head. That is nearly always the whole body, so nothing is copied and no timer
 /// is set.
-async fn at_hand(body: &mut Incoming) -> Result<Option<Bytes>, BodyError> {
+async fn try_first_frame(body: &mut Incoming) -> Result<Option<Bytes>, BodyError> {
     let frame = poll_fn(|cx| match Pin::new(&mut *body).poll_frame(cx) {
         Poll::Ready(frame) => Poll::Ready(frame),
         Poll::Pending => Poll::Ready(None),
     });
     match frame.await {
-        Some(frame) => Ok(frame.map_err(|_| BodyError::CutOff)?.into_data().ok()),
+        Some(frame) => Ok(frame.map_err(|_| BodyError::Incomplete)?.into_data().ok()),
         None => Ok(None),
     }
 }
@@ -155,28 +155,28 @@ async fn at_hand(body: &mut Incoming) -> Result<Option<Bytes>, BodyError> {
 async fn read(
     mut body: Incoming,
     first: Bytes,
-    announced: Option<usize>,
-    longest: usize,
+    content_length: Option<usize>,
+    bytes_max: usize,
     counted: &mut Counted<'_>,
 ) -> Result<Bytes, BodyError> {
-    let reserve = announced.unwrap_or(0).min(BODY_RESERVE_BYTES_MAX);
+    let reserve = content_length.unwrap_or(0).min(BODY_RESERVE_BYTES_MAX);
     let mut bytes = BytesMut::with_capacity(reserve.max(first.len()));
-    counted.reach(first.len())?;
+    counted.grow_to(first.len())?;
     bytes.extend_from_slice(&first);
     drop(first);
     while let Some(frame) = body.frame().await {
-        let Ok(data) = frame.map_err(|_| BodyError::CutOff)?.into_data() else {
+        let Ok(data) = frame.map_err(|_| BodyError::Incomplete)?.into_data() else {
             continue;
         };
-        if bytes.len() + data.len() > longest {
+        if bytes.len() + data.len() > bytes_max {
             return Err(BodyError::TooLong);
         }
-        counted.reach(bytes.len() + data.len())?;
+        counted.grow_to(bytes.len() + data.len())?;
         bytes.extend_from_slice(&data);
     }
     // An HTTP/2 client can reset its stream with `NO_ERROR`. The body is then truncated without an error.
-    if announced.is_some_and(|n| n != bytes.len()) {
-        return Err(BodyError::CutOff);
+    if content_length.is_some_and(|n| n != bytes.len()) {
+        return Err(BodyError::Incomplete);
     }
     Ok(bytes.freeze())
 }

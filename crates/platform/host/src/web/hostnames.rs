@@ -35,7 +35,7 @@ pub fn is_local(host: &str) -> bool {
 
 /// Whether an address from a request may be used in links for third parties: it must be on this machine or in a private
 /// network. `local` is the address that accepted the connection.
-pub fn may_be_told(address: &str, local: IpAddr) -> bool {
+pub fn is_safe_for_links(address: &str, local: IpAddr) -> bool {
     // The text before an `@` is userinfo, not a host.
     if address.is_empty() || address.contains(['@', '/', '?', '#', '\\']) {
         return false;

@@ -55,15 +55,15 @@ pub async fn reserve_working(bytes: usize) -> Result<Option<SemaphorePermit<'sta
 /// Reserved bytes, which are released on drop.
 #[derive(Debug)]
 pub struct Share {
-    of_connection: OwnedSemaphorePermit,
-    of_process: OwnedSemaphorePermit,
+    connection_permit: OwnedSemaphorePermit,
+    process_permit: OwnedSemaphorePermit,
 }
 
 impl Share {
     /// Merges another reservation into this one.
     pub fn join(&mut self, other: Self) {
-        self.of_connection.merge(other.of_connection);
-        self.of_process.merge(other.of_process);
+        self.connection_permit.merge(other.connection_permit);
+        self.process_permit.merge(other.process_permit);
     }
 }
 
@@ -116,8 +116,8 @@ impl<'a> RequestBudget<'a> {
         let permits = self.permits(bytes);
         let take = |memory: &Memory| Arc::clone(memory).try_acquire_many_owned(permits);
         Ok(Share {
-            of_connection: take(self.connection).map_err(|_| Full)?,
-            of_process: take(self.process).map_err(|_| Full)?,
+            connection_permit: take(self.connection).map_err(|_| Full)?,
+            process_permit: take(self.process).map_err(|_| Full)?,
         })
     }
 
@@ -148,11 +148,11 @@ impl<'a> RequestBudget<'a> {
 
     /// Enlarges `share` if a response exceeds the `estimate` that was reserved for it and capacity is available, so
     /// that later responses wait.
-    pub fn correct(&self, share: &mut Option<Share>, thought: usize, bytes: usize) {
-        if bytes <= thought || self.is_small(bytes) {
+    pub fn correct(&self, share: &mut Option<Share>, estimate: usize, bytes: usize) {
+        if bytes <= estimate || self.is_small(bytes) {
             return;
         }
-        let counted = if share.is_some() { thought } else { 0 };
+        let counted = if share.is_some() { estimate } else { 0 };
         if let Ok(more) = self.take(bytes - counted) {
             match share {
                 Some(share) => share.join(more),
@@ -167,8 +167,8 @@ impl<'a> RequestBudget<'a> {
         let take = |memory: &Memory| Arc::clone(memory).acquire_many_owned(permits);
         let both = async {
             Ok(Share {
-                of_connection: take(self.connection).await.map_err(|_| Full)?,
-                of_process: take(self.process).await.map_err(|_| Full)?,
+                connection_permit: take(self.connection).await.map_err(|_| Full)?,
+                process_permit: take(self.process).await.map_err(|_| Full)?,
             })
         };
         let taken = tokio::time::timeout(MEMORY_WAIT_MAX, both).await;

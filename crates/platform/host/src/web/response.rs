@@ -15,7 +15,7 @@ use levada_wire::{Encoded, Protocol};
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-use crate::limits::H2_PIECE_BYTES_MAX;
+use crate::limits::H2_CHUNK_BYTES_MAX;
 use crate::quotas::Quotas;
 use crate::web::memory::Share;
 use crate::web::rate_limiter::RateLimiter;
@@ -28,19 +28,19 @@ pub type HttpResponse = Response<ResponseBody>;
 #[derive(Debug)]
 pub enum ResponseBody {
     /// A body that is complete before it is sent.
-    Whole(Pieces),
+    Buffered(Chunks),
     /// A streaming body.
     Stream(Frames),
 }
 
 /// The chunks of a buffered body. Each is freed once it is sent.
 #[derive(Debug)]
-pub struct Pieces {
+pub struct Chunks {
     first: Option<Bytes>,
     rest: vec::IntoIter<Bytes>,
     bytes_left: u64,
     /// The maximum size of a chunk that is passed to the connection.
-    piece_bytes_max: usize,
+    chunk_bytes_max: usize,
     on_progress: fn(),
 }
 
@@ -56,14 +56,14 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
-impl Pieces {
+impl Chunks {
     fn new(first: Bytes, rest: Vec<Bytes>) -> Self {
         let bytes = first.len() + rest.iter().map(Bytes::len).sum::<usize>();
         Self {
             first: Some(first),
             rest: rest.into_iter(),
             bytes_left: bytes as u64,
-            piece_bytes_max: usize::MAX,
+            chunk_bytes_max: usize::MAX,
             on_progress: || {},
         }
     }
@@ -83,18 +83,18 @@ impl Pieces {
         if self.bytes_left == 0 {
             return None;
         }
-        let mut piece = self.first.take().or_else(|| self.rest.next())?;
-        if piece.len() > self.piece_bytes_max {
-            let rest = piece.split_off(self.piece_bytes_max);
+        let mut chunk = self.first.take().or_else(|| self.rest.next())?;
+        if chunk.len() > self.chunk_bytes_max {
+            let rest = chunk.split_off(self.chunk_bytes_max);
             // The tail is copied. Otherwise a client that does not read it would keep the whole buffer alive.
-            self.first = Some(if rest.len() > self.piece_bytes_max {
+            self.first = Some(if rest.len() > self.chunk_bytes_max {
                 rest
             } else {
                 Bytes::copy_from_slice(&rest)
             });
         }
-        self.bytes_left -= piece.len() as u64;
-        Some(piece)
+        self.bytes_left -= chunk.len() as u64;
+        Some(chunk)
     }
 }
 
@@ -102,9 +102,9 @@ impl Pieces {
 #[derive(Debug)]
 pub struct Frames {
     frames: mpsc::Receiver<Bytes>,
-    is_cut: Arc<AtomicBool>,
+    is_aborted: Arc<AtomicBool>,
     /// Keeps the request in flight until the response ends.
-    under_way: Option<Box<dyn Any + Send + Sync>>,
+    request_guard: Option<Box<dyn Any + Send + Sync>>,
     rate_limiter: Option<RateLimiter>,
     /// A frame that is waiting for the rate limiter.
     delayed: Option<Bytes>,
@@ -128,30 +128,30 @@ impl Frames {
 pub struct FrameSender {
     /// The channel for the frames.
     pub frames: mpsc::Sender<Bytes>,
-    is_cut: Arc<AtomicBool>,
+    is_aborted: Arc<AtomicBool>,
 }
 
 impl FrameSender {
     /// Aborts the response instead of ending it normally.
-    pub fn cut_off(self) {
-        self.is_cut.store(true, Ordering::Release);
+    pub fn abort(self) {
+        self.is_aborted.store(true, Ordering::Release);
     }
 }
 
 /// Creates a streaming body that buffers at most `waiting_max` frames.
 pub fn frames(waiting_max: usize) -> (FrameSender, Frames) {
     let (sender, receiver) = mpsc::channel(waiting_max);
-    let is_cut = Arc::new(AtomicBool::new(false));
+    let is_aborted = Arc::new(AtomicBool::new(false));
     let frames = Frames {
         frames: receiver,
-        is_cut: Arc::clone(&is_cut),
-        under_way: None,
+        is_aborted: Arc::clone(&is_aborted),
+        request_guard: None,
         rate_limiter: None,
         delayed: None,
     };
     let sender = FrameSender {
         frames: sender,
-        is_cut,
+        is_aborted,
     };
     (sender, frames)
 }
@@ -170,14 +170,14 @@ impl Body for ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Stalled>>> {
         match self.get_mut() {
-            Self::Whole(pieces) => {
-                (pieces.on_progress)();
-                Poll::Ready(pieces.next().map(|piece| Ok(Frame::data(piece))))
+            Self::Buffered(chunks) => {
+                (chunks.on_progress)();
+                Poll::Ready(chunks.next().map(|chunk| Ok(Frame::data(chunk))))
             }
             Self::Stream(stream) => Poll::Ready(match ready!(stream.poll_next(cx)) {
                 Some(frame) => Some(Ok(Frame::data(frame))),
                 None => stream
-                    .is_cut
+                    .is_aborted
                     .load(Ordering::Acquire)
                     .then_some(Err(Stalled)),
             }),
@@ -186,22 +186,22 @@ impl Body for ResponseBody {
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Self::Whole(pieces) => pieces.bytes_left == 0,
+            Self::Buffered(chunks) => chunks.bytes_left == 0,
             Self::Stream(_) => false,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(pieces) => SizeHint::with_exact(pieces.bytes_left),
+            Self::Buffered(chunks) => SizeHint::with_exact(chunks.bytes_left),
             Self::Stream(_) => SizeHint::default(),
         }
     }
 }
 
 /// A response with a buffered body.
-fn whole(first: Bytes, rest: Vec<Bytes>) -> HttpResponse {
-    Response::new(ResponseBody::Whole(Pieces::new(first, rest)))
+fn buffered(first: Bytes, rest: Vec<Bytes>) -> HttpResponse {
+    Response::new(ResponseBody::Buffered(Chunks::new(first, rest)))
 }
 
 /// A streaming response.
@@ -216,9 +216,9 @@ pub fn stream(frames: Frames, content_type: &'static str, request_id: &UuidText)
 }
 
 /// Attaches a memory reservation, which is released once the response is sent.
-pub fn holding(mut response: HttpResponse, share: Option<Share>) -> HttpResponse {
-    if let (ResponseBody::Whole(pieces), Some(share)) = (response.body_mut(), share) {
-        pieces.hold(share);
+pub fn with_memory_share(mut response: HttpResponse, share: Option<Share>) -> HttpResponse {
+    if let (ResponseBody::Buffered(chunks), Some(share)) = (response.body_mut(), share) {
+        chunks.hold(share);
     }
     response
 }
@@ -226,7 +226,7 @@ pub fn holding(mut response: HttpResponse, share: Option<Share>) -> HttpResponse
 /// Counts a response against an account's byte rate. A stream is slowed to that rate.
 pub fn meter(response: &mut HttpResponse, quotas: &Quotas, account: AccountId) {
     match response.body_mut() {
-        ResponseBody::Whole(pieces) => quotas.charge_bytes(account, pieces.bytes_left),
+        ResponseBody::Buffered(chunks) => quotas.charge_bytes(account, chunks.bytes_left),
         ResponseBody::Stream(frames) => {
             frames.rate_limiter = Some(RateLimiter::new(quotas, account))
         }
@@ -235,26 +235,30 @@ pub fn meter(response: &mut HttpResponse, quotas: &Quotas, account: AccountId) {
 
 /// Attaches a guard that keeps the request in flight while the response streams, so that its connection does not count
 /// as idle.
-pub fn of_request(mut response: HttpResponse, under_way: impl Any + Send + Sync) -> HttpResponse {
+pub fn with_request_guard(
+    mut response: HttpResponse,
+    request_guard: impl Any + Send + Sync,
+) -> HttpResponse {
     if let ResponseBody::Stream(frames) = response.body_mut() {
-        frames.under_way = Some(Box::new(under_way));
+        frames.request_guard = Some(Box::new(request_guard));
     }
     response
 }
 
 /// Splits the body into HTTP/2 frames. `on_progress` is called whenever the connection accepts a chunk.
-pub fn in_frames(mut response: HttpResponse, on_progress: fn()) -> HttpResponse {
-    if let ResponseBody::Whole(pieces) = response.body_mut() {
-        pieces.piece_bytes_max = H2_PIECE_BYTES_MAX;
-        pieces.on_progress = on_progress;
+pub fn chunked_for_h2(mut response: HttpResponse, on_progress: fn()) -> HttpResponse {
+    if let ResponseBody::Buffered(chunks) = response.body_mut() {
+        chunks.chunk_bytes_max = H2_CHUNK_BYTES_MAX;
+        chunks.on_progress = on_progress;
     }
     response
 }
 
 /// Converts the response to a GET into the response to a HEAD.
-pub fn head_of(response: HttpResponse) -> HttpResponse {
+pub fn without_body(response: HttpResponse) -> HttpResponse {
     let bytes = response.body().size_hint().exact();
-    let mut response = response.map(|_| ResponseBody::Whole(Pieces::new(Bytes::new(), Vec::new())));
+    let mut response =
+        response.map(|_| ResponseBody::Buffered(Chunks::new(Bytes::new(), Vec::new())));
     if let Some(bytes) = bytes {
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(bytes));
@@ -263,7 +267,7 @@ pub fn head_of(response: HttpResponse) -> HttpResponse {
 }
 
 /// Adds the body's checksum, with which DynamoDB clients detect a corrupt response.
-pub fn checked(mut response: HttpResponse, crc32: u32) -> HttpResponse {
+pub fn with_crc32(mut response: HttpResponse, crc32: u32) -> HttpResponse {
     response
         .headers_mut()
         .insert(CRC32, HeaderValue::from(crc32));
@@ -277,7 +281,7 @@ const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
 
 /// A response in one of AWS's protocols.
 pub fn encoded(encoded: Encoded, request_id: &UuidText) -> HttpResponse {
-    let mut response = whole(encoded.body, encoded.rest);
+    let mut response = buffered(encoded.body, encoded.rest);
     *response.status_mut() =
         StatusCode::from_u16(encoded.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let headers = response.headers_mut();
@@ -322,7 +326,7 @@ pub fn page(
     content_type: &'static str,
     text: impl Into<Bytes>,
 ) -> HttpResponse {
-    let mut response = whole(text.into(), Vec::new());
+    let mut response = buffered(text.into(), Vec::new());
     *response.status_mut() = status;
     response
         .headers_mut()

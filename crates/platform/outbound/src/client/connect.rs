@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::pool::{Http1Connection, Http2Connection};
 use super::{Call, Endpoint};
 use crate::guard::{Guard, NoAddress, Origin};
-use crate::limits::{ADDRESS_HEAD_START, PING_EVERY, PING_TIMEOUT, RESPONSE_HEADERS_MAX};
+use crate::limits::{ADDRESS_HEAD_START, PING_INTERVAL, PING_TIMEOUT, RESPONSE_HEADERS_MAX};
 
 /// The root certificates for verifying servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,10 +38,10 @@ pub enum Roots {
 pub enum TlsSettingsError {
     /// A root certificate is invalid.
     #[error("invalid CA certificate: {0}")]
-    BadRoot(rustls::Error),
+    InvalidRoot(rustls::Error),
     /// The certificate and the key do not match, or have an unsupported type.
     #[error("invalid client certificate or private key: {0}")]
-    BadIdentity(rustls::Error),
+    InvalidIdentity(rustls::Error),
     /// No TLS version is available. This cannot happen with the versions that are compiled in.
     #[error("failed to configure TLS: {0}")]
     Unusable(rustls::Error),
@@ -143,7 +143,7 @@ impl Connector {
             None => builder.with_no_client_auth(),
             Some((chain, key)) => builder
                 .with_client_auth_cert(chain, key)
-                .map_err(TlsSettingsError::BadIdentity)?,
+                .map_err(TlsSettingsError::InvalidIdentity)?,
         };
         let mut http2 = http1.clone();
         http1.alpn_protocols = vec![ALPN_HTTP1.to_vec()];
@@ -234,7 +234,9 @@ fn store(roots: &Roots) -> Result<RootCertStore, TlsSettingsError> {
         }
     }
     for root in given {
-        store.add(root.clone()).map_err(TlsSettingsError::BadRoot)?;
+        store
+            .add(root.clone())
+            .map_err(TlsSettingsError::InvalidRoot)?;
     }
     Ok(store)
 }
@@ -337,7 +339,7 @@ async fn handshake_http2(
 ) -> Result<Http2Connection, ConnectError> {
     let (sender, connection) = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
-        .keep_alive_interval(PING_EVERY)
+        .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true)
         .handshake(TokioIo::new(stream))
@@ -421,15 +423,15 @@ mod tests {
             origin: Origin::Operator,
             health: EndpointHealth::Healthy,
             version: Version::Http2,
-            party: None,
+            identity_key: None,
             method: Method::POST,
             headers: HeaderMap::new(),
             body: Bytes::new(),
         };
         let (ours, _theirs) = tokio::io::duplex(64 * 1024);
         let shared = handshake_http2(&call, ours).await.unwrap();
-        let most = PING_EVERY + 2 * PING_TIMEOUT;
-        tokio::time::timeout(most, shared._task)
+        let limit = PING_INTERVAL + 2 * PING_TIMEOUT;
+        tokio::time::timeout(limit, shared._task)
             .await
             .unwrap()
             .unwrap();

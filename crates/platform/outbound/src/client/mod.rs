@@ -33,9 +33,9 @@ pub use self::connect::{ConnectError, Roots, TlsSettingsError};
 pub use self::endpoint::{BadUrl, Endpoint};
 use self::pool::{Key, Pool};
 use crate::guard::{Guard, Origin};
-use crate::handover;
+use crate::in_doubt;
 use crate::limits::{
-    ATTEMPT_TIME_MAX, CROSSING_TIME_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX,
+    ATTEMPT_TIME_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX, STALE_CONNECTION_WINDOW,
     UPLOAD_BYTES_PER_SEC_MIN,
 };
 use crate::report::Report;
@@ -63,7 +63,7 @@ pub struct Call<'a> {
     pub version: Version,
     /// The client identity, for servers that tie an HTTP/2 connection to one. Connections are not shared between
     /// identities.
-    pub party: Option<[u8; 32]>,
+    pub identity_key: Option<[u8; 32]>,
     /// The method, such as POST.
     pub method: Method,
     /// All headers but `Host` and `Content-Length`.
@@ -103,7 +103,7 @@ impl CallResponse {
             let to = to.map_or("nowhere".into(), |to| {
                 String::from_utf8_lossy(to.as_bytes())
             });
-            return Report::never(
+            return Report::permanent_failure(
                 status,
                 format_args!("the endpoint redirected to {to}; redirects are not followed"),
             );
@@ -114,7 +114,7 @@ impl CallResponse {
         {
             return Report::retry(status, self.text()).with_wait(self.retry_after());
         }
-        Report::never(status, self.text())
+        Report::permanent_failure(status, self.text())
     }
 
     /// Whether `Retry-After` is negative, which is how an API destination stops further attempts.
@@ -167,15 +167,15 @@ pub enum CallError {
     },
     /// The request has an invalid header or path.
     #[error("failed to build the HTTP request: {0}")]
-    Unsendable(#[from] http::Error),
+    InvalidRequest(#[from] http::Error),
 }
 
 impl From<CallError> for Report {
     fn from(error: CallError) -> Self {
         match &error {
             CallError::NoSocket(_) => Report::not_tried(error),
-            CallError::Connect(e) if e.is_final() => Report::never(None, error),
-            CallError::Unsendable(_) => Report::never(None, error),
+            CallError::Connect(e) if e.is_final() => Report::permanent_failure(None, error),
+            CallError::InvalidRequest(_) => Report::permanent_failure(None, error),
             _ => Report::retry(None, error),
         }
     }
@@ -369,25 +369,25 @@ impl Client {
         call: &Call<'_>,
         download: &Download,
     ) -> Result<CallResponse, CallError> {
-        let key = Key::of(call);
+        let key = Key::from_call(call);
         if let Some(mut pooled) = self.0.pool.take(&key)
             && pooled.sender.ready().await.is_ok()
         {
             let started = Instant::now();
-            match sent(pooled.sender.try_send_request(request(call)?)).await {
+            match send_tracked(pooled.sender.try_send_request(request(call)?)).await {
                 Ok(response) => {
                     return self
                         .read_http1(call, key, pooled, (response, download))
                         .await;
                 }
-                Err(error) if !has_crossed(&error, started) => {
+                Err(error) if !was_connection_stale(&error, started) => {
                     return Err(broken(call, error.into_error()));
                 }
                 Err(_) => {}
             }
         }
         let mut open = self.0.connector.http1(call, &self.0.guard).await?;
-        let response = sent(open.sender.try_send_request(request(call)?)).await;
+        let response = send_tracked(open.sender.try_send_request(request(call)?)).await;
         let response = response.map_err(|error| broken(call, error.into_error()))?;
         self.read_http1(call, key, open, (response, download)).await
     }
@@ -399,9 +399,9 @@ impl Client {
         open: pool::Http1Connection,
         (response, download): (Response<Incoming>, &Download),
     ) -> Result<CallResponse, CallError> {
-        let (response, is_whole) = read(call, response, download, self.now()).await?;
+        let (response, is_complete) = read(call, response, download, self.now()).await?;
         // A connection cannot be reused unless its response was read completely.
-        if is_whole {
+        if is_complete {
             self.0.pool.put(key, open);
         }
         Ok(response)
@@ -412,20 +412,20 @@ impl Client {
         call: &Call<'_>,
         download: &Download,
     ) -> Result<CallResponse, CallError> {
-        let key = Key::of(call);
+        let key = Key::from_call(call);
         if let Some(shared) = self.0.pool.shared(&key) {
             // If no response arrives, for any reason, the next request uses another connection.
-            let unproven = self.0.pool.unproven(&key, &shared);
+            let guard = self.0.pool.eviction_guard(&key, &shared);
             let mut sender = shared.sender.clone();
             if sender.ready().await.is_ok() {
                 let started = Instant::now();
-                match sent(sender.try_send_request(request(call)?)).await {
+                match send_tracked(sender.try_send_request(request(call)?)).await {
                     Ok(response) => {
                         let (response, _) = read(call, response, download, self.now()).await?;
-                        unproven.confirm();
+                        guard.confirm();
                         return Ok(response);
                     }
-                    Err(error) if !has_crossed(&error, started) => {
+                    Err(error) if !was_connection_stale(&error, started) => {
                         return Err(broken(call, error.into_error()));
                     }
                     Err(_) => {}
@@ -434,12 +434,12 @@ impl Client {
         }
         let opened = Arc::new(self.0.connector.http2(call, &self.0.guard).await?);
         self.0.pool.share(key.clone(), Arc::clone(&opened));
-        let unproven = self.0.pool.unproven(&key, &opened);
+        let guard = self.0.pool.eviction_guard(&key, &opened);
         let mut sender = opened.sender.clone();
-        let response = sent(sender.try_send_request(request(call)?)).await;
+        let response = send_tracked(sender.try_send_request(request(call)?)).await;
         let response = response.map_err(|error| broken(call, error.into_error()))?;
         let (response, _) = read(call, response, download, self.now()).await?;
-        unproven.confirm();
+        guard.confirm();
         Ok(response)
     }
 }
@@ -470,24 +470,24 @@ fn timed_out(call: &Call<'_>, limit: Duration) -> CallError {
 type Unsent = TrySendError<Request<Full<Bytes>>>;
 
 /// Sends a request, and marks the delivery as in doubt unless the request was never written.
-async fn sent(
+async fn send_tracked(
     sending: impl Future<Output = Result<Response<Incoming>, Unsent>>,
 ) -> Result<Response<Incoming>, Unsent> {
-    handover::mark_sending();
+    in_doubt::mark_sending();
     let response = sending.await;
     if response
         .as_ref()
         .is_err_and(|error| error.message().is_some())
     {
-        handover::settled();
+        in_doubt::mark_resolved();
     }
     response
 }
 
 /// Whether the server had closed a pooled connection before the request arrived: the request was never written, or the
 /// connection closed right after it. This is not an endpoint failure, and the request is resent on a new connection.
-fn has_crossed(error: &Unsent, started: Instant) -> bool {
-    error.message().is_some() || started.elapsed() < CROSSING_TIME_MAX
+fn was_connection_stale(error: &Unsent, started: Instant) -> bool {
+    error.message().is_some() || started.elapsed() < STALE_CONNECTION_WINDOW
 }
 
 fn broken(call: &Call<'_>, error: hyper::Error) -> CallError {
@@ -525,7 +525,7 @@ async fn read(
 ) -> Result<(CallResponse, bool), CallError> {
     let (parts, mut body) = response.into_parts();
     let mut read = BytesMut::new();
-    let mut is_whole = true;
+    let mut is_complete = true;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| broken(call, error))?;
         let Some(data) = frame.data_ref() else {
@@ -535,18 +535,18 @@ async fn read(
         let remaining = download.bytes_max - read.len();
         read.extend_from_slice(&data[..data.len().min(remaining)]);
         if data.len() > remaining {
-            is_whole = false;
+            is_complete = false;
             break;
         }
     }
-    handover::settled();
+    in_doubt::mark_resolved();
     let response = CallResponse {
         status: parts.status,
         headers: parts.headers,
         body: read.freeze(),
         received_at,
     };
-    Ok((response, is_whole))
+    Ok((response, is_complete))
 }
 
 #[cfg(test)]

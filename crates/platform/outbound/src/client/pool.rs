@@ -37,18 +37,18 @@ pub(super) struct Key {
     is_tls: bool,
     host: String,
     port: u16,
-    is_operators: bool,
-    party: Option<[u8; 32]>,
+    is_operator: bool,
+    identity_key: Option<[u8; 32]>,
 }
 
 impl Key {
-    pub(super) fn of(call: &Call<'_>) -> Self {
+    pub(super) fn from_call(call: &Call<'_>) -> Self {
         Self {
             is_tls: call.endpoint.is_tls(),
             host: call.endpoint.host().to_owned(),
             port: call.endpoint.port(),
-            is_operators: call.origin == Origin::Operator,
-            party: call.party,
+            is_operator: call.origin == Origin::Operator,
+            identity_key: call.identity_key,
         }
     }
 }
@@ -69,24 +69,24 @@ struct SharedConnection {
 /// Guards a connection while a request waits for its response. Unless it is confirmed, dropping the guard evicts the
 /// connection, so that later requests do not use a dead one.
 #[derive(Debug)]
-pub(super) struct Unproven<'a> {
+pub(super) struct EvictionGuard<'a> {
     pool: &'a Pool,
     key: &'a Key,
-    which: &'a Arc<Http2Connection>,
-    is_good: bool,
+    connection: &'a Arc<Http2Connection>,
+    is_confirmed: bool,
 }
 
-impl Unproven<'_> {
+impl EvictionGuard<'_> {
     /// Confirms that the response arrived, so the connection stays in the pool.
     pub(super) fn confirm(mut self) {
-        self.is_good = true;
+        self.is_confirmed = true;
     }
 }
 
-impl Drop for Unproven<'_> {
+impl Drop for EvictionGuard<'_> {
     fn drop(&mut self) {
-        if !self.is_good {
-            self.pool.remove_shared(self.key, self.which);
+        if !self.is_confirmed {
+            self.pool.remove_shared(self.key, self.connection);
         }
     }
 }
@@ -100,11 +100,11 @@ struct Idle {
 impl Idle {
     /// Closes connections that were idle for too long, or were closed by the server.
     fn sweep(&mut self) {
-        let is_good = |(open, since): &(Http1Connection, Instant)| {
+        let is_valid = |(open, since): &(Http1Connection, Instant)| {
             since.elapsed() < IDLE_TIME_MAX && !open.sender.is_closed()
         };
         self.by_origin.retain(|_, pooled| {
-            pooled.retain(is_good);
+            pooled.retain(is_valid);
             !pooled.is_empty()
         });
         self.count = self.by_origin.values().map(Vec::len).sum();
@@ -173,24 +173,24 @@ impl Pool {
     }
 
     /// Guards a connection on which a request is sent.
-    pub(super) fn unproven<'a>(
+    pub(super) fn eviction_guard<'a>(
         &'a self,
         key: &'a Key,
-        which: &'a Arc<Http2Connection>,
-    ) -> Unproven<'a> {
-        Unproven {
+        connection: &'a Arc<Http2Connection>,
+    ) -> EvictionGuard<'a> {
+        EvictionGuard {
             pool: self,
             key,
-            which,
-            is_good: false,
+            connection,
+            is_confirmed: false,
         }
     }
 
-    fn remove_shared(&self, key: &Key, which: &Arc<Http2Connection>) {
+    fn remove_shared(&self, key: &Key, connection: &Arc<Http2Connection>) {
         let mut shared = lock(&self.shared);
         if shared
             .get(key)
-            .is_some_and(|pooled| Arc::ptr_eq(&pooled.shared, which))
+            .is_some_and(|pooled| Arc::ptr_eq(&pooled.shared, connection))
         {
             shared.remove(key);
         }

@@ -2,19 +2,19 @@
 
 use super::*;
 use crate::limits::SHARED_CONNECTIONS_MAX;
-use crate::mock_server::{Reply, StandIn, client, hasty_client};
+use crate::mock_server::{MockServer, Reply, client, short_timeout_client};
 
 /// Sends a request as the given identity, and returns its status.
-async fn send_as(client: &Client, url: &str, party: usize) -> Result<StatusCode, CallError> {
+async fn send_as(client: &Client, url: &str, identity_key: usize) -> Result<StatusCode, CallError> {
     let endpoint = Endpoint::parse(url).unwrap();
     let mut name = [0; 32];
-    name[..8].copy_from_slice(&party.to_be_bytes());
+    name[..8].copy_from_slice(&identity_key.to_be_bytes());
     let response = client.call(Call {
         endpoint: &endpoint,
         origin: Origin::Operator,
         health: EndpointHealth::Healthy,
         version: Version::Http2,
-        party: Some(name),
+        identity_key: Some(name),
         method: Method::POST,
         headers: HeaderMap::new(),
         body: Bytes::new(),
@@ -24,12 +24,12 @@ async fn send_as(client: &Client, url: &str, party: usize) -> Result<StatusCode,
 
 #[tokio::test]
 async fn connection_with_timed_out_request_is_not_reused() {
-    let server = StandIn::plain_http2(|seen| match seen.uri.ends_with("/hang") {
+    let server = MockServer::plain_http2(|seen| match seen.uri.ends_with("/hang") {
         true => Reply::Hang,
         false => Reply::status(200),
     })
     .await;
-    let client = hasty_client();
+    let client = short_timeout_client();
     for (path, connections) in [("/", 1), ("/", 1), ("/hang", 1), ("/", 2), ("/", 2)] {
         let result = send_as(&client, &server.url(path), 0).await;
         assert_eq!(result.is_ok(), path == "/", "{result:?}");
@@ -39,10 +39,10 @@ async fn connection_with_timed_out_request_is_not_reused() {
 
 #[tokio::test]
 async fn each_identity_has_a_connection_and_lru_is_evicted() {
-    let server = StandIn::plain_http2(|_| Reply::status(200)).await;
+    let server = MockServer::plain_http2(|_| Reply::status(200)).await;
     let (client, url) = (client(&[]), server.url("/"));
-    for party in 0..=SHARED_CONNECTIONS_MAX {
-        send_as(&client, &url, party).await.unwrap();
+    for identity_key in 0..=SHARED_CONNECTIONS_MAX {
+        send_as(&client, &url, identity_key).await.unwrap();
         // Identity 0 is used constantly, so its connection is never evicted.
         send_as(&client, &url, 0).await.unwrap();
     }

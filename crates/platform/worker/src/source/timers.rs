@@ -400,7 +400,9 @@ impl<H: TimerHandler> Worker<()> for StoreWorker<H> {
             let bytes: usize = due.iter().chain(&outdated).map(Self::memory_bytes).sum();
             if bytes > 0 {
                 // Acquired before the claims, which could otherwise expire during the wait.
-                let permit = self.memory.acquire(H::ROUTE.of(self.store.owner()), bytes);
+                let permit = self
+                    .memory
+                    .acquire(H::ROUTE.for_account(self.store.owner()), bytes);
                 return Ok(permit.await.hold(Batch { due, outdated }));
             }
             let until_tick_ms = TICK_MS - now_ms % TICK_MS;

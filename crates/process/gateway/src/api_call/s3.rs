@@ -37,7 +37,7 @@ pub(crate) fn is_unsigned_request(gateway: &Gateway, head: &Parts) -> bool {
         && !content_type.is_some_and(|value| value.starts_with(b"multipart/"));
     if is_form
         || query.contains_key("Action")
-        || !Route::of(&gateway.apis, head).protocol.is_query()
+        || !Route::from_head(&gateway.apis, head).protocol.is_query()
     {
         return false;
     }
@@ -60,7 +60,7 @@ fn hosted_bucket(gateway: &Gateway, head: &Parts) -> Option<HostedBucket> {
         .and_then(|host| host.to_str().ok());
     let public_url = gateway.options.shared.public_url.as_deref();
     let public_host = public_url.and_then(|url| Some(host_of(url.split_once("://")?.1)));
-    HostedBucket::of(&host_of(host.or(head.uri.host())?), public_host.as_deref())
+    HostedBucket::from_host(&host_of(host.or(head.uri.host())?), public_host.as_deref())
 }
 
 /// Handles a client's call.
@@ -152,7 +152,7 @@ async fn execute(
         match authenticate(gateway, host, head, caller.clone(), !is_enforced).await {
             Ok(authenticated) => (caller, verifier) = authenticated,
             Err(error) if is_enforced => {
-                gateway.metrics().count_unproved();
+                gateway.metrics().count_authentication_failure();
                 return Err(error.into());
             }
             Err(error) => {
@@ -232,7 +232,7 @@ fn has_expired_v4(head: &Parts, now_ms: u64) -> Option<bool> {
     let end = signed
         .0
         .saturating_add(query.get("X-Amz-Expires")?.parse().ok()?);
-    Some(end < BasicTime::of(Timestamp::from_millis(now_ms)).0)
+    Some(end < BasicTime::from_timestamp(Timestamp::from_millis(now_ms)).0)
 }
 
 async fn authenticate(
@@ -252,13 +252,13 @@ async fn authenticate(
         let principal =
             find_principal(identity, &url.access_key, url.token.as_deref(), now_ms).await?;
         url.verify(head, &principal.signing_key_v2())?;
-        return Ok((caller.proved(principal, is_reported), None));
+        return Ok((caller.authenticated_as(principal, is_reported), None));
     };
-    signature.is_for("s3")?;
-    let terms = signature.terms(
+    signature.check_service("s3")?;
+    let terms = signature.check_params(
         &head.uri,
         &head.headers,
-        BasicTime::of(Timestamp::from_millis(now_ms)),
+        BasicTime::from_timestamp(Timestamp::from_millis(now_ms)),
     )?;
     let principal = find_principal(
         identity,
@@ -273,5 +273,8 @@ async fn authenticate(
         hosts.truncate(1);
     }
     let verifier = signature.verify_s3(head, &terms, principal.signing_key(&signature), &hosts)?;
-    Ok((caller.proved(principal, is_reported), Some(verifier)))
+    Ok((
+        caller.authenticated_as(principal, is_reported),
+        Some(verifier),
+    ))
 }

@@ -159,9 +159,9 @@ fn object_or_null(members: Map<String, Value>) -> Value {
 }
 
 fn camel_case(name: &str) -> String {
-    let mut letters = name.chars();
-    let first = letters.next().into_iter().flat_map(char::to_lowercase);
-    first.chain(letters).collect()
+    let mut chars = name.chars();
+    let first = chars.next().into_iter().flat_map(char::to_lowercase);
+    first.chain(chars).collect()
 }
 
 /// Control characters are replaced because each would take six bytes in JSON.

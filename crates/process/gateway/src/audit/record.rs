@@ -32,7 +32,7 @@ const QUOTABLE_ERRORS: &[&str] = &[
 const MESSAGE_OMITTED: &str = "The message is omitted because it may quote the request.";
 
 /// The event source of admin operations.
-pub(super) const OPERATED: &str = "levada";
+pub(super) const ADMIN_EVENT_SOURCE: &str = "levada";
 
 /// A call whose outcome is not known yet.
 #[derive(Debug)]
@@ -108,8 +108,8 @@ impl Call {
     }
 
     pub(super) fn record(self, end: &End<'_>, now_ms: u64) -> Value {
-        let source = if self.source == OPERATED {
-            OPERATED.to_owned()
+        let source = if self.source == ADMIN_EVENT_SOURCE {
+            ADMIN_EVENT_SOURCE.to_owned()
         } else {
             format!("{}.amazonaws.com", self.source)
         };

@@ -4,7 +4,7 @@
 //! machine, or as `admin.callers` specifies. Otherwise, users sign in with an access key, and pages have the
 //! permissions of that user. To prevent CSRF, a form must come from the console's origin and carry the session's token.
 
-mod desk;
+mod api;
 mod session;
 
 use std::future::Future;
@@ -20,7 +20,7 @@ use levada_identity::{AuthMode, Identity, Principal};
 use levada_types::{AccountId, Region};
 use levada_wire::BODY_BYTES_MAX;
 
-pub use self::desk::{ConsoleError, Desk};
+pub use self::api::{ConsoleApi, ConsoleError};
 use self::session::Session;
 use crate::browsers;
 use crate::connection::Connection;
@@ -52,14 +52,14 @@ pub trait Console: Send + Sync + 'static {
     /// Renders a page or handles a form. It reads and changes data through `api`.
     fn handle<'a>(
         &'a self,
-        visit: Visit,
-        desk: Desk<'a>,
+        visit: PageRequest,
+        api: ConsoleApi<'a>,
     ) -> Pin<Box<dyn Future<Output = ConsoleResponse> + Send + 'a>>;
 }
 
 /// A request for a console page.
 #[derive(Debug)]
-pub struct Visit {
+pub struct PageRequest {
     /// Cluster time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
     /// The path after `/console`.
@@ -84,7 +84,7 @@ pub struct Visit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Visitor {
     /// A visitor who was admitted without signing in, because authentication is not enforced.
-    Anybody,
+    Anonymous,
     /// A signed-in user, with their ARN.
     User(String),
     /// A visitor who has not signed in and sees only the sign-in form, with the reason why an earlier attempt failed.
@@ -108,10 +108,10 @@ pub struct ConsoleResponse {
 
 /// Whether a path belongs to the console.
 pub(crate) fn is_for(path: &str) -> bool {
-    behind(path).is_some()
+    console_path(path).is_some()
 }
 
-fn behind(path: &str) -> Option<&str> {
+fn console_path(path: &str) -> Option<&str> {
     let behind = path.strip_prefix(PATH)?;
     (behind.is_empty() || behind.starts_with('/')).then_some(behind)
 }
@@ -124,34 +124,38 @@ pub(crate) async fn handle(
     head: &Parts,
     body: Incoming,
 ) -> HttpResponse {
-    let said = |status, why: &str| shielded(response::page(status, TEXT, format!("{why}\n")));
+    let text_page =
+        |status, why: &str| with_security_headers(response::page(status, TEXT, format!("{why}\n")));
     let Some(console) = gateway.console() else {
         let why = "The console is disabled. To enable it, set console.enabled to true.";
-        return said(StatusCode::NOT_FOUND, why);
+        return text_page(StatusCode::NOT_FOUND, why);
     };
     let is_form = head.method == Method::POST;
     if !is_form && !is_read_only(&head.method) {
-        return said(
+        return text_page(
             StatusCode::METHOD_NOT_ALLOWED,
             "Method not allowed. Use GET for pages and POST for forms.",
         );
     }
     if is_form && !browsers::is_own_page(head, gateway.options.shared.public_url.as_deref()) {
         let why = "The form was rejected because its origin is missing or is another site. Submit it from the console.";
-        return response::closing(said(StatusCode::FORBIDDEN, why));
+        return response::closing(text_page(StatusCode::FORBIDDEN, why));
     }
     let mode = gateway.identity().map(Identity::mode);
     let mode = mode.unwrap_or_else(|_| gateway.options.auth.assumed());
     if mode != AuthMode::Enforce
-        && let Some(why) = who_may_not(gateway.options.admin_callers, peer, head)
+        && let Some(why) = denial_reason(gateway.options.admin_callers, peer, head)
     {
-        return response::closing(said(StatusCode::FORBIDDEN, why));
+        return response::closing(text_page(StatusCode::FORBIDDEN, why));
     }
-    let path = behind(head.uri.path()).unwrap_or_default();
-    let is_tls = connection.terms().is_tls;
+    let path = console_path(head.uri.path()).unwrap_or_default();
+    let is_tls = connection.info().is_tls;
     let found = match mode {
-        AuthMode::Enforce => who(gateway, head).await,
-        _ => Ok((Session::of(head).unwrap_or_else(Session::of_anybody), None)),
+        AuthMode::Enforce => authenticate(gateway, head).await,
+        _ => Ok((
+            Session::from_request(head).unwrap_or_else(Session::anonymous),
+            None,
+        )),
     };
     let budget = connection.body_budget(&gateway.process.bodies, is_h2);
     let longest = if found.is_ok() {
@@ -164,57 +168,58 @@ pub(crate) async fn handle(
             Ok(form) => Some(form.bytes.clone()),
             Err(_) => {
                 let why = "The form data is incomplete or too large.";
-                return response::closing(said(StatusCode::BAD_REQUEST, why));
+                return response::closing(text_page(StatusCode::BAD_REQUEST, why));
             }
         }
     } else {
         None
     };
-    let secure = is_tls || browsers::came_by_tls(head);
+    let secure = is_tls || browsers::is_forwarded_https(head);
     if let (SIGN_IN, AuthMode::Enforce, Some(form)) = (path, mode, &form) {
         return match sign_in(gateway, head, peer, form, secure).await {
             Ok(entered) => entered,
             Err(why) => {
-                let back = back_of(form);
+                let back = return_path(form);
                 let (path, query) = back.split_once('?').unwrap_or((&back, ""));
-                let path = behind(path).unwrap_or_default();
+                let path = console_path(path).unwrap_or_default();
                 let stranger = Visitor::Stranger(Some(why));
-                let visit = Visit {
+                let visit = PageRequest {
                     query: query.to_owned(),
-                    ..visit_of(gateway, head, is_tls, path, stranger)
+                    ..page_request(gateway, head, is_tls, path, stranger)
                 };
-                let desk = Desk::closed(gateway, connection, head, peer);
-                shielded(made(console.handle(visit, desk).await))
+                let api = ConsoleApi::closed(gateway, connection, head, peer);
+                with_security_headers(to_http_response(console.handle(visit, api).await))
             }
         };
     }
     let (session, principal) = match found {
         Ok(found) => found,
-        Err(_) if path.starts_with(ASSETS) => (Session::of_anybody(), None),
+        Err(_) if path.starts_with(ASSETS) => (Session::anonymous(), None),
         Err(why) => {
-            let visit = visit_of(gateway, head, is_tls, path, Visitor::Stranger(why));
-            let desk = Desk::closed(gateway, connection, head, peer);
-            return shielded(made(console.handle(visit, desk).await));
+            let visit = page_request(gateway, head, is_tls, path, Visitor::Stranger(why));
+            let api = ConsoleApi::closed(gateway, connection, head, peer);
+            return with_security_headers(to_http_response(console.handle(visit, api).await));
         }
     };
     let token = session.form_token();
     if let Some(form) = &form {
-        if !levada_host::auth::secrets::is_same(&token, member(form, TOKEN).as_bytes()) {
+        if !levada_host::auth::secrets::constant_time_eq(&token, form_field(form, TOKEN).as_bytes())
+        {
             let why = "This form has expired. Go back, reload the page and submit it again. Cookies must be enabled.";
-            return said(StatusCode::FORBIDDEN, why);
+            return text_page(StatusCode::FORBIDDEN, why);
         }
         if path == SIGN_OUT {
-            return with_cookie(elsewhere(PATH), &session::none());
+            return with_cookie(redirect(PATH), &session::none());
         }
     }
     let visitor = match &principal {
         Some(principal) => {
             Visitor::User(principal.arn(gateway.options.shared.default_region.partition()))
         }
-        None => Visitor::Anybody,
+        None => Visitor::Anonymous,
     };
     let account = principal.as_ref().map(|principal| principal.account);
-    let desk = Desk::open(
+    let api = ConsoleApi::open(
         gateway,
         (connection, is_h2),
         head,
@@ -222,26 +227,32 @@ pub(crate) async fn handle(
         principal,
         form.is_some(),
     );
-    let visit = Visit {
+    let visit = PageRequest {
         form,
         token,
         account: account.unwrap_or(gateway.options.shared.default_account),
-        ..visit_of(gateway, head, is_tls, path, visitor)
+        ..page_request(gateway, head, is_tls, path, visitor)
     };
-    let page = shielded(made(console.handle(visit, desk).await));
+    let page = with_security_headers(to_http_response(console.handle(visit, api).await));
     match session.new_cookie(secure) {
         Some(cookie) if !path.starts_with(ASSETS) => with_cookie(page, &cookie),
         _ => page,
     }
 }
 
-fn visit_of(gateway: &Gateway, head: &Parts, is_tls: bool, path: &str, visitor: Visitor) -> Visit {
+fn page_request(
+    gateway: &Gateway,
+    head: &Parts,
+    is_tls: bool,
+    path: &str,
+    visitor: Visitor,
+) -> PageRequest {
     let options = &gateway.options;
     let (account, region) = (
         options.shared.default_account,
         options.shared.default_region.clone(),
     );
-    let caller = Caller::of(
+    let caller = Caller::from_request(
         &head.uri,
         &head.headers,
         None,
@@ -249,7 +260,7 @@ fn visit_of(gateway: &Gateway, head: &Parts, is_tls: bool, path: &str, visitor: 
         is_tls,
         [0, 0, 0, 0].into(),
     );
-    Visit {
+    PageRequest {
         now_ms: gateway.now_ms(),
         path: path.to_owned(),
         query: head.uri.query().unwrap_or_default().to_owned(),
@@ -263,7 +274,7 @@ fn visit_of(gateway: &Gateway, head: &Parts, is_tls: bool, path: &str, visitor: 
 }
 
 /// The reason to deny this caller access while authentication is not enforced.
-fn who_may_not(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<&'static str> {
+fn denial_reason(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<&'static str> {
     if callers == AdminCallers::All {
         return None;
     }
@@ -280,11 +291,11 @@ fn who_may_not(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<
 }
 
 /// Returns the session and its signed-in principal. The error may have a message for the sign-in page.
-async fn who(
+async fn authenticate(
     gateway: &Gateway,
     head: &Parts,
 ) -> Result<(Session, Option<Arc<Principal>>), Option<String>> {
-    let session = Session::of(head).ok_or(None)?;
+    let session = Session::from_request(head).ok_or(None)?;
     let claims = session.claims().ok_or(None)?;
     let token = claims.token.as_deref();
     let principal = principal(gateway, claims.key, token).await.map_err(Some)?;
@@ -293,7 +304,7 @@ async fn who(
     if claims.until_ms <= now_ms || principal.as_ref().is_some_and(has_ended) {
         return Err(Some("Your session has expired.".to_owned()));
     }
-    match principal.filter(|principal| session.is_by(principal)) {
+    match principal.filter(|principal| session.is_signed_by(principal)) {
         Some(principal) => Ok((session, Some(principal))),
         None => Err(None),
     }
@@ -313,7 +324,7 @@ async fn principal(
         return Err(silent());
     }
     let now_ms = gateway.now_ms();
-    match identity.known(key, token, now_ms) {
+    match identity.lookup_local(key, token, now_ms) {
         Some(known) => Ok(Some(known)),
         None => identity
             .lookup(key, token, now_ms)
@@ -333,20 +344,24 @@ async fn sign_in(
     if !secure && !peer.ip().to_canonical().is_loopback() {
         return Err("This connection is not encrypted, so your secret access key could be intercepted. Open the console over https://, or forward the port: ssh -L 4566:127.0.0.1:4566 NODE".to_owned());
     }
-    let (key, secret) = (member(form, "access_key"), member(form, "secret_key"));
-    let token = Some(member(form, "session_token")).filter(|token| !token.is_empty());
+    let (key, secret) = (
+        form_field(form, "access_key"),
+        form_field(form, "secret_key"),
+    );
+    let token = Some(form_field(form, "session_token")).filter(|token| !token.is_empty());
     let (token, now_ms) = (token.as_deref(), gateway.now_ms());
     let found = principal(gateway, &key, token).await?;
     let proved =
         found.filter(|principal| principal.has_secret(&secret) && !principal.is_expired(now_ms));
     let caller = proved.as_ref().map(|principal| {
         let region = gateway.options.shared.default_region.clone();
-        Caller::internal(principal.account, region).proved(principal.clone(), false)
+        Caller::internal(principal.account, region).authenticated_as(principal.clone(), false)
     });
     if let Some(audit) = &gateway.audit {
         // The form contains the secret, so it is not passed to the audit log.
         let operator = caller.as_ref().map(Some).ok_or(None);
-        let operated = audit.operated("console/sign-in", None, (head, &[]), peer.ip(), operator);
+        let operated =
+            audit.record_operation("console/sign-in", None, (head, &[]), peer.ip(), operator);
         Box::pin(operated).await;
     }
     let principal = proved.ok_or_else(|| {
@@ -364,13 +379,13 @@ async fn sign_in(
         "The session token is too large for a browser cookie. Use credentials with a shorter session policy.".to_owned()
     })?;
     Ok(with_cookie(
-        elsewhere(&back_of(form)),
+        redirect(&return_path(form)),
         &session.cookie(secure),
     ))
 }
 
 /// The value of a form field.
-fn member(form: &[u8], field_name: &str) -> String {
+fn form_field(form: &[u8], field_name: &str) -> String {
     let mut members = form_urlencoded::parse(form);
     let found = members.find(|(name, _)| name == field_name);
     let value = found.map(|(_, value)| value.trim().to_owned());
@@ -378,14 +393,14 @@ fn member(form: &[u8], field_name: &str) -> String {
 }
 
 /// The console page to return to after signing in. It is never on another site.
-fn back_of(form: &[u8]) -> String {
-    let back = member(form, "back");
+fn return_path(form: &[u8]) -> String {
+    let back = form_field(form, "back");
     let is_ours = is_for(back.split(['?', '#']).next().unwrap_or_default());
     if is_ours { back } else { PATH.to_owned() }
 }
 
-fn elsewhere(path: &str) -> HttpResponse {
-    shielded(made(ConsoleResponse {
+fn redirect(path: &str) -> HttpResponse {
+    with_security_headers(to_http_response(ConsoleResponse {
         status: 303,
         content_type: TEXT,
         body: Bytes::new(),
@@ -394,14 +409,14 @@ fn elsewhere(path: &str) -> HttpResponse {
     }))
 }
 
-fn made(made: ConsoleResponse) -> HttpResponse {
-    let status = StatusCode::from_u16(made.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = response::page(status, made.content_type, made.body);
+fn to_http_response(page: ConsoleResponse) -> HttpResponse {
+    let status = StatusCode::from_u16(page.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut response = response::page(status, page.content_type, page.body);
     let headers = response.headers_mut();
-    if let Some(Ok(location)) = made.location.map(HeaderValue::try_from) {
+    if let Some(Ok(location)) = page.location.map(HeaderValue::try_from) {
         headers.insert(header::LOCATION, location);
     }
-    if made.is_constant {
+    if page.is_constant {
         let for_good = HeaderValue::from_static("public, max-age=31536000, immutable");
         headers.insert(header::CACHE_CONTROL, for_good);
     }
@@ -409,7 +424,7 @@ fn made(made: ConsoleResponse) -> HttpResponse {
 }
 
 /// Adds the security headers, such as the content security policy.
-fn shielded(mut response: HttpResponse) -> HttpResponse {
+fn with_security_headers(mut response: HttpResponse) -> HttpResponse {
     let headers = response.headers_mut();
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),

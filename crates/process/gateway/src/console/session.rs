@@ -15,7 +15,7 @@ use levada_host::random;
 
 const NAME: &str = "levada-console";
 /// The lifetime of a session, in milliseconds.
-const LASTS_MS: u64 = 12 * 3_600_000;
+const DURATION_MS: u64 = 12 * 3_600_000;
 /// The maximum length of the cookie's value. Browsers store 4,096 bytes, including its name and attributes.
 const BYTES_MAX: usize = 3_900;
 
@@ -38,7 +38,7 @@ pub(super) struct Session {
 
 impl Session {
     /// Reads the session from a request's cookies, if it has one.
-    pub(super) fn of(head: &Parts) -> Option<Self> {
+    pub(super) fn from_request(head: &Parts) -> Option<Self> {
         let cookies = head.headers.get_all(header::COOKIE).into_iter();
         let mut pairs = cookies
             .filter_map(|line| line.to_str().ok())
@@ -54,7 +54,7 @@ impl Session {
     }
 
     /// Creates an anonymous session.
-    pub(super) fn of_anybody() -> Self {
+    pub(super) fn anonymous() -> Self {
         Self {
             value: random::uuid().text().as_str().to_owned(),
             is_new: true,
@@ -69,12 +69,12 @@ impl Session {
         principal: &Principal,
         now_ms: u64,
     ) -> Option<Self> {
-        let mut claims = format!("{key}.{}", now_ms + LASTS_MS);
+        let mut claims = format!("{key}.{}", now_ms + DURATION_MS);
         if let Some(token) = token {
             // Use the URL-safe alphabet, because cookies cannot contain all base64 characters.
             claims = format!("{claims}.{}", token.replace('+', "-").replace('/', "_"));
         }
-        let value = format!("{claims}.{}", hex(&principal.mark(&claims)));
+        let value = format!("{claims}.{}", hex(&principal.mac(&claims)));
         let is_new = true;
         (value.len() <= BYTES_MAX).then_some(Self { value, is_new })
     }
@@ -94,10 +94,13 @@ impl Session {
     }
 
     /// Whether the session's MAC was created with this principal's secret.
-    pub(super) fn is_by(&self, principal: &Principal) -> bool {
+    pub(super) fn is_signed_by(&self, principal: &Principal) -> bool {
         let parts = self.value.rsplit_once('.');
         parts.is_some_and(|(claims, mark)| {
-            levada_host::auth::secrets::is_same(&hex(&principal.mark(claims)), mark.as_bytes())
+            levada_host::auth::secrets::constant_time_eq(
+                &hex(&principal.mac(claims)),
+                mark.as_bytes(),
+            )
         })
     }
 
@@ -113,7 +116,7 @@ impl Session {
         format!(
             "{NAME}={}; Path=/console; HttpOnly; SameSite=Strict; Max-Age={}{secure}",
             self.value,
-            LASTS_MS / 1_000
+            DURATION_MS / 1_000
         )
     }
 
@@ -134,22 +137,22 @@ mod tests {
 
     use super::*;
 
-    fn of(cookies: &str) -> Option<Session> {
+    fn from_request(cookies: &str) -> Option<Session> {
         let request = Request::builder().header(header::COOKIE, cookies);
         let (head, ()) = request.body(()).unwrap().into_parts();
-        Session::of(&head)
+        Session::from_request(&head)
     }
 
     #[test]
     fn a_session_is_found_among_other_cookies() {
-        let found = of("a=b; levada-console=AKIA.17.ff; c=d").unwrap();
+        let found = from_request("a=b; levada-console=AKIA.17.ff; c=d").unwrap();
         let claims = |token: Option<&str>| Claims {
             key: "AKIA",
             until_ms: 17,
             token: token.map(str::to_owned),
         };
         assert_eq!(found.claims(), Some(claims(None)));
-        let temporary = of("levada-console=AKIA.17.a-b_c.ff").unwrap();
+        let temporary = from_request("levada-console=AKIA.17.a-b_c.ff").unwrap();
         assert_eq!(temporary.claims(), Some(claims(Some("a+b/c"))));
         assert_eq!(found.new_cookie(false), None);
         for none in [
@@ -159,15 +162,15 @@ mod tests {
             "levada-console=a b",
             "levada-console=<",
         ] {
-            assert!(of(none).is_none(), "{none}");
+            assert!(from_request(none).is_none(), "{none}");
         }
     }
 
     #[test]
     fn each_session_has_a_distinct_form_token() {
-        let (one, other) = (Session::of_anybody(), Session::of_anybody());
+        let (one, other) = (Session::anonymous(), Session::anonymous());
         assert_ne!(one.form_token(), other.form_token());
-        let back = of(one.new_cookie(true).unwrap().split(';').next().unwrap()).unwrap();
+        let back = from_request(one.new_cookie(true).unwrap().split(';').next().unwrap()).unwrap();
         assert_eq!(back.form_token(), one.form_token());
     }
 }

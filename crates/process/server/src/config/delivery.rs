@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use levada_outbound::Allowed;
 use levada_sns::transport::{MailSecurity, PushAddresses};
 
-use super::values::{self, Meaning};
+use super::values::{self, ParseResult};
 use super::variables::Variables;
 use super::{ConfigError, fields};
 
@@ -191,7 +191,7 @@ pub(super) fn overlay(table: &mut Table, variables: &Variables<'_>) -> Result<()
     Ok(())
 }
 
-fn allowed_of(text: &str) -> Meaning<Vec<Allowed>> {
+fn allowed_of(text: &str) -> ParseResult<Vec<Allowed>> {
     let one = |text: &str| text.trim().parse();
     let all: Result<_, _> = text.split(',').map(one).collect();
     all.map_err(|_| {
@@ -223,21 +223,21 @@ pub(super) fn complete(
     })
 }
 
-fn together(text: String) -> ConfigError {
-    ConfigError::Together(text)
+fn inconsistent(text: String) -> ConfigError {
+    ConfigError::Inconsistent(text)
 }
 
 fn check_url(key: &str, url: &str) -> Result<(), ConfigError> {
     match levada_outbound::Endpoint::parse(url) {
         Ok(_) => Ok(()),
-        Err(error) => Err(together(format!("{key} is {url:?}: {error}"))),
+        Err(error) => Err(inconsistent(format!("{key} is {url:?}: {error}"))),
     }
 }
 
 fn mail(table: MailTable) -> Result<Option<Mail>, ConfigError> {
     let Some(server) = table.server else {
         if table.from.is_some() || table.user.is_some() || table.security.is_some() {
-            return Err(together(
+            return Err(inconsistent(
                 "delivery.mail.server is not set, but other delivery.mail settings are; set it to an SMTP server such as mail.example.com:587".to_owned(),
             ));
         }
@@ -248,7 +248,7 @@ fn mail(table: MailTable) -> Result<Option<Mail>, ConfigError> {
         .filter(|_| values::is_host_and_port(&server))
         .and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
     let Some((host, port)) = host_and_port else {
-        return Err(together(format!(
+        return Err(inconsistent(format!(
             "delivery.mail.server is {server:?}: expected a host and a port such as mail.example.com:587"
         )));
     };
@@ -257,19 +257,19 @@ fn mail(table: MailTable) -> Result<Option<Mail>, ConfigError> {
         Some("tls") => MailSecurity::Tls,
         Some("none") => MailSecurity::None,
         Some(other) => {
-            return Err(together(format!(
+            return Err(inconsistent(format!(
                 "delivery.mail.security is {other:?}: expected \"starttls\", \"tls\" or \"none\""
             )));
         }
     };
     let from = table.from.ok_or_else(|| {
-        together("delivery.mail.server requires delivery.mail.from; set it to the sender's email address".to_owned())
+        inconsistent("delivery.mail.server requires delivery.mail.from; set it to the sender's email address".to_owned())
     })?;
     let credentials = match (table.user, table.password) {
         (Some(user), Some(password)) => Some((user, Secret(password))),
         (None, None) => None,
         _ => {
-            return Err(together(
+            return Err(inconsistent(
                 "delivery.mail.user and delivery.mail.password must be set together; set both or neither"
                     .to_owned(),
             ));
@@ -296,7 +296,7 @@ fn sms(table: SmsTable) -> Result<Option<Sms>, ConfigError> {
             "to": "{to}", "message": "{message}", "sender": "{sender}",
         })),
         (Some(_), Some(_)) => {
-            return Err(together(
+            return Err(inconsistent(
                 "delivery.sms.form and delivery.sms.json cannot both be set; choose one format for the request body".to_owned(),
             ));
         }
@@ -346,10 +346,11 @@ mod tests {
         assert!(load("").unwrap().allow_loopback);
         let open = "[http]\nlisten = \"0.0.0.0:4566\"\n";
         assert!(!load(open).unwrap().allow_loopback);
-        let said = format!("{open}[delivery]\nallow_loopback = true\nallow = [\"10.0.0.0/8\"]\n");
-        let said = load(&said).unwrap();
-        assert!(said.allow_loopback);
-        assert_eq!(said.allow, ["10.0.0.0/8".parse().unwrap()]);
+        let configured =
+            format!("{open}[delivery]\nallow_loopback = true\nallow = [\"10.0.0.0/8\"]\n");
+        let configured = load(&configured).unwrap();
+        assert!(configured.allow_loopback);
+        assert_eq!(configured.allow, ["10.0.0.0/8".parse().unwrap()]);
         assert!(
             !load("[delivery]\nallow_loopback = false\n")
                 .unwrap()
@@ -396,7 +397,7 @@ keep_copies = true
 
     #[test]
     fn invalid_settings_are_reported() {
-        for (text, told) in [
+        for (text, error_text) in [
             ("[delivery]\nallow = [\"10.0.0.0/40\"]", "10.0.0.0/40"),
             ("[delivery.mail]\nfrom = \"a@b\"", "delivery.mail.server"),
             ("[delivery.mail]\nserver = \"m:25\"", "delivery.mail.from"),
@@ -419,7 +420,7 @@ keep_copies = true
             ("[delivery.push]\nfcm = \"ftp://x\"", "delivery.push.fcm"),
         ] {
             let error = load(text).unwrap_err();
-            assert!(error.contains(told), "{error}");
+            assert!(error.contains(error_text), "{error}");
         }
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn complete(
     let run_functions = file.run_functions;
     let mut config = super::complete(file, variable)?;
     if config.peers.is_some() || config.tiering.is_some() {
-        return Err(ConfigError::Together("--dev runs a single node with disposable data; remove the peers and tiering settings, or omit --dev".to_owned()));
+        return Err(ConfigError::Inconsistent("--dev runs a single node with disposable data; remove the peers and tiering settings, or omit --dev".to_owned()));
     }
     config.dev.directory = Some(config.data_dir.clone());
     config.data_dir.push("node");

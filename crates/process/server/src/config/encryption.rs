@@ -32,7 +32,7 @@ pub enum MasterKeySource {
 
 /// Fills in the defaults of `[encryption]`. Without any setting, encryption is off.
 pub(super) fn complete(file: file::Encryption) -> Result<Option<Encryption>, ConfigError> {
-    let together = |text: &str| Err(ConfigError::Together(text.to_owned()));
+    let inconsistent = |text: &str| Err(ConfigError::Inconsistent(text.to_owned()));
     let key = match (file.key_file, file.key, file.kms_key) {
         (Some(path), None, None) => MasterKeySource::File(path),
         (None, Some(text), None) => MasterKeySource::Text(Secret(text)),
@@ -41,18 +41,18 @@ pub(super) fn complete(file: file::Encryption) -> Result<Option<Encryption>, Con
             endpoint: file.kms_endpoint,
         },
         (None, None, None) if file.old_key_file.is_some() => {
-            return together(
+            return inconsistent(
                 "encryption.old_key_file requires a new master key; set encryption.key_file or encryption.kms_key",
             );
         }
         (None, None, None) if file.kms_endpoint.is_some() => {
-            return together(
+            return inconsistent(
                 "encryption.kms_endpoint requires encryption.kms_key; set it to the KMS key to use",
             );
         }
         (None, None, None) => return Ok(None),
         _ => {
-            return together(
+            return inconsistent(
                 "only one of encryption.key_file, encryption.key and encryption.kms_key can be set",
             );
         }
@@ -68,8 +68,8 @@ impl Encryption {
     pub fn from_variables(
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, ConfigError> {
-        let mut said = file::File::default();
-        overlay(&mut said, &variable)?;
-        complete(said.encryption)
+        let mut configured = file::File::default();
+        overlay(&mut configured, &variable)?;
+        complete(configured.encryption)
     }
 }

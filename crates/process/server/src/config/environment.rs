@@ -10,20 +10,20 @@ use super::{
 };
 
 /// Variables that commands read, and that are not node settings.
-const OF_COMMANDS: [&str; 4] = [
+const COMMAND_VARIABLES: [&str; 4] = [
     "LEVADA_ENDPOINT",
     "LEVADA_KUBERNETES_SERVICE",
     "LEVADA_KUBERNETES_DOMAIN",
     "LEVADA_KUBERNETES_PEERS_PORT",
 ];
 /// The minimum similarity for suggesting a known variable instead of an unknown one.
-const ALIKE_MIN: f64 = 0.5;
+const SIMILARITY_MIN: f64 = 0.5;
 /// Names that users commonly try instead of `LEVADA_HTTP_LISTEN`.
-const CALLED_ELSEWHERE: [&str; 3] = ["LEVADA_PORT", "LEVADA_HTTP_PORT", "LEVADA_HOST"];
+const HTTP_LISTEN_MISNOMERS: [&str; 3] = ["LEVADA_PORT", "LEVADA_HTTP_PORT", "LEVADA_HOST"];
 
 /// A command-line option that overrides a variable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spoken {
+pub struct OptionOverride {
     /// The option, such as `--listen`.
     pub option: &'static str,
     /// The variable, such as `LEVADA_HTTP_LISTEN`.
@@ -177,14 +177,19 @@ pub(super) fn overlay(
 }
 
 /// Applies command-line options in order. An error names the invalid option.
-pub(super) fn overlay_options(file: &mut File, options: &[Spoken]) -> Result<(), ConfigError> {
-    for spoken in options {
-        let value = |variable: &str| (variable == spoken.variable).then(|| spoken.value.clone());
+pub(super) fn overlay_options(
+    file: &mut File,
+    options: &[OptionOverride],
+) -> Result<(), ConfigError> {
+    for option_override in options {
+        let value = |variable: &str| {
+            (variable == option_override.variable).then(|| option_override.value.clone())
+        };
         overlay(file, &value).map_err(|error| match error {
             ConfigError::Variable {
                 value, expected, ..
             } => ConfigError::Option {
-                name: spoken.option,
+                name: option_override.option,
                 value,
                 expected,
             },
@@ -207,24 +212,24 @@ pub fn unknown_variables(variables: impl IntoIterator<Item = (String, String)>) 
     let unknown = variables.into_iter().filter(|(name, value)| {
         name.starts_with("LEVADA_") && !known.contains(name) && !is_service_link(name, value)
     });
-    let mut said: Vec<String> = unknown
+    let mut descriptions: Vec<String> = unknown
         .map(|(name, _)| match nearest(&name, &known) {
-            Some(meant) => format!("{name} (did you mean {meant}?)"),
+            Some(suggestion) => format!("{name} (did you mean {suggestion}?)"),
             None => name,
         })
         .collect();
-    said.sort();
-    (!said.is_empty()).then(|| {
+    descriptions.sort();
+    (!descriptions.is_empty()).then(|| {
         format!(
             "ignoring unknown environment variables: {}",
-            said.join(", ")
+            descriptions.join(", ")
         )
     })
 }
 
 /// Collects the known variables by recording which ones [`overlay`] reads.
 fn known_variables() -> Vec<String> {
-    let known = RefCell::new(OF_COMMANDS.map(str::to_owned).to_vec());
+    let known = RefCell::new(COMMAND_VARIABLES.map(str::to_owned).to_vec());
     let record_name = |name: &str| {
         known.borrow_mut().push(name.to_owned());
         None
@@ -247,20 +252,20 @@ fn is_service_link(name: &str, value: &str) -> bool {
 }
 
 fn nearest<'a>(name: &str, known: &'a [String]) -> Option<&'a str> {
-    if CALLED_ELSEWHERE.contains(&name) {
+    if HTTP_LISTEN_MISNOMERS.contains(&name) {
         return Some("LEVADA_HTTP_LISTEN");
     }
     // The common prefix would make all names seem similar.
     let name = name.trim_start_matches("LEVADA_");
-    let alike = |known: &'a String| {
+    let similarity = |known: &'a String| {
         let own = known.trim_start_matches("LEVADA_");
         (strsim::sorensen_dice(name, own), known.as_str())
     };
-    let (alike, nearest) = known
+    let (similarity, nearest) = known
         .iter()
-        .map(alike)
+        .map(similarity)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))?;
-    (alike >= ALIKE_MIN).then_some(nearest)
+    (similarity >= SIMILARITY_MIN).then_some(nearest)
 }
 
 #[cfg(test)]
@@ -274,7 +279,7 @@ mod tests {
 
     #[test]
     fn misspelled_variable_is_reported_with_a_suggestion() {
-        for (name, meant) in [
+        for (name, suggestion) in [
             ("LEVADA_HTTP_LISTN", "LEVADA_HTTP_LISTEN"),
             ("LEVADA_DATADIR", "LEVADA_DATA_DIR"),
             ("LEVADA_DATA", "LEVADA_DATA_DIR"),
@@ -283,14 +288,14 @@ mod tests {
             ("LEVADA_LOGLEVEL", "LEVADA_LOG_LEVEL"),
             ("LEVADA_PORT", "LEVADA_HTTP_LISTEN"),
         ] {
-            let said = unknown(&[(name, "x"), ("PATH", "/bin")]).unwrap();
+            let message = unknown(&[(name, "x"), ("PATH", "/bin")]).unwrap();
             assert!(
-                said.ends_with(&format!(": {name} (did you mean {meant}?)")),
-                "{said}"
+                message.ends_with(&format!(": {name} (did you mean {suggestion}?)")),
+                "{message}"
             );
         }
-        let said = unknown(&[("LEVADA_Z", ""), ("LEVADA_COLOUR", "blue")]).unwrap();
-        assert!(said.ends_with(": LEVADA_COLOUR, LEVADA_Z"), "{said}");
+        let message = unknown(&[("LEVADA_Z", ""), ("LEVADA_COLOUR", "blue")]).unwrap();
+        assert!(message.ends_with(": LEVADA_COLOUR, LEVADA_Z"), "{message}");
     }
 
     #[test]

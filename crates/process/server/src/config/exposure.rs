@@ -63,7 +63,7 @@ impl Config {
             .chain(ENGINE_SOCKETS);
         match sockets.find(|path| is_writable_socket(Path::new(path))) {
             None => Ok(()),
-            Some(socket) => Err(ConfigError::Together(format!(
+            Some(socket) => Err(ConfigError::Inconsistent(format!(
                 "dev.allow_remote_code (LEVADA_DEV_ALLOW_REMOTE_CODE) would let anyone who can reach the port control the host through {socket}. Levada does not need this socket: remove its mount or this user's access to it, or set auth to enforce"
             ))),
         }

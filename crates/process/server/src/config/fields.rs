@@ -8,29 +8,30 @@ use levada_types::{AccountId, QueueName, Region};
 use serde::de::{Deserialize, Deserializer, Error};
 
 use super::listen::Listen;
-use super::values::{self, Meaning};
+use super::values::{self, ParseResult};
 use super::{DELETED_NAME_WAIT_SECS_MAX, LogFormat, ON_DEMAND_WINDOW_SECS_MAX, PARTITIONS_MAX};
 
 /// Deserializes a string, and parses it with `parse_value`.
-fn meant<'de, D: Deserializer<'de>, T>(
+fn parse_string<'de, D: Deserializer<'de>, T>(
     d: D,
-    meaning: impl Fn(&str) -> Meaning<T>,
+    parse_value: impl Fn(&str) -> ParseResult<T>,
 ) -> Result<T, D::Error> {
     let text = String::deserialize(d)?;
-    meaning(&text).map_err(|expected| D::Error::custom(format_args!("{text:?} is not {expected}")))
+    parse_value(&text)
+        .map_err(|expected| D::Error::custom(format_args!("{text:?} is not {expected}")))
 }
 
 /// Every path setting uses this, so that it can start with `~`.
 pub(super) fn path<'de, D: Deserializer<'de>>(d: D) -> Result<Option<PathBuf>, D::Error> {
-    meant(d, values::path).map(Some)
+    parse_string(d, values::path).map(Some)
 }
 
 pub(super) fn stream_name<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
-    meant(d, values::stream_name).map(Some)
+    parse_string(d, values::stream_name).map(Some)
 }
 
 pub(super) fn listen<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Listen>, D::Error> {
-    meant(d, Listen::parse).map(Some)
+    parse_string(d, Listen::parse).map(Some)
 }
 
 pub(super) fn origins<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<Origin>, D::Error> {
@@ -43,25 +44,25 @@ pub(super) fn origins<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<Origin>, D:
 }
 
 pub(super) fn account<'de, D: Deserializer<'de>>(d: D) -> Result<Option<AccountId>, D::Error> {
-    meant(d, values::account).map(Some)
+    parse_string(d, values::account).map(Some)
 }
 
 pub(super) fn region<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Region>, D::Error> {
-    meant(d, values::region).map(Some)
+    parse_string(d, values::region).map(Some)
 }
 
 pub(super) fn flink_address<'de, D: Deserializer<'de>>(
     d: D,
 ) -> Result<Option<levada_flink::Address>, D::Error> {
-    meant(d, values::flink_address).map(Some)
+    parse_string(d, values::flink_address).map(Some)
 }
 
 pub(super) fn base_url<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
-    meant(d, values::base_url).map(Some)
+    parse_string(d, values::base_url).map(Some)
 }
 
 pub(super) fn member<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
-    meant(d, values::member).map(Some)
+    parse_string(d, values::member).map(Some)
 }
 
 pub(super) fn repair_after_secs<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> {
@@ -73,19 +74,19 @@ pub(super) fn repair_mib_per_sec<'de, D: Deserializer<'de>>(d: D) -> Result<Opti
 }
 
 pub(super) fn zone<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
-    meant(d, values::zone).map(Some)
+    parse_string(d, values::zone).map(Some)
 }
 
 pub(super) fn auth<'de, D: Deserializer<'de>>(d: D) -> Result<Option<AuthMode>, D::Error> {
-    meant(d, values::auth).map(Some)
+    parse_string(d, values::auth).map(Some)
 }
 
 pub(super) fn callers<'de, D: Deserializer<'de>>(d: D) -> Result<Option<AdminCallers>, D::Error> {
-    meant(d, values::admin_callers).map(Some)
+    parse_string(d, values::admin_callers).map(Some)
 }
 
 pub(super) fn format<'de, D: Deserializer<'de>>(d: D) -> Result<Option<LogFormat>, D::Error> {
-    meant(d, values::log_format).map(Some)
+    parse_string(d, values::log_format).map(Some)
 }
 
 pub(super) fn members<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
@@ -100,7 +101,7 @@ pub(super) fn members<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D:
 pub(super) fn queue_name<'de, D: Deserializer<'de>>(d: D) -> Result<QueueName, D::Error> {
     let expected = "a valid queue name (1 to 80 letters, digits, hyphens and underscores; FIFO queue names end in .fifo)";
     let name = |text: &str| text.parse::<QueueName>().map_err(|_| expected.to_owned());
-    meant(d, name)
+    parse_string(d, name)
 }
 
 /// A number or a boolean, which a templating tool may have quoted.
@@ -118,8 +119,8 @@ pub(super) fn flag<'de, D: Deserializer<'de>>(d: D) -> Result<Option<bool>, D::E
         Plain::Number(number) => number.to_string(),
         Plain::Text(text) => text,
     };
-    let meant = values::flag(&text);
-    meant
+    let parsed = values::flag(&text);
+    parsed
         .map(Some)
         .map_err(|expected| D::Error::custom(format_args!("{text:?} is not {expected}")))
 }

@@ -4,7 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 
-use super::values::Meaning;
+use super::values::ParseResult;
 
 pub(super) const EXPECTED: &str =
     "an address and a port such as 127.0.0.1:4566, localhost:4566 or :4566, or just a port";
@@ -21,7 +21,7 @@ pub(super) struct Listen {
 
 impl Listen {
     /// Parses an address. A host name is resolved, because a listener needs an IP address.
-    pub(super) fn parse(text: &str) -> Meaning<Self> {
+    pub(super) fn parse(text: &str) -> ParseResult<Self> {
         let text = text.trim();
         let (host, port) = match text.parse::<SocketAddr>() {
             Ok(address) => (Some(address), Some(address.port())),
@@ -69,7 +69,7 @@ fn split(text: &str) -> Option<(&str, Option<u16>)> {
     }
 }
 
-fn ip_of(host: &str) -> Meaning<IpAddr> {
+fn ip_of(host: &str) -> ParseResult<IpAddr> {
     let host = host
         .strip_prefix('[')
         .and_then(|host| host.strip_suffix(']'))
@@ -90,7 +90,7 @@ fn ip_of(host: &str) -> Meaning<IpAddr> {
         return Err(EXPECTED.into());
     }
     let unknown = |why: &str| {
-        Meaning::Err(format!(
+        ParseResult::Err(format!(
             "a host name that resolves to an IP address ({why})"
         ))
     };
@@ -143,11 +143,17 @@ mod tests {
             "http://127.0.0.1:4566",
             "127.0.0.1:65536",
         ] {
-            let said = Listen::parse(text).unwrap_err();
-            assert!(said.contains("such as 127.0.0.1:4566"), "{text}: {said}");
+            let error_text = Listen::parse(text).unwrap_err();
+            assert!(
+                error_text.contains("such as 127.0.0.1:4566"),
+                "{text}: {error_text}"
+            );
         }
-        let said = Listen::parse("nowhere.invalid:1").unwrap_err();
-        assert!(said.contains("resolves to an IP address ("), "{said}");
+        let error_text = Listen::parse("nowhere.invalid:1").unwrap_err();
+        assert!(
+            error_text.contains("resolves to an IP address ("),
+            "{error_text}"
+        );
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub use delivery::{Delivery, Mail, Secret, Sms, SmsBody};
 pub use dev::Dev;
 pub(crate) use dev::TEMPORARY_PREFIX;
 pub use encryption::{Encryption, MasterKeySource};
-pub use environment::{Spoken, unknown_variables, variables};
+pub use environment::{OptionOverride, unknown_variables, variables};
 use listen::Listen;
 pub use s3::S3;
 pub use tiering::Tiering;
@@ -228,7 +228,7 @@ pub enum ConfigError {
     },
     /// The file's content is invalid.
     #[error("invalid configuration file {path}:\n{error}")]
-    Mistake {
+    InvalidFile {
         /// The file.
         path: String,
         /// Line, column, the line itself, and what was expected.
@@ -256,7 +256,7 @@ pub enum ConfigError {
     },
     /// Each setting is valid, but their combination is not.
     #[error("{0}")]
-    Together(String),
+    Inconsistent(String),
 }
 
 impl Config {
@@ -272,7 +272,7 @@ impl Config {
     pub fn load_with(
         path: Option<&Path>,
         variable: impl Fn(&str) -> Option<String>,
-        options: &[Spoken],
+        options: &[OptionOverride],
     ) -> Result<Self, ConfigError> {
         complete(layered(path, &variable, options)?, &variable)
     }
@@ -281,7 +281,7 @@ impl Config {
     pub fn load_dev(
         path: Option<&Path>,
         variable: impl Fn(&str) -> Option<String>,
-        options: &[Spoken],
+        options: &[OptionOverride],
     ) -> Result<Self, ConfigError> {
         dev::complete(layered(path, &variable, options)?, &variable)
     }
@@ -296,7 +296,7 @@ impl Config {
 fn layered(
     path: Option<&Path>,
     variable: &impl Fn(&str) -> Option<String>,
-    options: &[Spoken],
+    options: &[OptionOverride],
 ) -> Result<file::File, ConfigError> {
     let mut file = path.map(read::read).transpose()?.unwrap_or_default();
     environment::overlay(&mut file, variable)?;
@@ -310,7 +310,7 @@ fn sandbox_mode(text: Option<&str>) -> Result<&'static str, ConfigError> {
         .into_iter()
         .find(|mode| mode.eq_ignore_ascii_case(text));
     mode.ok_or_else(|| {
-        ConfigError::Together(format!(
+        ConfigError::Inconsistent(format!(
             "function_sandbox is {text:?}: expected auto, required or off"
         ))
     })
@@ -393,11 +393,11 @@ fn complete(
 
 /// Checks that a token is long enough and valid in an HTTP header. The error does not quote it.
 fn token(setting: &str, token: Option<String>) -> Result<Option<Token>, ConfigError> {
-    let is_fit = |token: &String| {
+    let is_acceptable = |token: &String| {
         token.len() >= TOKEN_BYTES_MIN && token.bytes().all(|b| b.is_ascii_graphic())
     };
-    if token.as_ref().is_some_and(|token| !is_fit(token)) {
-        return Err(ConfigError::Together(format!(
+    if token.as_ref().is_some_and(|token| !is_acceptable(token)) {
+        return Err(ConfigError::Inconsistent(format!(
             "{setting} must have at least {TOKEN_BYTES_MIN} characters, all printable ASCII without spaces; generate a token with `openssl rand -hex 32`"
         )));
     }
@@ -406,17 +406,17 @@ fn token(setting: &str, token: Option<String>) -> Result<Option<Token>, ConfigEr
 
 /// Checks the root key, whose ID and secret must be set together. The error does not quote the secret.
 fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
-    let together = |text: String| Err(ConfigError::Together(text));
+    let inconsistent = |text: String| Err(ConfigError::Inconsistent(text));
     let (access_key, secret) = match (root.access_key, root.secret_key) {
         (None, None) => return Ok(None),
         (Some(access_key), Some(secret)) => (access_key, secret),
         (Some(_), None) => {
-            return together(
+            return inconsistent(
                 "root.access_key is set but root.secret_key is not; set both or neither".into(),
             );
         }
         (None, Some(_)) => {
-            return together(
+            return inconsistent(
                 "root.secret_key is set but root.access_key is not; set both or neither".into(),
             );
         }
@@ -425,12 +425,12 @@ fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
     if !(ACCESS_KEY_CHARS_MIN..=ACCESS_KEY_CHARS_MAX).contains(&access_key.len())
         || !access_key.chars().all(is_name)
     {
-        return together(format!(
+        return inconsistent(format!(
             "root.access_key must have {ACCESS_KEY_CHARS_MIN} to {ACCESS_KEY_CHARS_MAX} letters, digits and underscores"
         ));
     }
     if secret.len() < SECRET_KEY_CHARS_MIN || !secret.bytes().all(|b| b.is_ascii_graphic()) {
-        return together(format!(
+        return inconsistent(format!(
             "root.secret_key must have at least {SECRET_KEY_CHARS_MIN} characters, all printable ASCII without spaces; generate a secret with `openssl rand -hex 20`"
         ));
     }
@@ -446,11 +446,11 @@ fn peers(
     file: file::Peers,
     variable: &impl Fn(&str) -> Option<String>,
 ) -> Result<Option<Peers>, ConfigError> {
-    let together = |text: String| Err(ConfigError::Together(text));
+    let inconsistent = |text: String| Err(ConfigError::Inconsistent(text));
     match (&file.listen, file.members.is_empty()) {
         (None, true) if file.address.is_none() && file.zone.is_none() => return Ok(None),
-        (None, _) => return together("peers.listen is not set, but other peers settings are; set it to the address on which this node listens for other nodes, such as 0.0.0.0:7100".into()),
-        (Some(_), true) => return together("peers.listen is set but peers.members is not; list every node of the cluster, including this one, or omit both settings to run a single node".into()),
+        (None, _) => return inconsistent("peers.listen is not set, but other peers settings are; set it to the address on which this node listens for other nodes, such as 0.0.0.0:7100".into()),
+        (Some(_), true) => return inconsistent("peers.listen is set but peers.members is not; list every node of the cluster, including this one, or omit both settings to run a single node".into()),
         (Some(_), false) => {}
     }
     let Some(listen) = file.listen else {
@@ -462,7 +462,7 @@ fn peers(
         .enumerate()
         .find(|(n, member)| file.members[..*n].contains(member))
     {
-        return together(format!("peers.members lists {} twice", twice.1));
+        return inconsistent(format!("peers.members lists {} twice", twice.1));
     }
     let own = match file.address {
         Some(address) => Some(address),
@@ -485,7 +485,7 @@ fn peers(
             },
             tls: tls::complete_peers(file.tls)?,
         })),
-        None => together(format!(
+        None => inconsistent(format!(
             "cannot determine which of peers.members ({}) is this node. Set peers.address or LEVADA_PEERS_ADDRESS to this node's entry, or to an unlisted address if the node is joining an existing cluster",
             file.members.join(", ")
         )),

@@ -41,5 +41,5 @@ pub(super) fn complete(
             tags: table.tags,
         })
         .collect();
-    DeclaredQueues::new(&declarations).map_err(ConfigError::Together)
+    DeclaredQueues::new(&declarations).map_err(ConfigError::Inconsistent)
 }

@@ -8,36 +8,36 @@ use super::ConfigError;
 use super::file::File;
 
 /// Tables whose lines are not quoted in errors, because more people can read the log than the configuration.
-const WITH_SECRETS: [&str; 3] = ["[delivery.mail", "[delivery.sms", "[root"];
+const SECRET_TABLES: [&str; 3] = ["[delivery.mail", "[delivery.sms", "[root"];
 
 pub(super) fn read(path: &Path) -> Result<File, ConfigError> {
-    let shown = path.display().to_string();
+    let formatted = path.display().to_string();
     let unreadable = |error: String| ConfigError::Unreadable {
-        path: shown.clone(),
+        path: formatted.clone(),
         error,
     };
     let bytes = std::fs::read(path).map_err(|e| unreadable(e.to_string()))?;
     let text = text_file::text_of(bytes).map_err(|e| unreadable(e.to_string()))?;
-    toml::from_str(&text).map_err(|e| ConfigError::Mistake {
-        path: shown.clone(),
-        error: told(&e, &text),
+    toml::from_str(&text).map_err(|e| ConfigError::InvalidFile {
+        path: formatted.clone(),
+        error: format_error(&e, &text),
     })
 }
 
 /// Formats a parse error with its line, unless the line may contain a secret.
-fn told(error: &toml::de::Error, text: &str) -> String {
-    let shown = error.to_string().trim_end().to_owned();
+fn format_error(error: &toml::de::Error, text: &str) -> String {
+    let formatted = error.to_string().trim_end().to_owned();
     let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
-        return shown;
+        return formatted;
     };
     let line_start = before.rfind('\n').map_or(0, |at| at + 1);
     let line = text[line_start..].lines().next().unwrap_or_default();
-    if !is_among_secrets(before, line) {
+    if !may_contain_secret(before, line) {
         // Word processors and web pages replace quotes and spaces with these characters.
-        let strange = line.chars().find(|c| "\u{a0}“”„‘’".contains(*c));
-        return strange.map_or(shown.clone(), |strange| {
+        let lookalike = line.chars().find(|c| "\u{a0}“”„‘’".contains(*c));
+        return lookalike.map_or(formatted.clone(), |lookalike| {
             format!(
-                "{shown}\nthe line contains the Unicode character {strange:?}; replace it with an ASCII quote or space"
+                "{formatted}\nthe line contains the Unicode character {lookalike:?}; replace it with an ASCII quote or space"
             )
         });
     }
@@ -52,11 +52,11 @@ fn told(error: &toml::de::Error, text: &str) -> String {
     )
 }
 
-fn is_among_secrets(before: &str, line: &str) -> bool {
+fn may_contain_secret(before: &str, line: &str) -> bool {
     let mut lines = before.lines().rev().map(str::trim_start);
     let table = lines.find(|line| line.starts_with('['));
     let in_table =
-        table.is_some_and(|table| WITH_SECRETS.iter().any(|with| table.starts_with(with)));
+        table.is_some_and(|table| SECRET_TABLES.iter().any(|with| table.starts_with(with)));
     let words = ["password", "headers", "token", "secret"];
     in_table || words.iter().any(|word| line.contains(word))
 }

@@ -30,8 +30,9 @@ pub(super) fn complete(
 ) -> Result<Vec<Remote>, ConfigError> {
     let mut remotes: Vec<Remote> = Vec::new();
     for table in tables {
-        let invalid =
-            |problem: &str| ConfigError::Together(format!("remote {:?}: {problem}", table.name));
+        let invalid = |problem: &str| {
+            ConfigError::Inconsistent(format!("remote {:?}: {problem}", table.name))
+        };
         if remotes.iter().any(|other| other.name == table.name) {
             return Err(invalid("the name is used twice"));
         }

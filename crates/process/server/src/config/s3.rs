@@ -33,7 +33,7 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
         (None, None) => None,
         _ => {
             let why = "s3.access_key and s3.secret_key must be set together; set both or neither";
-            return Err(ConfigError::Together(why.to_owned()));
+            return Err(ConfigError::Inconsistent(why.to_owned()));
         }
     };
     Ok(S3 {
@@ -43,7 +43,7 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
         region: file.region.map(|region| region.to_string()),
         keys,
         buckets: BucketRules::parse(&file.buckets.unwrap_or_default())
-            .map_err(ConfigError::Together)?,
+            .map_err(ConfigError::Inconsistent)?,
     })
 }
 
@@ -108,7 +108,7 @@ impl S3 {
         name: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Option<String> {
-        let said = match name {
+        let configured = match name {
             "AWS_ENDPOINT_URL_S3" => self.endpoint.clone(),
             "AWS_REGION" => self.region.clone(),
             "AWS_ACCESS_KEY_ID" => self.keys.as_ref().map(|(key, _)| key.clone()),
@@ -117,7 +117,7 @@ impl S3 {
             "AWS_SESSION_TOKEN" if self.keys.is_some() => return None,
             _ => None,
         };
-        said.or_else(|| variable(name))
+        configured.or_else(|| variable(name))
     }
 }
 
@@ -167,12 +167,12 @@ mod tests {
 
     #[test]
     fn settings_override_aws_variables() {
-        let said = S3 {
+        let configured = S3 {
             endpoint: Some("http://store".to_owned()),
             keys: Some(("own".to_owned(), Secret("secret".to_owned()))),
             ..S3::default()
         };
-        let found = |name: &str| said.variable(name, |name| Some(format!("{name}'s")));
+        let found = |name: &str| configured.variable(name, |name| Some(format!("{name}'s")));
         assert_eq!(
             found("AWS_ENDPOINT_URL_S3").as_deref(),
             Some("http://store")
@@ -180,6 +180,6 @@ mod tests {
         assert_eq!(found("AWS_ACCESS_KEY_ID").as_deref(), Some("own"));
         assert_eq!(found("AWS_SESSION_TOKEN"), None);
         assert_eq!(found("AWS_REGION").as_deref(), Some("AWS_REGION's"));
-        assert!(!format!("{said:?}").contains("\"secret\""));
+        assert!(!format!("{configured:?}").contains("\"secret\""));
     }
 }

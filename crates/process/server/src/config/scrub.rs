@@ -36,20 +36,20 @@ fn mib_per_sec<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error>
     within(d, 1, MIB_PER_SEC_MAX)
 }
 
-pub(super) fn overlay(table: &mut Table, of: &Variables<'_>) -> Result<(), ConfigError> {
+pub(super) fn overlay(table: &mut Table, variables: &Variables<'_>) -> Result<(), ConfigError> {
     let secs = values::within(0, INTERVAL_SECS_MAX);
     let rate = values::within(1, MIB_PER_SEC_MAX);
-    of.set(
+    variables.set(
         "LEVADA_SCRUB_INTERVAL_SECS",
         &mut table.interval_secs,
         &secs,
     )?;
-    of.set("LEVADA_SCRUB_MIB_PER_SEC", &mut table.mib_per_sec, &rate)?;
-    of.set("LEVADA_SCRUB_TIERED", &mut table.tiered, values::flag)?;
+    variables.set("LEVADA_SCRUB_MIB_PER_SEC", &mut table.mib_per_sec, &rate)?;
+    variables.set("LEVADA_SCRUB_TIERED", &mut table.tiered, values::flag)?;
     let interval = &mut table.tiered_interval_secs;
-    of.set("LEVADA_SCRUB_TIERED_INTERVAL_SECS", interval, &secs)?;
+    variables.set("LEVADA_SCRUB_TIERED_INTERVAL_SECS", interval, &secs)?;
     let tiered_rate = &mut table.tiered_mib_per_sec;
-    of.set("LEVADA_SCRUB_TIERED_MIB_PER_SEC", tiered_rate, &rate)
+    variables.set("LEVADA_SCRUB_TIERED_MIB_PER_SEC", tiered_rate, &rate)
 }
 
 pub(super) fn complete(table: Table) -> ScrubOptions {

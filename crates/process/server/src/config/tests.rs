@@ -16,10 +16,10 @@ pub(super) fn load(text: &str, variables: &[(&str, &str)]) -> Result<Config, Con
     Config::load(Some(file.path()), variable)
 }
 
-fn mistake(text: &str) -> String {
+fn load_error(text: &str) -> String {
     match load(text, &[]).unwrap_err() {
-        ConfigError::Mistake { error, .. } => error,
-        ConfigError::Together(text) => text,
+        ConfigError::InvalidFile { error, .. } => error,
+        ConfigError::Inconsistent(text) => text,
         other => panic!("{other}"),
     }
 }
@@ -105,16 +105,16 @@ fn cors_origins_come_from_file_or_environment() {
     let expected = origins(&["https://b.example", "https://c.example"]);
     assert_eq!(named.cors_origins, expected);
     assert!(load("", &[]).unwrap().cors_origins.is_empty());
-    let said = mistake("[http]\ncors_origins = [\"app/path\"]");
-    assert!(said.contains("without a path"), "{said}");
+    let error_text = load_error("[http]\ncors_origins = [\"app/path\"]");
+    assert!(error_text.contains("without a path"), "{error_text}");
 }
 
 #[test]
 fn tls_requires_both_files_or_self_signed() {
     let none = load("", &[]).unwrap();
     assert_eq!(none.tls, None);
-    let made = load("data_dir = \"/d\"\n[http.tls]\nself_signed = true", &[]).unwrap();
-    let tls = made.tls.unwrap();
+    let self_signed = load("data_dir = \"/d\"\n[http.tls]\nself_signed = true", &[]).unwrap();
+    let tls = self_signed.tls.unwrap();
     assert_eq!(tls.listen.to_string(), "127.0.0.1:4443");
     assert_eq!(tls.certificate.to_str(), Some("/d/tls/certificate.pem"));
     let named = load(
@@ -146,8 +146,8 @@ fn tls_requires_both_files_or_self_signed() {
             "http.tls.certificate is not",
         ),
     ] {
-        let said = load(text, &[]).unwrap_err().to_string();
-        assert!(said.contains(words), "{text}: {said}");
+        let error_text = load(text, &[]).unwrap_err().to_string();
+        assert!(error_text.contains(words), "{text}: {error_text}");
     }
 }
 
@@ -170,31 +170,32 @@ fn invalid_variable_is_named_in_the_error() {
 
 #[test]
 fn option_overrides_variable_and_inherits_omitted_host_or_port() {
-    let spoken = |option, variable, value: &str| Spoken {
+    let option_override = |option, variable, value: &str| OptionOverride {
         option,
         variable,
         value: value.to_owned(),
     };
     let variable = |name: &str| (name == "LEVADA_HTTP_LISTEN").then(|| "0.0.0.0:80".to_owned());
     let options = [
-        spoken("--listen", "LEVADA_HTTP_LISTEN", "4567"),
-        spoken("--data", "LEVADA_DATA_DIR", "here"),
+        option_override("--listen", "LEVADA_HTTP_LISTEN", "4567"),
+        option_override("--data", "LEVADA_DATA_DIR", "here"),
     ];
     let config = Config::load_with(None, variable, &options).unwrap();
     assert_eq!(config.http_listen.to_string(), "0.0.0.0:4567");
     assert_eq!(config.data_dir, Path::new("here"));
     let both = [
-        spoken("--listen", "LEVADA_HTTP_LISTEN", "127.0.0.1"),
-        spoken("--port", "LEVADA_HTTP_LISTEN", "81"),
+        option_override("--listen", "LEVADA_HTTP_LISTEN", "127.0.0.1"),
+        option_override("--port", "LEVADA_HTTP_LISTEN", "81"),
     ];
     let config = Config::load_with(None, variable, &both).unwrap();
     assert_eq!(config.http_listen.to_string(), "127.0.0.1:81");
-    let mistaken = [spoken("--listen", "LEVADA_HTTP_LISTEN", "here")];
-    let said = Config::load_with(None, |_| None, &mistaken).unwrap_err();
+    let invalid = [option_override("--listen", "LEVADA_HTTP_LISTEN", "here")];
+    let error_text = Config::load_with(None, |_| None, &invalid).unwrap_err();
     assert!(
-        said.to_string()
+        error_text
+            .to_string()
             .starts_with("--listen is \"here\": expected"),
-        "{said}"
+        "{error_text}"
     );
 }
 
@@ -215,10 +216,10 @@ fn file_is_read_in_common_text_encodings() {
         assert_eq!(config.http_listen.to_string(), "127.0.0.1:80");
     }
     std::fs::write(&path, b"region = \"\xfc\"").unwrap();
-    let said = Config::load(Some(&path), |_| None).unwrap_err().to_string();
+    let error_text = Config::load(Some(&path), |_| None).unwrap_err().to_string();
     assert!(
-        said.contains("node.toml") && said.contains("save the file as UTF-8"),
-        "{said}"
+        error_text.contains("node.toml") && error_text.contains("save the file as UTF-8"),
+        "{error_text}"
     );
 }
 
@@ -247,8 +248,8 @@ fn quoted_numbers_and_booleans_are_accepted() {
             "replace it with an ASCII quote or space",
         ),
     ] {
-        let told = mistake(text);
-        assert!(told.contains(words), "{told}");
+        let error_text = load_error(text);
+        assert!(error_text.contains(words), "{error_text}");
     }
 }
 
@@ -274,10 +275,10 @@ fn errors_do_not_quote_secrets() {
             "expected a string",
         ),
     ] {
-        let told = mistake(text);
+        let error_text = load_error(text);
         assert!(
-            told.contains(words) && !told.contains("123454321"),
-            "{told}"
+            error_text.contains(words) && !error_text.contains("123454321"),
+            "{error_text}"
         );
     }
 }
@@ -333,10 +334,10 @@ fn error_reports_line_and_expected_value() {
             "the attribute DelaySeconds must be",
         ),
     ] {
-        let told = mistake(text);
+        let error_text = load_error(text);
         assert!(
-            told.contains(&format!("line {line},")) && told.contains(words),
-            "{text}\n->\n{told}"
+            error_text.contains(&format!("line {line},")) && error_text.contains(words),
+            "{text}\n->\n{error_text}"
         );
     }
 }
@@ -344,15 +345,15 @@ fn error_reports_line_and_expected_value() {
 #[test]
 fn inconsistent_peer_settings_are_rejected() {
     let members = "members = [\"a:1\", \"b:1\"]";
-    assert!(mistake(&format!("[peers]\n{members}")).contains("peers.listen is not"));
-    assert!(mistake("[peers]\nlisten = \"0.0.0.0:1\"").contains("peers.members is not"));
-    let unknown = mistake(&format!("[peers]\nlisten = \"0.0.0.0:1\"\n{members}"));
+    assert!(load_error(&format!("[peers]\n{members}")).contains("peers.listen is not"));
+    assert!(load_error("[peers]\nlisten = \"0.0.0.0:1\"").contains("peers.members is not"));
+    let unknown = load_error(&format!("[peers]\nlisten = \"0.0.0.0:1\"\n{members}"));
     assert!(
         unknown.contains("which of peers.members (a:1, b:1) is this node."),
         "{unknown}"
     );
     let twice = "[peers]\nlisten = \"0.0.0.0:1\"\nmembers = [\"a:1\", \"a:1\"]";
-    assert!(mistake(twice).contains("lists a:1 twice"));
+    assert!(load_error(twice).contains("lists a:1 twice"));
 }
 
 #[test]
@@ -449,5 +450,5 @@ fn admin_callers_default_to_loopback() {
         &[("LEVADA_ADMIN_CALLERS", "loopback")],
     );
     assert_eq!(before.unwrap().admin_callers, AdminCallers::Loopback);
-    assert!(mistake("[admin]\ncallers = \"some\"").contains("\"loopback\" or \"all\""));
+    assert!(load_error("[admin]\ncallers = \"some\"").contains("\"loopback\" or \"all\""));
 }

@@ -6,7 +6,7 @@ use levada_broker::tier::TierOptions;
 use levada_types::Region;
 use serde::de::{Deserialize, Deserializer, Error as _};
 
-use super::values::{self, Meaning};
+use super::values::{self, ParseResult};
 use super::variables::Variables;
 use super::{ConfigError, S3, Secret};
 use crate::tiering::{applies_to, open_tier_store, parse_url};
@@ -92,31 +92,31 @@ impl Tiering {
     }
 }
 
-pub(super) fn overlay(table: &mut Table, of: &Variables<'_>) -> Result<(), ConfigError> {
-    of.set("LEVADA_TIERING_URL", &mut table.url, bucket_url)?;
-    of.set(
+pub(super) fn overlay(table: &mut Table, variables: &Variables<'_>) -> Result<(), ConfigError> {
+    variables.set("LEVADA_TIERING_URL", &mut table.url, bucket_url)?;
+    variables.set(
         "LEVADA_TIERING_ENDPOINT",
         &mut table.endpoint,
         values::base_url,
     )?;
-    of.set("LEVADA_TIERING_REGION", &mut table.region, values::region)?;
-    of.set(
+    variables.set("LEVADA_TIERING_REGION", &mut table.region, values::region)?;
+    variables.set(
         "LEVADA_TIERING_ACCESS_KEY",
         &mut table.access_key,
         values::text,
     )?;
-    of.set(
+    variables.set(
         "LEVADA_TIERING_SECRET_KEY",
         &mut table.secret_key,
         values::text,
     )?;
-    of.set(
+    variables.set(
         "LEVADA_TIERING_LOCAL_SECS",
         &mut table.local_secs,
         values::within(0, u32::MAX),
     )?;
-    of.set("LEVADA_TIERING_LOCAL_BYTES", &mut table.local_bytes, size)?;
-    of.set(
+    variables.set("LEVADA_TIERING_LOCAL_BYTES", &mut table.local_bytes, size)?;
+    variables.set(
         "LEVADA_TIERING_CACHE_BYTES",
         &mut table.cache_bytes,
         cache_size,
@@ -124,7 +124,7 @@ pub(super) fn overlay(table: &mut Table, of: &Variables<'_>) -> Result<(), Confi
 }
 
 pub(super) fn complete(table: Table) -> Result<Option<Tiering>, ConfigError> {
-    let invalid = |message: &str| Err(ConfigError::Together(message.to_owned()));
+    let invalid = |message: &str| Err(ConfigError::Inconsistent(message.to_owned()));
     if table.access_key.is_some() != table.secret_key.is_some() {
         return invalid("set both tiering.access_key and tiering.secret_key, or neither");
     }
@@ -153,17 +153,17 @@ pub(super) fn complete(table: Table) -> Result<Option<Tiering>, ConfigError> {
     }))
 }
 
-fn bucket_url(text: &str) -> Meaning<String> {
+fn bucket_url(text: &str) -> ParseResult<String> {
     parse_url(text).map(|(bucket, prefix)| format!("s3://{bucket}/{prefix}"))
 }
 
 /// A number with an optional decimal or binary unit.
-pub(super) fn size(text: &str) -> Meaning<u64> {
+pub(super) fn size(text: &str) -> ParseResult<u64> {
     parse_size::parse_size(text.trim())
         .map_err(|_| "a number of bytes, or a size such as 500MB or 20GiB".to_owned())
 }
 
-fn cache_size(text: &str) -> Meaning<u64> {
+fn cache_size(text: &str) -> ParseResult<u64> {
     let bytes =
         Some(size(text)?).filter(|bytes| (CACHE_BYTES_MIN..=CACHE_BYTES_MAX).contains(bytes));
     bytes.ok_or_else(|| {
@@ -178,7 +178,7 @@ fn cache_size(text: &str) -> Meaning<u64> {
 /// Parses a TOML string or number like the value of a variable.
 fn parsed<'de, D: Deserializer<'de>, T>(
     d: D,
-    parse: impl Fn(&str) -> Meaning<T>,
+    parse: impl Fn(&str) -> ParseResult<T>,
 ) -> Result<Option<T>, D::Error> {
     let text = match toml::Value::deserialize(d)? {
         toml::Value::String(text) => text,

@@ -50,7 +50,7 @@ pub(super) fn complete_peers(file: file::PeerTls) -> Result<Option<PeerTls>, Con
             name: file.name.unwrap_or_else(|| PEER_NAME_DEFAULT.to_owned()),
             allow_plain: file.allow_plain.unwrap_or(false),
         })),
-        _ => Err(ConfigError::Together(
+        _ => Err(ConfigError::Inconsistent(
             "peers.tls requires three files: certificate and key (for this node) and ca (the CA that signs all node certificates); generate them with `levada certs create`".to_owned(),
         )),
     }
@@ -62,7 +62,7 @@ pub(super) fn complete(
     http_listen: SocketAddr,
     data_dir: &Path,
 ) -> Result<Option<Tls>, ConfigError> {
-    let together = |text: &str| Err(ConfigError::Together(text.to_owned()));
+    let inconsistent = |text: &str| Err(ConfigError::Inconsistent(text.to_owned()));
     let self_signed = file.self_signed.unwrap_or(false);
     let (certificate, key) = match (file.certificate, file.key) {
         (Some(certificate), Some(key)) => (certificate, key),
@@ -72,17 +72,17 @@ pub(super) fn complete(
         }
         (None, None) if file.listen.is_none() => return Ok(None),
         (None, None) => {
-            return together(
+            return inconsistent(
                 "http.tls.listen requires a certificate; set http.tls.certificate and http.tls.key, or set http.tls.self_signed to generate one",
             );
         }
         (Some(_), None) => {
-            return together(
+            return inconsistent(
                 "http.tls.certificate is set but http.tls.key is not; set it to the certificate's private key file",
             );
         }
         (None, Some(_)) => {
-            return together(
+            return inconsistent(
                 "http.tls.key is set but http.tls.certificate is not; set it to the certificate file for that key",
             );
         }
@@ -90,7 +90,7 @@ pub(super) fn complete(
     let default = SocketAddr::new(http_listen.ip(), PORT_DEFAULT);
     let listen = listen_at(file.listen.as_ref(), default);
     if listen == http_listen && listen.port() != 0 {
-        return together(
+        return inconsistent(
             "http.listen and http.tls.listen are the same; HTTP and HTTPS need separate ports",
         );
     }

@@ -40,18 +40,18 @@ pub struct Collector {
     pub headers: HeaderMap,
 }
 
-pub(super) fn overlay(table: &mut Table, of: &Variables<'_>) -> Result<(), ConfigError> {
-    of.set(
+pub(super) fn overlay(table: &mut Table, variables: &Variables<'_>) -> Result<(), ConfigError> {
+    variables.set(
         "LEVADA_TRACE_SAMPLE_PERCENT",
         &mut table.sample_percent,
         parse_percent,
     )?;
-    of.set(
+    variables.set(
         "LEVADA_TRACE_OTLP_ENDPOINT",
         &mut table.otlp_endpoint,
         values::text,
     )?;
-    of.set(
+    variables.set(
         "LEVADA_TRACE_OTLP_HEADERS",
         &mut table.otlp_headers,
         values::text,
@@ -60,7 +60,7 @@ pub(super) fn overlay(table: &mut Table, of: &Variables<'_>) -> Result<(), Confi
 
 /// `is_local` says whether this is a single node that other machines cannot reach. Errors quote no value, which could be secret.
 pub(super) fn complete(table: Table, is_local: bool) -> Result<Trace, ConfigError> {
-    let invalid = |message: &str| ConfigError::Together(message.to_owned());
+    let invalid = |message: &str| ConfigError::Inconsistent(message.to_owned());
     let percent = table
         .sample_percent
         .unwrap_or(if is_local { 100.0 } else { 0.0 });

@@ -9,7 +9,7 @@ use levada_types::{AccountId, Region};
 use super::LogFormat;
 
 /// A parsed value, or a description of what was expected.
-pub(super) type Meaning<T> = Result<T, String>;
+pub(super) type ParseResult<T> = Result<T, String>;
 
 pub(super) const MEMBER_EXPECTED: &str =
     "a host and a port such as 10.0.0.1:7100 or levada-0.levada:7100";
@@ -18,15 +18,15 @@ const STREAM_NAME_BYTES_MAX: usize = 128;
 /// The maximum length of a zone's name.
 const ZONE_BYTES_MAX: usize = 64;
 
-pub(super) fn text(text: &str) -> Meaning<String> {
+pub(super) fn text(text: &str) -> ParseResult<String> {
     Ok(text.to_owned())
 }
 
-pub(super) fn path(text: &str) -> Meaning<PathBuf> {
+pub(super) fn path(text: &str) -> ParseResult<PathBuf> {
     levada_client::expand_home(text.as_ref()).map_err(str::to_owned)
 }
 
-pub(super) fn stream_name(text: &str) -> Meaning<String> {
+pub(super) fn stream_name(text: &str) -> ParseResult<String> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     if text.is_empty() || text.len() > STREAM_NAME_BYTES_MAX || !text.chars().all(is_valid) {
         return expected(
@@ -37,7 +37,7 @@ pub(super) fn stream_name(text: &str) -> Meaning<String> {
 }
 
 /// A boolean in any of its common spellings.
-pub(super) fn flag(text: &str) -> Meaning<bool> {
+pub(super) fn flag(text: &str) -> ParseResult<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
         "false" | "no" | "off" | "0" => Ok(false),
@@ -46,7 +46,7 @@ pub(super) fn flag(text: &str) -> Meaning<bool> {
 }
 
 /// A whole number within bounds.
-pub(super) fn within(min: u32, max: u32) -> impl Fn(&str) -> Meaning<u32> {
+pub(super) fn within(min: u32, max: u32) -> impl Fn(&str) -> ParseResult<u32> {
     move |text| {
         let number = text.trim().parse().ok();
         let fits = number.filter(|number| (min..=max).contains(number));
@@ -54,18 +54,18 @@ pub(super) fn within(min: u32, max: u32) -> impl Fn(&str) -> Meaning<u32> {
     }
 }
 
-pub(super) fn account(text: &str) -> Meaning<AccountId> {
+pub(super) fn account(text: &str) -> ParseResult<AccountId> {
     let account = text.trim().parse();
     account.or_else(|_| expected("an account ID of 12 digits such as \"000000000000\""))
 }
 
-pub(super) fn region(text: &str) -> Meaning<Region> {
+pub(super) fn region(text: &str) -> ParseResult<Region> {
     let region = text.trim().parse();
     region.or_else(|_| expected("a region such as \"us-east-1\""))
 }
 
 /// A URL with a scheme and a host, but no path.
-pub(super) fn base_url(text: &str) -> Meaning<String> {
+pub(super) fn base_url(text: &str) -> ParseResult<String> {
     let text = text.trim().trim_end_matches('/');
     let host = ["http://", "https://"]
         .iter()
@@ -78,7 +78,7 @@ pub(super) fn base_url(text: &str) -> Meaning<String> {
 }
 
 /// The address of a Flink endpoint.
-pub(super) fn flink_address(text: &str) -> Meaning<levada_flink::Address> {
+pub(super) fn flink_address(text: &str) -> ParseResult<levada_flink::Address> {
     match levada_flink::Address::parse(text) {
         Ok(address) => Ok(address),
         Err(_) => expected("an address such as http://127.0.0.1:8081"),
@@ -86,14 +86,14 @@ pub(super) fn flink_address(text: &str) -> Meaning<levada_flink::Address> {
 }
 
 /// A CORS origin.
-pub(super) fn origin(text: &str) -> Meaning<Origin> {
+pub(super) fn origin(text: &str) -> ParseResult<Origin> {
     let expected =
         "an origin without a path, such as https://app.example.com, or * for all origins";
     text.parse().map_err(|_| expected.to_owned())
 }
 
 /// A comma-separated list of CORS origins.
-pub(super) fn origins(text: &str) -> Meaning<Vec<Origin>> {
+pub(super) fn origins(text: &str) -> ParseResult<Vec<Origin>> {
     text.split(',').map(origin).collect()
 }
 
@@ -106,7 +106,7 @@ pub(super) fn is_host_and_port(text: &str) -> bool {
 }
 
 /// Validates a peer's `HOST:PORT`. The host is resolved for each connection. The error describes what was expected.
-pub fn member(text: &str) -> Meaning<String> {
+pub fn member(text: &str) -> ParseResult<String> {
     let text = text.trim();
     if is_host_and_port(text) {
         return Ok(text.to_owned());
@@ -115,7 +115,7 @@ pub fn member(text: &str) -> Meaning<String> {
 }
 
 /// A comma-separated list of peer addresses.
-pub(super) fn members(text: &str) -> Meaning<Vec<String>> {
+pub(super) fn members(text: &str) -> ParseResult<Vec<String>> {
     let one = |text: &str| {
         member(text).map_err(|expected| {
             format!("a comma-separated list in which each entry is {expected}; {text:?} is invalid")
@@ -124,22 +124,22 @@ pub(super) fn members(text: &str) -> Meaning<Vec<String>> {
     text.split(',').map(one).collect()
 }
 
-pub(super) fn zone(text: &str) -> Meaning<String> {
+pub(super) fn zone(text: &str) -> ParseResult<String> {
     let zone = text.trim();
-    let is_fit = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    if zone.is_empty() || zone.len() > ZONE_BYTES_MAX || !zone.chars().all(is_fit) {
+    let is_acceptable = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+    if zone.is_empty() || zone.len() > ZONE_BYTES_MAX || !zone.chars().all(is_acceptable) {
         return expected("a name of at most 64 letters, digits, hyphens, dots and underscores");
     }
     Ok(zone.to_owned())
 }
 
 /// The name of an auth mode.
-pub(super) fn auth(text: &str) -> Meaning<AuthMode> {
+pub(super) fn auth(text: &str) -> ParseResult<AuthMode> {
     text.parse()
         .or_else(|()| expected("open, report or enforce"))
 }
 
-pub(super) fn admin_callers(text: &str) -> Meaning<AdminCallers> {
+pub(super) fn admin_callers(text: &str) -> ParseResult<AdminCallers> {
     match text.trim().to_ascii_lowercase().as_str() {
         "loopback" => Ok(AdminCallers::Loopback),
         "all" => Ok(AdminCallers::All),
@@ -147,7 +147,7 @@ pub(super) fn admin_callers(text: &str) -> Meaning<AdminCallers> {
     }
 }
 
-pub(super) fn log_format(text: &str) -> Meaning<LogFormat> {
+pub(super) fn log_format(text: &str) -> ParseResult<LogFormat> {
     match text.trim().to_ascii_lowercase().as_str() {
         "text" => Ok(LogFormat::Text),
         "json" => Ok(LogFormat::Json),
@@ -155,6 +155,6 @@ pub(super) fn log_format(text: &str) -> Meaning<LogFormat> {
     }
 }
 
-fn expected<T>(what: impl Display) -> Meaning<T> {
+fn expected<T>(what: impl Display) -> ParseResult<T> {
     Err(what.to_string())
 }

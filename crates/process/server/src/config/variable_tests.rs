@@ -65,13 +65,13 @@ const PEERS: &str = "[peers]\nlisten = '127.0.0.1:1'\nmembers = ['127.0.0.1:1']"
 
 #[test]
 fn file_key_and_variable_give_the_same_configuration() {
-    for (before, said, variable, value) in SETTINGS {
-        let of_file = load(&format!("{before}\n{said}\n"), &[]).unwrap();
+    for (before, configured, variable, value) in SETTINGS {
+        let of_file = load(&format!("{before}\n{configured}\n"), &[]).unwrap();
         // Some settings depend on the preceding ones.
         assert_ne!(
             load(before, &[]).ok().as_ref(),
             Some(&of_file),
-            "{said} says something"
+            "{configured} says something"
         );
         assert_eq!(
             load(before, &[(variable, value)]).unwrap(),

@@ -2,7 +2,7 @@
 
 use super::ConfigError;
 use super::listen::Listen;
-use super::values::Meaning;
+use super::values::ParseResult;
 
 /// A function that reads environment variables.
 pub(super) struct Variables<'a>(pub(super) &'a dyn Fn(&str) -> Option<String>);
@@ -13,14 +13,14 @@ impl Variables<'_> {
         &self,
         name: &'static str,
         to: &mut Option<T>,
-        meaning: impl Fn(&str) -> Meaning<T>,
+        parse_value: impl Fn(&str) -> ParseResult<T>,
     ) -> Result<(), ConfigError> {
         // An empty variable counts as unset, because container platforms omit variables that way.
         let Some(value) = (self.0)(name).filter(|value| !value.is_empty()) else {
             return Ok(());
         };
-        match meaning(&value) {
-            Ok(meant) => *to = Some(meant),
+        match parse_value(&value) {
+            Ok(parsed) => *to = Some(parsed),
             Err(expected) => {
                 return Err(ConfigError::Variable {
                     name,

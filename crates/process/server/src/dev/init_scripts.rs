@@ -26,14 +26,14 @@ pub(crate) async fn run(config: &Config, endpoint: &str) -> Result<(), String> {
     let mirror = prepare_mirror(config, &scripts)
         .map_err(|error| format!("failed to convert the init scripts: {error}"))?;
     for script in &scripts {
-        let shown = script.path.display();
-        info!(script = %shown, "running an init script");
+        let formatted = script.path.display();
+        info!(script = %formatted, "running an init script");
         let path = mirror.as_ref().map_or_else(
             || script.path.clone(),
             |root| scripts::mirrored(root, &script.path),
         );
         let result = run_one(script, &path, config, endpoint).await;
-        result.map_err(|error| format!("the init script {shown} failed: {error}"))?;
+        result.map_err(|error| format!("the init script {formatted} failed: {error}"))?;
     }
     Ok(())
 }

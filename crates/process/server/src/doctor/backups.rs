@@ -31,6 +31,6 @@ pub(super) fn check(backup: &LastBackup) -> Finding {
             "the last {} backup, which started {age} ago, lacks {} unreadable tiered objects; its output names them",
             backup.kind, backup.gaps
         )),
-        _ => Finding::fine(format!("the last {} backup started {age} ago", backup.kind)),
+        _ => Finding::ok(format!("the last {} backup started {age} ago", backup.kind)),
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use levada_admin_model::report::{MemberReport, Report};
 use levada_admin_model::status::{Member, Status};
 
-use super::{Finding, IN_CLEAR, dropped, judge_space, member_health, repair};
+use super::{Finding, UNENCRYPTED_NOTICE, check_free_space, dropped, member_health, repair};
 
 /// Entries that a member may lag behind without a warning.
 const LAG_MAX: u64 = 1_000;
@@ -21,7 +21,7 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let node = status.node.as_deref().unwrap_or("the node");
     if status.readiness.ready {
-        findings.push(Finding::fine(format!("{node} is ready")));
+        findings.push(Finding::ok(format!("{node} is ready")));
     } else {
         let reason = status.readiness.reason.as_deref().unwrap_or_default();
         findings.push(Finding::problem(format!("{node} is not ready: {reason}")));
@@ -42,14 +42,14 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
     }
     findings.extend(repair::findings(status, report));
     findings.extend(change(status, report));
-    findings.extend(who_may_call(status));
+    findings.extend(check_auth_mode(status));
     if status.plaintext_peers {
         findings.push(Finding::note(
             "the peer port accepts connections without TLS; set peers.tls without allow_plain, or tls.peers.mode in the Helm chart",
         ));
     }
     if !status.encrypted {
-        findings.push(Finding::note(IN_CLEAR));
+        findings.push(Finding::note(UNENCRYPTED_NOTICE));
     }
     let names = status.names();
     for finding in &mut findings {
@@ -67,7 +67,7 @@ pub fn is_this_machine(host: &str) -> bool {
 }
 
 /// Warns if other machines can reach a cluster that does not enforce authentication.
-fn who_may_call(status: &Status) -> Option<Finding> {
+fn check_auth_mode(status: &Status) -> Option<Finding> {
     let is_elsewhere = |member: &Member| {
         let address = &member.http_address;
         let host = address.rsplit_once("://").map(|(_, host)| host);
@@ -124,24 +124,24 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
             "{node} at {address} is not responding: {error}. Check its process and its log; if its disk is lost, run `levada cluster replace {node}`"
         ))];
     };
-    let mut findings = vec![judge_space(health.disk_free_bytes, node)];
+    let mut findings = vec![check_free_space(health.disk_free_bytes, node)];
     findings.extend(member_health::findings(node, health, status));
     let ahead = health.clock_ahead_ms;
     // The clock can't be measured more exactly than the time that the request took.
     let skew = ahead.unsigned_abs().saturating_sub(health.clock_error_ms);
     let direction = if ahead < 0 { "behind" } else { "ahead of" };
-    let said = format!(
+    let message = format!(
         "the clock of {node} is {} ms {direction} cluster time; check NTP on that machine",
         ahead.unsigned_abs()
     );
     if health.clock_skewed {
         findings.push(Finding::problem(format!(
-            "{said}. Until it is corrected, the node ignores its clock and gives up leadership"
+            "{message}. Until it is corrected, the node ignores its clock and gives up leadership"
         )));
     } else if skew > CLOCK_WRONG_MS {
-        findings.push(Finding::problem(said));
+        findings.push(Finding::problem(message));
     } else if skew > CLOCK_SKEW_MAX_MS {
-        findings.push(Finding::warning(said));
+        findings.push(Finding::warning(message));
     }
     if health.disk_stalled {
         findings.push(Finding::problem(format!(
@@ -201,9 +201,7 @@ fn partitions(report: &Report) -> Vec<Finding> {
             count - with_leader
         )));
     } else if minorities.is_empty() {
-        findings.push(Finding::fine(format!(
-            "all {count} partitions have a leader"
-        )));
+        findings.push(Finding::ok(format!("all {count} partitions have a leader")));
     }
     for partition in &report.partitions {
         for (node, &lag) in &partition.lag {
@@ -240,7 +238,7 @@ mod tests {
     use super::super::Severity;
     use super::*;
 
-    fn well() -> (Value, Value) {
+    fn healthy() -> (Value, Value) {
         let status = json!({
             "node": "n1", "ready": true, "change": null,
             "members": [{ "node": "n1" }, { "node": "n2", "peer_address": "b:1" }, { "node": "n3" }],
@@ -256,7 +254,7 @@ mod tests {
     }
 
     fn worst(change: impl FnOnce(&mut Value, &mut Value)) -> (Severity, String) {
-        let (mut status, mut report) = well();
+        let (mut status, mut report) = healthy();
         change(&mut status, &mut report);
         let status = serde_json::from_value(status).unwrap();
         let report = serde_json::from_value(report).unwrap();

@@ -13,13 +13,13 @@ use super::{
 /// The highest severity in all areas.
 pub fn worst(areas: &[(&str, Vec<Finding>)]) -> Severity {
     let findings = areas.iter().flat_map(|(_, findings)| findings);
-    findings.map(|f| f.severity).max().unwrap_or(Severity::Fine)
+    findings.map(|f| f.severity).max().unwrap_or(Severity::Ok)
 }
 
 /// The label of a severity.
-pub const fn mark(severity: Severity) -> &'static str {
+pub const fn severity_label(severity: Severity) -> &'static str {
     match severity {
-        Severity::Fine => "ok",
+        Severity::Ok => "ok",
         Severity::Note => "note",
         Severity::Warning => "warning",
         Severity::Problem => "PROBLEM",
@@ -30,7 +30,7 @@ pub const fn mark(severity: Severity) -> &'static str {
 pub fn document(areas: &[(&str, Vec<Finding>)]) -> Diagnosis {
     let finding = |area: &str, f: &Finding| doctor::Finding {
         area: area.to_owned(),
-        severity: mark(f.severity).to_lowercase(),
+        severity: severity_label(f.severity).to_lowercase(),
         text: f.text.clone(),
         resource: f.resource.clone(),
     };
@@ -39,11 +39,11 @@ pub fn document(areas: &[(&str, Vec<Finding>)]) -> Diagnosis {
         .flat_map(|(area, findings)| findings.iter().map(move |f| finding(area, f)));
     let worst = match worst(areas) {
         // Notes alone do not lower the overall result.
-        Severity::Note => Severity::Fine,
+        Severity::Note => Severity::Ok,
         other => other,
     };
     Diagnosis {
-        severity: mark(worst).to_lowercase(),
+        severity: severity_label(worst).to_lowercase(),
         findings: all.collect(),
     }
 }

@@ -35,9 +35,10 @@ mod tests {
         let page = json!({ "entries": [mail, { "not_sent": null }, mail] });
         let findings = check(page);
         assert_eq!(findings.len(), 1);
-        let said = &findings[0].text;
+        let message = &findings[0].text;
         assert!(
-            said.starts_with("at least 2 unsent messages") && said.ends_with("set [delivery.mail]")
+            message.starts_with("at least 2 unsent messages")
+                && message.ends_with("set [delivery.mail]")
         );
         assert!(check(json!({ "entries": [{ "not_sent": null }] })).is_empty());
     }

@@ -35,7 +35,7 @@ pub fn check_scrub(scrub: &Scrub) -> Vec<Finding> {
     let oldest = all().max_by_key(|(_, scrubber)| (scrubber.passes == 0, scrubber.age_secs));
     if let Some((_, oldest)) = oldest.filter(|_| findings.is_empty()) {
         let age = in_hours(oldest.age_secs);
-        findings.push(Finding::fine(match oldest.passes {
+        findings.push(Finding::ok(match oldest.passes {
             0 => format!("no damaged data is known; scrubbing began {age} ago, and the first pass has not ended yet"),
             _ => format!("no damaged data is known; the oldest scrub pass ended {age} ago"),
         }));
@@ -122,7 +122,7 @@ mod tests {
     fn a_pass_is_overdue_after_two_intervals() {
         assert_eq!(check(3_600, false).severity, Severity::Warning);
         assert!(check(3_601, false).text.contains("ended 2 h ago"));
-        assert_eq!(check(0, false).severity, Severity::Fine);
+        assert_eq!(check(0, false).severity, Severity::Ok);
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub fn check_tiering(tiering: &Tiering) -> Vec<Finding> {
         }
     }
     if findings.is_empty() {
-        findings.push(Finding::fine(format!(
+        findings.push(Finding::ok(format!(
             "tiered storage is working and holds {} MiB",
             tiering.object_bytes >> 20
         )));

@@ -49,7 +49,7 @@ fn check(report: &Report, embedded: &str, year: i64) -> Vec<Finding> {
         }
     }
     for (database, nodes) in groups.values() {
-        findings.push(judge(database, &nodes.join(", "), embedded, year));
+        findings.push(check_database(database, &nodes.join(", "), embedded, year));
     }
     let mut rules: Vec<_> = groups
         .keys()
@@ -77,7 +77,7 @@ fn check(report: &Report, embedded: &str, year: i64) -> Vec<Finding> {
     findings
 }
 
-fn judge(database: &TimeZoneDatabase, nodes: &str, embedded: &str, year: i64) -> Finding {
+fn check_database(database: &TimeZoneDatabase, nodes: &str, embedded: &str, year: i64) -> Finding {
     let subject = format!(
         "the time zone database of {nodes} is {} ({})",
         database.version, database.source
@@ -94,7 +94,7 @@ fn judge(database: &TimeZoneDatabase, nodes: &str, embedded: &str, year: i64) ->
                 "{subject}, which is more than a year old, so schedules may fire at the wrong time; {REMEDY}"
             ))
         }
-        Some(_) => Finding::fine(subject),
+        Some(_) => Finding::ok(subject),
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::doctor::mark;
+    use crate::doctor::severity_label;
 
     #[test]
     fn old_different_and_missing_databases_are_reported() {
@@ -135,7 +135,11 @@ mod tests {
             let report =
                 serde_json::from_value(json!({"members": Vec::from_iter(reports)})).unwrap();
             let findings = check(&report, "2026f", year);
-            let marks = Vec::from_iter(findings.iter().map(|finding| mark(finding.severity)));
+            let marks = Vec::from_iter(
+                findings
+                    .iter()
+                    .map(|finding| severity_label(finding.severity)),
+            );
             assert_eq!(marks.join(" "), severities, "{members}");
             let last = &findings.last().unwrap().text;
             assert!(last.contains(text), "{last}");

@@ -1,7 +1,7 @@
 //! The health check for consumers that are about to lose records to retention.
 
 use levada_admin_model::streams::{ConsumerKind, Risk};
-use levada_console::words::{age, beginning, of};
+use levada_console::words::{age, of, truncate_line};
 use levada_host::Host;
 use levada_host::consumers::Consumer;
 use levada_host::table_streams::TableStream;
@@ -41,7 +41,7 @@ fn finding(one: &Measured) -> Option<LagFinding> {
     let name = format!(
         "{} {}",
         consumer.kind.noun(),
-        beginning(&consumer.name, 120)
+        truncate_line(&consumer.name, 120)
     );
     let table = TableStream::new(one.stream.clone());
     let source = match &table {

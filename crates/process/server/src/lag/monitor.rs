@@ -59,7 +59,7 @@ impl Monitor {
         loop {
             if !broker.is_leader_of(PartitionId::CATALOG) {
                 *self.latest() = None;
-                broker.until_leading(PartitionId::CATALOG).await;
+                broker.wait_until_leader(PartitionId::CATALOG).await;
             }
             let start = Instant::now();
             // A leader without a majority fails here.

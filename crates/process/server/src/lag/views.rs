@@ -171,7 +171,10 @@ async fn authorize_scan(call: AdminCall<'_>, table_arn: &str) -> Result<(), View
         tags: Some(&resource.tags),
     };
     let policy = resource.policy.as_deref().filter(|text| !text.is_empty());
-    let result = call.host.access.permit_by(&caller, policy, request);
+    let result = call
+        .host
+        .access
+        .permit_with_policy(&caller, policy, request);
     result.map_err(ViewError::denied)
 }
 

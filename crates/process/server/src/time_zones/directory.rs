@@ -51,7 +51,7 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 pub(super) struct Listing(BTreeMap<String, (u64, u64, i64, i64)>);
 
 impl Listing {
-    pub(super) fn of(dir: &Path) -> Result<Self, String> {
+    pub(super) fn scan(dir: &Path) -> Result<Self, String> {
         Self::walk(dir).map_err(|error| error.to_string())
     }
 

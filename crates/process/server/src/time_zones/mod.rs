@@ -26,16 +26,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Release<'a> {
     pub(crate) year: u32,
     /// `z` is followed by `za`.
-    letters: &'a str,
+    suffix: &'a str,
 }
 
 impl<'a> Release<'a> {
     /// Parses a version such as `2026f`, and ignores a suffix such as `-dirty`.
     pub(crate) fn parse(version: &'a str) -> Option<Self> {
         let (year, rest) = version.split_at_checked(4)?;
-        let letters = rest.split(|c: char| !c.is_ascii_lowercase()).next()?;
+        let suffix = rest.split(|c: char| !c.is_ascii_lowercase()).next()?;
         let year = year.parse().ok()?;
-        (!letters.is_empty()).then_some(Self { year, letters })
+        (!suffix.is_empty()).then_some(Self { year, suffix })
     }
 }
 
@@ -85,7 +85,7 @@ impl Selection {
                 dir
             }
         };
-        let listing = Listing::of(dir)?;
+        let listing = Listing::scan(dir)?;
         let database = if self.listing.as_deref() == Some(&listing) {
             Arc::clone(&self.database)
         } else {

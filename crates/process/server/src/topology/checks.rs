@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_admin_model::topology::{Check, Checks, Kind, Node, QueueTotals, Severity};
-use levada_console::words::{age, beginning, of, rate};
+use levada_console::words::{age, of, rate, truncate_line};
 
 use super::snapshot::{Link, Visible};
 
@@ -37,7 +37,7 @@ impl Finding {
                 Severity::Warning
             },
             summary,
-            detail: beginning(detail, ERROR_CHARS_MAX),
+            detail: truncate_line(detail, ERROR_CHARS_MAX),
         }
     }
 }
@@ -174,7 +174,7 @@ pub(super) fn findings(visible: &Visible<'_>, index: usize, node: &Node) -> Vec<
 }
 
 fn label(node: &Node) -> String {
-    format!("{} {}", node.kind.noun(), beginning(&node.name, 120))
+    format!("{} {}", node.kind.noun(), truncate_line(&node.name, 120))
 }
 
 fn failure(node: &Node) -> Option<Finding> {

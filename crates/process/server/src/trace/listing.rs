@@ -177,7 +177,7 @@ impl Listing<'_> {
         }
         for steps in traces.into_values() {
             let filter = ResourceFilter::new(&self.selection.resource);
-            let summary = summary::of(&Tree::new(steps), filter, &|arn| self.may_read(arn));
+            let summary = summary::summarize(&Tree::new(steps), filter, &|arn| self.may_read(arn));
             let is_selected =
                 |trace: &TraceSummary| !self.selection.failed_only || trace.failure.is_some();
             self.traces.extend(summary.filter(is_selected));

@@ -11,7 +11,7 @@ use super::members::Members;
 use super::notes::{self, note};
 use super::search::Search;
 use super::tree::Tree;
-use super::{access, hints, namesakes, queue_state, repeats, skips, timeline};
+use super::{access, hints, queue_state, repeats, similar_names, skips, timeline};
 
 /// The longest trace header.
 const ID_BYTES_MAX: usize = 1_024;
@@ -57,7 +57,7 @@ pub(super) async fn run(
     repeats::collapse(&mut tree);
     skips::add(call, account, &mut tree, &mut readable).await;
     hints::add(call, account, &mut tree, has_outcomes && !is_truncated).await;
-    namesakes::add(call, &mut members, &mut tree, &readable).await;
+    similar_names::add(call, &mut members, &mut tree, &readable).await;
 
     let caveats = caveats(&tree, account, &readable, unknown_states);
     let timeline = timeline::flatten(tree, &readable, id);

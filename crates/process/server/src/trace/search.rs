@@ -76,10 +76,10 @@ impl<'a, 'b> Search<'a, 'b> {
         steps.map(|found| (found.step, found.node)).collect()
     }
 
-    fn spans(&self, steps: Range<usize>, of: impl Fn(&Step) -> [u64; 2]) -> Vec<u64> {
+    fn spans(&self, steps: Range<usize>, spans_of: impl Fn(&Step) -> [u64; 2]) -> Vec<u64> {
         let spans: BTreeSet<_> = self.steps[steps]
             .iter()
-            .flat_map(|found| of(&found.step))
+            .flat_map(|found| spans_of(&found.step))
             .filter(|span| *span != 0)
             .collect();
         spans.into_iter().collect()

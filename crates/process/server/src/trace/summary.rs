@@ -11,7 +11,7 @@ use super::tree::{Entry, Tree};
 const DEPTH_MAX: usize = 256;
 
 /// Considers the readable steps of the filter's resource, and those that follow from them. `None` if there are none.
-pub(super) fn of(
+pub(super) fn summarize(
     tree: &Tree,
     filter: ResourceFilter<'_>,
     may_read: &dyn Fn(&str) -> bool,

@@ -28,7 +28,7 @@ impl Call<'_> {
         let key = self.authorize_name(&input.application_name)?;
         self.host
             .access
-            .permit_first_tags(self.caller, "kinesisanalytics:TagResource", &key.arn())
+            .permit_tag_on_create(self.caller, "kinesisanalytics:TagResource", &key.arn())
             .map_err(access_denied)?;
         self.authorize_pass_role(&input.service_execution_role)?;
         configuration::check_runtime(input.runtime_environment)?;

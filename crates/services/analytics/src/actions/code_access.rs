@@ -86,6 +86,12 @@ fn role(host: &Host, caller: &Caller, arn: &str) -> Option<Caller> {
         .strip_prefix(&prefix)
         .filter(|name| name.starts_with("role/"))?;
     let identity = host.identity();
-    let bearer = identity.read_here(caller.account, host.now_ms(), |of| of.bearer(name).ok())?;
-    Some(caller.clone().proved(Arc::new(bearer.principal), false))
+    let bearer = identity.read_local(caller.account, host.now_ms(), |of| {
+        of.principal_policies(name).ok()
+    })?;
+    Some(
+        caller
+            .clone()
+            .authenticated_as(Arc::new(bearer.principal), false),
+    )
 }

@@ -114,7 +114,9 @@ impl Step<'_> {
             Ok(None) if run.has_run => self.restart(cluster, run).await,
             Ok(None) => self.submit(cluster, run).await,
             Ok(Some(job)) if job.state.is_over() => self.on_job_ended(cluster, &job).await,
-            Ok(Some(job)) if job.runs_whole() => self.on_job_running(cluster, run, &job).await,
+            Ok(Some(job)) if job.is_fully_running() => {
+                self.on_job_running(cluster, run, &job).await
+            }
             Ok(Some(job)) => {
                 let is_failing = matches!(job.state, JobState::Restarting | JobState::Failing);
                 let failure = match is_failing {
@@ -251,7 +253,7 @@ impl Step<'_> {
         let is_overdue = last_error.is_some_and(|last_error| {
             last_error.reason == RECOVERING && self.has_elapsed(last_error.at_ms, RECOVERY_MAX)
         });
-        match cluster.remembers_jobs().await {
+        match cluster.recovers_jobs().await {
             Err(error) => Some(self.record_error(&error.to_string()).await),
             Ok(true) if !is_overdue => Some(self.record_error(RECOVERING).await),
             Ok(_) => None,

@@ -51,7 +51,7 @@ impl<'a> Call<'a> {
             host,
             caller,
             state,
-            store: Store::of(host),
+            store: Store::new(host),
             action,
             nesting: None,
             origin: None,
@@ -160,7 +160,7 @@ impl<'a> Call<'a> {
                 .pass_role(arn, SERVICE_PRINCIPAL)?;
             stack.role_arn = Some(arn.to_owned());
         }
-        Requester::of(self.host, self.caller)
+        Requester::new(self.host, self.caller)
             .assume(self.host, &stack.id, stack.role_arn.as_deref())
             .await
     }
@@ -187,7 +187,7 @@ impl<'a> Call<'a> {
             number: stack.operation.number + 1,
             action: self.action.name().to_owned(),
             client_token: client_token.map(str::to_owned),
-            requester: Requester::of(self.host, self.caller),
+            requester: Requester::new(self.host, self.caller),
             secret: new_uuid(),
             origin: self.origin.clone(),
             is_provisional: self.nesting.is_some() && self.action == Action::UpdateStack,

@@ -94,7 +94,7 @@ pub(super) async fn create(
         client_token: input.client_token.clone(),
         created_ms: call.host.now_ms(),
         status,
-        detail: Blob::of(&detail),
+        detail: Blob::from_text(&detail),
         templates,
     });
     prepared.texts.push(detail);

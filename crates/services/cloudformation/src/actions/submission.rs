@@ -127,8 +127,8 @@ impl Submission<'_> {
         let plan = plan(call, old, &mut scope, &deployment, &mut findings).await?;
         self.check_acknowledged(call, &scope.template, processed.is_some())?;
 
-        deployment.template = Blob::of(&text);
-        deployment.processed = processed.as_deref().map(Blob::of);
+        deployment.template = Blob::from_text(&text);
+        deployment.processed = processed.as_deref().map(Blob::from_text);
         deployment.description = original.description;
         deployment.imports.clone_from(&scope.imports);
         deployment.resource_bytes = plan.resource_bytes;

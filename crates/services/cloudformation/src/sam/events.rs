@@ -290,14 +290,14 @@ impl Event<'_, '_> {
         );
         target.0.extend(properties.object("Target")?.0);
         target.set("Arn", self.invoked.arn.clone());
-        let mut dead_letters = properties.object("DeadLetterConfig")?;
-        if dead_letters.get("Type") == "SQS" && dead_letters.get("Arn").is_null() {
-            let arn = self.add_writable_queue("events", &rule_arn, &mut dead_letters)?;
-            dead_letters.take("Type");
-            dead_letters.set("Arn", arn);
+        let mut dead_letter_config = properties.object("DeadLetterConfig")?;
+        if dead_letter_config.get("Type") == "SQS" && dead_letter_config.get("Arn").is_null() {
+            let arn = self.add_writable_queue("events", &rule_arn, &mut dead_letter_config)?;
+            dead_letter_config.take("Type");
+            dead_letter_config.set("Arn", arn);
         }
-        if !dead_letters.0.is_empty() {
-            target.set("DeadLetterConfig", dead_letters);
+        if !dead_letter_config.0.is_empty() {
+            target.set("DeadLetterConfig", dead_letter_config);
         }
         self.add(
             "",
@@ -313,9 +313,9 @@ impl Event<'_, '_> {
             .split_off(&["Input", "RetryPolicy", "RoleArn"])
             .with("Arn", self.invoked.arn.clone());
         let mut statements = vec![allow("lambda", "InvokeFunction", &self.invoked.arn)];
-        let mut dead_letters = properties.object("DeadLetterConfig")?;
-        if dead_letters.take("Type") == "SQS" && dead_letters.get("Arn").is_null() {
-            let id = dead_letters
+        let mut dead_letter_config = properties.object("DeadLetterConfig")?;
+        if dead_letter_config.take("Type") == "SQS" && dead_letter_config.get("Arn").is_null() {
+            let id = dead_letter_config
                 .take("QueueLogicalId")
                 .as_str()
                 .map_or_else(|| format!("{}Queue", self.id), str::to_owned);
@@ -325,11 +325,11 @@ impl Event<'_, '_> {
                 self.invoked.source.inherited(),
                 Fields::default(),
             );
-            dead_letters.set("Arn", arn_of(&id));
+            dead_letter_config.set("Arn", arn_of(&id));
         }
-        if !dead_letters.0.is_empty() {
-            statements.push(allow("sqs", "SendMessage", &dead_letters.get("Arn")));
-            target.set("DeadLetterConfig", dead_letters);
+        if !dead_letter_config.0.is_empty() {
+            statements.push(allow("sqs", "SendMessage", &dead_letter_config.get("Arn")));
+            target.set("DeadLetterConfig", dead_letter_config);
         }
         let role = properties.split_off(&["PermissionsBoundary"]);
         if target.get("RoleArn").is_null() {

@@ -1,7 +1,7 @@
 //! The internal table of CloudFormation: values by kind and name, with atomic conditional writes. Reads go to the leader.
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, InternalTable, InternalWrite, PutResult, RouteError};
+use levada_broker::{Broker, InternalTable, InternalWrite, Precondition, PutResult, RouteError};
 use levada_types::{NodeId, boxed};
 
 const TABLE_NAME: &str = "stacks";
@@ -20,7 +20,7 @@ pub(crate) struct StackWrite {
     /// `None` deletes the value.
     pub(crate) value: Option<Bytes>,
     /// The condition on the stored value.
-    pub(crate) before: Before,
+    pub(crate) precondition: Precondition,
 }
 
 impl StackStore {
@@ -67,7 +67,7 @@ impl StackStore {
                 kind: &write.kind,
                 name: &write.name,
                 value: write.value.clone(),
-                before: write.before.clone(),
+                precondition: write.precondition.clone(),
             });
         }
         table.write(changes).await

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use levada_broker::{Before, RouteError};
+use levada_broker::{Precondition, RouteError};
 use levada_host::{Caller, Failure};
 use levada_types::boxed;
 use serde::{Deserialize, Serialize};
@@ -160,7 +160,7 @@ impl Store {
             );
         }
         for text in texts {
-            let blob = Blob::of(text);
+            let blob = Blob::from_text(text);
             if new_blobs.contains(&blob) && !old_blobs.contains(&blob) {
                 for (name, chunk) in chunk_names(&blob)
                     .iter()
@@ -169,7 +169,7 @@ impl Store {
                     writes.push(Group::blobs(id).write(
                         name,
                         Some(Bytes::copy_from_slice(chunk)),
-                        Before::Anything,
+                        Precondition::Any,
                     ));
                 }
             }

@@ -1,7 +1,7 @@
 //! Typed access to the groups of rows in the stack table.
 
 use bytes::Bytes;
-use levada_broker::{Before, PutResult, RouteError};
+use levada_broker::{Precondition, PutResult, RouteError};
 use levada_host::{Caller, Failure, Host};
 use levada_types::{AccountId, boxed};
 use serde::Serialize;
@@ -84,21 +84,26 @@ impl Group {
         Self(format!("{prefix}/{}/{}", owner.account, owner.region))
     }
 
-    pub(crate) fn write(&self, name: &str, value: Option<Bytes>, before: Before) -> StackWrite {
+    pub(crate) fn write(
+        &self,
+        name: &str,
+        value: Option<Bytes>,
+        precondition: Precondition,
+    ) -> StackWrite {
         StackWrite {
             kind: self.0.clone(),
             name: name.to_owned(),
             value,
-            before,
+            precondition,
         }
     }
 
     pub(crate) fn put(&self, name: &str, row: &impl Serialize) -> StackWrite {
-        self.write(name, Some(encode(row)), Before::Anything)
+        self.write(name, Some(encode(row)), Precondition::Any)
     }
 
     pub(crate) fn delete(&self, name: &str) -> StackWrite {
-        self.write(name, None, Before::Anything)
+        self.write(name, None, Precondition::Any)
     }
 }
 
@@ -118,15 +123,15 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
 }
 
 /// The condition that a row is still as it was read.
-pub(crate) fn unchanged(read: Option<Bytes>) -> Before {
-    read.map_or(Before::Nothing, Before::Value)
+pub(crate) fn unchanged(read: Option<Bytes>) -> Precondition {
+    read.map_or(Precondition::Absent, Precondition::Value)
 }
 
 #[derive(Clone)]
 pub(crate) struct Store(pub(crate) StackStore);
 
 impl Store {
-    pub(crate) fn of(host: &Host) -> Self {
+    pub(crate) fn new(host: &Host) -> Self {
         Self(StackStore(host.broker().clone()))
     }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use http::header::CONTENT_TYPE;
-use levada_broker::Before;
+use levada_broker::Precondition;
 use levada_host::auth::resource::Arn;
 use levada_host::stacks::{Handler, Physical, StackContext, encode, invalid};
 use levada_host::{Failure, Pending};
@@ -137,7 +137,7 @@ impl<'a> CustomResource<'a> {
         }
         phase
             .store
-            .commit(&[Group::responses(&lease).write(&secret, Some(PENDING), Before::Nothing)])
+            .commit(&[Group::responses(&lease).write(&secret, Some(PENDING), Precondition::Absent)])
             .await?;
         let request = json!(Request {
             request_type,

@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Before, RouteError, with_write_expiry};
+use levada_broker::{Precondition, RouteError, with_write_expiry};
 use levada_host::stacks::invalid;
 use levada_host::{Failure, Host, Pending};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -86,7 +86,7 @@ pub(super) async fn acquire<'a>(
     lease: &Lease,
     stored: Bytes,
 ) -> Result<Option<(Journal, Writer<'a>)>, Failure> {
-    let (store, (sender, entries)) = (Store::of(host), mpsc::channel(QUEUED_ENTRIES_MAX));
+    let (store, (sender, entries)) = (Store::new(host), mpsc::channel(QUEUED_ENTRIES_MAX));
     let mut writer = Writer {
         host,
         lease: Lease {
@@ -194,7 +194,7 @@ impl Writer<'_> {
         writes.push(Group::leases().write(
             &key,
             Some(renewed.clone()),
-            Before::Value(self.stored.clone()),
+            Precondition::Value(self.stored.clone()),
         ));
         let is_committed = self.store.commit(&writes).await?;
         if is_committed {

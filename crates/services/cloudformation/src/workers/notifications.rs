@@ -40,7 +40,7 @@ pub(super) async fn publish(
     mut is_finished: watch::Receiver<bool>,
 ) -> Result<(), Failure> {
     let (store, outbox) = (
-        Store::of(host),
+        Store::new(host),
         Group::outbox(&lease_key(&lease.stack, lease.operation)),
     );
     let stack = lease.stack.arn();

@@ -34,7 +34,7 @@ pub(super) async fn run(
     journal: &Journal,
     lease: &Lease,
 ) -> Result<(), Failure> {
-    let store = Store::of(host);
+    let store = Store::new(host);
     let stored = store.reload(&lease.stack).await?.map(|stored| stored.stack);
     let Some(mut stack) =
         stored.filter(|stack| stack.is_busy() && stack.operation.number == lease.operation)
@@ -75,7 +75,7 @@ async fn execute(
     let requester = &stack.operation.requester;
     let phase = Phase {
         host,
-        store: &Store::of(host),
+        store: &Store::new(host),
         registry: &state.registry,
         state,
         journal,
@@ -140,7 +140,7 @@ async fn complete(
     lease: &Lease,
     mut outcome: Outcome,
 ) -> Result<Stack, Failure> {
-    let store = Store::of(host);
+    let store = Store::new(host);
     for _ in 0..levada_host::limits::CHANGE_ATTEMPTS_MAX {
         let stored = store
             .reload(&lease.stack)

@@ -34,7 +34,7 @@ const OPERATIONS_MAX: usize = 64;
 const ACCOUNT_OPERATIONS_MAX: usize = 16;
 
 pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallible {
-    let store = Store::of(host);
+    let store = Store::new(host);
     let mut operations = Supervisor::new(host.broker(), "stack-operation");
     // When each version of a lease was first read. Expiry thus depends on no other node's clock.
     let mut first_seen: BTreeMap<Bytes, Instant> = BTreeMap::new();
@@ -100,7 +100,7 @@ async fn run(host: Arc<Host>, state: Arc<State>, lease: Lease, stored: Bytes) {
 }
 
 async fn execute(host: &Host, state: &State, lease: &Lease, stored: Bytes) -> Result<(), Failure> {
-    let (store, key) = (Store::of(host), lease_key(&lease.stack, lease.operation));
+    let (store, key) = (Store::new(host), lease_key(&lease.stack, lease.operation));
     let Some((journal, writer)) = journal::acquire(host, lease, stored).await? else {
         return Ok(());
     };

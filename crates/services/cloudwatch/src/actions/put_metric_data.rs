@@ -122,7 +122,10 @@ fn point(datum: &MetricDatum, path: &str) -> Result<Point, Failure> {
                 "At least one of the parameters {path}.Value, {path}.StatisticValues or {path}.Values must be specified."
             ),
         ),
-        (Some(value), None, []) => Ok(Point::of(checked(value, format_args!("Value"))?, 1.0)),
+        (Some(value), None, []) => Ok(Point::from_samples(
+            checked(value, format_args!("Value"))?,
+            1.0,
+        )),
         (None, Some(set), []) => {
             let member = |value, name| checked(value, format_args!("StatisticValues.{name}"));
             Ok(Point {
@@ -146,7 +149,7 @@ fn point(datum: &MetricDatum, path: &str) -> Result<Point, Failure> {
                     checked(count, format_args!("Counts.member.{number}"))?,
                 ));
             }
-            Ok(Point::of_all(pairs).unwrap_or_default())
+            Ok(Point::from_weighted_values(pairs).unwrap_or_default())
         }
         (Some(_), Some(_), _) => conflict("Value", "StatisticValues"),
         (Some(_), None, _) => conflict("Value", "Values"),

@@ -20,7 +20,9 @@ fn parse(query: &Json) -> Result<DataQuery, QueryError> {
 fn periods(values: &[Option<f64>]) -> Periods {
     let values = values.iter().zip(0..);
     values
-        .filter_map(|(value, minute)| Some((minute * MINUTE_MS, Point::of((*value)?, 1.0))))
+        .filter_map(|(value, minute)| {
+            Some((minute * MINUTE_MS, Point::from_samples((*value)?, 1.0)))
+        })
         .collect()
 }
 
@@ -203,7 +205,7 @@ fn errors_report_their_position() {
 #[test]
 fn work_is_bounded() {
     let long: Periods = (0..100_000)
-        .map(|minute| (minute * MINUTE_MS, Point::of(1.0, 1.0)))
+        .map(|minute| (minute * MINUTE_MS, Point::from_samples(1.0, 1.0)))
         .collect();
     let stat =
         json!({ "Metric": { "Namespace": "n", "MetricName": "m" }, "Period": 60, "Stat": "Sum" });

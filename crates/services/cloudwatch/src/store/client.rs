@@ -143,7 +143,9 @@ impl Metrics {
     }
 
     pub(crate) async fn becomes_owner(&self, within: Duration) -> bool {
-        let leading = self.broker.until_leading(self.broker.owner_of(OWNER_KEY));
+        let leading = self
+            .broker
+            .wait_until_leader(self.broker.owner_of(OWNER_KEY));
         tokio::time::timeout(within, leading).await.is_ok()
     }
 

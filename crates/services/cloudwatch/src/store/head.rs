@@ -130,7 +130,7 @@ impl Head {
             let Some(point) = stored.point else {
                 continue;
             };
-            self.names.seen(stored.id, stored.minute / DAY);
+            self.names.mark_seen(stored.id, stored.minute / DAY);
             self.open.add(stored.id, stored.minute, &point);
         }
     }
@@ -159,7 +159,7 @@ impl Head {
     pub(crate) fn points(&self, id: u32) -> impl Iterator<Item = (u64, Point)> {
         let flushing = self.flushing.iter().map(|hour| &*hour.points);
         let all = flushing.chain([&self.open]);
-        all.filter_map(move |points| points.of(id))
+        all.filter_map(move |points| points.get(id))
             .flat_map(PackedSeries::points)
     }
 
@@ -204,7 +204,7 @@ mod tests {
     use crate::store::tests::series;
 
     fn named(series: &Series, minute: u64, value: f64) -> Put {
-        (series.clone(), minute, Point::of(value, 1.0))
+        (series.clone(), minute, Point::from_samples(value, 1.0))
     }
 
     #[test]

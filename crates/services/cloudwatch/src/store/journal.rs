@@ -63,7 +63,7 @@ impl Owner {
         };
         for (index, caller) in callers.into_iter().enumerate() {
             let added = written.as_ref().map(|results| results[index]);
-            let _gone = caller.send(added.map_err(Clone::clone));
+            let _ignored = caller.send(added.map_err(Clone::clone));
         }
     }
 

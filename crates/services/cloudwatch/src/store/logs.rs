@@ -73,9 +73,7 @@ impl Log {
 
     async fn stream(&self, broker: &Broker) -> Result<Arc<Stream>, RouteError> {
         let number = self.stream.get_or_try_init(|| self.create(broker)).await?;
-        broker
-            .numbered_stream(*number)
-            .ok_or(RouteError::Unavailable)
+        broker.stream_by_id(*number).ok_or(RouteError::Unavailable)
     }
 
     /// Appends records and returns their positions.

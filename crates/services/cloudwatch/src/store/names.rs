@@ -64,7 +64,7 @@ impl Names {
     pub(crate) fn restore(&mut self, entry: SeriesEntry) {
         let series = Series::from(entry.name.unwrap_or_default());
         match self.id_of(&series) {
-            Some(id) if id >= entry.id => return self.seen(id, entry.day),
+            Some(id) if id >= entry.id => return self.mark_seen(id, entry.day),
             Some(earlier) => self.remove(earlier),
             None => {}
         }
@@ -73,7 +73,7 @@ impl Names {
         }
     }
 
-    pub(crate) fn seen(&mut self, id: u32, day: u64) {
+    pub(crate) fn mark_seen(&mut self, id: u32, day: u64) {
         if let Some(row) = self.rows.get_mut(&id).filter(|row| row.day < day) {
             (row.day, row.is_written) = (day, false);
         }
@@ -209,7 +209,7 @@ mod tests {
 
     fn record(names: &mut Names, series: &Series, day: u64) -> Option<u32> {
         let id = names.id(series.clone(), &mut Vec::new()).ok()?;
-        names.seen(id, day);
+        names.mark_seen(id, day);
         Some(id)
     }
 

@@ -290,7 +290,7 @@ impl Periods {
             return;
         };
         for minute in minutes.filter(|minute| *minute >= zero_from) {
-            self.add(minute, &Point::of(0.0, 1.0));
+            self.add(minute, &Point::from_samples(0.0, 1.0));
         }
     }
 

@@ -124,7 +124,7 @@ impl Segment {
 fn pack(point: &Point) -> Vec<u8> {
     let mut packed = Vec::new();
     put_number(&mut packed, point.sum);
-    if *point != Point::of(point.sum, 1.0) {
+    if *point != Point::from_samples(point.sum, 1.0) {
         for number in [point.count, point.minimum, point.maximum] {
             put_number(&mut packed, number);
         }
@@ -137,7 +137,7 @@ fn pack(point: &Point) -> Vec<u8> {
 }
 
 fn unpack(mut packed: &[u8]) -> Option<Point> {
-    let mut point = Point::of(number(&mut packed)?, 1.0);
+    let mut point = Point::from_samples(number(&mut packed)?, 1.0);
     if !packed.is_empty() {
         for field in [&mut point.count, &mut point.minimum, &mut point.maximum] {
             *field = number(&mut packed)?;
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn single_integer_sample_packs_into_four_bytes() {
         let mut packed = PackedSeries::default();
-        packed.add(7, &Point::of(8_000.0, 1.0));
+        packed.add(7, &Point::from_samples(8_000.0, 1.0));
         assert_eq!(packed.0[0].packed.len(), 4);
     }
 
@@ -196,7 +196,7 @@ mod tests {
             let (mut packed, mut bytes) = (PackedSeries::default(), 0);
             let mut expected = BTreeMap::<u64, Point>::new();
             for (tick, value, count) in values {
-                let point = Point::of(value, f64::from(count));
+                let point = Point::from_samples(value, f64::from(count));
                 bytes += packed.add(tick, &point);
                 expected.entry(tick).or_default().merge(&point);
             }

@@ -16,7 +16,7 @@ impl Points {
         self.bytes += self.series.entry(id).or_default().add(minute, point);
     }
 
-    pub(crate) fn of(&self, id: u32) -> Option<&PackedSeries> {
+    pub(crate) fn get(&self, id: u32) -> Option<&PackedSeries> {
         self.series.get(&id)
     }
 
@@ -55,15 +55,15 @@ mod tests {
     fn removing_an_hour_updates_memory_usage() {
         let mut points = Points::default();
         for minute in 0..180 {
-            points.add(1, minute, &Point::of(1.0, 1.0));
+            points.add(1, minute, &Point::from_samples(1.0, 1.0));
         }
-        points.add(2, 61, &Point::of(1.0, 3.0));
+        points.add(2, 61, &Point::from_samples(1.0, 3.0));
         let all = points.bytes();
         let taken = points.take_hour(60);
-        assert_eq!(taken.of(1).unwrap().points().count(), 60);
-        assert_eq!(taken.of(2).unwrap().points().next().unwrap().1.count, 3.0);
-        assert_eq!(points.of(1).unwrap().points().count(), 120);
-        assert!(points.of(2).is_none());
+        assert_eq!(taken.get(1).unwrap().points().count(), 60);
+        assert_eq!(taken.get(2).unwrap().points().next().unwrap().1.count, 3.0);
+        assert_eq!(points.get(1).unwrap().points().count(), 120);
+        assert!(points.get(2).is_none());
         assert_eq!(taken.bytes() + points.bytes(), all);
         assert_eq!(points.hours().collect::<Vec<_>>(), [0, 120]);
     }

@@ -528,7 +528,7 @@ impl DayRollup {
             for start in (0..HOUR).step_by(usize::try_from(step).unwrap_or(1)) {
                 let missing = (sampled & !seen) >> start & ((1 << step) - 1);
                 if missing > 0 {
-                    let zeros = Point::of(0.0, f64::from(missing.count_ones()));
+                    let zeros = Point::from_samples(0.0, f64::from(missing.count_ones()));
                     self.sum(day + hour * HOUR + start, &zeros);
                 }
             }

@@ -44,9 +44,13 @@ impl Seconds {
         self.0.values().map(Points::bytes).sum()
     }
 
-    fn of(&self, id: u32, seconds: std::ops::Range<u64>) -> impl Iterator<Item = (u64, Point)> {
+    fn series_points(
+        &self,
+        id: u32,
+        seconds: std::ops::Range<u64>,
+    ) -> impl Iterator<Item = (u64, Point)> {
         let slices = self.0.range(seconds.start / SLICE * SLICE..seconds.end);
-        let points = slices.filter_map(move |(_, points)| points.of(id));
+        let points = slices.filter_map(move |(_, points)| points.get(id));
         points
             .flat_map(PackedSeries::points)
             .filter(move |(second, _)| seconds.contains(second))
@@ -65,7 +69,7 @@ impl Seconds {
         let whole = from_ms / MINUTE_MS * 60..query.to_ms.div_ceil(MINUTE_MS) * 60;
         let found: Vec<(u64, Point)> = ids
             .iter()
-            .flat_map(|id| self.of(*id, whole.clone()))
+            .flat_map(|id| self.series_points(*id, whole.clone()))
             .collect();
         for (second, _) in &found {
             periods.remove(&(second * 1_000 / MINUTE_MS * MINUTE_MS));
@@ -152,7 +156,7 @@ mod tests {
         };
         let minutes = minutes
             .iter()
-            .map(|at| (NOW_MS + at, Point::of(100.0, 1.0)));
+            .map(|at| (NOW_MS + at, Point::from_samples(100.0, 1.0)));
         let divided = seconds.divide(minutes.collect(), &[7], &query);
         let seen = divided.into_iter();
         seen.map(|(at, point)| (at - NOW_MS, point.sum)).collect()
@@ -162,10 +166,10 @@ mod tests {
     fn only_high_resolution_minutes_are_split() {
         let mut seconds = Seconds::default();
         for (second, value) in [(0, 1.0), (9, 2.0), (10, 4.0), (31, 8.0)] {
-            let point = Point::of(value, 1.0);
+            let point = Point::from_samples(value, 1.0);
             seconds.add(7, NOW_MS / 1_000 + second, &point, NOW_MS);
         }
-        seconds.add(8, NOW_MS / 1_000, &Point::of(50.0, 1.0), NOW_MS);
+        seconds.add(8, NOW_MS / 1_000, &Point::from_samples(50.0, 1.0), NOW_MS);
         assert_eq!(
             divided(&seconds, &[0], 10),
             [(0, 3.0), (10_000, 4.0), (30_000, 8.0)]
@@ -176,7 +180,12 @@ mod tests {
             [(0, 3.0), (10_000, 4.0)]
         );
         let mut late = Seconds::default();
-        late.add(7, NOW_MS / 1_000 + 41, &Point::of(100.0, 1.0), NOW_MS);
+        late.add(
+            7,
+            NOW_MS / 1_000 + 41,
+            &Point::from_samples(100.0, 1.0),
+            NOW_MS,
+        );
         assert!(
             divided_until(40_000, &late, &[0], 20).is_empty(),
             "points after the range are excluded"
@@ -191,7 +200,7 @@ mod tests {
     #[test]
     fn slices_are_evicted_by_age_and_size() {
         let (mut seconds, now) = (Seconds::default(), NOW_MS / 1_000);
-        let item = Point::of(1.0, 1.0);
+        let item = Point::from_samples(1.0, 1.0);
         seconds.add(1, now - SECONDS_MS / 1_000 - 1, &item, NOW_MS);
         assert!(seconds.0.is_empty());
         seconds.add(1, now, &item, NOW_MS);
@@ -199,7 +208,8 @@ mod tests {
         seconds.add(1, later_ms / 1_000, &item, later_ms);
         assert_eq!(seconds.0.len(), 1);
         // Distinct values take more memory.
-        let many = Point::of_all((1..200).map(|value| (f64::from(value), 1.0))).unwrap();
+        let many =
+            Point::from_weighted_values((1..200).map(|value| (f64::from(value), 1.0))).unwrap();
         for id in 0..80_000 {
             seconds.add(
                 id,

@@ -35,7 +35,7 @@ struct Fixture(
 impl Fixture {
     async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let options = NodeOptions::alone(dir.path(), 2);
+        let options = NodeOptions::single_node(dir.path(), 2);
         let node = Node::start(options).await.unwrap();
         node.wait_ready().await;
         Self(node, dir)
@@ -52,7 +52,7 @@ async fn put(owner: &Arc<Owner>, name: &str, minute: u64, value: f64) -> bool {
     let points = vec![SeriesPoint {
         series: Some((&series(name, "")).into()),
         minute: START + minute,
-        point: Some(Point::of(value, 1.0)),
+        point: Some(Point::from_samples(value, 1.0)),
         second: None,
     }];
     owner

@@ -50,7 +50,7 @@ const fn starts_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> b
 /// Returns false if a queue was unavailable.
 async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) -> bool {
     let mut is_complete = true;
-    let queues = metrics.broker.every_queue();
+    let queues = metrics.broker.all_queues();
     let mut counts = metrics.broker.queue_stats(&queues).await;
     let mut now = HashMap::with_capacity(queues.len());
     for queue in queues {
@@ -73,7 +73,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
             sum(|part| part.counts.ready),
             sum(|part| part.counts.in_flight),
         );
-        let (delayed, taken) = (sum(|part| part.counts.delayed), sum(|part| part.taken));
+        let (delayed, taken) = (sum(|part| part.counts.delayed), sum(|part| part.accepted));
         let oldest_ms = counts
             .iter()
             .filter_map(|part| part.oldest_age_ms)
@@ -95,7 +95,11 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
             // Zeros are implicit.
             if value > 0 {
                 let series = SQS.series(queue.account, &queue.region, queue.name.as_str(), metric);
-                metrics.record(&series, minute * MINUTE_MS, &Point::of(value as f64, 1.0));
+                metrics.record(
+                    &series,
+                    minute * MINUTE_MS,
+                    &Point::from_samples(value as f64, 1.0),
+                );
             }
         }
         metrics.flush_if_large().await;
@@ -121,7 +125,7 @@ async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -
             is_complete = false;
             continue;
         };
-        let bytes = ends.iter().map(|end| end.bytes_taken).sum::<u64>();
+        let bytes = ends.iter().map(|end| end.bytes_written).sum::<u64>();
         // The first position is 1.
         let records = ends
             .iter()
@@ -141,7 +145,11 @@ async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -
         for (metric, value) in KINESIS.sampled.iter().zip(values) {
             if value > 0 {
                 let series = KINESIS.series(account, &region, &stream.row.name, metric);
-                metrics.record(&series, minute * MINUTE_MS, &Point::of(value as f64, 1.0));
+                metrics.record(
+                    &series,
+                    minute * MINUTE_MS,
+                    &Point::from_samples(value as f64, 1.0),
+                );
             }
         }
     }

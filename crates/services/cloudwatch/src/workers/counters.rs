@@ -1,6 +1,6 @@
 //! Converts the broker's request and delivery counters into built-in metrics.
 
-use levada_broker::{Broker, Counted, CountedOf, DeliveredTo, Samples};
+use levada_broker::{Broker, DeliveredTo, SampleKind, SampleSource, Samples};
 use levada_types::QueueId;
 
 use crate::builtin::{FIREHOSE, KINESIS, SNS, SQS};
@@ -21,35 +21,35 @@ fn point(samples: Samples) -> Point {
     let count = samples.count as f64;
     Point {
         sum: samples.sum as f64,
-        minimum: samples.least as f64,
-        maximum: samples.greatest as f64,
-        ..Point::of(0.0, count)
+        minimum: samples.min as f64,
+        maximum: samples.max as f64,
+        ..Point::from_samples(0.0, count)
     }
 }
 
-fn series(broker: &Broker, counted: Counted, of: &CountedOf) -> Option<Series> {
+fn series(broker: &Broker, counted: SampleKind, of: &SampleSource) -> Option<Series> {
     let metric = metric(counted);
     match of {
-        CountedOf::Name(key) => {
+        SampleSource::Name(key) => {
             let mut parts = key.splitn(3, '/');
             let (account, region) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
             Some(FIREHOSE.series(account, &region, parts.next()?, metric))
         }
-        CountedOf::Number(number) => match counted {
-            Counted::Received
-            | Counted::EmptyReceive
-            | Counted::SentBytes
-            | Counted::Deduplicated => {
+        SampleSource::Id(number) => match counted {
+            SampleKind::Received
+            | SampleKind::EmptyReceive
+            | SampleKind::SentBytes
+            | SampleKind::Deduplicated => {
                 let queue = broker.queue(QueueId(*number))?;
                 let name = queue.name.as_str();
                 Some(SQS.series(queue.account, &queue.region, name, metric))
             }
-            Counted::Read
-            | Counted::ReadBytes
-            | Counted::ReadAge
-            | Counted::ReadThrottled
-            | Counted::WriteThrottled => {
-                let stream = broker.numbered_stream(*number)?;
+            SampleKind::Read
+            | SampleKind::ReadBytes
+            | SampleKind::ReadAge
+            | SampleKind::ReadThrottled
+            | SampleKind::WriteThrottled => {
+                let stream = broker.stream_by_id(*number)?;
                 let (name, region) = (&stream.row.name, &stream.region);
                 Some(KINESIS.series(stream.account, region, name, metric))
             }
@@ -61,30 +61,32 @@ fn series(broker: &Broker, counted: Counted, of: &CountedOf) -> Option<Series> {
     }
 }
 
-const fn metric(counted: Counted) -> &'static str {
+const fn metric(counted: SampleKind) -> &'static str {
     match counted {
-        Counted::Received => "NumberOfMessagesReceived",
-        Counted::EmptyReceive => "NumberOfEmptyReceives",
-        Counted::SentBytes => "SentMessageSize",
-        Counted::Deduplicated | Counted::DeduplicatedByTopic => "NumberOfDeduplicatedSentMessages",
-        Counted::Published => "NumberOfMessagesPublished",
-        Counted::PublishedBytes => "PublishSize",
-        Counted::Notified => "NumberOfNotificationsDelivered",
-        Counted::NotNotified => "NumberOfNotificationsFailed",
-        Counted::FilteredOut => "NumberOfNotificationsFilteredOut",
-        Counted::Redriven => "NumberOfNotificationsRedrivenToDlq",
-        Counted::NotRedriven => "NumberOfNotificationsFailedToRedriveToDlq",
-        Counted::Read => "GetRecords.Records",
-        Counted::ReadBytes => "GetRecords.Bytes",
-        Counted::ReadAge => "GetRecords.IteratorAgeMilliseconds",
-        Counted::ReadThrottled => "ReadProvisionedThroughputExceeded",
-        Counted::WriteThrottled => "WriteProvisionedThroughputExceeded",
-        Counted::Taken => "IncomingRecords",
-        Counted::TakenBytes => "IncomingBytes",
-        Counted::DeliveryTried(to) => delivery_metrics(to)[0],
-        Counted::Delivered(to) => delivery_metrics(to)[1],
-        Counted::DeliveredBytes(to) => delivery_metrics(to)[2],
-        Counted::DeliveryAge(to) => delivery_metrics(to)[3],
+        SampleKind::Received => "NumberOfMessagesReceived",
+        SampleKind::EmptyReceive => "NumberOfEmptyReceives",
+        SampleKind::SentBytes => "SentMessageSize",
+        SampleKind::Deduplicated | SampleKind::DeduplicatedByTopic => {
+            "NumberOfDeduplicatedSentMessages"
+        }
+        SampleKind::Published => "NumberOfMessagesPublished",
+        SampleKind::PublishedBytes => "PublishSize",
+        SampleKind::Notified => "NumberOfNotificationsDelivered",
+        SampleKind::NotNotified => "NumberOfNotificationsFailed",
+        SampleKind::FilteredOut => "NumberOfNotificationsFilteredOut",
+        SampleKind::Redriven => "NumberOfNotificationsRedrivenToDlq",
+        SampleKind::NotRedriven => "NumberOfNotificationsFailedToRedriveToDlq",
+        SampleKind::Read => "GetRecords.Records",
+        SampleKind::ReadBytes => "GetRecords.Bytes",
+        SampleKind::ReadAge => "GetRecords.IteratorAgeMilliseconds",
+        SampleKind::ReadThrottled => "ReadProvisionedThroughputExceeded",
+        SampleKind::WriteThrottled => "WriteProvisionedThroughputExceeded",
+        SampleKind::Ingested => "IncomingRecords",
+        SampleKind::IngestedBytes => "IncomingBytes",
+        SampleKind::DeliveryAttempt(to) => delivery_metrics(to)[0],
+        SampleKind::Delivered(to) => delivery_metrics(to)[1],
+        SampleKind::DeliveredBytes(to) => delivery_metrics(to)[2],
+        SampleKind::DeliveryAge(to) => delivery_metrics(to)[3],
     }
 }
 

@@ -23,7 +23,7 @@ use crate::codec::{
 type PartitionWrites = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);
 
 /// Items per read from a partition. 25 items of the maximum size fit in one response between nodes.
-const ITEMS_AT_ONCE: usize = 25;
+const ITEMS_PER_READ: usize = 25;
 
 fn duplicates() -> DynamoDbError {
     DynamoDbError::validation("Provided list of item keys contains duplicates")
@@ -56,7 +56,7 @@ pub(super) async fn get(
         let all = table_request.keys.as_deref().unwrap_or_default();
         let (mut items, mut units, mut done) = (Vec::new(), 0.0, 0);
         while done < all.len() && bytes < BATCH_GET_BYTES_MAX as u64 {
-            let keys = &all[done..all.len().min(done + ITEMS_AT_ONCE)];
+            let keys = &all[done..all.len().min(done + ITEMS_PER_READ)];
             let reads = keys.iter().map(|key| ItemRead {
                 projection: projection.clone(),
                 ..read_of(&table, key)

@@ -41,49 +41,49 @@ pub(super) struct Context<'a> {
 
 impl Context<'_> {
     /// Returns a context that authorizes as another action, such as for one write of a transaction.
-    pub(super) const fn doing(&self, action: &'static str) -> Self {
+    pub(super) const fn with_action(&self, action: &'static str) -> Self {
         Self { action, ..*self }
     }
 
     /// The table of a request that reads or writes items.
-    pub(super) async fn table(&self, given: Option<&str>) -> Result<Arc<Table>, Failure> {
-        let found = self.find(given).await?;
+    pub(super) async fn table(&self, name_or_arn: Option<&str>) -> Result<Arc<Table>, Failure> {
+        let found = self.find(name_or_arn).await?;
         Ok(found.ok_or_else(DynamoDbError::no_such_table)?)
     }
 
     /// The table, after catching up with the catalog's leader: for actions that show or change it.
-    pub(super) async fn current(&self, given: Option<&str>) -> Result<Arc<Table>, Failure> {
+    pub(super) async fn current(&self, name_or_arn: Option<&str>) -> Result<Arc<Table>, Failure> {
         self.broker.catch_up_catalog().await?;
-        let found = self.find(given).await?;
-        Ok(found.ok_or_else(|| DynamoDbError::table_not_found(table_name(given)))?)
+        let found = self.find(name_or_arn).await?;
+        Ok(found.ok_or_else(|| DynamoDbError::table_not_found(table_name(name_or_arn)))?)
     }
 
     /// Finds a table in the request's region and authorizes the request on it. Another account's table without a policy
     /// is reported as missing.
-    async fn find(&self, given: Option<&str>) -> Result<Option<Arc<Table>>, Failure> {
-        if given.is_some_and(|given| given.split('/').nth(2) == Some("stream")) {
+    async fn find(&self, name_or_arn: Option<&str>) -> Result<Option<Arc<Table>>, Failure> {
+        if name_or_arn.is_some_and(|name_or_arn| name_or_arn.split('/').nth(2) == Some("stream")) {
             return Err(DynamoDbError::validation(
                 "A stream has no policy, tags or items of its own. Specify its table.",
             )
             .into());
         }
-        let Some(owner) = self.owner_of(given) else {
+        let Some(owner) = self.owner_of(name_or_arn) else {
             return Ok(None);
         };
-        let name = table_name(given);
-        match self.judged(owner, name).await {
+        let name = table_name(name_or_arn);
+        match self.find_authorized(owner, name).await {
             Ok(None) if owner != self.caller.account => {}
             Err(Failure::Aws(_)) => {}
             found => return found,
         }
         // Another node may have just changed the policy: it is evaluated again on the current catalog.
         self.broker.catch_up_catalog().await?;
-        self.judged(owner, name).await
+        self.find_authorized(owner, name).await
     }
 
     /// The account that owns the table with this name or ARN, if this action can access it.
-    fn owner_of(&self, given: Option<&str>) -> Option<AccountId> {
-        let Some(arn) = given.filter(|given| given.starts_with("arn:")) else {
+    fn owner_of(&self, name_or_arn: Option<&str>) -> Option<AccountId> {
+        let Some(arn) = name_or_arn.filter(|name_or_arn| name_or_arn.starts_with("arn:")) else {
             return Some(self.caller.account);
         };
         let (_, rest) = arn.split_once(&format!(":dynamodb:{}:", self.caller.region))?;
@@ -91,7 +91,11 @@ impl Context<'_> {
         (owner == self.caller.account || SHARED.contains(&self.action)).then_some(owner)
     }
 
-    async fn judged(&self, owner: AccountId, name: &str) -> Result<Option<Arc<Table>>, Failure> {
+    async fn find_authorized(
+        &self,
+        owner: AccountId,
+        name: &str,
+    ) -> Result<Option<Arc<Table>>, Failure> {
         let table = self
             .broker
             .find_table(owner, &self.caller.region, name)
@@ -102,9 +106,9 @@ impl Context<'_> {
         }
         // The root user can always delete the policy, so that it cannot lock out the owner permanently.
         let is_root = self.caller.principal().is_some_and(|who| who.is_root());
-        let is_way_out = is_root && self.action == "DeleteResourcePolicy";
+        let is_root_policy_delete = is_root && self.action == "DeleteResourcePolicy";
         let tags = table.as_deref().map(|table| &table.row.tags);
-        self.check(owner, name, policy.filter(|_| !is_way_out), tags)?;
+        self.check(owner, name, policy.filter(|_| !is_root_policy_delete), tags)?;
         Ok(table)
     }
 
@@ -117,7 +121,7 @@ impl Context<'_> {
         tags: Option<&BTreeMap<String, String>>,
     ) -> Result<(), AwsError> {
         let (access, region) = (&self.host.access, &self.caller.region);
-        if access.is_free(self.caller, owner, policy) {
+        if access.is_implicitly_allowed(self.caller, owner, policy) {
             return Ok(());
         }
         let partition = region.partition();
@@ -132,18 +136,18 @@ impl Context<'_> {
             keys: &[],
             tags,
         };
-        access.permit_by(self.caller, policy, access_request)
+        access.permit_with_policy(self.caller, policy, access_request)
     }
 
     /// Changes a table, and returns it as it was before and after. If another request changed it meanwhile, `edit` is
     /// called again with the new version.
     pub(super) async fn change(
         &self,
-        given: Option<&str>,
+        name_or_arn: Option<&str>,
         edit: impl Fn(&Table) -> Result<TableRow, DynamoDbError> + Send + Sync,
     ) -> Result<(Arc<Table>, Arc<Table>), Failure> {
         for _ in 0..CHANGE_ATTEMPTS_MAX {
-            let before = self.current(given).await?;
+            let before = self.current(name_or_arn).await?;
             let row = edit(&before)?;
             if row == before.row {
                 return Ok((before.clone(), before));

@@ -28,7 +28,7 @@ pub(super) async fn call(
     let name = request.table_name.clone().unwrap_or_default();
     let mut row = row_of(cx, &request)?;
     if let Some(text) = &request.resource_policy {
-        cx.doing("PutResourcePolicy")
+        cx.with_action("PutResourcePolicy")
             .check(cx.caller.account, &name, None, None)?;
         policy::attach(&mut row, text)?;
     }
@@ -255,8 +255,8 @@ pub(super) fn put_tags(
         }
         of.insert(key, value.unwrap_or_default());
     }
-    let own = of.keys().filter(|key| !is_reserved(key));
-    if own.count() > TAGS_MAX {
+    let user_tags = of.keys().filter(|key| !is_reserved(key));
+    if user_tags.count() > TAGS_MAX {
         return Err(DynamoDbError::validation(format!(
             "Too many tags: a table can have at most {TAGS_MAX}"
         )));

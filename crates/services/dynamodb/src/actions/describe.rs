@@ -27,13 +27,13 @@ pub(super) fn describe(
     index_status: impl Fn(&str) -> TableStatus,
 ) -> TableDescription {
     let row = &table.row;
-    let own = keys::schema(table);
+    let table_key = keys::schema(table);
     let mut definitions: Vec<AttributeDefinition> = Vec::new();
     let of_indexes = row
         .indexes
         .iter()
         .filter_map(|index| index.config.as_ref()?.key.as_ref());
-    for attribute in std::iter::once(&own)
+    for attribute in std::iter::once(&table_key)
         .chain(of_indexes)
         .flat_map(keys::key_attributes)
     {
@@ -56,7 +56,7 @@ pub(super) fn describe(
     TableDescription {
         attribute_definitions: definitions,
         table_name: row.name.clone(),
-        key_schema: elements(&own),
+        key_schema: elements(&table_key),
         table_status: status,
         creation_date_time: Timestamp::from_millis(row.created_at).into(),
         provisioned_throughput: throughput(row.throughput.as_ref()),

@@ -15,7 +15,7 @@ pub(super) fn set(
     requested: Option<&EncryptionInput>,
 ) -> Result<(), DynamoDbError> {
     match requested.map(EncryptionInput::requested_key) {
-        Some(Some(_)) if !cx.host.encryption().may_be_claimed() => {
+        Some(Some(_)) if !cx.host.encryption().may_report_enabled() => {
             return Err(DynamoDbError::validation(NO_MASTER_KEY));
         }
         Some(Some(key)) => row.tags.insert(KEY.to_owned(), key.to_owned()),
@@ -28,7 +28,7 @@ pub(super) fn set(
 /// The description of the encryption, if a key was set.
 pub(super) fn describe(cx: &Context<'_>, table: &Table) -> Option<EncryptionDescription> {
     let key = table.row.tags.get(KEY);
-    let key = key.filter(|_| cx.host.encryption().may_be_claimed())?;
+    let key = key.filter(|_| cx.host.encryption().may_report_enabled())?;
     let (region, account) = (&table.region, table.account);
     let keys = format!("arn:{}:kms:{region}:{account}", region.partition());
     let key_arn = if key.starts_with("arn:") {

@@ -176,7 +176,7 @@ pub(super) fn read_of(table: &Table, key: &Item) -> ItemRead {
 }
 
 /// Decodes an item that was read. It is empty if there was none.
-pub(super) fn found(item: &[u8]) -> Result<Option<Item>, Failure> {
+pub(super) fn decode_found_item(item: &[u8]) -> Result<Option<Item>, Failure> {
     if item.is_empty() {
         return Ok(None);
     }
@@ -207,7 +207,7 @@ pub(super) async fn get(
     let item = reply.items.into_iter().next().unwrap_or_default();
     let units = read_units(item.item_bytes, request.consistent_read);
     Ok(GetItemResponse {
-        item: found(&item.item)?,
+        item: decode_found_item(&item.item)?,
         consumed_capacity: capacity(request.return_consumed_capacity.as_ref(), &table, units),
     })
 }

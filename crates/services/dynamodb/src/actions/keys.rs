@@ -63,7 +63,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
         }
     }
     check_sizes(&schema, item)?;
-    if item.values().any(|value| !value.is_shallow()) {
+    if item.values().any(|value| !value.is_within_nesting_limit()) {
         return Err(DynamoDbError::validation(errors::too_deep()));
     }
     if item_size(item) > ITEM_BYTES_MAX {

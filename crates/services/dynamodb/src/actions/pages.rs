@@ -10,7 +10,7 @@ use levada_types::attribute::encode_item;
 use levada_types::limits::TABLE_PAGE_BYTES_MAX;
 
 use super::context::Context;
-use super::items::{capacity, found, read_units};
+use super::items::{capacity, decode_found_item, read_units};
 use super::size::{EncodedSize, page_rows_max};
 use super::{convert, keys};
 use crate::codec::expression::{KeyQuery, RangeTest};
@@ -38,16 +38,18 @@ pub(super) async fn query(
         request.index_name.as_deref(),
     )
     .await?;
-    let own = keys::schema(&table);
+    let table_key = keys::schema(&table);
     let index = match &request.index_name {
         Some(name) => Some(keys::index(&table, name)?),
         None => None,
     };
-    let schema = index.and_then(|index| index.key.as_ref()).unwrap_or(&own);
+    let schema = index
+        .and_then(|index| index.key.as_ref())
+        .unwrap_or(&table_key);
     let hash = schema.hash.as_ref().map_or("", |part| &part.name);
     let range = schema.range.as_ref().map(|part| part.name.as_str());
-    let parts = request.parse_expressions(hash, range)?;
-    if let Some(chosen) = &parts.keys {
+    let expressions = request.parse_expressions(hash, range)?;
+    if let Some(chosen) = &expressions.keys {
         check_types(schema, chosen)?;
     }
     let options = PageOptions {
@@ -59,14 +61,14 @@ pub(super) async fn query(
         capacity: request.return_consumed_capacity.as_ref(),
     };
     let backward = request.scan_index_forward == Some(false);
-    page(cx, &table, index, parts, options, |query| {
+    page(cx, &table, index, expressions, options, |query| {
         query.backward = backward
     })
     .await
 }
 
 pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageResponse, Failure> {
-    let parts = request.parse_expressions()?;
+    let expressions = request.parse_expressions()?;
     let table = table_of(
         cx,
         request.table_name.as_deref(),
@@ -87,7 +89,7 @@ pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageR
     };
     let number = |n: Option<i64>| n.and_then(|n| u32::try_from(n).ok()).unwrap_or_default();
     let (segment, segments) = (number(request.segment), number(request.total_segments));
-    page(cx, &table, index, parts, options, |query| {
+    page(cx, &table, index, expressions, options, |query| {
         query.segment = segment;
         query.segments = segments;
     })
@@ -97,13 +99,13 @@ pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageR
 /// Finds the table. If the local catalog lacks the index, the node catches up with the leader first.
 async fn table_of(
     cx: &Context<'_>,
-    given: Option<&str>,
+    name_or_arn: Option<&str>,
     index: Option<&str>,
 ) -> Result<Arc<Table>, Failure> {
     let cx = Context { index, ..*cx };
-    let table = cx.table(given).await?;
+    let table = cx.table(name_or_arn).await?;
     match index {
-        Some(name) if keys::index(&table, name).is_err() => cx.current(given).await,
+        Some(name) if keys::index(&table, name).is_err() => cx.current(name_or_arn).await,
         _ => Ok(table),
     }
 }
@@ -112,7 +114,7 @@ async fn page(
     cx: &Context<'_>,
     table: &Arc<Table>,
     index: Option<&IndexConfig>,
-    parts: PageExpressions,
+    expressions: PageExpressions,
     options: PageOptions<'_>,
     more: impl FnOnce(&mut QueryTable) + Send,
 ) -> Result<PageResponse, Failure> {
@@ -125,14 +127,14 @@ async fn page(
         version: table.row.config_version,
         index: options.index.unwrap_or_default().to_owned(),
         after: options.start.map(encode_item).unwrap_or_default(),
-        filter: convert::condition(parts.filter),
-        projection: convert::paths(parts.projection),
+        filter: convert::condition(expressions.filter),
+        projection: convert::paths(expressions.projection),
         rows_max: limit.unwrap_or(u64::MAX),
         bytes_max: TABLE_PAGE_BYTES_MAX as u64,
         count_only: options.counts_only,
         ..QueryTable::default()
     };
-    if let Some(chosen) = parts.keys {
+    if let Some(chosen) = expressions.keys {
         (query.hash, query.range) = convert::keys(chosen);
     }
     more(&mut query);
@@ -145,7 +147,7 @@ async fn page(
         items: (!options.counts_only).then_some(items),
         count: read.found,
         scanned_count: read.scanned,
-        last_evaluated_key: found(&read.last)?,
+        last_evaluated_key: decode_found_item(&read.last)?,
         consumed_capacity: capacity(options.capacity, table, units),
     })
 }

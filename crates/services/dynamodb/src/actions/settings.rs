@@ -68,10 +68,10 @@ pub(crate) fn tags_of_table(table: &Table) -> BTreeMap<String, String> {
 }
 
 /// The backup actions have their own error for a missing table.
-fn map_backup_error(failure: Failure, given: Option<&str>) -> Failure {
+fn map_backup_error(failure: Failure, name_or_arn: Option<&str>) -> Failure {
     match failure {
         Failure::DynamoDb(error) if error.kind == DynamoDbErrorKind::ResourceNotFound => {
-            let message = format!("Table not found: {}", table_name(given));
+            let message = format!("Table not found: {}", table_name(name_or_arn));
             DynamoDbError::new(DynamoDbErrorKind::TableNotFound, message).into()
         }
         other => other,
@@ -82,7 +82,7 @@ pub(super) async fn update_backups(
     cx: &Context<'_>,
     request: UpdateContinuousBackupsRequest,
 ) -> Result<ContinuousBackupsResponse, Failure> {
-    let given = request.table_name.as_deref();
+    let name_or_arn = request.table_name.as_deref();
     let requested = request
         .point_in_time_recovery_specification
         .clone()
@@ -100,8 +100,8 @@ pub(super) async fn update_backups(
         };
         Ok(row)
     };
-    let changed = cx.change(given, edit).await;
-    let (_, table) = changed.map_err(|failure| map_backup_error(failure, given))?;
+    let changed = cx.change(name_or_arn, edit).await;
+    let (_, table) = changed.map_err(|failure| map_backup_error(failure, name_or_arn))?;
     Ok(backups(&table, cx.host.now_ms()))
 }
 
@@ -109,9 +109,9 @@ pub(super) async fn describe_backups(
     cx: &Context<'_>,
     request: DescribeContinuousBackupsRequest,
 ) -> Result<ContinuousBackupsResponse, Failure> {
-    let given = request.table_name.as_deref();
-    let table = cx.current(given).await;
-    let table = table.map_err(|failure| map_backup_error(failure, given))?;
+    let name_or_arn = request.table_name.as_deref();
+    let table = cx.current(name_or_arn).await;
+    let table = table.map_err(|failure| map_backup_error(failure, name_or_arn))?;
     Ok(backups(&table, cx.host.now_ms()))
 }
 

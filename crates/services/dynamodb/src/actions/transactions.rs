@@ -27,7 +27,7 @@ use crate::codec::{
 };
 
 /// Rejects tables in different partitions. All tables of an account in a region share one.
-fn must_be_together(tables: &[Arc<Table>]) -> Result<(), DynamoDbError> {
+fn check_same_partition(tables: &[Arc<Table>]) -> Result<(), DynamoDbError> {
     let partitions: BTreeSet<u32> = tables.iter().map(|table| table.row.partition).collect();
     if partitions.len() <= 1 {
         return Ok(());
@@ -64,7 +64,7 @@ pub(super) async fn write(
         )
         .into());
     }
-    must_be_together(&tables)?;
+    check_same_partition(&tables)?;
     let actions: Vec<_> = writes.iter().map(|write| write.action.clone()).collect();
     let (token, fingerprint) = match &request.client_request_token {
         Some(token) => (token_of(cx, token), fingerprint(&writes)),
@@ -136,7 +136,7 @@ async fn to_item_write(
 ) -> Result<(Arc<Table>, ItemWrite), Failure> {
     let parsed = one.parse()?;
     // IAM has no transaction actions: each write requires the permission for its own action.
-    let cx = cx.doing(match parsed.action {
+    let cx = cx.with_action(match parsed.action {
         TransactAction::Check(_) => "ConditionCheckItem",
         TransactAction::Put(_) => "PutItem",
         TransactAction::Delete(_) => "DeleteItem",
@@ -201,7 +201,10 @@ pub(super) async fn get(
     let mut size = EncodedSize::default();
     for one in request.transact_items.iter().flatten() {
         let Some(get) = &one.get else { continue };
-        let table = cx.doing("GetItem").table(get.table_name.as_deref()).await?;
+        let table = cx
+            .with_action("GetItem")
+            .table(get.table_name.as_deref())
+            .await?;
         let key = get.key.clone().unwrap_or_default();
         keys::check_key(&table, &key)?;
         let read = ItemRead {
@@ -212,7 +215,7 @@ pub(super) async fn get(
         reads.push(read);
         tables.push(table);
     }
-    must_be_together(&tables)?;
+    check_same_partition(&tables)?;
     let read = ReadItems {
         reads,
         bytes_max: TRANSACTION_BYTES_MAX as u64,

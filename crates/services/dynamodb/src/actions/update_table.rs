@@ -19,7 +19,7 @@ pub(super) async fn call(
     cx: &Context<'_>,
     request: UpdateTableRequest,
 ) -> Result<TableDescriptionResponse, Failure> {
-    let edit = |table: &Table| edited(cx, table, &request);
+    let edit = |table: &Table| updated_row(cx, table, &request);
     let (before, after) = cx.change(request.table_name.as_deref(), edit).await?;
     let had = |name: &str| {
         before
@@ -46,7 +46,7 @@ pub(super) async fn call(
     })
 }
 
-fn edited(
+fn updated_row(
     cx: &Context<'_>,
     table: &Table,
     request: &UpdateTableRequest,

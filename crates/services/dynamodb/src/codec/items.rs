@@ -13,7 +13,7 @@ use super::expression::{
 use super::ignored::check_collection_metrics;
 use super::shape::{
     ATTRIBUTE_NAME, ConditionalOperator, ReturnCapacity, ReturnOnFailure, ReturnValues, Shape,
-    TABLE, named, one_kind,
+    TABLE, named, reject_mixed_parameters,
 };
 use super::{AttributeValueUpdate, DynamoDbError, value};
 
@@ -95,7 +95,7 @@ macro_rules! write_input {
 }
 
 /// Rejects `ReturnValues` other than `NONE` and `ALL_OLD`.
-fn only_old(returned: ReturnValues) -> Result<(), DynamoDbError> {
+fn check_return_values(returned: ReturnValues) -> Result<(), DynamoDbError> {
     if matches!(returned, ReturnValues::None | ReturnValues::AllOld) {
         return Ok(());
     }
@@ -129,11 +129,11 @@ impl Shape for PutItemRequest {
     }
 
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        one_kind(
+        reject_mixed_parameters(
             &[("Expected", self.expected.is_some())],
             &[("ConditionExpression", self.condition_expression.is_some())],
         )?;
-        only_old(self.returned())
+        check_return_values(self.returned())
     }
 }
 
@@ -162,11 +162,11 @@ impl Shape for DeleteItemRequest {
     }
 
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        one_kind(
+        reject_mixed_parameters(
             &[("Expected", self.expected.is_some())],
             &[("ConditionExpression", self.condition_expression.is_some())],
         )?;
-        only_old(self.returned())
+        check_return_values(self.returned())
     }
 }
 
@@ -203,7 +203,7 @@ impl Shape for UpdateItemRequest {
     }
 
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        one_kind(
+        reject_mixed_parameters(
             &[
                 ("AttributeUpdates", self.attribute_updates.is_some()),
                 ("Expected", self.expected.is_some()),
@@ -262,7 +262,7 @@ impl Shape for GetItemRequest {
     }
 
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        one_kind(
+        reject_mixed_parameters(
             &[("AttributesToGet", self.attributes_to_get.is_some())],
             &[("ProjectionExpression", self.projection_expression.is_some())],
         )

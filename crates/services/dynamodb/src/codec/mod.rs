@@ -9,10 +9,10 @@ mod encryption;
 pub mod expression;
 mod ignored;
 mod items;
+mod multi_item;
 mod pages;
 mod policy;
 mod settings;
-mod several;
 mod shape;
 mod tables;
 
@@ -25,10 +25,10 @@ pub use error::{CancellationReason, DynamoDbError, DynamoDbErrorKind};
 pub use expression::{AttributeValueUpdate, Condition, ExpectedAttributeValue};
 pub use ignored::*;
 pub use items::*;
+pub use multi_item::*;
 pub use pages::*;
 pub use policy::*;
 pub use settings::*;
-pub use several::*;
 pub use shape::{
     ConditionalOperator, ReturnCapacity, ReturnOnFailure, ReturnValues, Select, Shape,
     check_table_name, table_name,

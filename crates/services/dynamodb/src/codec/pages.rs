@@ -14,7 +14,7 @@ use super::expression::{
 use super::items::ConsumedCapacity;
 use super::shape::{
     ATTRIBUTE_NAME, ConditionalOperator, INDEX_NAME, ReturnCapacity, Select, Shape, TABLE, named,
-    one_kind,
+    reject_mixed_parameters,
 };
 use super::{DynamoDbError, value};
 
@@ -173,7 +173,7 @@ impl QueryRequest {
         let projection = self.projection(&mut variables)?;
         variables.finish()?;
         for step in &filter {
-            let of_key = touched(step)
+            let of_key = referenced_attributes(step)
                 .into_iter()
                 .find(|name| *name == hash || Some(*name) == range);
             if let Some(name) = of_key {
@@ -191,7 +191,7 @@ impl QueryRequest {
 }
 
 /// The attributes that a condition step reads.
-fn touched(step: &ConditionStep) -> Vec<&str> {
+fn referenced_attributes(step: &ConditionStep) -> Vec<&str> {
     use super::expression::Operand;
     fn path(operand: &Operand) -> Option<&str> {
         match operand {
@@ -224,7 +224,7 @@ impl Shape for QueryRequest {
     }
 
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        one_kind(
+        reject_mixed_parameters(
             &[
                 ("KeyConditions", self.key_conditions.is_some()),
                 ("QueryFilter", self.query_filter.is_some()),
@@ -285,7 +285,7 @@ impl Shape for ScanRequest {
     }
 
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        one_kind(
+        reject_mixed_parameters(
             &[
                 ("ScanFilter", self.scan_filter.is_some()),
                 ("AttributesToGet", self.attributes_to_get.is_some()),

@@ -137,12 +137,12 @@ pub(super) fn named<T: levada_wire::model::Values + Default>(name: Option<&str>)
 }
 
 /// Rejects a request that mixes legacy parameters and expressions.
-pub(super) fn one_kind(
+pub(super) fn reject_mixed_parameters(
     legacy: &[(&str, bool)],
     expressions: &[(&str, bool)],
 ) -> Result<(), DynamoDbError> {
     let given = |members: &[(&str, bool)]| {
-        let given = members.iter().filter(|(_, is_there)| *is_there);
+        let given = members.iter().filter(|(_, is_set)| *is_set);
         given.map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
     };
     let (legacy, expressions) = (given(legacy), given(expressions));

@@ -475,7 +475,7 @@ impl Shape for UpdateTableRequest {
                 "Neither ReadCapacityUnits nor WriteCapacityUnits can be specified when BillingMode is PAY_PER_REQUEST",
             ));
         }
-        let says_nothing = self.billing_mode.is_none()
+        let has_no_changes = self.billing_mode.is_none()
             && self.provisioned_throughput.is_none()
             && self
                 .global_secondary_index_updates
@@ -487,7 +487,7 @@ impl Shape for UpdateTableRequest {
             && self.stream_specification.is_none()
             && self.encryption.is_none()
             && self.deletion_protection_enabled.is_none();
-        if says_nothing {
+        if has_no_changes {
             return Err(DynamoDbError::invalid(
                 "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates or SSESpecification or ReplicaUpdates is required",
             ));

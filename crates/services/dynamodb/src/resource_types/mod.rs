@@ -8,6 +8,6 @@ use levada_host::stacks::Provider;
 
 /// The resource types of DynamoDB.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<table::Table>(),
-    Provider::of::<global_table::GlobalTable>(),
+    Provider::new::<table::Table>(),
+    Provider::new::<global_table::GlobalTable>(),
 ];

@@ -71,7 +71,7 @@ impl<'a> Call<'a> {
     pub(super) fn authorize_tags(self, arn: &str) -> Result<(), AwsError> {
         self.host
             .access
-            .permit_first_tags(self.caller, "events:TagResource", arn)
+            .permit_tag_on_create(self.caller, "events:TagResource", arn)
     }
 
     /// Authorizes the action on a bus, which need not exist.
@@ -151,7 +151,7 @@ impl<'a> Call<'a> {
             edit(&mut row).map(|()| (row, ()))
         });
         changed.await.map_err(|error| {
-            Failure::of_document(error, |message| ErrorKind::LimitExceeded.error(message))
+            Failure::from_document_error(error, |message| ErrorKind::LimitExceeded.error(message))
         })
     }
 

@@ -100,7 +100,7 @@ fn authorize(
         ],
         tags: bus.map(|bus| &bus.row.tags),
     };
-    call.host.access.permit_by(
+    call.host.access.permit_with_policy(
         call.caller,
         bus.and_then(|bus| bus.row.policy.as_deref()),
         request,

@@ -225,7 +225,7 @@ impl Request {
             origin: Origin::User,
             health,
             version: Version::Http1,
-            party: None,
+            identity_key: None,
             body: if self.has_body() { body } else { Bytes::new() },
             method: self.method,
             headers: self.headers,

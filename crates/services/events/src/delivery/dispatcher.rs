@@ -261,7 +261,7 @@ async fn acquire_output(
     }
     let (output, owner) = (
         &host.memory.output,
-        RouteKind::Rule.of(target.rule.bus.account),
+        RouteKind::Rule.for_account(target.rule.bus.account),
     );
     if !is_first_attempt {
         return Ok(Some(output.acquire(owner, TRANSFORMED_BYTES_MAX).await));

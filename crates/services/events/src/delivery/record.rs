@@ -85,7 +85,9 @@ pub(super) fn record(
 fn derived_id(event: &Event, target: &CompiledTarget) -> String {
     let hash = sha256_hex(format!("{} {}", event.id, target.row.uuid).as_bytes());
     let bits = u128::from_str_radix(&hash[..32], 16).unwrap_or_default();
-    Uuid::of(bits.to_be_bytes()).text().to_string()
+    Uuid::from_random_bytes(bits.to_be_bytes())
+        .text()
+        .to_string()
 }
 
 /// The output that an input transformer must have for a log group.

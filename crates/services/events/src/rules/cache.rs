@@ -36,7 +36,7 @@ impl Rows {
         })
     }
 
-    fn are_source_of(&self, bus: &CompiledBus) -> bool {
+    fn is_source_of(&self, bus: &CompiledBus) -> bool {
         self.bus == bus.row
             && self.rules.len() == bus.rules.len()
             && self
@@ -126,7 +126,7 @@ impl RuleCache {
     fn reuse(&self, key: &BusKey, rows: &Rows, generation: u64) -> Option<Arc<CompiledBus>> {
         let cached = self
             .cached(key)
-            .filter(|cached| cached.generation >= generation || rows.are_source_of(&cached.bus))?;
+            .filter(|cached| cached.generation >= generation || rows.is_source_of(&cached.bus))?;
         if let Some(entry) = self.lock().buses.get_mut(key)
             && Arc::ptr_eq(&entry.bus, &cached.bus)
         {

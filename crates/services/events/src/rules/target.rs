@@ -243,7 +243,7 @@ impl Input {
                 Ok(_) => Ok(Self::Constant),
                 Err(error) => Err(format!(
                     "JSON syntax error in input for target {id}: {}",
-                    error.described(text)
+                    error.message_with_location(text)
                 )),
             },
             (None, Some(text), None) => path(text, "InputPath", id).map(Self::Path),

@@ -69,7 +69,7 @@ impl QueueHandler for Retries {
     }
 
     fn settings(&self, _: &Self::Config) -> QueueSettings {
-        QueueSettings::new(RouteKind::Rule.of(self.queue.account), CONCURRENCY)
+        QueueSettings::new(RouteKind::Rule.for_account(self.queue.account), CONCURRENCY)
     }
 
     async fn handle(

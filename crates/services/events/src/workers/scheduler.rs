@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Admission, Before, Broker, PutResult, RouteError};
+use levada_broker::{Admission, Broker, Precondition, PutResult, RouteError};
 use levada_host::Host;
 use levada_host::quotas::Reservation;
 use levada_wire::message::Uuid;
@@ -146,7 +146,7 @@ async fn fire_if_due(
             KIND,
             &name,
             claim.clone(),
-            &stored.map_or(Before::Nothing, Before::Value),
+            &stored.map_or(Precondition::Absent, Precondition::Value),
         )
         .await?
     {
@@ -161,7 +161,7 @@ async fn fire_if_due(
         completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_MS)),
         claimed_until_ms: 0,
     };
-    let claim = Before::Value(claim);
+    let claim = Precondition::Value(claim);
     // Giving up here would repeat the delivery.
     while broker
         .put_shared(KIND, &name, completed.encode_to_vec().into(), &claim)
@@ -210,7 +210,7 @@ fn scheduled_event(rule: &CompiledRule, due_ms: u64, now_ms: u64) -> Option<Even
         detail: "{}",
     };
     event.build(
-        Uuid::of(hash(format!("{} {due_ms}", rule.arn).as_bytes())),
+        Uuid::from_random_bytes(hash(format!("{} {due_ms}", rule.arn).as_bytes())),
         now_ms,
     )
 }

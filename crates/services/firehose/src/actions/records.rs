@@ -64,7 +64,7 @@ async fn store(call: &Call<'_>, records: Vec<Bytes>) -> Result<Ingested, Failure
         PutError::Route(RouteError::Overloaded) => throttled(),
         PutError::Route(error) => error.into(),
     })?;
-    ingested.is_encrypted &= call.host.encryption().may_be_claimed();
+    ingested.is_encrypted &= call.host.encryption().may_report_enabled();
     Ok(ingested)
 }
 

@@ -59,7 +59,7 @@ pub(super) async fn create(
     };
     let (access, arn) = (&call.host.access, call.key.arn());
     access
-        .permit_first_tags(call.caller, "firehose:TagDeliveryStream", &arn)
+        .permit_tag_on_create(call.caller, "firehose:TagDeliveryStream", &arn)
         .map_err(denied)?;
     let encryption = input.delivery_stream_encryption_configuration_input;
     let direct_put = input.direct_put_source_configuration;
@@ -147,7 +147,7 @@ pub(super) async fn update_destination(
             .await?;
     }
     // Redirecting a stream's records amounts to reading them.
-    if let Some(stream) = source.and_then(|source| call.broker.numbered_stream(source.stream)) {
+    if let Some(stream) = source.and_then(|source| call.broker.stream_by_id(source.stream)) {
         call.authorize_source(&stream)?;
     }
     let expected = &input.current_delivery_stream_version_id;
@@ -207,7 +207,7 @@ pub(super) async fn describe(
         .map(|settings| settings::describe(row.destination.kind(), settings.clone()));
     let encryption = row
         .encryption
-        .filter(|_| call.host.encryption().may_be_claimed());
+        .filter(|_| call.host.encryption().may_report_enabled());
     let encryption = encryption.unwrap_or(Encryption {
         status: Some(EncryptionStatus::Disabled),
         ..Encryption::default()
@@ -307,7 +307,7 @@ fn enabled_encryption(
     call: &Call<'_>,
     key: shapes::DeliveryStreamEncryptionConfigurationInput,
 ) -> Result<Encryption, Failure> {
-    if !call.host.encryption().may_be_claimed() {
+    if !call.host.encryption().may_report_enabled() {
         return Err(invalid(NO_MASTER_KEY));
     }
     Ok(Encryption {

@@ -196,14 +196,14 @@ impl Destination {
     pub(crate) fn for_channel(settings: &ChannelSettings) -> Result<Self, String> {
         let s3 = settings.s3_destination_configuration.clone();
         let storage = s3.storage_configuration.unwrap_or_default();
-        let dead_letters = s3.dead_letters.unwrap_or_default();
+        let dead_letter_config = s3.dead_letters.unwrap_or_default();
         let compression = non_empty(&storage.compression_type)
             .and_then(Compression::from_name)
             .unwrap_or_default();
         let key = KeyTemplate::for_channel(
             non_empty(&storage.output_key_template).unwrap_or(CHANNEL_KEY_TEMPLATE),
             settings,
-            non_empty(&dead_letters.error_output_prefix).unwrap_or_default(),
+            non_empty(&dead_letter_config.error_output_prefix).unwrap_or_default(),
             compression.extension(),
         )?;
         let format = match settings.record_configuration.record_format_type.as_deref() {
@@ -216,7 +216,7 @@ impl Destination {
             .map_or(INTERVAL_SECS_DEFAULT.into(), i64::unsigned_abs);
         Ok(Self {
             bucket: bucket_name(&storage.bucket_arn)?,
-            error_bucket: Some(bucket_name(&dead_letters.bucket_arn)?),
+            error_bucket: Some(bucket_name(&dead_letter_config.bucket_arn)?),
             key,
             bytes_max: CHANNEL_BATCH_BYTES_MAX,
             wait_ms: wait_secs.saturating_mul(1_000),

@@ -5,7 +5,7 @@
 use chrono::{DateTime, Datelike as _, Days, FixedOffset, Timelike as _};
 use levada_host::time_zones::Zone;
 
-const LETTERS: &str = "GuyDMLdQqYwWEecFahKkHmsSAnNVzOXxZ";
+const PATTERN_SYMBOLS: &str = "GuyDMLdQqYwWEecFahKkHmsSAnNVzOXxZ";
 /// Limits a repeat count, because `format!` panics on a width above 65,535.
 const WIDTH_MAX: usize = 512;
 
@@ -50,7 +50,7 @@ impl TimePattern {
                 // Every field has a value, so an optional section is always printed.
                 '[' | ']' if !is_quoted => {}
                 _ if is_quoted || !next.is_ascii_alphabetic() => tokens.push(Token::Literal(next)),
-                _ if next == 'p' || LETTERS.contains(next) => {
+                _ if next == 'p' || PATTERN_SYMBOLS.contains(next) => {
                     let repeats = std::iter::from_fn(|| chars.next_if_eq(&next)).count();
                     let count = WIDTH_MAX.min(1 + repeats);
                     tokens.push(if next == 'p' {

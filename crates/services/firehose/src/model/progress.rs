@@ -94,7 +94,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(crate) fn of(row: &DeliveryStream) -> Self {
+    pub(crate) fn from_stream(row: &DeliveryStream) -> Self {
         let settings = row.destination.settings();
         Self {
             version: row.version,
@@ -181,7 +181,7 @@ impl Progress {
     }
 
     /// The number of user records already delivered from the aggregated record at `position`.
-    pub(crate) fn delivered_of(&self, shard: u32, position: u64) -> usize {
+    pub(crate) fn delivered_count(&self, shard: u32, position: u64) -> usize {
         let mut offsets = self.offsets.iter();
         offsets
             .find(|offset| (offset.shard, offset.position) == (shard, position))

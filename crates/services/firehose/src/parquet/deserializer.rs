@@ -53,7 +53,7 @@ impl Deserializer {
             formats: formats
                 .iter()
                 .flatten()
-                .map(|pattern| Format::of(pattern))
+                .map(|pattern| Format::from_pattern(pattern))
                 .collect(),
         }
     }

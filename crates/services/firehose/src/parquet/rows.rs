@@ -88,7 +88,7 @@ pub(super) struct Rows<'s> {
 }
 
 impl Values {
-    fn of(kind: &Type) -> Self {
+    fn for_type(kind: &Type) -> Self {
         match kind {
             Type::Boolean => Self::Boolean(Vec::new()),
             Type::Integer(64) | Type::Timestamp => Self::Long(Vec::new()),
@@ -153,7 +153,7 @@ fn columns_of(kind: &Type, columns: &mut Vec<Column>) {
             .iter()
             .for_each(|(_, kind)| columns_of(kind, columns)),
         _ => columns.push(Column {
-            values: Values::of(kind),
+            values: Values::for_type(kind),
             definitions: Vec::new(),
             repetitions: Vec::new(),
         }),

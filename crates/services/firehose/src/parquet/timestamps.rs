@@ -90,7 +90,7 @@ fn epoch(text: &str, scale: u32) -> Option<Time> {
 }
 
 impl Format {
-    pub(super) fn of(pattern: &str) -> Self {
+    pub(super) fn from_pattern(pattern: &str) -> Self {
         if pattern.eq_ignore_ascii_case("millis") {
             return Self::Millis;
         }
@@ -305,10 +305,15 @@ mod tests {
             ("yyyyMMdd", "20260230", None),
             ("yyyy", "2026 x", None),
         ] {
-            let time = parse(text, true, &[Format::of(pattern)], &Database::embedded())
-                .map(|time| time.to_rfc3339());
+            let time = parse(
+                text,
+                true,
+                &[Format::from_pattern(pattern)],
+                &Database::embedded(),
+            )
+            .map(|time| time.to_rfc3339());
             assert_eq!(time.as_deref(), expected, "{pattern}");
         }
-        assert!(Format::of("yyyy-MM-ddTHH").validate().is_err());
+        assert!(Format::from_pattern("yyyy-MM-ddTHH").validate().is_err());
     }
 }

@@ -285,7 +285,7 @@ async fn post(
         origin: Origin::User,
         health: EndpointHealth::Healthy,
         version: Version::Http1,
-        party: None,
+        identity_key: None,
         method: Method::POST,
         headers,
         body,

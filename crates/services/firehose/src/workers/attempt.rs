@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use futures::future::{FutureExt as _, try_join_all};
-use levada_broker::Counted;
+use levada_broker::SampleKind;
 use levada_host::delivery::Permit;
 use levada_host::trace::StepKind;
-use levada_outbound::NO_FUNCTION_HERE;
+use levada_outbound::FUNCTION_NOT_FOUND;
 
 use crate::destination::Destination;
 use crate::error_record::Details;
@@ -52,7 +52,7 @@ pub(crate) async fn deliver(
     // A batch that an older release sealed has no arrival time.
     if sealed.oldest_ms > 0 {
         let age_ms = context.broker.now_ms().saturating_sub(sealed.oldest_ms);
-        output.count(Counted::DeliveryAge, age_ms / 1_000);
+        output.count(SampleKind::DeliveryAge, age_ms / 1_000);
     }
     let unpacking =
         Processors::new(output.checkpoint.numbered_with.as_ref()).map_err(Stop::Uncertain)?;
@@ -214,7 +214,7 @@ async fn transform(
         .functions()
         .is_ok_and(|functions| functions.is_invocable(&context.host, function.arn()))
     {
-        return Err(Stop::Blocked(NO_FUNCTION_HERE.to_owned()));
+        return Err(Stop::Blocked(FUNCTION_NOT_FOUND.to_owned()));
     }
     let invoker = Invoker {
         context,

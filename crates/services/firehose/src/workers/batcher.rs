@@ -151,7 +151,7 @@ pub(super) async fn gather(
                 if destination.reports_origins() {
                     key_bytes += record.group.len() as u64;
                 }
-                let delivered = progress.delivered_of(shard.number, record.position);
+                let delivered = progress.delivered_count(shard.number, record.position);
                 records += source
                     .unpacked(record.payload.clone())
                     .skip(delivered)

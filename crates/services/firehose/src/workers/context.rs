@@ -72,7 +72,7 @@ impl WorkerContext {
             usize::try_from(bytes).unwrap_or(usize::MAX),
             budget.capacity() / 4,
         );
-        let owner = RouteKind::DeliveryStream.of(key.account);
+        let owner = RouteKind::DeliveryStream.for_account(key.account);
         // The permit comes first, so that few batches of one account compete for the lock.
         let permit = budget
             .acquire(owner, bytes.clamp(BATCH_BYTES_MIN, max))

@@ -1,7 +1,7 @@
 //! Stores the objects of a batch and its error output. A record is marked as done only after one of them is confirmed.
 
 use bytes::Bytes;
-use levada_broker::{Counted, DeliveredTo};
+use levada_broker::{DeliveredTo, SampleKind};
 use levada_host::delivery::ErrorKind;
 use levada_host::trace::StepKind;
 use tracing::warn;
@@ -97,20 +97,20 @@ impl Output<'_> {
         }
     }
 
-    pub(crate) fn count(&self, metric: fn(DeliveredTo) -> Counted, value: u64) {
+    pub(crate) fn count(&self, metric: fn(DeliveredTo) -> SampleKind, value: u64) {
         if let Some(to) = self.metric_group {
             self.context
                 .broker
-                .count_at(metric(to), self.stream_key, value);
+                .count_by_name(metric(to), self.stream_key, value);
         }
     }
 
     /// Counts one request to the destination, and marks the records that it accepted. An empty list means that it failed.
     pub(crate) fn accepted(&mut self, records: &[Record]) {
         let bytes = records.iter().map(|record| record.data.len() as u64);
-        self.count(Counted::DeliveryTried, u64::from(!records.is_empty()));
-        self.count(Counted::Delivered, records.len() as u64);
-        self.count(Counted::DeliveredBytes, bytes.sum());
+        self.count(SampleKind::DeliveryAttempt, u64::from(!records.is_empty()));
+        self.count(SampleKind::Delivered, records.len() as u64);
+        self.count(SampleKind::DeliveredBytes, bytes.sum());
         for record in records {
             self.checkpoint.done.insert(record.number);
         }

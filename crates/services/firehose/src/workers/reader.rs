@@ -123,7 +123,7 @@ pub(crate) async fn read(
                 let payload = Bytes::copy_from_slice(&record.payload);
                 let user_records = source.unpacked(payload).enumerate().take(limit);
                 for (index, (key, data)) in
-                    user_records.skip(progress.delivered_of(number, position))
+                    user_records.skip(progress.delivered_count(number, position))
                 {
                     if (contents.records.len() >= BATCH_RECORDS_MAX
                         || contents.decompressed_bytes >= decompression::BATCH_BYTES_MAX)

@@ -40,7 +40,7 @@ impl Source {
             .read(|view| view.stream.clone());
         let stream = shared
             .filter(|stream| Some(stream.row.version) == version)
-            .or_else(|| broker.numbered_stream(source.stream));
+            .or_else(|| broker.stream_by_id(source.stream));
         let stream =
             stream.ok_or_else(|| format!("the source stream {} was deleted", source.arn))?;
         Ok(Some(Self {

@@ -165,7 +165,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
                 )?;
                 let batch = gather(
                     self.context,
-                    RouteKind::DeliveryStream.of(stream_key.account),
+                    RouteKind::DeliveryStream.for_account(stream_key.account),
                     &source,
                     &progress,
                     &destination,
@@ -232,7 +232,10 @@ impl Worker<'_> {
             &row.destination,
             &self.context.host.options.time_zones.current(),
         )?;
-        let settings = sealed.settings.clone().unwrap_or_else(|| Settings::of(row));
+        let settings = sealed
+            .settings
+            .clone()
+            .unwrap_or_else(|| Settings::from_stream(row));
         let destination = destination.with_settings(&settings)?;
         self.attempts.retry_ms = destination.retry_ms;
         let mut output = Output {
@@ -372,7 +375,7 @@ impl Worker<'_> {
         progress: &Progress,
     ) -> Result<(), String> {
         if let (Some(source), Some(sealed)) = (&row.source, &progress.sealed)
-            && self.context.broker.numbered_stream(source.stream).is_none()
+            && self.context.broker.stream_by_id(source.stream).is_none()
         {
             let checkpoint = &sealed.checkpoint;
             let total = match checkpoint.counts.values().sum() {
@@ -436,7 +439,7 @@ fn finalize_batch(
     let destination = Destination::new(&row.destination, &host.options.time_zones.current())?;
     let (name, version, key, oldest_ms) =
         (&row.name, row.version, &destination.key, batch.oldest_ms);
-    let settings = Settings::of(row);
+    let settings = Settings::from_stream(row);
     let error_key = |error_type| key.error_key(error_type, name, version, oldest_ms);
     if !batch.checkpoint.done.is_empty() {
         batch.checkpoint.next_pass();

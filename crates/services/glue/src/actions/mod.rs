@@ -58,7 +58,7 @@ async fn list_tables(cx: Context<'_>, input: &GetTablesRequest) -> Result<Respon
     let (host, account, region) = (cx.host, cx.caller.account, cx.caller.region.as_str());
     host.broker().catch_up_catalog().await?;
     let page = host.expressions.run_metered(account, |budget| {
-        host.identity().read_here(account, host.now_ms(), |tx| {
+        host.identity().read_local(account, host.now_ms(), |tx| {
             tables::list(tx, region, input, budget)
         })
     });

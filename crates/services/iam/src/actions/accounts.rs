@@ -14,7 +14,7 @@ pub(super) fn list_aliases(
     input: &shapes::ListAccountAliasesRequest,
 ) -> shapes::ListAccountAliasesResponse {
     let alias = call.tx.account_settings().alias;
-    let page = Page::of_sorted(alias, paging!(input), String::clone);
+    let page = Page::from_sorted(alias, paging!(input), String::clone);
     paged!(ListAccountAliasesResponse.account_aliases, page)
 }
 

@@ -26,7 +26,7 @@ pub(super) fn list_keys(
     input: &shapes::ListAccessKeysRequest,
 ) -> Result<shapes::ListAccessKeysResponse> {
     let keys = call.tx.keys(call.user_or_caller(&input.user_name))?;
-    let page = Page::of_sorted(keys, paging!(input), |(id, _)| id.clone());
+    let page = Page::from_sorted(keys, paging!(input), |(id, _)| id.clone());
     let page = page.map(|(id, key)| shapes::AccessKeyMetadata {
         user_name: Some(key.user.unwrap_or_default()),
         access_key_id: Some(id),

@@ -22,9 +22,9 @@ pub(crate) async fn execute(host: &Host, caller: &Caller, request: &Request) -> 
     let (identity, account, now_ms) = (host.identity(), caller.account, host.now_ms());
     if Rebinding::applies_to(request.action()) {
         let plan = |tx: &Transaction<'_>| {
-            let tx = &mut tx.of_account(account);
+            let tx = &mut tx.for_account(account);
             let mut call = Call { host, caller, tx };
-            let rebinding = Rebinding::of(&call, request);
+            let rebinding = Rebinding::for_request(&call, request);
             // A dry run: a request that will fail must not change any policy.
             dispatch(&mut call, request).map(|_| rebinding)
         };

@@ -84,7 +84,7 @@ pub(super) fn list_versions(
 ) -> Result<shapes::ListPolicyVersionsResponse> {
     let policy = call.tx.policy(&input.policy_arn)?;
     let newest_first = policy.versions.into_iter().rev();
-    let page = Page::of_sorted(newest_first, paging!(input), |(number, _)| {
+    let page = Page::from_sorted(newest_first, paging!(input), |(number, _)| {
         format!("{:010}", u32::MAX - number)
     });
     let page = page.map(|(number, version)| {
@@ -131,7 +131,7 @@ pub(super) fn list_entities(
         Some(EntityType::User) => users,
         _ => [groups, roles, users].concat(),
     };
-    let page = Page::of_sorted(entities, paging!(input), |(kind, name, _)| {
+    let page = Page::from_sorted(entities, paging!(input), |(kind, name, _)| {
         format!("{kind}/{}", name.to_lowercase())
     });
     let of_type = |kind| {

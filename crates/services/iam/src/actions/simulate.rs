@@ -284,7 +284,7 @@ impl Simulation {
 
     /// The Deny statements, or the Allow statements, that match the request.
     fn matched(&self, request: &iam::Request<'_>, denies: bool) -> Vec<shapes::Statement> {
-        let matches = |statement: &iam::Considered| {
+        let matches = |statement: &iam::StatementResult| {
             statement.mismatch.is_none() && statement.denies == denies
         };
         let position = |at: iam::TextPosition| shapes::Position {
@@ -322,7 +322,7 @@ fn stored_policies(call: &Call, arn: &str) -> Result<(Option<Principal>, Vec<Hel
         let group = name.rsplit('/').next().unwrap_or_default();
         return Ok((None, call.tx.policies_of_group(group)?));
     }
-    let entity = call.tx.bearer(name)?;
+    let entity = call.tx.principal_policies(name)?;
     Ok((Some(entity.principal), entity.policies))
 }
 

@@ -8,10 +8,10 @@ use levada_host::stacks::Provider;
 
 /// The resource types of IAM.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<identities::Role>(),
-    Provider::of::<identities::User>(),
-    Provider::of::<identities::Group>(),
-    Provider::of::<policies::Policy>(),
-    Provider::of::<policies::RolePolicy>(),
-    Provider::of::<policies::ManagedPolicy>(),
+    Provider::new::<identities::Role>(),
+    Provider::new::<identities::User>(),
+    Provider::new::<identities::Group>(),
+    Provider::new::<policies::Policy>(),
+    Provider::new::<policies::RolePolicy>(),
+    Provider::new::<policies::ManagedPolicy>(),
 ];

@@ -15,13 +15,13 @@ use crate::codec::{Action, KinesisError};
 
 /// The type of resource that a policy is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Attached {
+pub(super) enum PolicyTarget {
     Stream,
     Consumer,
     Queue,
 }
 
-impl Attached {
+impl PolicyTarget {
     /// The actions that such a policy can allow.
     pub(super) const fn actions(self) -> &'static [Action] {
         match self {
@@ -53,7 +53,7 @@ impl Attached {
 /// policy and tags, if it exists. An unauthorized caller cannot learn from the error whether it exists.
 pub(super) fn check_access(
     cx: &Context<'_>,
-    attached: Attached,
+    target: PolicyTarget,
     arn: &impl Display,
     owner: AccountId,
     found: Option<(&str, &BTreeMap<String, String>)>,
@@ -61,12 +61,12 @@ pub(super) fn check_access(
     protect_audit_stream(cx, arn, owner)?;
     let (policy, tags) = found.unzip();
     let access = &cx.host.access;
-    if access.is_free(cx.caller, owner, policy) {
+    if access.is_implicitly_allowed(cx.caller, owner, policy) {
         return Ok(());
     }
     let (resource, action) = (arn.to_string(), cx.action);
-    let is_opened = owner == cx.caller.account || attached.actions().contains(&action);
-    let policy = policy.filter(|policy| !policy.is_empty() && is_opened);
+    let is_shareable = owner == cx.caller.account || target.actions().contains(&action);
+    let policy = policy.filter(|policy| !policy.is_empty() && is_shareable);
     let access_request = AccessRequest {
         action: &format!("kinesis:{}", action.name()),
         resource: &resource,
@@ -77,7 +77,7 @@ pub(super) fn check_access(
     access
         .check(cx.caller, policy, access_request)
         .map_err(|denial| {
-            let why = |action: &str| denial.words(action);
+            let why = |action: &str| denial.message_suffix(action);
             KinesisError::access_denied(&cx.caller.arn(), action.name(), &resource, why)
         })
 }

@@ -14,7 +14,7 @@ use levada_types::Timestamp;
 use levada_types::limits::TAGS_MAX;
 use levada_wire::AwsError;
 
-use super::access::{self, Attached};
+use super::access::{self, PolicyTarget};
 use super::context::{Context, must_be_active, reference_to};
 use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
@@ -236,7 +236,7 @@ pub(super) async fn list(
         .filter(|channel| Some(&channel.settings.channel_name) > after.as_ref())
         .filter(matches_filter)
         .map(|channel| summary(cx, &channel));
-    let (page, has_more) = pages::cut(summaries, pages::size(request.max_results, PAGE_MAX));
+    let (page, has_more) = pages::take_page(summaries, pages::size(request.max_results, PAGE_MAX));
     let last = page.last().filter(|_| has_more);
     Ok(ListChannelsResponse {
         next_token: last.map(|last| pages::token(cx, Kind::Channels, &[], &last.channel_name)),
@@ -252,7 +252,7 @@ pub(super) fn count_on(cx: &Context<'_>, stream: &Stream) -> u32 {
 }
 
 /// Fails if a stream has channels.
-pub(super) fn must_have_none(cx: &Context<'_>, stream: &Stream) -> Result<(), KinesisError> {
+pub(super) fn check_no_channels(cx: &Context<'_>, stream: &Stream) -> Result<(), KinesisError> {
     if count_on(cx, stream) == 0 {
         return Ok(());
     }
@@ -327,7 +327,7 @@ async fn authorize(cx: &Context<'_>, arn: &ChannelArn) -> Result<(Channels, Chan
     let channels = Channels::new(cx.broker, arn.account, &arn.region);
     let channel = channels.get(&arn.name);
     let policy_and_tags = channel.as_ref().map(|channel| ("", &channel.tags));
-    access::check_access(cx, Attached::Stream, arn, arn.account, policy_and_tags)?;
+    access::check_access(cx, PolicyTarget::Stream, arn, arn.account, policy_and_tags)?;
     Ok((channels, channel.ok_or_else(|| not_found(arn))?))
 }
 

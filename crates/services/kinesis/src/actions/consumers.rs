@@ -8,7 +8,7 @@ use levada_host::Failure;
 use levada_types::Timestamp;
 use levada_wire::AwsError;
 
-use super::access::{self, Attached};
+use super::access::{self, PolicyTarget};
 use super::context::{Context, arn_of, must_be_active, reference_of, reference_to};
 use super::list_shards::{check_creation_time, check_same_stream};
 use super::opaque_tokens::Kind;
@@ -33,7 +33,7 @@ pub(super) enum Resource {
 
 impl Resource {
     /// Parses an ARN that satisfies the model's pattern.
-    pub(super) fn of(arn: Option<&str>) -> Result<Self, KinesisError> {
+    pub(super) fn from_arn(arn: Option<&str>) -> Result<Self, KinesisError> {
         let arn = arn.unwrap_or_default();
         if let Ok(stream) = arn.parse() {
             return Ok(Self::Stream(stream));
@@ -56,7 +56,7 @@ impl Resource {
         Ok(match self {
             Self::Stream(arn) => (same, arn.clone()),
             Self::Consumer(arn) => (
-                permitted(cx, &ConsumerReference::Arn(arn.clone())).await?,
+                authorize_consumer(cx, &ConsumerReference::Arn(arn.clone())).await?,
                 arn.stream.clone(),
             ),
             Self::Queue(arn) => (same, arn_of(&queues::current(cx, arn).await?.stream)),
@@ -66,7 +66,7 @@ impl Resource {
 
 /// Authorizes an action on a consumer in the caller's account, where policies name the consumer rather than its stream.
 /// For another account, the later check on the stream applies, and it grants none of these actions.
-async fn permitted<'a>(
+async fn authorize_consumer<'a>(
     cx: &Context<'a>,
     reference: &ConsumerReference<'_>,
 ) -> Result<Context<'a>, Failure> {
@@ -87,7 +87,7 @@ async fn permitted<'a>(
             },
         };
         let found = row.map(|row| (row.policy.as_str(), &row.tags));
-        access::check_access(cx, Attached::Consumer, &arn, of.account, found)?;
+        access::check_access(cx, PolicyTarget::Consumer, &arn, of.account, found)?;
     }
     Ok(Context {
         is_permitted,
@@ -117,7 +117,7 @@ pub(super) async fn register(
         let permitted =
             cx.host
                 .access
-                .permit_first_tags(cx.caller, "kinesis:TagResource", &consumer);
+                .permit_tag_on_create(cx.caller, "kinesis:TagResource", &consumer);
         permitted
             .map_err(|error| KinesisError::new(KinesisErrorKind::AccessDenied, error.message))?;
         let consumer = ConsumerRow {
@@ -142,7 +142,7 @@ pub(super) async fn deregister(
 ) -> Result<Empty, Failure> {
     let reference = request.consumer()?;
     let arn = stream_of(&reference).clone();
-    let cx = permitted(cx, &reference).await?;
+    let cx = authorize_consumer(cx, &reference).await?;
     let edit = |stream: &Stream| {
         let found = find(stream, &reference)?.name.clone();
         let mut row = stream.row.clone();
@@ -162,7 +162,7 @@ pub(super) async fn describe(
         ConsumerReference::Arn(arn) => stream_read_by(cx, arn).await?,
         // A caller of another account must give the consumer's ARN.
         ConsumerReference::Name(stream, _) => {
-            let cx = permitted(cx, &reference).await?;
+            let cx = authorize_consumer(cx, &reference).await?;
             cx.current(&reference_to(stream)).await?
         }
     };
@@ -193,7 +193,7 @@ pub(super) async fn list(
     };
     let rows = stream.row.consumers.iter();
     let rows = rows.filter(|row| after.as_ref().is_none_or(|after| row.name > *after));
-    let (page, has_more) = pages::cut(rows, pages::size(request.max_results, PAGE_MAX));
+    let (page, has_more) = pages::take_page(rows, pages::size(request.max_results, PAGE_MAX));
     let last = page.last().filter(|_| has_more);
     let next_token =
         last.map(|row| pages::token(cx, Kind::Consumers, &[stream.row.stream], &row.name));
@@ -216,7 +216,7 @@ pub(super) async fn stream_read_by(
         .as_deref()
         .and_then(|stream| by_arn(stream, arn).ok());
     let found = consumer.map(|consumer| (consumer.policy.as_str(), &consumer.tags));
-    access::check_access(cx, Attached::Consumer, arn, arn.stream.account, found)?;
+    access::check_access(cx, PolicyTarget::Consumer, arn, arn.stream.account, found)?;
     Ok(stream
         .ok_or_else(|| KinesisError::stream_not_found(&arn.stream.name, arn.stream.account))?)
 }

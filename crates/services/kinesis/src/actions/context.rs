@@ -9,7 +9,7 @@ use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
-use super::access::{self, Attached};
+use super::access::{self, PolicyTarget};
 use super::errors;
 use super::opaque_tokens::TokenSigner;
 use crate::codec::{
@@ -95,14 +95,14 @@ impl Context<'_> {
 
     /// The stream of a page token, after catching up with the catalog's leader. A request may also name the stream;
     /// naming another one is an error.
-    pub(super) async fn of_token(
+    pub(super) async fn stream_for_token(
         &self,
         number: u64,
         name: &str,
         reference: Option<&StreamReference<'_>>,
     ) -> Result<Arc<Stream>, Failure> {
         self.broker.catch_up_catalog().await?;
-        let stream = self.broker.numbered_stream(number);
+        let stream = self.broker.stream_by_id(number);
         let stream = stream.filter(|stream| stream.region == self.caller.region);
         let Some(stream) = stream else {
             return Err(KinesisError::stream_not_found(name, self.caller.account).into());
@@ -179,7 +179,7 @@ impl Context<'_> {
             return Ok(());
         }
         let found = stream.map(|stream| (stream.row.policy.as_str(), &stream.row.tags));
-        access::check_access(self, Attached::Stream, arn, arn.account, found)
+        access::check_access(self, PolicyTarget::Stream, arn, arn.account, found)
     }
 
     fn not_found(&self, reference: &StreamReference<'_>) -> KinesisError {

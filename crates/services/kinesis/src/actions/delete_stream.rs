@@ -15,7 +15,7 @@ pub(super) async fn call(cx: &Context<'_>, request: DeleteStreamRequest) -> Resu
             return Ok(Edit::Nothing);
         }
         must_have_no_queues(stream)?;
-        channels::must_have_none(cx, stream)?;
+        channels::check_no_channels(cx, stream)?;
         if !stream.row.consumers.is_empty() && !with_consumers {
             let (name, account) = (&stream.row.name, stream.account);
             return Err(KinesisError::new(

@@ -28,7 +28,7 @@ pub(super) async fn stream(
         .shards()
         .filter(|shard| after.is_none_or(|after| shard.number > after));
     let max = pages::size(request.limit, PAGE_MAX);
-    let (rows, has_more_shards) = pages::cut(rows, max);
+    let (rows, has_more_shards) = pages::take_page(rows, max);
     let row = &stream.row;
     let description = StreamDescription {
         stream_name: reference.name.to_owned(),
@@ -150,6 +150,6 @@ fn encryption_of(cx: &Context<'_>, row: &StreamRow) -> EncryptionType {
 }
 
 fn key_of(cx: &Context<'_>, row: &StreamRow) -> Option<String> {
-    (!row.encryption_key.is_empty() && cx.host.encryption().may_be_claimed())
+    (!row.encryption_key.is_empty() && cx.host.encryption().may_report_enabled())
         .then(|| row.encryption_key.clone())
 }

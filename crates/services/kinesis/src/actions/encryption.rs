@@ -60,7 +60,7 @@ async fn set(
             )));
         }
         if !key.is_empty() {
-            if !cx.host.encryption().may_be_claimed() {
+            if !cx.host.encryption().may_report_enabled() {
                 return Err(KinesisError::invalid_argument(NO_MASTER_KEY));
             }
             check_named(cx.host, cx.caller, (stream, &key), &[])?;

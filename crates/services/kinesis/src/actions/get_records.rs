@@ -1,6 +1,6 @@
 //! `GetRecords`. Any node with a replica of the shard serves it locally.
 
-use levada_broker::Counted;
+use levada_broker::SampleKind;
 use levada_firehose::view;
 use levada_host::Failure;
 use levada_host::web::memory::reserve_shard_read;
@@ -66,17 +66,17 @@ pub(super) async fn call(
     }
     let number = stream.row.stream;
     if read.throttled {
-        broker.count(Counted::ReadThrottled, number, 1);
+        broker.count(SampleKind::ReadThrottled, number, 1);
         return Err(throttled().into());
     }
     if !is_view {
         trace::received(cx.host, &stream, &read.records, || cx.caller.arn());
     }
     let bytes = read.records.iter().map(|record| record.payload.len());
-    broker.count(Counted::Read, number, read.records.len());
-    broker.count(Counted::ReadBytes, number, bytes.sum());
+    broker.count(SampleKind::Read, number, read.records.len());
+    broker.count(SampleKind::ReadBytes, number, bytes.sum());
     let behind_ms = usize::try_from(read.behind_ms).unwrap_or(usize::MAX);
-    broker.count(Counted::ReadAge, number, behind_ms);
+    broker.count(SampleKind::ReadAge, number, behind_ms);
     let child_shards = if read.at_end {
         shards::children_at_end(cx, &stream, shard.number).await?
     } else {

@@ -16,7 +16,7 @@ const PAGE_MAX: usize = 1_000;
 
 /// A shard filter in the form that is stored in a page token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Which {
+enum ShardScope {
     All,
     AtTrimHorizon,
     AtLatest,
@@ -24,8 +24,8 @@ enum Which {
     From(Timestamp),
 }
 
-impl Which {
-    fn of(filter: Option<&ShardFilter<'_>>) -> Self {
+impl ShardScope {
+    fn from_filter(filter: Option<&ShardFilter<'_>>) -> Self {
         match filter {
             None | Some(ShardFilter::AfterShardId(_) | ShardFilter::FromTrimHorizon) => Self::All,
             Some(ShardFilter::AtTrimHorizon) => Self::AtTrimHorizon,
@@ -80,15 +80,17 @@ pub(super) async fn call(
     cx: &Context<'_>,
     request: ListShardsRequest,
 ) -> Result<ListShardsResponse, Failure> {
-    let (stream, which, after) = match &request.next_token {
+    let (stream, scope, after) = match &request.next_token {
         Some(token) => {
             let ([number, kind, at, after], name) = pages::open(cx, Kind::Shards, token)?;
-            let besides = request.stream().transpose()?;
-            let stream = cx.of_token(number, &name, besides.as_ref()).await?;
+            let named_stream = request.stream().transpose()?;
+            let stream = cx
+                .stream_for_token(number, &name, named_stream.as_ref())
+                .await?;
             check_creation_time(&stream, request.stream_creation_timestamp)?;
             (
                 stream,
-                Which::from_numbers(kind, at),
+                ShardScope::from_numbers(kind, at),
                 u32::try_from(after).ok(),
             )
         }
@@ -101,16 +103,16 @@ pub(super) async fn call(
             if let Some(ShardFilter::AfterShardId(text)) = filter {
                 after = after.max(pages::shard_after(Some(text), &stream)?);
             }
-            (stream, Which::of(filter.as_ref()), after)
+            (stream, ShardScope::from_filter(filter.as_ref()), after)
         }
     };
     let rows = stream.shards().filter(|shard| {
-        after.is_none_or(|after| shard.number > after) && which.has(&stream, shard)
+        after.is_none_or(|after| shard.number > after) && scope.has(&stream, shard)
     });
-    let (page, has_more) = pages::cut(rows, pages::size(request.max_results, PAGE_MAX));
+    let (page, has_more) = pages::take_page(rows, pages::size(request.max_results, PAGE_MAX));
     let last = page.last().filter(|_| has_more);
     let next_token = last.map(|last| {
-        let [kind, at] = which.to_numbers();
+        let [kind, at] = scope.to_numbers();
         let numbers = [stream.row.stream, kind, at, u64::from(last.number)];
         pages::token(cx, Kind::Shards, &numbers, &stream.row.name)
     });

@@ -29,7 +29,7 @@ pub(super) async fn call(
     let found = cx
         .broker
         .streams(account, region, after.as_deref(), max + 1);
-    let (page, has_more_streams) = pages::cut(found.into_iter(), max);
+    let (page, has_more_streams) = pages::take_page(found.into_iter(), max);
     let last = page.last().filter(|_| has_more_streams);
     let next_token = last.map(|last| pages::token(cx, Kind::Streams, &[], &last.row.name));
     let summary = |stream: &levada_broker::Stream| StreamSummary {

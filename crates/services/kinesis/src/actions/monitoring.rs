@@ -17,7 +17,7 @@ pub(super) async fn enable(
     cx: &Context<'_>,
     request: EnableEnhancedMonitoringRequest,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
-    let named = named(request.shard_level_metrics.as_deref());
+    let named = requested_metrics(request.shard_level_metrics.as_deref());
     set(cx, &reference_of(&request)?, |enabled| {
         enabled.union(&named).copied().collect()
     })
@@ -28,7 +28,7 @@ pub(super) async fn disable(
     cx: &Context<'_>,
     request: DisableEnhancedMonitoringRequest,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
-    let named = named(request.shard_level_metrics.as_deref());
+    let named = requested_metrics(request.shard_level_metrics.as_deref());
     set(cx, &reference_of(&request)?, |enabled| {
         enabled.difference(&named).copied().collect()
     })
@@ -36,7 +36,7 @@ pub(super) async fn disable(
 }
 
 /// The metrics that a request names; `ALL` is each of them.
-fn named(names: Option<&[String]>) -> BTreeSet<MetricsName> {
+fn requested_metrics(names: Option<&[String]>) -> BTreeSet<MetricsName> {
     let names = names.unwrap_or_default().iter();
     let mut named: BTreeSet<_> = names
         .filter_map(|name| MetricsName::from_name(name))

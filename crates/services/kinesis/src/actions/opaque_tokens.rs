@@ -54,7 +54,10 @@ impl ShardIterator {
             .and_then(|fields| Self::parse(Fields(&fields)))
             .ok_or_else(KinesisError::invalid_shard_iterator)?;
         if now_ms.saturating_sub(iterator.issued_ms) > VALID_FOR_MS {
-            let (created, now) = (clock::words(iterator.issued_ms), clock::words(now_ms));
+            let (created, now) = (
+                clock::human_readable(iterator.issued_ms),
+                clock::human_readable(now_ms),
+            );
             let message = format!(
                 "Iterator expired. The iterator was created at time {created} while right now it is {now} which is \
                  further in the future than the tolerated delay of {VALID_FOR_MS} milliseconds."

@@ -14,7 +14,7 @@ pub(super) fn size(requested: Option<i64>, max: usize) -> usize {
 }
 
 /// The first `max` rows, and whether there are more.
-pub(super) fn cut<T>(rows: impl Iterator<Item = T>, max: usize) -> (Vec<T>, bool) {
+pub(super) fn take_page<T>(rows: impl Iterator<Item = T>, max: usize) -> (Vec<T>, bool) {
     let (page, next) = pagination::take(rows, max, |_| ());
     (page, next.is_some())
 }

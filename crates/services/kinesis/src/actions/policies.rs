@@ -4,7 +4,7 @@ use levada_broker::Stream;
 use levada_engine::proto::{StreamRow, StreamStatus};
 use levada_host::Failure;
 
-use super::access::Attached;
+use super::access::PolicyTarget;
 use super::consumers::{Resource, consumer_in};
 use super::context::{Context, reference_to};
 use super::policy_document;
@@ -23,9 +23,9 @@ pub(super) async fn put(
     request: PutResourcePolicyRequest,
 ) -> Result<Empty, Failure> {
     let arn = request.resource_arn.as_deref().unwrap_or_default();
-    let resource = Resource::of(Some(arn))?;
+    let resource = Resource::from_arn(Some(arn))?;
     let text = request.policy.as_deref().unwrap_or_default();
-    let policy = policy_document::normalize(text, arn, resource.attached())?;
+    let policy = policy_document::normalize(text, arn, resource.policy_target())?;
     change(cx, &resource, |stored| {
         stored.clone_from(&policy);
         Ok(())
@@ -38,7 +38,7 @@ pub(super) async fn delete(
     request: DeleteResourcePolicyRequest,
 ) -> Result<Empty, Failure> {
     let arn = request.resource_arn.as_deref().unwrap_or_default();
-    change(cx, &Resource::of(Some(arn))?, |stored| {
+    change(cx, &Resource::from_arn(Some(arn))?, |stored| {
         if stored.is_empty() {
             return Err(KinesisError::new(
                 KinesisErrorKind::ResourceNotFound,
@@ -55,7 +55,7 @@ pub(super) async fn get(
     cx: &Context<'_>,
     request: GetResourcePolicyRequest,
 ) -> Result<GetResourcePolicyResponse, Failure> {
-    let resource = Resource::of(request.resource_arn.as_deref())?;
+    let resource = Resource::from_arn(request.resource_arn.as_deref())?;
     let (cx, stream) = resource.stream(cx).await?;
     let stream = cx.current(&reference_to(&stream)).await?;
     must_be_usable(&stream)?;
@@ -118,11 +118,11 @@ fn policy_of<'a>(
 
 impl Resource {
     /// The resource type, which determines the actions that its policy can grant.
-    const fn attached(&self) -> Attached {
+    const fn policy_target(&self) -> PolicyTarget {
         match self {
-            Self::Stream(_) => Attached::Stream,
-            Self::Consumer(_) => Attached::Consumer,
-            Self::Queue(_) => Attached::Queue,
+            Self::Stream(_) => PolicyTarget::Stream,
+            Self::Consumer(_) => PolicyTarget::Consumer,
+            Self::Queue(_) => PolicyTarget::Queue,
         }
     }
 }

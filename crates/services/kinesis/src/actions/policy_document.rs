@@ -8,7 +8,7 @@ use levada_policy::iam::Policy;
 use levada_types::limits::RESOURCE_POLICY_BYTES_MAX;
 use serde_json::{Map, Value};
 
-use super::access::Attached;
+use super::access::PolicyTarget;
 use crate::codec::KinesisError;
 
 const VERSIONS: [&str; 2] = ["2012-10-17", "2008-10-17"];
@@ -24,8 +24,8 @@ struct Statement<'a> {
 }
 
 impl Statement<'_> {
-    fn written(&self) -> String {
-        written(&[
+    fn to_json(&self) -> String {
+        to_json(&[
             ("Sid", self.sid),
             ("Effect", Some(self.effect)),
             ("Principal", Some(&self.principal)),
@@ -37,19 +37,23 @@ impl Statement<'_> {
 }
 
 /// A JSON object of the members that have a value, in this order and without white space.
-fn written(members: &[(&str, Option<&Value>)]) -> String {
+fn to_json(members: &[(&str, Option<&Value>)]) -> String {
     let members = members.iter();
     let members = members.filter_map(|(name, value)| Some(format!("\"{name}\":{}", (*value)?)));
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
 
 /// Validates a policy for `arn` and returns its normalized text.
-pub(super) fn normalize(text: &str, arn: &str, attached: Attached) -> Result<String, KinesisError> {
-    read(text, arn, attached)
+pub(super) fn normalize(
+    text: &str,
+    arn: &str,
+    target: PolicyTarget,
+) -> Result<String, KinesisError> {
+    read(text, arn, target)
         .map_err(|why| KinesisError::invalid_argument(format!("Policy validation error: {why}")))
 }
 
-fn read(text: &str, arn: &str, attached: Attached) -> Result<String, String> {
+fn read(text: &str, arn: &str, target: PolicyTarget) -> Result<String, String> {
     if text.is_empty() || text.len() > RESOURCE_POLICY_BYTES_MAX {
         return Err(format!(
             "Resource policy size should be greater than 0 and less than {RESOURCE_POLICY_BYTES_MAX} bytes"
@@ -83,15 +87,15 @@ fn read(text: &str, arn: &str, attached: Attached) -> Result<String, String> {
     // AWS reports only the position of the first syntax error. This message is Levada's.
     Policy::parse(text).map_err(|why| format!("Syntax error: {why}"))?;
     for (statement, offset) in statements.iter().zip(statement_offsets(text)) {
-        check(statement, arn, attached).map_err(|why| {
+        check(statement, arn, target).map_err(|why| {
             let (line, column) = line_and_column(text, offset);
             format!(
                 "Resource policy contains invalid statement at line {line}, column {column}: {why}"
             )
         })?;
     }
-    let head = written(&[("Version", Some(version)), ("Id", document.get("Id"))]);
-    let statements: Vec<String> = statements.iter().map(Statement::written).collect();
+    let head = to_json(&[("Version", Some(version)), ("Id", document.get("Id"))]);
+    let statements: Vec<String> = statements.iter().map(Statement::to_json).collect();
     Ok(format!(
         "{},\"Statement\":[{}]}}",
         head.trim_end_matches('}'),
@@ -169,13 +173,13 @@ fn texts(value: &Value) -> impl Iterator<Item = &str> {
 }
 
 /// Applies AWS's restrictions to a well-formed statement.
-fn check(statement: &Statement<'_>, arn: &str, attached: Attached) -> Result<(), String> {
+fn check(statement: &Statement<'_>, arn: &str, target: PolicyTarget) -> Result<(), String> {
     let is_allowed = |action: &str| {
         let name = action
             .split_once(':')
             .filter(|(vendor, _)| vendor.eq_ignore_ascii_case("kinesis"));
         name.is_some_and(|(_, name)| {
-            let mut actions = attached.actions().iter();
+            let mut actions = target.actions().iter();
             actions.any(|allowed| allowed.name().eq_ignore_ascii_case(name))
         })
     };
@@ -285,8 +289,8 @@ mod tests {
         })
     }
 
-    fn said(document: &Value) -> String {
-        match normalize(&document.to_string(), ARN, Attached::Stream) {
+    fn error_message(document: &Value) -> String {
+        match normalize(&document.to_string(), ARN, PolicyTarget::Stream) {
             Ok(text) => text,
             Err(error) => {
                 let message = error.message.into_owned();
@@ -307,8 +311,8 @@ mod tests {
         let expected = format!(
             r#"{{"Version":"2012-10-17","Id":"i","Statement":[{{"Effect":"Allow",{root},"Action":"kinesis:PutRecord","Resource":"{ARN}"}},{{"Sid":"w","Effect":"Allow",{root},"Action":["kinesis:GetRecords","KINESIS:listshards"],"Resource":"{ARN}"}}]}}"#
         );
-        assert_eq!(said(&document), expected);
-        let again = normalize(&expected, ARN, Attached::Stream);
+        assert_eq!(error_message(&document), expected);
+        let again = normalize(&expected, ARN, PolicyTarget::Stream);
         assert_eq!(again.unwrap(), expected);
     }
 
@@ -336,11 +340,11 @@ mod tests {
                 "Could not parse the policy: Statement is not well formatted.",
             ),
         ] {
-            assert_eq!(said(&document), why, "{document}");
+            assert_eq!(error_message(&document), why, "{document}");
         }
         let long = "x".repeat(RESOURCE_POLICY_BYTES_MAX + 1);
         for text in ["", &long] {
-            let error = normalize(text, ARN, Attached::Stream).unwrap_err();
+            let error = normalize(text, ARN, PolicyTarget::Stream).unwrap_err();
             assert!(
                 error.message.contains("size should be greater than 0"),
                 "{error}"
@@ -386,14 +390,17 @@ mod tests {
             let mut bad = statement();
             bad[element] = value;
             let document = json!({"Version": "2012-10-17", "Statement": bad});
-            let said = said(&document);
-            assert!(said.ends_with(why), "{said}");
+            let error_text = error_message(&document);
+            assert!(error_text.ends_with(why), "{error_text}");
         }
         for element in ["Effect", "Principal", "Action", "Resource"] {
             let mut bad = statement();
             bad.as_object_mut().unwrap().remove(element);
             let document = json!({"Version": "2012-10-17", "Statement": [bad]});
-            assert_eq!(said(&document), format!("Missing required field {element}"));
+            assert_eq!(
+                error_message(&document),
+                format!("Missing required field {element}")
+            );
         }
     }
 
@@ -402,7 +409,9 @@ mod tests {
         let good = statement().to_string();
         let bad = good.replace("PutRecord", "Put*");
         let text = format!("{{\"Version\": \"2012-10-17\",\n \"Statement\": [{good},\n{bad}]}}");
-        let error = normalize(&text, ARN, Attached::Stream).unwrap_err().message;
+        let error = normalize(&text, ARN, PolicyTarget::Stream)
+            .unwrap_err()
+            .message;
         let column = 16 + good.len();
         assert!(
             error.contains(&format!("invalid statement at line 2, column {column}: ")),

@@ -1,6 +1,6 @@
 //! `PutRecord`.
 
-use levada_broker::{Counted, Put, Stream};
+use levada_broker::{Put, SampleKind, Stream};
 use levada_host::Failure;
 use levada_wire::AwsError;
 
@@ -53,7 +53,7 @@ pub(super) async fn call(
         }),
         Some(Put::Throttled) => {
             cx.broker
-                .count(Counted::WriteThrottled, stream.row.stream, 1);
+                .count(SampleKind::WriteThrottled, stream.row.stream, 1);
             Err(throttled(&stream, hash).into())
         }
         Some(Put::Failed) | None => Err(AwsError::internal_failure().into()),

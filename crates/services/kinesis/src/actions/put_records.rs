@@ -1,6 +1,6 @@
 //! `PutRecords`. Records succeed or fail individually.
 
-use levada_broker::{Counted, Put};
+use levada_broker::{Put, SampleKind};
 use levada_host::Failure;
 
 use super::context::{Context, end_dry_run};
@@ -56,7 +56,7 @@ pub(super) async fn call(
     let throttled = puts.iter().filter(|put| **put == Put::Throttled).count();
     if throttled > 0 {
         cx.broker
-            .count(Counted::WriteThrottled, stream.row.stream, throttled);
+            .count(SampleKind::WriteThrottled, stream.row.stream, throttled);
     }
     let records: Vec<_> = puts.into_iter().zip(hashes).map(entry).collect();
     let failed = records.iter().filter(|entry| entry.error_code.is_some());

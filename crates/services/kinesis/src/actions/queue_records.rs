@@ -4,8 +4,8 @@
 //! A receipt handle is valid either for records or for dead letters, whichever was received with it.
 
 use levada_broker::{
-    ClaimGuard, GuardedReceive, Letters, ReceiveOptions, ReceivedMessage, RouteError, StreamQueue,
-    StreamReceipt,
+    ClaimGuard, GuardedReceive, ReceiveOptions, ReceivedMessage, RecordSet, RouteError,
+    StreamQueue, StreamReceipt,
 };
 use levada_engine::proto::{DeleteResult, VisibilityResult};
 use levada_host::{Caller, Failure};
@@ -13,7 +13,7 @@ use levada_types::Timestamp;
 use levada_types::limits::{QUEUE_RECORDS_MAX, RECORDS_BYTES_MAX, STREAM_QUEUE_WAIT_SECS_DEFAULT};
 use levada_wire::protocol::member::Blob;
 
-use super::access::{Attached, check_access};
+use super::access::{PolicyTarget, check_access};
 use super::context::Context;
 use super::opaque_tokens::{Fields, Kind, TokenSigner};
 use super::{encryption, queues, trace};
@@ -39,7 +39,7 @@ pub(super) async fn receive(
         request.wait_time_seconds,
         request.visibility_timeout_seconds,
     );
-    receive_from(cx, &arn, Letters::Live, request.limit, times, guard).await
+    receive_from(cx, &arn, RecordSet::Live, request.limit, times, guard).await
 }
 
 pub(super) async fn receive_dead(
@@ -52,14 +52,14 @@ pub(super) async fn receive_dead(
         request.wait_time_seconds,
         request.visibility_timeout_seconds,
     );
-    receive_from(cx, &arn, Letters::Dead, request.limit, times, guard).await
+    receive_from(cx, &arn, RecordSet::Dead, request.limit, times, guard).await
 }
 
 /// `times`: the wait time and the visibility timeout, in seconds. The claims are stored in `guard`.
 async fn receive_from(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
-    letters: Letters,
+    source: RecordSet,
     limit: Option<i64>,
     times: (Option<i64>, Option<i64>),
     guard: &mut ClaimGuard,
@@ -69,7 +69,9 @@ async fn receive_from(
     let limit = limit.and_then(|n| u32::try_from(n).ok());
     let ms = |secs: i64| u64::try_from(secs).unwrap_or(0) * 1_000;
     let options = ReceiveOptions {
-        messages_max: limit.unwrap_or(QUEUE_RECORDS_MAX).min(fitting(&queue)),
+        messages_max: limit
+            .unwrap_or(QUEUE_RECORDS_MAX)
+            .min(records_per_response(&queue)),
         visibility_timeout_ms: times.1.map(ms),
         attempt: None,
         wait_ms: ms(times.0.unwrap_or(i64::from(STREAM_QUEUE_WAIT_SECS_DEFAULT))),
@@ -78,14 +80,14 @@ async fn receive_from(
         if let Some(queue) = cx.broker.stream_queue(queue.row().queue) {
             let (cx, row) = (Context { caller, ..*cx }, queue.row());
             let found = Some((row.policy.as_str(), &row.tags));
-            check_access(&cx, Attached::Queue, arn, arn.account, found)?;
+            check_access(&cx, PolicyTarget::Queue, arn, arn.account, found)?;
             encryption::check_key(cx.host, caller, &queue.stream, encryption::TO_READ)?;
         }
         Ok(())
     };
     let received = tokio::select! {
         biased;
-        received = wait(cx, &queue, letters, options) => received,
+        received = wait(cx, &queue, source, options) => received,
         failure = cx.host.until_poll_revoked(cx.caller, authorize) => return Err(failure),
     };
     let GuardedReceive { received, claims } =
@@ -106,14 +108,14 @@ async fn receive_from(
     );
     let (signer, messages) = (cx.token_signer(), received.messages.into_iter());
     // A record whose shard has expired meanwhile is left out.
-    let records = messages.filter_map(|message| record(cx, &signer, &queue, letters, message));
+    let records = messages.filter_map(|message| record(cx, &signer, &queue, source, message));
     Ok(ReceiveQueueRecordsResponse {
         queue_records: records.collect(),
     })
 }
 
 /// The number of maximum-size records that fit in one response.
-fn fitting(queue: &StreamQueue) -> u32 {
+fn records_per_response(queue: &StreamQueue) -> u32 {
     let kib_max = RECORDS_BYTES_MAX as u32 / 1_024;
     (kib_max / queue.stream.row.record_kib_max.max(1)).max(1)
 }
@@ -122,7 +124,7 @@ fn fitting(queue: &StreamQueue) -> u32 {
 async fn wait(
     cx: &Context<'_>,
     queue: &StreamQueue,
-    letters: Letters,
+    source: RecordSet,
     mut options: ReceiveOptions,
 ) -> Result<GuardedReceive, RouteError> {
     if cx.host.process.is_draining() {
@@ -130,7 +132,7 @@ async fn wait(
     }
     tokio::select! {
         biased;
-        received = cx.broker.receive_from_stream(queue, letters, options) => received,
+        received = cx.broker.receive_from_stream(queue, source, options) => received,
         () = cx.host.process.drained(), if !cx.host.process.is_draining() => Ok(GuardedReceive::default()),
     }
 }
@@ -139,7 +141,7 @@ fn record(
     cx: &Context<'_>,
     signer: &TokenSigner,
     queue: &StreamQueue,
-    letters: Letters,
+    source: RecordSet,
     message: ReceivedMessage,
 ) -> Option<QueueRecord> {
     let log = message.receipt.queue;
@@ -160,7 +162,7 @@ fn record(
         generation: message.receipt.generation,
     };
     Some(QueueRecord {
-        receipt_handle: handle(signer, queue, letters, &receipt),
+        receipt_handle: handle(signer, queue, source, &receipt),
         // The sequence number: the same on every queue, and unique in the stream.
         record_id: number.to_string(),
         partition_key: Some(stored.group).filter(|key| !key.is_empty()),
@@ -171,17 +173,17 @@ fn record(
     })
 }
 
-fn kind_of(letters: Letters) -> Kind {
-    match letters {
-        Letters::Live => Kind::QueueRecord,
-        Letters::Dead => Kind::DeadLetter,
+fn kind_of(source: RecordSet) -> Kind {
+    match source {
+        RecordSet::Live => Kind::QueueRecord,
+        RecordSet::Dead => Kind::DeadLetter,
     }
 }
 
 fn handle(
     signer: &TokenSigner,
     queue: &StreamQueue,
-    letters: Letters,
+    source: RecordSet,
     receipt: &StreamReceipt,
 ) -> String {
     let numbers = [
@@ -192,7 +194,7 @@ fn handle(
         epoch_of(queue, receipt),
     ];
     let fields = numbers.map(u64::to_be_bytes).concat();
-    signer.sign(kind_of(letters), &fields)
+    signer.sign(kind_of(source), &fields)
 }
 
 /// Decodes a receipt handle. Returns `None` unless it was issued for this queue and this kind of record (regular or
@@ -200,10 +202,10 @@ fn handle(
 fn receipt_of(
     signer: &TokenSigner,
     queue: &StreamQueue,
-    letters: Letters,
+    source: RecordSet,
     handle: &str,
 ) -> Option<StreamReceipt> {
-    let fields = signer.verify(kind_of(letters), handle)?;
+    let fields = signer.verify(kind_of(source), handle)?;
     let mut fields = Fields(&fields);
     let is_of_queue = fields.u64()? == queue.row().queue;
     let receipt = StreamReceipt {
@@ -227,7 +229,7 @@ pub(super) async fn acknowledge(
     request: AcknowledgeQueueRecordsRequest,
 ) -> Batch {
     let arn = request.queue()?;
-    acknowledge_in(cx, &arn, Letters::Live, request.entries).await
+    acknowledge_in(cx, &arn, RecordSet::Live, request.entries).await
 }
 
 pub(super) async fn acknowledge_dead(
@@ -235,23 +237,23 @@ pub(super) async fn acknowledge_dead(
     request: AcknowledgeDeadLetterQueueRecordsRequest,
 ) -> Batch {
     let arn = request.queue()?;
-    acknowledge_in(cx, &arn, Letters::Dead, request.entries).await
+    acknowledge_in(cx, &arn, RecordSet::Dead, request.entries).await
 }
 
 async fn acknowledge_in(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
-    letters: Letters,
+    source: RecordSet,
     entries: Option<Vec<ReceiptEntry>>,
 ) -> Batch {
     let queue = queues::usable(cx, arn).await?;
-    let batch = Entries::of(cx, &queue, letters, handles(entries));
+    let batch = Entries::new(cx, &queue, source, handles(entries));
     let results = cx
         .broker
-        .acknowledge_in_stream(&queue, letters, &batch.receipts)
+        .acknowledge_in_stream(&queue, source, &batch.receipts)
         .await
         .map_err(|error| from_route_error(error, arn))?;
-    Ok(batch.into_response(results.into_iter().map(ended)))
+    Ok(batch.into_response(results.into_iter().map(delete_outcome)))
 }
 
 pub(super) async fn restore(
@@ -260,13 +262,13 @@ pub(super) async fn restore(
 ) -> Batch {
     let arn = request.queue()?;
     let queue = queues::usable(cx, &arn).await?;
-    let batch = Entries::of(cx, &queue, Letters::Dead, handles(request.entries));
+    let batch = Entries::new(cx, &queue, RecordSet::Dead, handles(request.entries));
     let results = cx
         .broker
         .restore_in_stream(&queue, &batch.receipts)
         .await
         .map_err(|error| from_route_error(error, &arn))?;
-    Ok(batch.into_response(results.into_iter().map(ended)))
+    Ok(batch.into_response(results.into_iter().map(delete_outcome)))
 }
 
 pub(super) async fn change_visibility(
@@ -274,7 +276,7 @@ pub(super) async fn change_visibility(
     request: UpdateQueueRecordsVisibilityRequest,
 ) -> Batch {
     let arn = request.queue()?;
-    change_in(cx, &arn, Letters::Live, request.entries).await
+    change_in(cx, &arn, RecordSet::Live, request.entries).await
 }
 
 pub(super) async fn change_visibility_of_dead(
@@ -282,13 +284,13 @@ pub(super) async fn change_visibility_of_dead(
     request: UpdateDeadLetterQueueRecordsVisibilityRequest,
 ) -> Batch {
     let arn = request.queue()?;
-    change_in(cx, &arn, Letters::Dead, request.entries).await
+    change_in(cx, &arn, RecordSet::Dead, request.entries).await
 }
 
 async fn change_in(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
-    letters: Letters,
+    source: RecordSet,
     entries: Option<Vec<VisibilityEntry>>,
 ) -> Batch {
     let queue = queues::usable(cx, arn).await?;
@@ -298,17 +300,17 @@ async fn change_in(
         .map(|entry| u64::try_from(entry.visibility_timeout_seconds.unwrap_or(0)).unwrap_or(0))
         .collect();
     let handles = entries.into_iter().map(|entry| entry.receipt_handle);
-    let batch = Entries::of(cx, &queue, letters, handles);
+    let batch = Entries::new(cx, &queue, source, handles);
     let changes = batch.receipts.iter().zip(&batch.handle_indexes);
     let changes: Vec<(StreamReceipt, u64)> = changes
         .map(|(receipt, index)| (*receipt, timeouts[*index] * 1_000))
         .collect();
     let results = cx
         .broker
-        .change_in_stream(&queue, letters, &changes)
+        .change_stream_visibility(&queue, source, &changes)
         .await
         .map_err(|error| from_route_error(error, arn))?;
-    Ok(batch.into_response(results.into_iter().map(changed)))
+    Ok(batch.into_response(results.into_iter().map(visibility_outcome)))
 }
 
 fn handles(entries: Option<Vec<ReceiptEntry>>) -> impl Iterator<Item = Option<String>> {
@@ -325,10 +327,10 @@ struct Entries {
 }
 
 impl Entries {
-    fn of(
+    fn new(
         cx: &Context<'_>,
         queue: &StreamQueue,
-        letters: Letters,
+        source: RecordSet,
         handles: impl Iterator<Item = Option<String>>,
     ) -> Self {
         let signer = cx.token_signer();
@@ -339,7 +341,7 @@ impl Entries {
         };
         for handle in handles {
             let handle = handle.unwrap_or_default();
-            if let Some(receipt) = receipt_of(&signer, queue, letters, &handle) {
+            if let Some(receipt) = receipt_of(&signer, queue, source, &handle) {
                 entries.handle_indexes.push(entries.handles.len());
                 entries.receipts.push(receipt);
             }
@@ -376,24 +378,24 @@ impl Entries {
     }
 }
 
-fn gone() -> KinesisError {
+fn stale_receipt_error() -> KinesisError {
     KinesisError::new(
         KinesisErrorKind::ResourceNotFound,
         "The receipt handle is no longer valid: the record has been removed from the queue, dead-lettered or restored.",
     )
 }
 
-fn ended(result: DeleteResult) -> Result<(), KinesisError> {
+fn delete_outcome(result: DeleteResult) -> Result<(), KinesisError> {
     match result {
         DeleteResult::Deleted => Ok(()),
-        DeleteResult::NotFound | DeleteResult::Expired => Err(gone()),
+        DeleteResult::NotFound | DeleteResult::Expired => Err(stale_receipt_error()),
     }
 }
 
-fn changed(result: VisibilityResult) -> Result<(), KinesisError> {
+fn visibility_outcome(result: VisibilityResult) -> Result<(), KinesisError> {
     match result {
         VisibilityResult::Changed => Ok(()),
-        VisibilityResult::Gone => Err(gone()),
+        VisibilityResult::NotFound => Err(stale_receipt_error()),
         VisibilityResult::NotInFlight | VisibilityResult::TooLong => {
             Err(KinesisError::invalid_argument(
                 "The record is no longer in flight for this receipt handle: its visibility timeout has expired.",
@@ -444,20 +446,20 @@ mod tests {
             position: 1 << 40,
             generation: 7,
         };
-        let text = handle(&signer, &queue(4), Letters::Live, &receipt);
+        let text = handle(&signer, &queue(4), RecordSet::Live, &receipt);
         assert!(text.len() <= levada_types::limits::STREAM_RECEIPT_LEN_MAX);
         let open =
-            |queue: &StreamQueue, letters, text: &str| receipt_of(&signer, queue, letters, text);
-        assert_eq!(open(&queue(4), Letters::Live, &text), Some(receipt));
-        assert_eq!(open(&queue(4), Letters::Dead, &text), None);
-        assert_eq!(open(&queue(6), Letters::Live, &text), None);
-        assert_eq!(open(&queue(4), Letters::Live, &text[1..]), None);
+            |queue: &StreamQueue, source, text: &str| receipt_of(&signer, queue, source, text);
+        assert_eq!(open(&queue(4), RecordSet::Live, &text), Some(receipt));
+        assert_eq!(open(&queue(4), RecordSet::Dead, &text), None);
+        assert_eq!(open(&queue(6), RecordSet::Live, &text), None);
+        assert_eq!(open(&queue(4), RecordSet::Live, &text[1..]), None);
         let of_another = handle(
             &TokenSigner::from_cluster_id(2),
             &queue(4),
-            Letters::Live,
+            RecordSet::Live,
             &receipt,
         );
-        assert_eq!(open(&queue(4), Letters::Live, &of_another), None);
+        assert_eq!(open(&queue(4), RecordSet::Live, &of_another), None);
     }
 }

@@ -13,7 +13,7 @@ use levada_types::limits::{
 use levada_wire::AwsError;
 use levada_wire::protocol::member::EpochTime;
 
-use super::access::{self, Attached};
+use super::access::{self, PolicyTarget};
 use super::context::{Context, arn_of, must_be_active, reference_to};
 use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
@@ -75,9 +75,9 @@ pub(super) async fn create(
         Ok(row.into())
     };
     let (_, after) = cx.change(&reference_to(&arn), &edit).await?;
-    let made = StreamQueue::find(after, |queue| queue.name == name);
+    let created = StreamQueue::find(after, |queue| queue.name == name);
     Ok(description_response(
-        &made.ok_or_else(AwsError::internal_failure)?,
+        &created.ok_or_else(AwsError::internal_failure)?,
     ))
 }
 
@@ -136,7 +136,7 @@ pub(super) async fn list(
     cx.broker.catch_up_catalog().await?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let filter = match &request.stream_filter {
-        Some(filter) => Some(filtered(cx, filter)?),
+        Some(filter) => Some(streams_in_filter(cx, filter)?),
         None => None,
     };
     let is_listed = |row: &StreamRow| {
@@ -151,7 +151,7 @@ pub(super) async fn list(
     let found = cx
         .broker
         .stream_queues(account, region, after.as_deref(), max + 1, is_listed);
-    let (page, has_more) = pages::cut(found.into_iter(), max);
+    let (page, has_more) = pages::take_page(found.into_iter(), max);
     let last = page.last().filter(|_| has_more);
     Ok(ListQueuesResponse {
         next_token: last.map(|last| pages::token(cx, Kind::Queues, &[], &last.row().name)),
@@ -164,10 +164,13 @@ fn created_at_of(row: &StreamRow) -> Timestamp {
 }
 
 /// The name of a stream whose queues are listed, and its creation time if the request gives it.
-type Filtered = (Box<str>, Option<EpochTime>);
+type FilterStream = (Box<str>, Option<EpochTime>);
 
 /// The streams in a filter that belong to the caller's account and region.
-fn filtered(cx: &Context<'_>, filter: &[QueueStreamFilter]) -> Result<Vec<Filtered>, KinesisError> {
+fn streams_in_filter(
+    cx: &Context<'_>,
+    filter: &[QueueStreamFilter],
+) -> Result<Vec<FilterStream>, KinesisError> {
     let mut streams = Vec::with_capacity(filter.len());
     for stream in filter {
         let arn = stream_arn(stream.stream_arn.as_deref())?;
@@ -197,7 +200,7 @@ fn authorized(
     let found = found.filter(|queue| queue_arn(queue) == *arn);
     let row = found.as_ref().map(StreamQueue::row);
     let policy_and_tags = row.map(|row| (row.policy.as_str(), &row.tags));
-    access::check_access(cx, Attached::Queue, arn, arn.account, policy_and_tags)?;
+    access::check_access(cx, PolicyTarget::Queue, arn, arn.account, policy_and_tags)?;
     found.ok_or_else(|| not_found(arn))
 }
 
@@ -253,8 +256,10 @@ pub(super) fn queue_in<'a>(
 
 /// The queue's number in an ARN, if the ARN is of the request's region.
 fn number_of(cx: &Context<'_>, arn: &StreamQueueArn) -> Option<u64> {
-    let is_here = arn.region == cx.caller.region;
-    u64::from_str_radix(&arn.name, 16).ok().filter(|_| is_here)
+    let is_same_region = arn.region == cx.caller.region;
+    u64::from_str_radix(&arn.name, 16)
+        .ok()
+        .filter(|_| is_same_region)
 }
 
 /// A queue's number as it is in its ARN.
@@ -349,7 +354,7 @@ fn start_of(
                     "Timestamp is required when the starting position's Type is AT_TIMESTAMP.",
                 ));
             };
-            super::start::must_not_be_ahead(at, cx.host.now_ms())?;
+            super::start::check_not_in_future(at, cx.host.now_ms())?;
             return Ok((StreamQueueStart::AtTimestamp, at.as_millis()));
         }
         QueueStartingPositionType::TrimHorizon => StreamQueueStart::TrimHorizon,
@@ -415,9 +420,9 @@ fn starting_position(row: &StreamQueueRow) -> QueueStartingPosition {
         StreamQueueStart::TrimHorizon => QueueStartingPositionType::TrimHorizon,
         StreamQueueStart::AtTimestamp => QueueStartingPositionType::AtTimestamp,
     };
-    let is_being_made = row.status() == proto::StreamStatus::Creating;
+    let is_creating = row.status() == proto::StreamStatus::Creating;
     let at_ms = match row.start() {
-        _ if !is_being_made && row.started_at != 0 => Some(row.started_at),
+        _ if !is_creating && row.started_at != 0 => Some(row.started_at),
         StreamQueueStart::AtTimestamp => Some(row.start_at),
         _ => None,
     };

@@ -26,7 +26,7 @@ pub(super) async fn mode(
         must_be_active(stream)?;
         if !on_demand {
             must_have_no_queues(stream)?;
-            channels::must_have_none(cx, stream)?;
+            channels::check_no_channels(cx, stream)?;
         }
         Ok(Edit::from(StreamRow {
             on_demand,

@@ -43,7 +43,7 @@ impl ShardSelector {
         let hash = match self {
             Self::ByKey => {
                 explicit
-                    .unwrap_or_else(|| HashKey::of_partition_key(&partition_key))
+                    .unwrap_or_else(|| HashKey::from_partition_key(&partition_key))
                     .0
             }
             Self::RoundRobin(next) => {
@@ -117,7 +117,7 @@ mod tests {
             assert!(selector.needs_key());
             let key = Some("key".to_owned());
             let record = selector.assign(&stream, key.clone(), None, bytes::Bytes::new());
-            assert_eq!(record.hash, HashKey::of_partition_key("key").0);
+            assert_eq!(record.hash, HashKey::from_partition_key("key").0);
             let record = selector.assign(&stream, key, Some(HashKey(5)), bytes::Bytes::new());
             assert_eq!(record.hash, 5);
         }

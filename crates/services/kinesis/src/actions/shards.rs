@@ -131,6 +131,6 @@ pub(super) fn record(
 
 /// The encryption type of records. Responses have it only if the stream is encrypted.
 pub(super) fn encryption_of(stream: &Stream, encryption: Encryption) -> Option<EncryptionType> {
-    (!stream.row.encryption_key.is_empty() && encryption.may_be_claimed())
+    (!stream.row.encryption_key.is_empty() && encryption.may_report_enabled())
         .then_some(EncryptionType::Kms)
 }

@@ -50,7 +50,7 @@ pub(super) async fn position_of(
         Position::Latest => cx.broker.shard_ends(shard, None).await.map_err(fail)?.next,
         Position::AtTimestamp(time) => {
             let at = Timestamp::from(time);
-            must_not_be_ahead(at, cx.host.now_ms())?;
+            check_not_in_future(at, cx.host.now_ms())?;
             let ends = cx.broker.shard_ends(shard, Some(at)).await.map_err(fail)?;
             ends.since
         }
@@ -58,7 +58,7 @@ pub(super) async fn position_of(
 }
 
 /// Rejects a timestamp in the future.
-pub(super) fn must_not_be_ahead(at: Timestamp, now_ms: u64) -> Result<(), KinesisError> {
+pub(super) fn check_not_in_future(at: Timestamp, now_ms: u64) -> Result<(), KinesisError> {
     if at.as_millis() <= now_ms.saturating_add(CLOCK_AHEAD_MS) {
         return Ok(());
     }

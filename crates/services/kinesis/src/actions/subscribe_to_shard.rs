@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 use tracing::debug;
 
-use super::access::{Attached, check_access};
+use super::access::{PolicyTarget, check_access};
 use super::context::{Context, end_dry_run, is_usable};
 use super::{consumers, encryption, errors, shards, start, trace};
 use crate::codec::subscribe_to_shard::{exception, initial_response};
@@ -26,9 +26,9 @@ use crate::codec::{
 };
 
 /// How long a subscription lasts.
-const LASTS: Duration = Duration::from_secs(300);
+const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(300);
 /// The maximum time between events, even without records. SDKs time out after 10 s.
-const EVENT_EVERY: Duration = Duration::from_secs(5);
+const EVENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum number of records in one event.
 const EVENT_RECORDS_MAX: usize = 10_000;
 /// The maximum record bytes in one event, unless a single record is larger.
@@ -36,9 +36,9 @@ const EVENT_BYTES_MAX: usize = 1024 * 1024;
 /// The capacity of the channel to the response. One more frame can be waiting to be sent.
 const FRAMES_WAITING_MAX: usize = 1;
 /// How long a send to the full channel may block before the client is disconnected.
-const READER_STALLS_MAX: Duration = Duration::from_secs(30);
+const READER_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before retrying a shard read, or the lookup of a closed shard's children.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) async fn call(
     cx: &Context<'_>,
@@ -119,14 +119,14 @@ fn until_revoked(cx: &Context<'_>, arn: ConsumerArn, stream: u64) -> BoxFuture<'
                 is_permitted: false,
             };
             // The subscription itself reports a deleted stream or consumer.
-            let Some(stream) = cx.broker.numbered_stream(stream) else {
+            let Some(stream) = cx.broker.stream_by_id(stream) else {
                 return Ok(());
             };
             let Ok(consumer) = consumers::by_arn(&stream, &arn) else {
                 return Ok(());
             };
             let found = Some((consumer.policy.as_str(), &consumer.tags));
-            check_access(&cx, Attached::Consumer, &arn, stream.account, found)?;
+            check_access(&cx, PolicyTarget::Consumer, &arn, stream.account, found)?;
             encryption::check_key(&host, &caller, &stream, encryption::TO_READ)?;
             Ok(())
         }
@@ -156,7 +156,7 @@ enum End {
     /// The client has stopped reading.
     Stalled,
     /// The client has disconnected.
-    Gone,
+    Disconnected,
     /// The caller could not be authorized again.
     Revoked(Failure),
 }
@@ -168,16 +168,16 @@ impl Subscription {
         let end = tokio::select! {
             end = self.push(&sender) => end,
             failure = revoked => End::Revoked(failure),
-            () = tokio::time::sleep(LASTS) => End::Done,
+            () = tokio::time::sleep(SUBSCRIPTION_DURATION) => End::Done,
             _ = draining.wait_for(|draining| *draining) => End::Done,
             // A later subscription has taken over.
             _ = ended.changed() => End::Done,
-            () = sender.frames.closed() => End::Gone,
+            () = sender.frames.closed() => End::Disconnected,
         };
         match end {
             End::Stalled => {
                 debug!(consumer = %self.arn, "a SubscribeToShard consumer stopped reading events");
-                sender.cut_off();
+                sender.abort();
             }
             End::Revoked(Failure::Aws(error)) if error.fault == Fault::Sender => {
                 // The event stream's model has no such exception, so SDKs read it only from an error frame's headers.
@@ -190,7 +190,7 @@ impl Subscription {
                     let _ = send(&sender, frame).await;
                 }
             }
-            End::Revoked(_) | End::Done | End::Gone => {}
+            End::Revoked(_) | End::Done | End::Disconnected => {}
         }
     }
 
@@ -228,7 +228,7 @@ impl Subscription {
     }
 
     async fn next_event(&mut self) -> Result<SubscribeToShardEvent, KinesisError> {
-        let until = Instant::now() + EVENT_EVERY;
+        let until = Instant::now() + EVENT_INTERVAL;
         loop {
             let wait = until.saturating_duration_since(Instant::now());
             let read = self.broker.await_shard(
@@ -250,7 +250,7 @@ impl Subscription {
                 // Retry during an election or while a block is unreadable, without reporting an error to the client.
                 Err(error) if Instant::now() < until => {
                     debug!(consumer = %self.arn, %error, "failed to read a shard for SubscribeToShard");
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
                 Err(_) => ShardRead {
@@ -270,7 +270,7 @@ impl Subscription {
                 && Instant::now() < until
             {
                 // The children are being opened.
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
             self.next = read.next.max(self.next);
@@ -330,17 +330,21 @@ impl Subscription {
         // If the stream can't be looked up now, the next event checks again.
         if let Ok(found) = self.broker.find_stream(account, region, name).await {
             let found = found.filter(|found| found.row.stream == self.stream.row.stream);
-            let gone = || errors::no_such_shard(u64::from(self.shard.number), &self.stream);
-            self.stream = found.ok_or_else(gone)?;
+            let missing_shard =
+                || errors::no_such_shard(u64::from(self.shard.number), &self.stream);
+            self.stream = found.ok_or_else(missing_shard)?;
         }
         consumers::by_arn(&self.stream, &self.arn).map(|_| ())
     }
 }
 
 async fn send(sender: &FrameSender, frame: bytes::Bytes) -> Result<(), End> {
-    let sent = sender.frames.send_timeout(frame, READER_STALLS_MAX).await;
+    let sent = sender
+        .frames
+        .send_timeout(frame, READER_STALL_TIMEOUT)
+        .await;
     sent.map_err(|error| match error {
         tokio::sync::mpsc::error::SendTimeoutError::Timeout(_) => End::Stalled,
-        tokio::sync::mpsc::error::SendTimeoutError::Closed(_) => End::Gone,
+        tokio::sync::mpsc::error::SendTimeoutError::Closed(_) => End::Disconnected,
     })
 }

@@ -55,7 +55,8 @@ pub(super) async fn list(
     let after = request.exclusive_start_tag_key.as_deref();
     let tags = to_list(&stream.row.tags).into_iter();
     let tags = tags.filter(|tag| after.is_none_or(|after| tag.key.as_str() > after));
-    let (tags, has_more_tags) = pages::cut(tags, pages::size(request.limit, STREAM_TAG_KEYS_MAX));
+    let (tags, has_more_tags) =
+        pages::take_page(tags, pages::size(request.limit, STREAM_TAG_KEYS_MAX));
     Ok(ListTagsForStreamResponse {
         tags,
         has_more_tags,
@@ -67,8 +68,8 @@ pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result
     if let Some(channel) = channel_of(request.resource_arn.as_deref()) {
         return channels::change_tags(cx, &channel, |of| of.extend(tags.clone())).await;
     }
-    let resource = Resource::of(request.resource_arn.as_deref())?;
-    change_of(cx, &resource, |stream, of| put(of, &tags, stream)).await
+    let resource = Resource::from_arn(request.resource_arn.as_deref())?;
+    change_tags(cx, &resource, |stream, of| put(of, &tags, stream)).await
 }
 
 pub(super) async fn untag(
@@ -80,8 +81,8 @@ pub(super) async fn untag(
         let edit = |of: &mut Tags| of.retain(|key, _| !keys.contains(key));
         return channels::change_tags(cx, &channel, edit).await;
     }
-    let resource = Resource::of(request.resource_arn.as_deref())?;
-    change_of(cx, &resource, |_, of| {
+    let resource = Resource::from_arn(request.resource_arn.as_deref())?;
+    change_tags(cx, &resource, |_, of| {
         of.retain(|key, _| !keys.contains(key));
         Ok(())
     })
@@ -96,7 +97,7 @@ pub(super) async fn list_of_resource(
         let tags = to_list(&channels::tags(cx, &channel).await?);
         return Ok(ListTagsForResourceResponse { tags });
     }
-    let resource = Resource::of(request.resource_arn.as_deref())?;
+    let resource = Resource::from_arn(request.resource_arn.as_deref())?;
     let (cx, stream) = resource.stream(cx).await?;
     let stream = cx.current(&reference_to(&stream)).await?;
     let mut row = stream.row.clone();
@@ -111,7 +112,7 @@ fn channel_of(arn: Option<&str>) -> Option<ChannelArn> {
 }
 
 /// Changes the tags of a stream, a consumer or a queue.
-async fn change_of(
+async fn change_tags(
     cx: &Context<'_>,
     resource: &Resource,
     change: impl Fn(&Stream, &mut Tags) -> Result<(), KinesisError> + Send + Sync,
@@ -151,9 +152,9 @@ fn put(of: &mut Tags, tags: &Tags, stream: &Stream) -> Result<(), KinesisError> 
 }
 
 fn to_list(tags: &Tags) -> Vec<Tag> {
-    let told = tags.iter().map(|(key, value)| Tag {
+    let listed = tags.iter().map(|(key, value)| Tag {
         key: key.clone(),
         value: Some(value.clone()),
     });
-    told.collect()
+    listed.collect()
 }

@@ -89,29 +89,29 @@ impl Constraints for Violations {
 
     fn structures(&mut self, path: &str, shape: &str, len: usize, count_max: usize) {
         // AWS shows the members by their classes and addresses.
-        let shown = match len {
+        let formatted = match len {
             0 => "[]".to_owned(),
             n => format!("[{n} of com.amazonaws.kinesis.v20131202.{shape}]"),
         };
-        self.length(path, &shown, len, 1..=count_max);
+        self.length(path, &formatted, len, 1..=count_max);
     }
 
     fn tags(&mut self, tags: &Option<BTreeMap<String, String>>) {
         let Some(tags) = tags else { return };
         let pairs: Vec<String> = tags.iter().map(|(k, v)| format!("{k}={v}")).collect();
-        let shown = format!("{{{}}}", pairs.join(", "));
-        self.length("tags", &shown, tags.len(), 1..=STREAM_TAGS_MAX);
-        let lengths = |what: &str, least: usize, most: usize| {
+        let formatted = format!("{{{}}}", pairs.join(", "));
+        self.length("tags", &formatted, tags.len(), 1..=STREAM_TAGS_MAX);
+        let lengths = |what: &str, min: usize, max: usize| {
             format!(
-                "{what} must satisfy constraint: [Member must have length less than or equal to {most}, \
-                 Member must have length greater than or equal to {least}]"
+                "{what} must satisfy constraint: [Member must have length less than or equal to {max}, \
+                 Member must have length greater than or equal to {min}]"
             )
         };
         let key_fits = |k: &String| (1..=TAG_KEY_LEN_MAX).contains(&k.chars().count());
         if !tags.keys().all(key_fits) {
             self.add(
                 "tags",
-                Some(&shown),
+                Some(&formatted),
                 lengths("Map keys", 1, TAG_KEY_LEN_MAX),
             );
         }
@@ -121,7 +121,7 @@ impl Constraints for Violations {
         {
             self.add(
                 "tags",
-                Some(&shown),
+                Some(&formatted),
                 lengths("Map value", 0, TAG_VALUE_LEN_MAX),
             );
         }
@@ -130,8 +130,8 @@ impl Constraints for Violations {
     fn tag_keys(&mut self, keys: &Option<Vec<String>>) {
         self.required("tagKeys", keys);
         let Some(keys) = keys else { return };
-        let shown = list(keys);
-        self.length("tagKeys", &shown, keys.len(), 1..=STREAM_TAG_KEYS_MAX);
+        let formatted = list(keys);
+        self.length("tagKeys", &formatted, keys.len(), 1..=STREAM_TAG_KEYS_MAX);
         if !keys
             .iter()
             .all(|k| (1..=TAG_KEY_LEN_MAX).contains(&k.chars().count()))
@@ -140,7 +140,7 @@ impl Constraints for Violations {
                 "Member must satisfy constraint: [Member must have length less than or equal to {TAG_KEY_LEN_MAX}, \
                  Member must have length greater than or equal to 1]"
             );
-            self.add("tagKeys", Some(&shown), constraint);
+            self.add("tagKeys", Some(&formatted), constraint);
         }
     }
 }

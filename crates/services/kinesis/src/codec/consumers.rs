@@ -38,7 +38,7 @@ impl Shape for RegisterStreamConsumerRequest {
     }
 
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
-        Some(StreamReference::of(None, self.stream_arn.as_deref()))
+        Some(StreamReference::new(None, self.stream_arn.as_deref()))
     }
 
     fn check_arguments(&self) -> Result<(), KinesisError> {
@@ -184,7 +184,7 @@ impl Shape for ListStreamConsumersRequest {
     }
 
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
-        Some(StreamReference::of(None, self.stream_arn.as_deref()))
+        Some(StreamReference::new(None, self.stream_arn.as_deref()))
     }
 }
 

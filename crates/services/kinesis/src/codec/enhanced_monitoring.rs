@@ -21,7 +21,7 @@ macro_rules! enhanced_monitoring {
             stream_shape!($name, |request, violations| {
                 let (path, metrics) = ("shardLevelMetrics", &request.shard_level_metrics);
                 violations.required(path, metrics);
-                violations.some_of::<MetricsName>(path, metrics, SHARD_LEVEL_METRICS_MAX);
+                violations.list_of::<MetricsName>(path, metrics, SHARD_LEVEL_METRICS_MAX);
             });
         )*
     };

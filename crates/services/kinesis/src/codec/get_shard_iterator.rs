@@ -1,7 +1,7 @@
 //! `GetShardIterator`.
 
 use levada_wire::model::output;
-use levada_wire::printed::Printed;
+use levada_wire::opaque_token::OpaqueToken;
 use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{SEQUENCE_NUMBER, SHARD_ID};
@@ -18,7 +18,7 @@ stream_input! {
         /// A [`ShardIteratorType`].
         pub shard_iterator_type: Option<String>,
         /// The sequence number, for `AT_SEQUENCE_NUMBER` and `AFTER_SEQUENCE_NUMBER`.
-        pub starting_sequence_number: Option<Printed>,
+        pub starting_sequence_number: Option<OpaqueToken>,
         /// The time, for `AT_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
         /// Whether to only validate and authorize the request.

@@ -146,7 +146,7 @@ impl Shape for ListShardsRequest {
             let message = "Either NextToken or StreamName should be provided.";
             return Some(Err(KinesisError::invalid_argument(message)));
         }
-        Some(StreamReference::of(
+        Some(StreamReference::new(
             self.stream_name.as_deref(),
             self.stream_arn.as_deref(),
         ))

@@ -69,7 +69,7 @@ pub use list_shards::{
 };
 pub use list_streams::{ListStreamsRequest, ListStreamsResponse, StreamSummary};
 pub use merge_shards::MergeShardsRequest;
-pub use number::{HashKey, NotANumber, SequenceNumber, ShardId};
+pub use number::{HashKey, InvalidNumber, SequenceNumber, ShardId};
 pub use position::{Position, ShardIteratorType};
 pub use put_record::{PutRecordRequest, PutRecordResponse};
 pub use put_records::{

@@ -2,7 +2,7 @@
 
 use levada_types::limits::RECORDS_BYTES_MAX;
 use levada_wire::model::output;
-use levada_wire::printed::Printed;
+use levada_wire::opaque_token::OpaqueToken;
 use levada_wire::protocol::member::Blob;
 
 use super::constraint::{HASH_KEY, PARTITION_KEY, SEQUENCE_NUMBER};
@@ -20,7 +20,7 @@ stream_input! {
         /// A hash key that overrides the hash of the partition key.
         pub explicit_hash_key: Option<String>,
         /// The sequence number of an earlier record with the same key, which this record must follow.
-        pub sequence_number_for_ordering: Option<Printed>,
+        pub sequence_number_for_ordering: Option<OpaqueToken>,
         /// Whether to only validate and authorize the request.
         pub dry_run: Option<bool>,
     }

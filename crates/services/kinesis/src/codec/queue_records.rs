@@ -92,8 +92,8 @@ macro_rules! batches {
             queue_shape!($name, |request, violations| {
                 violations.required("entries", &request.entries);
                 if let Some(entries) = &request.entries {
-                    let most = QUEUE_RECORDS_MAX as usize;
-                    violations.structures("entries", $shape, entries.len(), most);
+                    let max = QUEUE_RECORDS_MAX as usize;
+                    violations.structures("entries", $shape, entries.len(), max);
                     for (entry, n) in entries.iter().zip(1..) {
                         entry.violations(&format!("entries.{n}.member"), violations);
                     }

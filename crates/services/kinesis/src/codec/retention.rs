@@ -9,15 +9,15 @@ use crate::codec::constraint::Constraints;
 /// Checks that the retention period is within the service limits.
 fn check(hours: Option<i64>) -> Result<(), KinesisError> {
     let hours = hours.unwrap_or_default();
-    let (least, most) = (STREAM_RETENTION_HOURS_MIN, STREAM_RETENTION_HOURS_MAX);
-    if hours < i64::from(least) {
+    let (min, max) = (STREAM_RETENTION_HOURS_MIN, STREAM_RETENTION_HOURS_MAX);
+    if hours < i64::from(min) {
         return Err(KinesisError::invalid_argument(format!(
-            "Minimum allowed retention period is {least} hours. Requested retention period ({hours} hours) is too short."
+            "Minimum allowed retention period is {min} hours. Requested retention period ({hours} hours) is too short."
         )));
     }
-    if hours > i64::from(most) {
+    if hours > i64::from(max) {
         return Err(KinesisError::invalid_argument(format!(
-            "Maximum allowed retention period is {most} hours. Requested retention period ({hours} hours) is too long."
+            "Maximum allowed retention period is {max} hours. Requested retention period ({hours} hours) is too long."
         )));
     }
     Ok(())

@@ -89,7 +89,7 @@ macro_rules! stream_shape {
             fn stream(
                 &self,
             ) -> Option<Result<crate::codec::StreamReference<'_>, crate::codec::KinesisError>> {
-                Some(crate::codec::StreamReference::of(
+                Some(crate::codec::StreamReference::new(
                     self.stream_name.as_deref(),
                     self.stream_arn.as_deref(),
                 ))

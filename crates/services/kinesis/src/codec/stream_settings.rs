@@ -43,7 +43,7 @@ impl Shape for UpdateStreamModeRequest {
     }
 
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
-        Some(StreamReference::of(None, self.stream_arn.as_deref()))
+        Some(StreamReference::new(None, self.stream_arn.as_deref()))
     }
 }
 
@@ -71,7 +71,7 @@ impl Shape for UpdateMaxRecordSizeRequest {
     }
 
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
-        Some(StreamReference::of(None, self.stream_arn.as_deref()))
+        Some(StreamReference::new(None, self.stream_arn.as_deref()))
     }
 }
 
@@ -136,6 +136,6 @@ impl Shape for UpdateStreamRecordDistributionStrategyRequest {
     }
 
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
-        Some(StreamReference::of(None, self.stream_arn.as_deref()))
+        Some(StreamReference::new(None, self.stream_arn.as_deref()))
     }
 }

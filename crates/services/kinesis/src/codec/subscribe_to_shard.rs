@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use levada_wire::model::{input, output};
-use levada_wire::printed::Printed;
+use levada_wire::opaque_token::OpaqueToken;
 use levada_wire::protocol::event_stream::{self, FrameTooLong};
 use levada_wire::protocol::member::EpochTime;
 use levada_wire::protocol::{Protocol, ServiceErrorBody, document};
@@ -43,7 +43,7 @@ input! {
         #[serde(rename = "Type")]
         pub kind: Option<String>,
         /// The sequence number, for `AT_SEQUENCE_NUMBER` and `AFTER_SEQUENCE_NUMBER`.
-        pub sequence_number: Option<Printed>,
+        pub sequence_number: Option<OpaqueToken>,
         /// The time, for `AT_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
     }

@@ -44,13 +44,13 @@ struct RecordConfiguration {
 #[serde(rename_all = "PascalCase")]
 struct Destination {
     data_freshness_in_seconds: Option<i64>,
-    dead_letter_queue_s3_configuration: Option<DeadLetters>,
+    dead_letter_queue_s3_configuration: Option<DeadLetterSettings>,
     storage_configuration: Storage,
 }
 
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct DeadLetters {
+struct DeadLetterSettings {
     #[serde(rename = "BucketARN")]
     bucket_arn: String,
     error_output_prefix: Option<String>,

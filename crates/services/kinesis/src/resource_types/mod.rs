@@ -11,9 +11,9 @@ use levada_host::stacks::Provider;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<channel::Channel>(),
-    Provider::of::<consumer::Consumer>(),
-    Provider::of::<policy::ResourcePolicy>(),
-    Provider::of::<queue::Queue>(),
-    Provider::of::<stream::Stream>(),
+    Provider::new::<channel::Channel>(),
+    Provider::new::<consumer::Consumer>(),
+    Provider::new::<policy::ResourcePolicy>(),
+    Provider::new::<queue::Queue>(),
+    Provider::new::<stream::Stream>(),
 ];

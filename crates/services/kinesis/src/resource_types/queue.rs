@@ -27,13 +27,13 @@ pub(super) struct Queue {
 #[derive(Default, Deserialize, PartialEq)]
 #[serde(default, rename_all = "PascalCase")]
 struct Attributes {
-    dead_letter_configuration: DeadLetters,
+    dead_letter_configuration: DeadLetterSettings,
     visibility_timeout_seconds: Option<u32>,
 }
 
 #[derive(Default, Deserialize, PartialEq)]
 #[serde(rename_all = "PascalCase")]
-struct DeadLetters {
+struct DeadLetterSettings {
     max_receive_count: Option<u32>,
     target_type: Option<String>,
 }

@@ -63,7 +63,7 @@ fn authorize_delegation(
     {
         return Ok(());
     }
-    Err(call.access_denied(key, Denial::NOT_OPENED).into())
+    Err(call.access_denied(key, Denial::NOT_SHARED).into())
 }
 
 fn new_grant(call: &Call<'_>, key: &Key, input: &shapes::CreateGrantRequest) -> Result<Grant> {
@@ -157,7 +157,7 @@ pub(super) async fn list(
             && input.grantee_service_principal.is_none()
     });
     let paging = paging(&input.marker, input.limit);
-    let page = Page::of_sorted(grants, paging, |grant| grant.id.clone());
+    let page = Page::from_sorted(grants, paging, |grant| grant.id.clone());
     Ok(list_response(&call, page))
 }
 
@@ -251,7 +251,7 @@ fn parse_token(token: &str) -> Option<(String, String)> {
 
 /// The grant determines who, besides the owner's root, may retire it. Policies can only deny that.
 fn authorize_retirement(call: &Call<'_>, key: &Key, grant: &Grant) -> Result<(), Denial> {
-    if call.is_unrestricted(key) || call.caller.is_reported() {
+    if call.is_unrestricted(key) || call.caller.is_report_only() {
         return Ok(());
     }
     let (principals, retiring) = (call.principals(), grant.retiring_principal.as_ref());
@@ -260,7 +260,7 @@ fn authorize_retirement(call: &Call<'_>, key: &Key, grant: &Grant) -> Result<(),
     match call.evaluate(key, &key.policy) {
         Err(denial) if denial.is_explicit => Err(denial),
         _ if is_named => Ok(()),
-        _ => Err(Denial::NOT_OPENED),
+        _ => Err(Denial::NOT_SHARED),
     }
 }
 

@@ -6,7 +6,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_identity::Transaction;
-use levada_keys::{Kind, Pair, unwrapped};
+use levada_keys::{Kind, Pair, unwrap_key};
 use levada_types::Timestamp;
 use levada_wire::AwsError;
 use ring::digest::{SHA256, digest};
@@ -52,8 +52,8 @@ impl ImportToken {
         let secret = match self.algorithm {
             AlgorithmSpec::RsaesOaepSha1 => pair.decrypt(true, wrapped),
             AlgorithmSpec::RsaesOaepSha256 => pair.decrypt(false, wrapped),
-            AlgorithmSpec::RsaAesKeyWrapSha1 => unwrapped(&pair, true, wrapped),
-            AlgorithmSpec::RsaAesKeyWrapSha256 => unwrapped(&pair, false, wrapped),
+            AlgorithmSpec::RsaAesKeyWrapSha1 => unwrap_key(&pair, true, wrapped),
+            AlgorithmSpec::RsaAesKeyWrapSha256 => unwrap_key(&pair, false, wrapped),
         };
         secret.ok().filter(|secret| match primitive {
             Primitive::Aes => secret.len() == SYMMETRIC_KEY_BYTES,

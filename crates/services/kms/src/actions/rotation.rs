@@ -114,7 +114,7 @@ pub(super) async fn list(
         .map(|(index, material)| (index, entry(&call, &key, index, material)))
         .filter(|(_, entry)| includes_all || entry.rotation_type.is_some());
     let paging = paging(&input.marker, input.limit);
-    let page = Page::of_sorted(entries, paging, |(index, _)| format!("{index:010}"));
+    let page = Page::from_sorted(entries, paging, |(index, _)| format!("{index:010}"));
     let page = page.map(|(_, entry)| entry);
     Ok(shapes::ListKeyRotationsResponse {
         rotations: Some(page.items),

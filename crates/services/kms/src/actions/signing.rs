@@ -65,7 +65,7 @@ pub(super) async fn generate_mac(
     let call = call.for_key(&input.key_id);
     let key = call.use_key(input.mac_algorithm, input.dry_run).await?;
     let (hash, secret) = hmac_key(&key)?;
-    let mac = Mac::new(hash, &secret).make(&input.message);
+    let mac = Mac::new(hash, &secret).compute(&input.message);
     Ok(shapes::GenerateMacResponse {
         key_id: Some(call.key_arn(&key)),
         mac: Some(mac.map_err(|_| AwsError::internal_failure())?.into()),

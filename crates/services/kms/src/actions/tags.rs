@@ -31,7 +31,7 @@ pub(super) async fn list(
 ) -> Result<shapes::ListResourceTagsResponse> {
     let key = call.for_key(&input.key_id).read_key().await?;
     let paging = paging(&input.marker, input.limit);
-    let page = Page::of_sorted(key.tags, paging, |(name, _)| name.clone());
+    let page = Page::from_sorted(key.tags, paging, |(name, _)| name.clone());
     let page = page.map(|(tag_key, tag_value)| Tag { tag_key, tag_value });
     Ok(shapes::ListResourceTagsResponse {
         tags: Some(page.items),

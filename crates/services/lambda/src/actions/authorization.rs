@@ -134,12 +134,12 @@ impl<'a> Authorizer<'a> {
     pub(super) fn initial_tags(&self, arn: &str) -> Result<(), AwsError> {
         self.host
             .access
-            .permit_first_tags(self.caller, "lambda:TagResource", arn)
+            .permit_tag_on_create(self.caller, "lambda:TagResource", arn)
     }
 
     /// Authorizes adding a layer version to a function.
     pub(super) fn layer(&self, arn: &str) -> Result<(), AwsError> {
-        self.host.access.permit_too(
+        self.host.access.permit_dependent_action(
             self.caller,
             None,
             self.request("lambda:GetLayerVersion", arn),
@@ -178,7 +178,7 @@ impl<'a> Authorizer<'a> {
             return access.permit(caller, qualified);
         }
         // Other actions need permission on the function, but a Deny on the qualified ARN still applies.
-        if !caller.is_reported()
+        if !caller.is_report_only()
             && let Err(denied) = access.check(caller, None, qualified)
             && denied.is_explicit
         {

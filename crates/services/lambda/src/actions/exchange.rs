@@ -20,7 +20,7 @@ use levada_host::web::memory::Memory;
 use levada_host::web::response::{self, FrameSender, Frames};
 use levada_host::{Failure, Host};
 use levada_wire::AwsError;
-use levada_wire::lambda::exchange::{Given, Reader, Said, write};
+use levada_wire::lambda::exchange::{Assignment, ProcessReport, Reader, write};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, interval, sleep, sleep_until};
 
@@ -50,7 +50,7 @@ const PROCESSES_MAX: usize = 1_000;
 const POLLS_MAX: usize = 4 * PROCESSES_MAX;
 /// A poll that returns empty sooner than this is repeated after a delay, to avoid a busy loop.
 const EMPTY_WAIT_MIN: Duration = Duration::from_secs(1);
-const EMPTY_PAUSE: Duration = Duration::from_millis(50);
+const EMPTY_DELAY: Duration = Duration::from_millis(50);
 
 /// The result of one process's poll.
 enum PollResult {
@@ -94,7 +94,7 @@ pub(crate) async fn open(
     body: &mut Option<Incoming>,
 ) -> Result<Frames, Failure> {
     let (target, group) = authorize_polling(call, &input).await?;
-    let kind = WorkerKind::of_group(&group);
+    let kind = WorkerKind::for_group(&group);
     let session = Session {
         dispatcher: call.dispatcher.clone(),
         host: call.host.handle(),
@@ -183,7 +183,7 @@ impl Exchange {
                         reader.push(&data);
                     }
                     loop {
-                        match reader.message::<Said>() {
+                        match reader.message::<ProcessReport>() {
                             Ok(Some(message)) => {
                                 permit = None;
                                 if !self.handle(message, &polls) {
@@ -204,7 +204,7 @@ impl Exchange {
                             self.busy.insert(process);
                             self.session.assignment(process, *job, is_confirmed, &mut tags)
                         }
-                        Ok(PollResult::Left(process)) => Given { process, has_left: true, ..Given::default() },
+                        Ok(PollResult::Left(process)) => Assignment { process, has_left: true, ..Assignment::default() },
                         Ok(PollResult::Resumed) | Err(Aborted) => continue,
                         Ok(PollResult::Failed) => return ClosedBy::Node,
                     };
@@ -218,7 +218,7 @@ impl Exchange {
                 }
                 Some(()) = reports.next() => {}
                 _ = heartbeats.tick() => {
-                    if last_seen.elapsed() > IDLE_TIMEOUT || !self.send(&Given::default()).await {
+                    if last_seen.elapsed() > IDLE_TIMEOUT || !self.send(&Assignment::default()).await {
                         return ClosedBy::Supervisor;
                     }
                 }
@@ -240,7 +240,7 @@ impl Exchange {
     }
 
     /// Starts a poll for a supervisor's message. Returns false if a limit is exceeded.
-    fn handle(&mut self, message: Said, polls: &Polls) -> bool {
+    fn handle(&mut self, message: ProcessReport, polls: &Polls) -> bool {
         let process = message.process;
         if process == 0 {
             // A count of 0 needs no renewal.
@@ -253,12 +253,10 @@ impl Exchange {
             before.abort();
         }
         let intent = match message {
-            Said {
+            ProcessReport {
                 is_leaving: true, ..
             } => Intent::Leave,
-            Said {
-                is_at_work: true, ..
-            } => Intent::Resume,
+            ProcessReport { is_busy: true, .. } => Intent::Resume,
             _ => Intent::Work,
         };
         if intent == Intent::Resume {
@@ -284,7 +282,7 @@ impl Exchange {
     }
 
     /// Returns false if the supervisor is not reading.
-    async fn send(&self, outgoing: &Given) -> bool {
+    async fn send(&self, outgoing: &Assignment) -> bool {
         let mut bytes = BytesMut::new();
         write(outgoing, &mut bytes);
         let frames = &self.outgoing.frames;
@@ -355,7 +353,7 @@ impl Session {
                 (None, Intent::Work) => {}
             }
             if since.elapsed() < EMPTY_WAIT_MIN {
-                sleep(EMPTY_PAUSE).await;
+                sleep(EMPTY_DELAY).await;
             }
             poll = self.poll(process, None, intent);
         }
@@ -367,13 +365,13 @@ impl Session {
         job: Job,
         is_confirmed: bool,
         tags: &mut ConfigTags,
-    ) -> Given {
-        let kind = WorkerKind::of_group(&self.group);
+    ) -> Assignment {
+        let kind = WorkerKind::for_group(&self.group);
         let tag = self
             .host
             .upgrade()
-            .map(|host| tags.of(&host, &self.key, &job, kind, is_confirmed));
-        Given {
+            .map(|host| tags.tag_for(&host, &self.key, &job, kind, is_confirmed));
+        Assignment {
             config_tag: tag.unwrap_or_default(),
             process,
             function_arn: job.arn(&self.key),

@@ -22,7 +22,7 @@ fn role_name(resolved: &Resolved) -> &str {
 pub(super) fn role_id(host: &Host, resolved: &Resolved) -> Option<String> {
     let role = host
         .identity()
-        .read_here(resolved.target.key.account, host.now_ms(), |tx| {
+        .read_local(resolved.target.key.account, host.now_ms(), |tx| {
             tx.role(role_name(resolved))
         });
     role.ok().map(|role| role.id)
@@ -70,7 +70,7 @@ fn unverified_session(host: &Host, resolved: &Resolved) -> Session {
     };
     Session {
         token: unverified_token(key.account, &actor),
-        ..Session::unproved(
+        ..Session::unauthenticated(
             key.account,
             host.options.default_account,
             SESSION_SECS,
@@ -86,9 +86,9 @@ pub(super) async fn caller(host: &Host, resolved: &Resolved) -> Result<Caller, F
     let is_enforced = host.identity().mode() == AuthMode::Enforce;
     match host
         .identity()
-        .known(&session.access_key, Some(&session.token), host.now_ms())
+        .lookup_local(&session.access_key, Some(&session.token), host.now_ms())
     {
-        Some(principal) => Ok(caller.proved(principal, !is_enforced)),
+        Some(principal) => Ok(caller.authenticated_as(principal, !is_enforced)),
         None if is_enforced => {
             Err(AwsError::access_denied("The function's role was deleted.").into())
         }

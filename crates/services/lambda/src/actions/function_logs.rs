@@ -23,7 +23,7 @@ pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Resul
         .await
     {
         Ok(resolved) => {
-            recent.remember(&resolved, true);
+            recent.record(&resolved, true);
             (resolved, true)
         }
         Err(Failure::Aws(error)) if error.status == 404 => {

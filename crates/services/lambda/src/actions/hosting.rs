@@ -128,7 +128,7 @@ pub(super) async fn get(
             .environment
             .insert("AWS_LAMBDA_LOG_LEVEL".to_owned(), level.to_owned());
     }
-    call.dispatcher.recent().remember(&resolved, false);
+    call.dispatcher.recent().record(&resolved, false);
     let session = execution_role::session(call.host, &resolved).await?;
     let (mut layers, mut notices) = (Vec::new(), Vec::new());
     for arn in function.settings.layers.iter().flatten() {
@@ -163,11 +163,11 @@ fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String>
         .and_then(|hashes| hashes.get(arn));
     // Earlier releases recorded no hashes.
     recorded.cloned().or_else(|| {
-        let Some((layer, number)) = layers::own_version(call, arn) else {
+        let Some((layer, number)) = layers::parse_own_version_arn(call, arn) else {
             // The layer was published after the function, so its use was never authorized.
             let is_allowed = call.host.identity().mode() != AuthMode::Enforce;
             return Some(
-                layers::stand_in(call, arn)
+                layers::find_substitute(call, arn)
                     .filter(|_| is_allowed)?
                     .1
                     .code_sha256,
@@ -187,7 +187,8 @@ pub(super) async fn get_package(
     let mut legacy = code::legacy_keys(&resolved);
     for arn in resolved.snapshot().settings.layers.iter().flatten() {
         legacy.extend(
-            layers::own_version(call, arn).map(|(layer, number)| PackageKey::layer(&layer, number)),
+            layers::parse_own_version_arn(call, arn)
+                .map(|(layer, number)| PackageKey::layer(&layer, number)),
         );
     }
     code::download(call, &input.sha256, &legacy).await

@@ -61,7 +61,7 @@ fn layer_key(call: &Call<'_>, name: &str) -> Result<ResourceKey, AwsError> {
 }
 
 /// Parses the ARN of a layer version, if it is in the caller's account and region.
-pub(super) fn own_version(call: &Call<'_>, arn: &str) -> Option<(ResourceKey, u64)> {
+pub(super) fn parse_own_version_arn(call: &Call<'_>, arn: &str) -> Option<(ResourceKey, u64)> {
     let (layer, number) = split_version(arn);
     Some((layer_key(call, layer).ok()?, number.unsigned_abs()))
 }
@@ -386,8 +386,8 @@ pub(super) async fn get_policy(
 }
 
 /// For a layer of another account, the latest version of the caller's layer with the same name, and its ARN.
-pub(super) fn stand_in(call: &Call<'_>, arn: &str) -> Option<(String, LayerVersion)> {
-    if own_version(call, arn).is_some() {
+pub(super) fn find_substitute(call: &Call<'_>, arn: &str) -> Option<(String, LayerVersion)> {
+    if parse_own_version_arn(call, arn).is_some() {
         return None;
     }
     let layer = call.key(split_version(arn).0.rsplit_once(':')?.1);
@@ -420,14 +420,14 @@ pub(super) async fn resolve(
             )));
         }
         let (layer_arn, mut size) = (split_version(arn).0, 0);
-        if let Some((layer, number)) = own_version(call, arn) {
+        if let Some((layer, number)) = parse_own_version_arn(call, arn) {
             call.auth.layer(&version_arn(&layer, number))?;
             let version: Option<LayerVersion> = call.find(&layer.version_row(number)).await?;
             let version =
                 version.ok_or_else(|| invalid(format!("Layer version {arn} does not exist.")))?;
             size = version.code_bytes;
             hashes.extend((size > 0).then(|| (arn.clone(), version.code_sha256)));
-        } else if let Some((local_arn, version)) = stand_in(call, arn)
+        } else if let Some((local_arn, version)) = find_substitute(call, arn)
             && call.auth.layer(&local_arn).is_ok()
         {
             size = version.code_bytes;

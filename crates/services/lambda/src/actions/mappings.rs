@@ -138,7 +138,7 @@ fn check_unique(
     let duplicate = call
         .dispatcher
         .mappings()
-        .of_source(call.broker, arn)
+        .for_source(call.broker, arn)
         .into_iter()
         .find(|other| {
             other.uuid != mapping.uuid

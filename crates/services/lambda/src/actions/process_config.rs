@@ -29,7 +29,7 @@ pub(super) enum WorkerKind {
 }
 
 impl WorkerKind {
-    pub(super) fn of_group(group: &str) -> Self {
+    pub(super) fn for_group(group: &str) -> Self {
         match group {
             "" => Self::Shared,
             HOSTED => Self::Host,
@@ -94,7 +94,7 @@ pub(super) struct ConfigTags {
 impl ConfigTags {
     /// The tag for a job. If this node lacks the version, or its catalog is not confirmed to be current, the digest is empty and the
     /// worker requests the settings.
-    pub(super) fn of(
+    pub(super) fn tag_for(
         &mut self,
         host: &Host,
         key: &ResourceKey,

@@ -35,7 +35,7 @@ pub(super) async fn register(
     let target = authorize(call, &input.function_name, input.qualifier.as_deref())?;
     let (key, kind) = (
         &target.key,
-        WorkerKind::of_group(target.scope().unwrap_or_default()),
+        WorkerKind::for_group(target.scope().unwrap_or_default()),
     );
     // A running supervisor fetches a version's settings.
     if let version @ Some(_) = input.config_of.as_deref() {
@@ -131,7 +131,7 @@ pub(super) async fn poll(
     input: ServeFunctionRequest,
 ) -> Result<ServeFunctionResponse, Failure> {
     let (target, group) = authorize_polling(call, &input).await?;
-    let kind = WorkerKind::of_group(&group);
+    let kind = WorkerKind::for_group(&group);
     let (key, is_last) = (&target.key, input.is_last == Some(true));
     let outcome = Outcome {
         is_error: input.outcome.as_deref() == Some("error"),
@@ -159,7 +159,7 @@ pub(super) async fn poll(
     let is_confirmed = call.dispatcher.confirm_config(&group).await;
     Ok(ServeFunctionResponse {
         status_code: 200,
-        config_tag: Some(ConfigTags::default().of(call.host, key, &job, kind, is_confirmed)),
+        config_tag: Some(ConfigTags::default().tag_for(call.host, key, &job, kind, is_confirmed)),
         timeout_ms: Some(millis(job.timeout)),
         function_arn: Some(job.arn(key)),
         invocation: Some(job.id),

@@ -14,7 +14,7 @@ use crate::workers::filters::{self, Filters};
 
 pub(super) async fn run(host: &Host, key: &ResourceKey, request: &Request) -> AdminResult {
     let (mappings, text) = (
-        Mapping::of_function(host.broker(), key),
+        Mapping::for_function(host.broker(), key),
         request.record.as_deref().unwrap_or_default(),
     );
     let test = host.expressions.run_metered(key.account, |budget| {
@@ -26,7 +26,8 @@ pub(super) async fn run(host: &Host, key: &ResourceKey, request: &Request) -> Ad
                 name,
                 is_affordable
                     .then(|| {
-                        Filters::of(patterns).mismatch(&filter_input(source, text, budget)?, budget)
+                        Filters::new(patterns)
+                            .mismatch(&filter_input(source, text, budget)?, budget)
                     })
                     .flatten(),
             )

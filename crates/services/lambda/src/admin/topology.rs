@@ -3,7 +3,7 @@
 use futures::future::{BoxFuture, join_all};
 
 use levada_host::Host;
-use levada_host::admin::{ViewError, whole};
+use levada_host::admin::{ViewError, total_counts};
 use levada_host::delivery::Route;
 use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
@@ -77,7 +77,7 @@ async fn describe(
         node.is_stopped = status.stats.idle + status.stats.busy == 0;
     }
     if let Some(queue) = EventQueue::Pending.find(broker, &key)
-        && let Some(sum) = whole(
+        && let Some(sum) = total_counts(
             queue.id,
             &broker.queue_stats(std::slice::from_ref(&queue)).await,
         )

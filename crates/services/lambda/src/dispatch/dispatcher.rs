@@ -317,7 +317,7 @@ impl Dispatcher {
         let pool = self.pool(key);
         let rejection = async {
             sleep(FIRST_WORKER_WAIT_MAX).await;
-            let has_no_host = !pool.is_attended() && self.lacks_host(key);
+            let has_no_host = !pool.can_run_jobs() && self.lacks_host(key);
             if !has_no_host {
                 sleep(WORKER_WAIT_MAX - FIRST_WORKER_WAIT_MAX).await;
             }

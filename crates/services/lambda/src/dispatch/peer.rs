@@ -158,26 +158,26 @@ impl Request {
             is_heartbeat: poll.intent == Intent::Heartbeat,
             is_lost: poll.intent == Intent::Disconnect,
         };
-        Self::of(key, Operation::Next(next))
+        Self::new(key, Operation::Next(next))
     }
 
     pub(crate) fn invoke(key: &str, job: pool::Job) -> Self {
-        Self::of(key, Operation::Invoke(job.into()))
+        Self::new(key, Operation::Invoke(job.into()))
     }
 
     pub(crate) fn status(key: &str) -> Self {
-        Self::of(key, Operation::Status(true))
+        Self::new(key, Operation::Status(true))
     }
 
     pub(crate) fn adopt(key: &str, handoff: Handoff) -> Self {
-        Self::of(key, Operation::Adopt(handoff))
+        Self::new(key, Operation::Adopt(handoff))
     }
 
     pub(crate) fn processes(key: &str, connection: u64, count: u32) -> Self {
-        Self::of(key, Operation::Processes(Processes { connection, count }))
+        Self::new(key, Operation::Processes(Processes { connection, count }))
     }
 
-    fn of(key: &str, operation: Operation) -> Self {
+    fn new(key: &str, operation: Operation) -> Self {
         Self {
             key: key.to_owned(),
             operation: Some(operation),

@@ -210,18 +210,18 @@ impl Drop for PollGuard<'_> {
             .is_some_and(|(poll_id, _)| *poll_id == self.poll_id)
         {
             worker.waiter = None;
-            state.remove_if_gone(self.worker);
+            state.remove_if_disconnected(self.worker);
         }
     }
 }
 
 impl State {
     /// Removes a worker that is neither polling, reserved nor running a job.
-    fn remove_if_gone(&mut self, name: &str) {
-        let is_gone = |worker: &Worker| {
+    fn remove_if_disconnected(&mut self, name: &str) {
+        let is_disconnected = |worker: &Worker| {
             worker.waiter.is_none() && !worker.is_reserved && worker.assignment.is_none()
         };
-        if self.workers.get(name).is_some_and(is_gone)
+        if self.workers.get(name).is_some_and(is_disconnected)
             && let Some(worker) = self.workers.remove(name)
         {
             self.groups.leave(&worker.group, name);
@@ -254,7 +254,7 @@ impl State {
         {
             worker.waiter = None;
             self.interrupt(name, Interruption::Lost);
-            self.remove_if_gone(name);
+            self.remove_if_disconnected(name);
         }
     }
 
@@ -365,7 +365,7 @@ impl Pool {
                 if is_last {
                     state.interrupt(name, Interruption::NotStarted);
                 }
-                state.remove_if_gone(name);
+                state.remove_if_disconnected(name);
                 return Ok(None);
             }
             if !state.workers.contains_key(name) {
@@ -499,8 +499,8 @@ impl Pool {
     }
 
     /// Whether the pool has workers, even busy ones, or an external endpoint.
-    pub(crate) fn is_attended(&self) -> bool {
-        self.external.is_some() || self.lock().groups.is_attended()
+    pub(crate) fn can_run_jobs(&self) -> bool {
+        self.external.is_some() || self.lock().groups.can_run_jobs()
     }
 
     /// Waits until any group has an idle worker.

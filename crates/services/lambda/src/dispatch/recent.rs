@@ -30,7 +30,7 @@ impl RecentVersions {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn remember(&self, resolved: &Resolved, has_logged: bool) {
+    pub(crate) fn record(&self, resolved: &Resolved, has_logged: bool) {
         let (mut versions, name) = (self.lock(), resolved.version_name());
         let index = versions
             .iter()

@@ -93,7 +93,7 @@ impl Document for Mapping {
 
 impl Mapping {
     /// The mappings of a function and of its versions and aliases, ordered by id.
-    pub(crate) fn of_function(broker: &Broker, key: &ResourceKey) -> Vec<Self> {
+    pub(crate) fn for_function(broker: &Broker, key: &ResourceKey) -> Vec<Self> {
         let name = key.to_string();
         let mut mappings: Vec<Self> = rows_in(broker, key.account, &key.region);
         mappings.retain(|mapping| mapping.function == name);
@@ -120,7 +120,7 @@ impl Mapping {
             StartingPosition::Horizon | StartingPosition::Latest => None,
             StartingPosition::At(ms) => Some(Timestamp::from_millis(ms)),
         };
-        let Some(stream) = broker.numbered_stream(self.source_id) else {
+        let Some(stream) = broker.stream_by_id(self.source_id) else {
             return Ok(());
         };
         for shard in stream.shards() {

@@ -21,7 +21,7 @@ struct State {
 
 impl MappingIndex {
     /// The mappings of all accounts that read from the source with this ARN.
-    pub(crate) fn of_source(&self, broker: &Broker, arn: &str) -> Vec<Mapping> {
+    pub(crate) fn for_source(&self, broker: &Broker, arn: &str) -> Vec<Mapping> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let state = state.get_or_insert_with(|| State {
             feed: broker.catalog_feed(),

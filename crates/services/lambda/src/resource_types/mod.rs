@@ -11,12 +11,12 @@ use levada_host::stacks::Provider;
 
 /// The resource types of Lambda.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<function::Function>(),
-    Provider::of::<invocation::EventInvokeConfig>(),
-    Provider::of::<invocation::Permission>(),
-    Provider::of::<invocation::Url>(),
-    Provider::of::<mapping::EventSourceMapping>(),
-    Provider::of::<versions::Alias>(),
-    Provider::of::<versions::LayerVersion>(),
-    Provider::of::<versions::Version>(),
+    Provider::new::<function::Function>(),
+    Provider::new::<invocation::EventInvokeConfig>(),
+    Provider::new::<invocation::Permission>(),
+    Provider::new::<invocation::Url>(),
+    Provider::new::<mapping::EventSourceMapping>(),
+    Provider::new::<versions::Alias>(),
+    Provider::new::<versions::LayerVersion>(),
+    Provider::new::<versions::Version>(),
 ];

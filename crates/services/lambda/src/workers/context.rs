@@ -108,7 +108,7 @@ pub(crate) fn mapping_problem(
     }
     let key = ResourceKey::parse(&mapping.function).filter(|_| mapping.is_enabled)?;
     if mapping.source != SourceKind::Queue
-        && host.broker().numbered_stream(mapping.source_id).is_none()
+        && host.broker().stream_by_id(mapping.source_id).is_none()
     {
         let arn = &mapping.source_arn;
         return Some(format!(
@@ -210,7 +210,7 @@ impl MappingConfig {
             identity_arn: role.map_or_else(root, str::to_owned),
             key,
             function,
-            filters: Filters::of(&mapping.filters),
+            filters: Filters::new(&mapping.filters),
             table: TableStream::with_id(broker, mapping.source_id),
             mapping,
             versions: (mapping_version, function_version),

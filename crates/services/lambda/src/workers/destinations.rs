@@ -110,7 +110,10 @@ impl QueueHandler for Retrier {
     }
 
     fn settings(&self, _: &Self::Config) -> QueueSettings {
-        QueueSettings::new(RouteKind::AsyncInvocation.of(self.key.account), CONCURRENCY)
+        QueueSettings::new(
+            RouteKind::AsyncInvocation.for_account(self.key.account),
+            CONCURRENCY,
+        )
     }
 
     async fn handle(
@@ -222,7 +225,7 @@ async fn deliver(
 /// Waits for the memory in which an event is formatted.
 async fn acquire_output(cx: &WorkerContext, key: &ResourceKey, event: &StoredEvent) -> Permit {
     let bytes = event.payload.len() + event.response.as_ref().map_or(0, |body| body.len());
-    let owner = RouteKind::AsyncInvocation.of(key.account);
+    let owner = RouteKind::AsyncInvocation.for_account(key.account);
     let output = &cx.host.memory.output;
     output.acquire(owner, bytes * RENDERED_COPIES).await
 }

@@ -42,7 +42,7 @@ const RETRIES: u32 = 2;
 const RETRY: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(60), Duration::from_secs(120)).without_jitter();
 /// The delay of an event that found no worker.
-const PAUSE: Duration = Duration::from_secs(1);
+const NO_WORKER_DELAY: Duration = Duration::from_secs(1);
 /// The limit of events in flight while they are received before a worker is reserved.
 const UNASSIGNED_MAX: usize = 16;
 /// How long a received event waits for a worker of its version.
@@ -104,7 +104,10 @@ impl QueueHandler for Invoker {
         } else {
             UNASSIGNED_MAX
         };
-        QueueSettings::new(RouteKind::AsyncInvocation.of(self.key.account), max..=max)
+        QueueSettings::new(
+            RouteKind::AsyncInvocation.for_account(self.key.account),
+            max..=max,
+        )
     }
 
     /// Waits for a free worker or for a sweep. A throttled function needs no worker: its events fail.
@@ -249,7 +252,7 @@ impl Invoker {
                 let reserve = timeout(WORKER_WAIT_MAX, cx.pool.reserve(&groups));
                 match self.hold(permit, reserve).await {
                     Some(Ok(worker)) => worker,
-                    Some(Err(_)) => return Ok(Some(Disposition::RetryAfter(PAUSE))),
+                    Some(Err(_)) => return Ok(Some(Disposition::RetryAfter(NO_WORKER_DELAY))),
                     None => return Ok(None),
                 }
             }
@@ -261,7 +264,7 @@ impl Invoker {
         drop(isolation_permit);
         let Some(outcome) = outcome else {
             if event.losses == losses {
-                return Ok(Some(Disposition::RetryAfter(PAUSE)));
+                return Ok(Some(Disposition::RetryAfter(NO_WORKER_DELAY)));
             }
             let delay = isolation::RETRY.delay(event.losses);
             return settled(
@@ -324,7 +327,7 @@ impl Invoker {
         };
         let delay = match next_attempt(key, &function, &event, cx.broker.now_ms()) {
             // The extra delay ensures that an event delayed until its maximum age has reached it.
-            Ok(delay) => RETRY.delay(event.attempts).min(delay + PAUSE),
+            Ok(delay) => RETRY.delay(event.attempts).min(delay + NO_WORKER_DELAY),
             Err(condition) => {
                 return settled(destinations::finish(cx, key, event, condition).await?);
             }

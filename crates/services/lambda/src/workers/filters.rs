@@ -21,7 +21,7 @@ pub(crate) fn is_pattern(text: &str) -> bool {
 }
 
 impl Filters {
-    pub(crate) fn of(patterns: &[String]) -> Self {
+    pub(crate) fn new(patterns: &[String]) -> Self {
         Self(
             patterns
                 .iter()

@@ -62,7 +62,7 @@ impl QueueHandler for Invoker {
         let max = mapping.concurrency_max;
         let max = max.map_or(usize::MAX, |max| max as usize);
         QueueSettings {
-            owner: RouteKind::QueueMapping.of(config.key.account),
+            owner: RouteKind::QueueMapping.for_account(config.key.account),
             // The event replaces the bodies.
             copies: 1,
             batch: BatchLimit {

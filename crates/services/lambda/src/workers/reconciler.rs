@@ -101,7 +101,7 @@ impl Routes for Mappings {
     type Key = String;
     type Config = Arc<MappingConfig>;
     const NAME: &'static str = "event-source-mapping";
-    const HANDS_OVER: bool = true;
+    const OVERLAPS_SUCCESSOR: bool = true;
 
     fn keys(&self, changes: &Changes) -> Vec<String> {
         self.0.host.broker().changed_values(changes, Mapping::KIND)
@@ -171,7 +171,7 @@ impl Routes for EventQueues {
     type Key = u64;
     type Config = Arc<Function>;
     const NAME: &'static str = "asynchronous-events";
-    const HANDS_OVER: bool = true;
+    const OVERLAPS_SUCCESSOR: bool = true;
 
     fn keys(&self, changes: &Changes) -> Vec<u64> {
         (self.0.host.broker()).changed_queues(changes, &|region| split_region(region).is_some())

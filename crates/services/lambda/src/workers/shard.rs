@@ -65,7 +65,7 @@ pub(crate) async fn run(cx: WorkerContext, updates: Updates) {
     let reader = StreamReader {
         id: config.mapping.uuid.clone(),
         stream: config.mapping.source_id,
-        owner: RouteKind::StreamMapping.of(config.key.account),
+        owner: RouteKind::StreamMapping.for_account(config.key.account),
         service: SERVICE,
         arn: config.key.arn(),
     };

@@ -150,7 +150,7 @@ impl Batcher {
             records.into_iter().flat_map(move |record| {
                 let (position, at_ms) = (record.position, record.sent_at);
                 // Only the first user record of an aggregate is traced.
-                let cause = Cause::of(&record);
+                let cause = Cause::from_record(&record);
                 let (mut span, trace) = (cause.span, cause.trace.to_owned());
                 let number: Arc<str> = match &table {
                     Some(table) => table.sequence_number(position).into(),

@@ -30,7 +30,7 @@ pub(crate) struct Window {
 
 impl Window {
     /// The window that contains `at_ms`. Returns `None` if `secs` is 0.
-    pub(crate) fn of(at_ms: u64, secs: u32) -> Option<Self> {
+    pub(crate) fn containing(at_ms: u64, secs: u32) -> Option<Self> {
         let length_ms = u64::from(secs) * 1_000;
         let start_ms = at_ms - at_ms.checked_rem(length_ms)?;
         Some(Self {
@@ -77,7 +77,7 @@ impl Shard<'_> {
     ) -> Result<(), Stop> {
         let batch_window = batch
             .arrival_ms()
-            .and_then(|ms| Window::of(ms, config.mapping.tumbling_secs));
+            .and_then(|ms| Window::containing(ms, config.mapping.tumbling_secs));
         let open = self.checkpoint.lock().await.progress.window.clone();
         let is_open = match (&open, &batch_window) {
             (Some(open), Some(batch_window)) => open.has_bounds_of(batch_window),
@@ -201,12 +201,12 @@ mod tests {
 
     #[test]
     fn windows_start_at_multiples_of_their_length() {
-        let window = Window::of(1_607_497_475_123, 120).unwrap();
+        let window = Window::containing(1_607_497_475_123, 120).unwrap();
         assert_eq!(window.bounds().start, "2020-12-09T07:04:00Z");
         assert_eq!(window.bounds().end, "2020-12-09T07:06:00Z");
-        assert!(window.has_bounds_of(&Window::of(1_607_497_440_000, 120).unwrap()));
-        assert!(!window.has_bounds_of(&Window::of(1_607_497_560_000, 120).unwrap()));
-        assert_eq!(Window::of(5, 0), None);
+        assert!(window.has_bounds_of(&Window::containing(1_607_497_440_000, 120).unwrap()));
+        assert!(!window.has_bounds_of(&Window::containing(1_607_497_560_000, 120).unwrap()));
+        assert_eq!(Window::containing(5, 0), None);
     }
 
     #[test]

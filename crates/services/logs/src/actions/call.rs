@@ -68,7 +68,7 @@ impl<'a> Call<'a> {
             self.host.access.check(self.caller, None, request)
         };
         // In report mode, the second check would report a request that the first allows.
-        let checks_both = stream.is_none() && !self.caller.is_reported();
+        let checks_both = stream.is_none() && !self.caller.is_report_only();
         let denied = match (check(&stream_arn), checks_both.then(|| check(&group_arn))) {
             (Err(denied), _) | (_, Some(Err(denied))) if denied.is_explicit => denied,
             (Ok(()), _) | (_, Some(Ok(()))) => return Ok(()),
@@ -139,7 +139,7 @@ impl<'a> Call<'a> {
         self.broker.catch_up_catalog().await?;
         let current = self
             .broker
-            .numbered_stream(group.id())
+            .stream_by_id(group.id())
             .and_then(Group::from_stream)
             .transpose()?;
         current.ok_or_else(|| not_found("log group"))

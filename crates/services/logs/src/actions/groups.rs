@@ -145,7 +145,7 @@ pub(super) async fn set_key(
 }
 
 fn check_new_key(call: Call<'_>, group: &str, key: Option<&str>) -> Result<(), Failure> {
-    if key.is_some() && !call.host.encryption().may_be_claimed() {
+    if key.is_some() && !call.host.encryption().may_report_enabled() {
         return Err(invalid(NO_MASTER_KEY));
     }
     call.check_key(group, key, &[KeyOperation::GenerateDataKey])
@@ -215,14 +215,14 @@ async fn description(call: Call<'_>, group: Group, is_detailed: bool) -> LogGrou
     LogGroup {
         // An estimate, from the average size of all records that were ever stored.
         stored_bytes: ends.ok().and_then(Result::ok).map(|ends| {
-            ends.bytes_taken / (ends.next.max(2) - 1) * ends.next.saturating_sub(ends.horizon)
+            ends.bytes_written / (ends.next.max(2) - 1) * ends.next.saturating_sub(ends.horizon)
         }),
         retention_in_days: group.settings.retention_days.map(i64::from),
         deletion_protection_enabled: Some(group.settings.is_protected),
         kms_key_id: group
             .settings
             .kms_key
-            .filter(|_| call.host.encryption().may_be_claimed()),
+            .filter(|_| call.host.encryption().may_report_enabled()),
         ..summary
     }
 }

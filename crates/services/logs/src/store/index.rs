@@ -70,7 +70,7 @@ impl Span {
 }
 
 impl Summary {
-    pub(crate) fn of(records: &[Record]) -> Result<Self, RouteError> {
+    pub(crate) fn from_records(records: &[Record]) -> Result<Self, RouteError> {
         let mut summary = Self {
             first: records.first().map_or(0, |record| record.position),
             end: records.last().map_or(0, |record| record.position + 1),
@@ -166,7 +166,7 @@ async fn visit_since(
     let mut reader = ShardSource::new(broker, events, covered);
     let mut is_contiguous = true;
     while let Some(records) = reader.read_to(end, SEGMENT).await? {
-        let summary = Summary::of(&records)?;
+        let summary = Summary::from_records(&records)?;
         // The last segment can still grow. Reads must also succeed while the disk is full.
         if is_contiguous && !records.is_empty() && summary.end < end {
             let stored = append(broker, group, index, "", summary.encode_to_vec());

@@ -266,7 +266,7 @@ mod tests {
         };
         let (mut search, mut reads) = (Search::new(query, budget), 0);
         for segment in records.chunks(3) {
-            search.add_segment(Summary::of(segment).unwrap());
+            search.add_segment(Summary::from_records(segment).unwrap());
         }
         while let Some(Range { start, end }) = search.next_segment() {
             search

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use futures::future::try_join_all;
-use levada_broker::{Before, Broker, PutResult, RouteError};
+use levada_broker::{Broker, Precondition, PutResult, RouteError};
 use levada_types::AccountId;
 
 use super::index::{self, Span};
@@ -79,7 +79,7 @@ async fn count_rows(broker: &Broker, account: AccountId) -> Result<usize, RouteE
     broker.catch_up_catalog().await?;
     let group_of = |row: &(String, u64)| row.0.split('/').next()?.parse::<u64>().ok();
     let mut deleted: BTreeSet<u64> = rows.iter().filter_map(group_of).collect();
-    deleted.retain(|id| broker.numbered_stream(*id).is_none());
+    deleted.retain(|id| broker.stream_by_id(*id).is_none());
     let total = rows.len();
     rows.retain(|row| group_of(row).is_some_and(|id| deleted.contains(&id)));
     remove_rows(broker, account, &rows).await?;
@@ -123,7 +123,7 @@ pub(crate) async fn create(
             &kind(group.account()),
             &key(group, stream),
             created.into(),
-            &Before::Nothing,
+            &Precondition::Absent,
         )
         .await
 }

@@ -202,7 +202,7 @@ fn encode_stream(
             Distribution::Random => random::uuid().text().to_string(),
         };
         payloads.push_back(Payload {
-            partition_key: format!("{:032x}", HashKey::of_partition_key(&key).0),
+            partition_key: format!("{:032x}", HashKey::from_partition_key(&key).0),
             data,
             events: count,
             end: events[count - 1].end,

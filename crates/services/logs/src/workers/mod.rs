@@ -30,7 +30,7 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
 
 async fn clean_up_periodically(broker: &Broker) -> Infallible {
     loop {
-        broker.until_leading(PartitionId::CATALOG).await;
+        broker.wait_until_leader(PartitionId::CATALOG).await;
         if let Err(error) = progress::remove_orphans(broker).await {
             debug!(%error, "failed to delete the checkpoints of removed subscription filters");
         }
@@ -42,7 +42,7 @@ struct Subscriptions(Arc<Host>);
 
 impl Subscriptions {
     fn group(&self, id: u64) -> Result<Option<Group>, RouteError> {
-        let stream = self.0.broker().numbered_stream(id);
+        let stream = self.0.broker().stream_by_id(id);
         stream.and_then(Group::from_stream).transpose()
     }
 

@@ -61,7 +61,7 @@ pub(super) async fn run(
     let reader = StreamReader {
         id: filter.id,
         stream: group.id(),
-        owner: RouteKind::LogSubscription.of(group.account()),
+        owner: RouteKind::LogSubscription.for_account(group.account()),
         service: "logs",
         arn: group.arn(),
     };

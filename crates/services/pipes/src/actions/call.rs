@@ -66,7 +66,7 @@ impl Call<'_> {
                 edit(&mut row).map(|()| (row.clone(), row))
             });
         changed.await.map_err(|error| {
-            Failure::of_document(error, |message| {
+            Failure::from_document_error(error, |message| {
                 ErrorKind::ServiceQuotaExceeded.error(message)
             })
         })

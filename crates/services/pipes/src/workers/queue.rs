@@ -20,7 +20,7 @@ use crate::pipeline::{self, Unsettled};
 /// Concurrent batches of one pipe.
 const BATCHES_MAX: usize = 16;
 /// The delay after a batch that delivered nothing.
-const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+const FAILURE_DELAY: Duration = Duration::from_secs(1);
 /// How long messages stay in flight during an outage. SQS allows 12 hours.
 const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(11 * 3_600);
 /// The retry delay for a remote queue, whose visibility timeout is unknown.
@@ -47,7 +47,7 @@ fn event(row: &PipeRow, message: Message) -> Option<Event> {
     Some(Event {
         span: message.span,
         credit: message.credit,
-        ..Event::of_message(row, serde_json::from_str(&json).ok()?, json)
+        ..Event::from_message(row, serde_json::from_str(&json).ok()?, json)
     })
 }
 
@@ -68,14 +68,14 @@ impl QueueHandler for Handler {
         let queue = source.and_then(|source| source.sqs_queue_parameters.as_ref());
         let records = queue.and_then(|queue| queue.batch_size);
         let window_secs = queue.and_then(|queue| queue.maximum_batching_window_in_seconds);
-        let owner = RouteKind::QueuePipe.of(pipe.row.account());
+        let owner = RouteKind::QueuePipe.for_account(pipe.row.account());
         QueueSettings {
             batch: BatchLimit {
                 records: records.unwrap_or(QUEUE_BATCH_SIZE_DEFAULT) as usize,
                 bytes: BATCH_BYTES_MAX,
             },
             window: Duration::from_secs(window_secs.unwrap_or(0).into()),
-            failure_pause: FAILURE_PAUSE,
+            failure_pause: FAILURE_DELAY,
             ..QueueSettings::new(owner, BATCHES_MAX..=BATCHES_MAX)
         }
     }

@@ -66,7 +66,7 @@ pub(super) async fn run(host: Arc<Host>, watch: PipeWatch, row: &PipeRow, stream
     let reader = StreamReader {
         id: row.uuid.clone(),
         stream,
-        owner: RouteKind::StreamPipe.of(row.account()),
+        owner: RouteKind::StreamPipe.for_account(row.account()),
         service: SERVICE,
         arn: row.arn.clone(),
     };
@@ -117,7 +117,8 @@ impl ShardHandler<PipeWatch> for Handler {
         );
         let bytes = records.iter().map(|each| each.record.payload.len()).sum();
         let encode = || -> Vec<_> {
-            let event = |each: &Pending| Event::of_record(row, table.as_ref(), shard, &each.record);
+            let event =
+                |each: &Pending| Event::from_record(row, table.as_ref(), shard, &each.record);
             records.iter().map(event).collect()
         };
         let expressions = &self.host.expressions;
@@ -126,8 +127,8 @@ impl ShardHandler<PipeWatch> for Handler {
         let mut key_groups = vec![Vec::new(); key_group_count];
         for (index, pending) in records.iter().enumerate() {
             let Some(reason) = exceeded_limit(&parameters, pending, self.host.now_ms()) else {
-                key_groups
-                    [HashKey::of_partition_key(&pending.record.group).0 as usize % key_group_count]
+                key_groups[HashKey::from_partition_key(&pending.record.group).0 as usize
+                    % key_group_count]
                     .push(index);
                 continue;
             };

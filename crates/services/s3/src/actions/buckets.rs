@@ -77,9 +77,9 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     // Only us-east-1 needs no constraint on AWS.
     let location_key = (!location.is_empty() || region != Region::us_east_1())
         .then(|| ("s3:LocationConstraint", region.as_str()));
-    call.permit_own(&regional, &arn, location_key)?;
+    call.authorize_account_resource(&regional, &arn, location_key)?;
     host.access
-        .permit_first_tags(&regional, "s3:TagResource", &arn)?;
+        .permit_tag_on_create(&regional, "s3:TagResource", &arn)?;
     let broker = host.broker();
     broker.catch_up_catalog().await?;
     if !broker.has_blob_stores() {
@@ -146,7 +146,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<HttpResponse> {
 
 pub(super) async fn list(call: &Call<'_>) -> Result<HttpResponse> {
     let (host, caller, request) = (call.cx.host, call.cx.caller, call.request);
-    call.permit_own(caller, "*", None)?;
+    call.authorize_account_resource(caller, "*", None)?;
     host.broker().catch_up_catalog().await?;
     let mut buckets = Bucket::owned_by(host.broker(), caller.account);
     buckets.retain(|bucket| {

@@ -63,7 +63,7 @@ impl Call<'_> {
     }
 
     /// Authorizes the request's action on a resource of the caller's account that is not an existing bucket.
-    pub(super) fn permit_own(
+    pub(super) fn authorize_account_resource(
         &self,
         caller: &Caller,
         resource: &str,

@@ -41,7 +41,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
     let document = match (bucket.attribute(attribute_of(action)), action) {
         (Some(document), _) => document,
         (None, Action::GetBucketVersioning) => "<VersioningConfiguration/>",
-        (None, Action::GetBucketEncryption) if call.cx.host.encryption().may_be_claimed() => {
+        (None, Action::GetBucketEncryption) if call.cx.host.encryption().may_report_enabled() => {
             DEFAULT_ENCRYPTION
         }
         (None, _) => {

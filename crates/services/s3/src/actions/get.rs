@@ -41,7 +41,7 @@ pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
     let (sender, frames) = response::frames(1);
     tokio::spawn(async move {
         if send(data, &sender).await.is_none() {
-            sender.cut_off();
+            sender.abort();
         }
         drop(transfer);
     });

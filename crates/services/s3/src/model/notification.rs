@@ -88,7 +88,7 @@ pub(crate) struct Mismatch {
 
 impl Mismatch {
     /// `None` if the key has the prefix or suffix.
-    fn of_key(field: &'static str, key: &str, affix: &str) -> Option<Self> {
+    fn for_key(field: &'static str, key: &str, affix: &str) -> Option<Self> {
         let is_prefix = field == "prefix";
         let has = |key: &str, affix: &str| {
             if is_prefix {
@@ -292,7 +292,9 @@ impl Rule {
         });
         let of_key = |key: &str| {
             let affixes = ["prefix", "suffix"].into_iter().zip(self.affixes());
-            Vec::from_iter(affixes.filter_map(|(field, affix)| Mismatch::of_key(field, key, affix)))
+            Vec::from_iter(
+                affixes.filter_map(|(field, affix)| Mismatch::for_key(field, key, affix)),
+            )
         };
         let of_key =
             std::cmp::min_by_key(of_key(&event.key), of_key(&event.encoded_key()), Vec::len);

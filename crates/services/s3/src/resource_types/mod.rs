@@ -9,6 +9,6 @@ use levada_host::stacks::Provider;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<bucket::Bucket>(),
-    Provider::of::<policy::BucketPolicy>(),
+    Provider::new::<bucket::Bucket>(),
+    Provider::new::<policy::BucketPolicy>(),
 ];

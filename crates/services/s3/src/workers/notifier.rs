@@ -139,7 +139,7 @@ impl Worker<()> for Notifier<'_> {
             .with_age(NOTIFICATION_RETENTION);
 
     async fn read(&mut self, (): &()) -> Result<Self::Batch> {
-        let owner = RouteKind::BucketNotification.of(self.backlog.bucket.owner());
+        let owner = RouteKind::BucketNotification.for_account(self.backlog.bucket.owner());
         let bytes = BATCH_MAX as usize * NOTIFICATION_BYTES_MAX;
         let mut permit = self.host.memory.input.acquire(owner, bytes).await;
         // Half of each batch is the oldest notifications, so that they are retried and expire even if the backlog grows.

@@ -24,7 +24,7 @@ async fn change(
         .broker
         .change_document(key.row_name(), |row| Ok((edit(key.or_implicit(row))?, ())));
     changed.await.map_err(|error| {
-        Failure::of_document(error, |message| {
+        Failure::from_document_error(error, |message| {
             ErrorKind::ServiceQuotaExceeded.error(message)
         })
     })
@@ -56,7 +56,7 @@ pub(super) async fn create(
     let key = call.authorize(Some(&input.name), None)?;
     call.host
         .access
-        .permit_first_tags(call.caller, "scheduler:TagResource", &key.arn())?;
+        .permit_tag_on_create(call.caller, "scheduler:TagResource", &key.arn())?;
     change(call, key, &|group| match group {
         Some(group) if group.client_token.is_some() && group.client_token == input.client_token => {
             Ok(Some(group))

@@ -18,12 +18,12 @@ const PATH_LEN_MAX: usize = 128;
 /// Serves the certificate that a path names.
 pub(crate) async fn certificate_page(
     host: &Host,
-    own: &dyn crate::signer::MessageSigner,
+    local_signer: &dyn crate::signer::MessageSigner,
     path: &str,
 ) -> HttpResponse {
     let name = path.trim_start_matches('/');
-    if own.certificate_name() == name {
-        return response::page(StatusCode::OK, CONTENT_TYPE, own.certificate_pem());
+    if local_signer.certificate_name() == name {
+        return response::page(StatusCode::OK, CONTENT_TYPE, local_signer.certificate_pem());
     }
     let is_certificate = path.ends_with(".pem") && path.len() <= PATH_LEN_MAX;
     let found = if is_certificate {

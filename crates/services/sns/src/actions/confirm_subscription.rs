@@ -3,7 +3,7 @@
 use levada_host::Failure;
 use levada_types::limits::CONFIRMATION_TOKEN_MS;
 
-use super::confirmation::token_of;
+use super::confirmation::parse_token;
 use super::context::Context;
 use crate::codec::{ConfirmSubscriptionRequest, ConfirmSubscriptionResponse, SnsError};
 use crate::subscription_arn;
@@ -18,16 +18,16 @@ pub(super) async fn call(
         return Err(SnsError::invalid_parameter("Topic").into());
     }
     if cx.caller.is_signed {
-        cx.check_own(&arn, "ConfirmSubscription")?;
+        cx.check_identity_policies(&arn, "ConfirmSubscription")?;
     }
     cx.broker.catch_up_catalog().await?;
     let topic = cx.topic_of(&arn).await?;
-    let token = token_of(&request.token).ok_or_else(SnsError::invalid_token)?;
+    let token = parse_token(&request.token).ok_or_else(SnsError::invalid_token)?;
     let found = cx.broker.find_subscription_by_token(&token).await?;
-    let is_good = |row: &levada_engine::Subscription| {
+    let is_valid = |row: &levada_engine::Subscription| {
         row.topic == topic.row.topic && row.created_at + CONFIRMATION_TOKEN_MS > cx.host.now_ms()
     };
-    let row = found.filter(|row| is_good(row));
+    let row = found.filter(|row| is_valid(row));
     let row = row.ok_or_else(SnsError::invalid_token)?;
     // An unsigned request must not be able to make `Unsubscribe` require a signature.
     let by_owner = cx.caller.is_signed && request.authenticate_on_unsubscribe;
@@ -41,7 +41,7 @@ pub(super) async fn call(
     });
     let confirmed = confirmed.await?;
     Ok(ConfirmSubscriptionResponse {
-        subscription_arn: subscription_arn::written(
+        subscription_arn: subscription_arn::from_number(
             &topic,
             confirmed.subscription,
             confirmed.created_at,

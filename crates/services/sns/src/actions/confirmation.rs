@@ -25,9 +25,9 @@ pub(super) fn token_text(token: &[u8]) -> String {
 }
 
 /// Parses the text form of a token.
-pub(super) fn token_of(text: &str) -> Option<[u8; 16]> {
-    let is_one = text.len() == 32 && text.bytes().all(|b| b.is_ascii_hexdigit());
-    let token = u128::from_str_radix(text, 16).ok().filter(|_| is_one)?;
+pub(super) fn parse_token(text: &str) -> Option<[u8; 16]> {
+    let is_valid = text.len() == 32 && text.bytes().all(|b| b.is_ascii_hexdigit());
+    let token = u128::from_str_radix(text, 16).ok().filter(|_| is_valid)?;
     Some(token.to_be_bytes())
 }
 
@@ -61,7 +61,7 @@ async fn send(
         return Ok(());
     };
     let id = random::uuid().text();
-    let own_arn = subscription_arn::written(topic, row.subscription, row.created_at);
+    let own_arn = subscription_arn::from_number(topic, row.subscription, row.created_at);
     let confirmation = Confirmation {
         kind: if ended_arn.is_some() {
             ConfirmationKind::Unsubscribe
@@ -166,14 +166,14 @@ mod tests {
     #[test]
     fn token_round_trips_through_text() {
         let token = std::array::from_fn(|n| n as u8);
-        assert_eq!(token_of(&token_text(&token)), Some(token));
+        assert_eq!(parse_token(&token_text(&token)), Some(token));
         for other in [
             "",
             "00",
             "+0000000000000000000000000000001",
             "0001020304050607 8090a0b0c0d0e0f",
         ] {
-            assert_eq!(token_of(other), None, "{other}");
+            assert_eq!(parse_token(other), None, "{other}");
         }
     }
 }

@@ -43,21 +43,21 @@ impl Context<'_> {
         if arn.account == self.caller.account {
             let topic = self.topic_of(arn).await?;
             let access = &self.host.access;
-            if access.is_free(self.caller, topic.account, policy_of(&topic)) {
+            if access.is_implicitly_allowed(self.caller, topic.account, policy_of(&topic)) {
                 return Ok(topic);
             }
         } else if !is_shared_action(action) {
             return Err(self
-                .authorization_error(action, arn, Denial::NOT_OPENED)
+                .authorization_error(action, arn, Denial::NOT_SHARED)
                 .into());
         }
         // Boxed, so that it does not enlarge the future of every request.
-        Box::pin(self.judged_topic(arn, action, keys)).await
+        Box::pin(self.authorize_topic(arn, action, keys)).await
     }
 
     /// Returns a topic after evaluating its policy. A denied caller from another account cannot learn whether the topic
     /// exists.
-    async fn judged_topic(
+    async fn authorize_topic(
         &self,
         arn: &TopicArn,
         action: &str,
@@ -82,7 +82,7 @@ impl Context<'_> {
         let (region, name) = (&arn.region, arn.name.as_str());
         let found = self.broker.find_topic(arn.account, region, name).await?;
         let Some(topic) = found else {
-            return Ok(Err(Denial::NOT_OPENED));
+            return Ok(Err(Denial::NOT_SHARED));
         };
         let checked = self.check_topic(&topic, action, keys);
         Ok(checked.map(|()| topic))
@@ -111,7 +111,7 @@ impl Context<'_> {
     }
 
     /// Checks that the caller's identity-based policies allow `action` on a resource.
-    pub(super) fn check_own(
+    pub(super) fn check_identity_policies(
         &self,
         arn: &impl std::fmt::Display,
         action: &str,
@@ -187,8 +187,8 @@ impl Context<'_> {
         let Some(topic) = self.broker.topic(row.topic) else {
             return Ok(None);
         };
-        let is_it = subscription_arn::of(&topic, &row) == arn.to_string();
-        Ok(is_it.then_some((topic, row)))
+        let is_match = subscription_arn::from_row(&topic, &row) == arn.to_string();
+        Ok(is_match.then_some((topic, row)))
     }
 
     /// Like `find_subscription`, for a caller who must own the subscription or its topic.
@@ -202,7 +202,7 @@ impl Context<'_> {
         if !self.owns(&topic, &row) {
             return Err(self.not_authorized(action, arn).into());
         }
-        self.check_own(arn, action)?;
+        self.check_identity_policies(arn, action)?;
         Ok((topic, row))
     }
 
@@ -240,7 +240,7 @@ impl Context<'_> {
         action: &str,
         resource: &impl std::fmt::Display,
     ) -> SnsError {
-        self.authorization_error(action, resource, Denial::NOT_OPENED)
+        self.authorization_error(action, resource, Denial::NOT_SHARED)
     }
 
     fn authorization_error(
@@ -249,7 +249,7 @@ impl Context<'_> {
         resource: &impl std::fmt::Display,
         denial: Denial,
     ) -> SnsError {
-        let why = |action: &str| denial.words(action);
+        let why = |action: &str| denial.message_suffix(action);
         SnsError::not_authorized(&self.caller.arn(), action, resource, why)
     }
 }

@@ -20,7 +20,7 @@ pub(super) async fn call(
     let topic = match cx.current_topic(&arn, ACTION).await {
         Ok(topic) => topic,
         Err(Failure::Aws(AwsError { status: 404, .. })) => {
-            cx.check_own(&arn, ACTION)?;
+            cx.check_identity_policies(&arn, ACTION)?;
             return Ok(NoResult {});
         }
         Err(failure) => return Err(failure),

@@ -20,7 +20,7 @@ pub(super) fn check_available(
     cx: &Context<'_>,
     requested: &BTreeMap<String, String>,
 ) -> Result<(), SnsError> {
-    if key_of(requested).is_none() || cx.host.encryption().may_be_claimed() {
+    if key_of(requested).is_none() || cx.host.encryption().may_report_enabled() {
         return Ok(());
     }
     Err(SnsError::invalid_because(ATTRIBUTE, NO_MASTER_KEY))

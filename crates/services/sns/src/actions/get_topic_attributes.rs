@@ -19,7 +19,7 @@ pub(super) async fn call(
     let arn = request.topic()?;
     let topic = cx.current_topic(&arn, "GetTopicAttributes").await?;
     let mut attributes = attributes_of(&topic.row);
-    if !cx.host.encryption().may_be_claimed() {
+    if !cx.host.encryption().may_report_enabled() {
         attributes.verbatim.remove(encryption::ATTRIBUTE);
     }
     let counts = cx.broker.subscription_counts(topic.row.topic);

@@ -67,7 +67,7 @@ fn describe(cx: &Context<'_>, row: &Row) -> Option<Subscription> {
     let topic = cx.broker.topic(row.topic)?;
     Some(Subscription {
         subscription_arn: if row.is_confirmed() {
-            subscription_arn::of(&topic, row)
+            subscription_arn::from_row(&topic, row)
         } else {
             Subscription::PENDING.to_owned()
         },

@@ -8,25 +8,25 @@ mod confirmation;
 mod context;
 mod create_topic;
 mod data_protection;
+mod delegated_access;
 mod delete_topic;
-mod direct;
 mod encryption;
 mod errors;
 mod get_topic_attributes;
 mod large_messages;
 mod list_subscriptions;
 mod list_topics;
-mod on_behalf;
-mod outgoing;
-mod phones;
 mod platform_events;
 mod platforms;
 mod policy;
 mod publish;
 mod publish_batch;
+mod publish_common;
+mod publish_direct;
 mod redaction;
 mod replay_policies;
 mod set_topic_attributes;
+mod sms_account;
 mod subscribe;
 mod subscription_attributes;
 mod tags;
@@ -86,47 +86,47 @@ macro_rules! dispatch {
 }
 
 async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
-    on_behalf::check_roles(cx, &request)?;
+    delegated_access::check_roles(cx, &request)?;
     Ok(dispatch!(cx, request, {
         AddPermission => policy::add,
-        CheckIfPhoneNumberIsOptedOut => phones::check_opted_out,
+        CheckIfPhoneNumberIsOptedOut => sms_account::check_opted_out,
         ConfirmSubscription => confirm_subscription::call,
         CreatePlatformApplication => platforms::create,
         CreatePlatformEndpoint => platforms::create_endpoint,
-        CreateSMSSandboxPhoneNumber => phones::create_in_sandbox,
+        CreateSMSSandboxPhoneNumber => sms_account::create_in_sandbox,
         CreateTopic => create_topic::call,
         DeleteEndpoint => platforms::delete_endpoint,
         DeletePlatformApplication => platforms::delete,
-        DeleteSMSSandboxPhoneNumber => phones::delete_in_sandbox,
+        DeleteSMSSandboxPhoneNumber => sms_account::delete_in_sandbox,
         DeleteTopic => delete_topic::call,
         GetDataProtectionPolicy => data_protection::get,
         GetEndpointAttributes => platforms::get_endpoint,
         GetPlatformApplicationAttributes => platforms::get,
-        GetSMSAttributes => phones::get_attributes,
-        GetSMSSandboxAccountStatus => phones::sandbox_status,
+        GetSMSAttributes => sms_account::get_attributes,
+        GetSMSSandboxAccountStatus => sms_account::sandbox_status,
         GetSubscriptionAttributes => subscription_attributes::get,
         GetTopicAttributes => get_topic_attributes::call,
         ListEndpointsByPlatformApplication => platforms::list_endpoints,
-        ListOriginationNumbers => phones::list_origination_numbers,
-        ListPhoneNumbersOptedOut => phones::list_opted_out,
+        ListOriginationNumbers => sms_account::list_origination_numbers,
+        ListPhoneNumbersOptedOut => sms_account::list_opted_out,
         ListPlatformApplications => platforms::list,
-        ListSMSSandboxPhoneNumbers => phones::list_sandbox,
+        ListSMSSandboxPhoneNumbers => sms_account::list_sandbox,
         ListSubscriptions => list_subscriptions::call,
         ListSubscriptionsByTopic => list_subscriptions::by_topic,
         ListTagsForResource => tags::list,
         ListTopics => list_topics::call,
-        OptInPhoneNumber => phones::opt_in,
+        OptInPhoneNumber => sms_account::opt_in,
         PutDataProtectionPolicy => data_protection::put,
         RemovePermission => policy::remove,
         SetEndpointAttributes => platforms::set_endpoint,
         SetPlatformApplicationAttributes => platforms::set,
-        SetSMSAttributes => phones::set_attributes,
+        SetSMSAttributes => sms_account::set_attributes,
         SetSubscriptionAttributes => subscription_attributes::set,
         SetTopicAttributes => set_topic_attributes::call,
         Subscribe => subscribe::call,
         TagResource => tags::tag,
         Unsubscribe => unsubscribe::call,
         UntagResource => tags::untag,
-        VerifySMSSandboxPhoneNumber => phones::verify_in_sandbox,
+        VerifySMSSandboxPhoneNumber => sms_account::verify_in_sandbox,
     }))
 }

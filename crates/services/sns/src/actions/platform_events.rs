@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tracing::debug;
 
 use super::context::Context;
-use super::outgoing;
+use super::publish_common;
 use crate::codec::{
     self, MessageAttributeMap, PlatformApplicationAttributeName as Name, PlatformEndpointArn,
     TopicArn, timestamp,
@@ -39,7 +39,7 @@ pub(super) enum PushFailure<'a> {
     /// The endpoint is disabled.
     Disabled,
     /// The platform reported that the app was uninstalled.
-    Gone,
+    Uninstalled,
     /// The platform rejected the message. Its `FailureType` is not verified against AWS.
     Rejected(&'a str),
 }
@@ -48,7 +48,7 @@ impl PushFailure<'_> {
     const fn type_and_message(&self) -> (&'static str, &str) {
         match self {
             Self::Disabled => ("EndpointDisabled", "Endpoint is disabled"),
-            Self::Gone => (
+            Self::Uninstalled => (
                 "InvalidPlatformToken",
                 "Platform token associated with the endpoint is not valid",
             ),
@@ -68,8 +68,11 @@ impl Event<'_> {
     }
 
     fn subject(&self, endpoint: &PlatformEndpointArn) -> String {
-        let (kind, of) = (self.kind().1, &endpoint.application);
-        let subject = format!("{kind} event for app {} ({})", of.name, of.platform);
+        let (kind, application_arn) = (self.kind().1, &endpoint.application);
+        let subject = format!(
+            "{kind} event for app {} ({})",
+            application_arn.name, application_arn.platform
+        );
         subject.chars().take(SUBJECT_LEN_MAX).collect()
     }
 
@@ -140,7 +143,7 @@ async fn publish(
     // Fails for a FIFO topic, which requires a message group. Events have none.
     outgoing.check_against(&facts)?;
     let message = Message::new(outgoing, &facts, cx.host.now_ms())?;
-    outgoing::publish(cx, &arn, topic, &[message])
+    publish_common::publish(cx, &arn, topic, &[message])
         .await
         .map(drop)
 }
@@ -159,7 +162,7 @@ mod tests {
     fn delivery_failure_event_matches_aws_recording() {
         let failed = Event::Failed {
             message_id: "4e658b3c",
-            why: PushFailure::Gone,
+            why: PushFailure::Uninstalled,
         };
         let endpoint = endpoint("com.some.app");
         assert_eq!(

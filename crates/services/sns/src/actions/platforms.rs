@@ -1,6 +1,6 @@
 //! Actions on platform applications and their endpoints. Both are in the shared store, where deliveries read them.
 
-use levada_broker::{Before, PutResult};
+use levada_broker::{Precondition, PutResult};
 use levada_host::{Failure, pagination};
 use levada_types::limits::SNS_LIST_RESULTS;
 
@@ -19,8 +19,8 @@ use crate::codec::{
     SetPlatformApplicationAttributesRequest, SnsError,
 };
 use crate::platform_store::{
-    self as store, Attributes, Changed, application_name, applications_of, endpoint_id,
-    endpoints_of, written,
+    self as store, Attributes, Changed, application_name, applications_of, encode, endpoint_id,
+    endpoints_of,
 };
 
 /// Maximum number of endpoint IDs to try for one token. An endpoint retains its ID when its token changes, so a token's
@@ -62,8 +62,9 @@ fn own_endpoint(
     cx: &Context<'_>,
     arn: PlatformEndpointArn,
 ) -> Result<PlatformEndpointArn, Failure> {
-    let of = &arn.application;
-    let is_own = of.account == cx.caller.account && of.region == cx.caller.region;
+    let application_arn = &arn.application;
+    let is_own =
+        application_arn.account == cx.caller.account && application_arn.region == cx.caller.region;
     is_own.then_some(arn).ok_or_else(no_endpoint)
 }
 
@@ -90,9 +91,11 @@ pub(super) async fn create(
     let kind = applications_of(arn.account, &arn.region);
     let attributes = request.application_attributes();
     admit(cx, &attributes).await?;
-    let value = written(&attributes);
+    let value = encode(&attributes);
     let name = application_name(&arn);
-    let put = cx.broker.put_shared(&kind, &name, value, &Before::Anything);
+    let put = cx
+        .broker
+        .put_shared(&kind, &name, value, &Precondition::Any);
     match put.await? {
         PutResult::Full => Err(store_full()),
         PutResult::Done | PutResult::Changed => Ok(CreatePlatformApplicationResponse {
@@ -132,12 +135,12 @@ pub(super) async fn get(
     let arn = own_application(cx, request.application()?)?;
     let found = store::application(cx.broker, &arn).await?;
     Ok(GetPlatformApplicationAttributesResponse {
-        attributes: shown(found.ok_or_else(no_application)?),
+        attributes: public_attributes(found.ok_or_else(no_application)?),
     })
 }
 
 /// Returns an application's attributes without its secrets.
-fn shown(mut attributes: Attributes) -> Vec<Attribute> {
+fn public_attributes(mut attributes: Attributes) -> Vec<Attribute> {
     let is_secret = |name: &str| {
         let known = PlatformApplicationAttributeName::from_name(name);
         known.is_none_or(PlatformApplicationAttributeName::is_secret)
@@ -175,10 +178,10 @@ fn merge(attributes: &mut Attributes, changes: &Attributes) {
     attributes.retain(|_, value| !value.is_empty());
 }
 
-fn to_response(changed: Changed, not_there: fn() -> Failure) -> Result<NoResult, Failure> {
+fn to_response(changed: Changed, not_found: fn() -> Failure) -> Result<NoResult, Failure> {
     match changed {
         Changed::Done | Changed::Same => Ok(NoResult {}),
-        Changed::NotThere => Err(not_there()),
+        Changed::NotFound => Err(not_found()),
         Changed::Full => Err(store_full()),
     }
 }
@@ -194,7 +197,7 @@ pub(super) async fn list(
     let one = |(name, value): (String, bytes::Bytes)| {
         Ok::<_, Failure>(PlatformApplication {
             platform_application_arn: format!("arn:{partition}:sns:{region}:{account}:app/{name}"),
-            attributes: shown(store::read(&value)?),
+            attributes: public_attributes(store::read(&value)?),
         })
     };
     Ok(ListPlatformApplicationsResponse {
@@ -236,10 +239,10 @@ pub(super) async fn create_endpoint(
             application: application.clone(),
         };
         let kind = endpoints_of(&application);
-        let value = written(&attributes);
+        let value = encode(&attributes);
         let put = cx
             .broker
-            .put_shared(&kind, &arn.id, value, &Before::Nothing);
+            .put_shared(&kind, &arn.id, value, &Precondition::Absent);
         let found = match put.await? {
             PutResult::Done => None,
             PutResult::Full => return Err(store_full()),
@@ -272,10 +275,10 @@ pub(super) async fn delete_endpoint(
     request: DeleteEndpointRequest,
 ) -> Result<NoResult, Failure> {
     if let Ok(arn) = own_endpoint(cx, request.endpoint()?) {
-        let was_there = store::endpoint(cx.broker, &arn).await?.is_some();
+        let existed = store::endpoint(cx.broker, &arn).await?.is_some();
         let kind = endpoints_of(&arn.application);
         cx.broker.remove_shared(&kind, &arn.id).await?;
-        if was_there {
+        if existed {
             publish_event(cx, &arn, Event::Deleted).await?;
         }
     }

@@ -5,7 +5,7 @@ use levada_host::delivery::Write;
 use levada_wire::AwsError;
 
 use super::context::Context;
-use super::{direct, outgoing};
+use super::{publish_common, publish_direct};
 use crate::codec::{PublishRequest, PublishResponse, PublishTarget, Request, TopicArn};
 use crate::publisher::Message;
 use crate::state::State;
@@ -17,8 +17,10 @@ pub(super) async fn call(
 ) -> Result<PublishResponse, Failure> {
     let arn = match request.target()? {
         PublishTarget::Topic(arn) => arn,
-        PublishTarget::Endpoint(arn) => return direct::to_endpoint(cx, &request, &arn).await,
-        PublishTarget::PhoneNumber(to) => return direct::to_number(cx, &request, to).await,
+        PublishTarget::Endpoint(arn) => {
+            return publish_direct::to_endpoint(cx, &request, &arn).await;
+        }
+        PublishTarget::PhoneNumber(to) => return publish_direct::to_number(cx, &request, to).await,
     };
     to_topic(cx, &arn, &request, false).await
 }
@@ -60,9 +62,9 @@ async fn to_topic(
     if is_once {
         message = message.once(topic.row.topic);
     }
-    let published = outgoing::publish(cx, arn, topic.clone(), &[message]).await?;
+    let published = publish_common::publish(cx, arn, topic.clone(), &[message]).await?;
     let published = published.first().ok_or_else(AwsError::internal_failure)?;
-    let (message_id, sequence_number) = outgoing::response_ids(&topic, published);
+    let (message_id, sequence_number) = publish_common::response_ids(&topic, published);
     Ok(PublishResponse {
         message_id,
         sequence_number,

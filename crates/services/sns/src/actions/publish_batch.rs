@@ -3,7 +3,7 @@
 use levada_host::Failure;
 
 use super::context::Context;
-use super::outgoing;
+use super::publish_common;
 use crate::codec::{PublishBatchRequest, PublishBatchResponse, PublishBatchResultEntry};
 use crate::publisher::Message;
 use crate::topic::attributes_for_publishing;
@@ -20,10 +20,10 @@ pub(super) async fn call(
     for entry in &request.entries {
         messages.push(Message::new(entry.outgoing(), &facts, cx.host.now_ms())?);
     }
-    let published = outgoing::publish(cx, &arn, topic.clone(), &messages).await?;
+    let published = publish_common::publish(cx, &arn, topic.clone(), &messages).await?;
     let entries = request.entries.iter().zip(&published);
     let successful = entries.map(|(entry, published)| {
-        let (message_id, sequence_number) = outgoing::response_ids(&topic, published);
+        let (message_id, sequence_number) = publish_common::response_ids(&topic, published);
         PublishBatchResultEntry {
             id: entry.id.clone(),
             message_id,

@@ -21,15 +21,15 @@ pub(super) fn check(
     let Some(policy) = attributes.replay_policy else {
         return Ok(());
     };
-    let of_topic = attributes_for_publishing(&topic.row);
-    let Some(days) = of_topic.archive_retention_days else {
+    let topic_attributes = attributes_for_publishing(&topic.row);
+    let Some(days) = topic_attributes.archive_retention_days else {
         return Err("ReplayPolicy: the topic has no ArchivePolicy.".to_owned());
     };
     let retained_from_ms = now_ms.saturating_sub(u64::from(days) * DAY_MS);
     // Times are often written in whole seconds.
-    let made_at_ms = topic.row.created_at / SECOND_MS * SECOND_MS;
+    let created_at_ms = topic.row.created_at / SECOND_MS * SECOND_MS;
     let starting_ms = policy.starting_point.as_millis();
-    if starting_ms < retained_from_ms.max(made_at_ms) {
+    if starting_ms < retained_from_ms.max(created_at_ms) {
         return Err(
             "ReplayPolicy: StartingPoint must not be earlier than BeginningArchiveTime.".to_owned(),
         );

@@ -10,7 +10,7 @@ use levada_host::{Failure, random};
 use levada_types::QueueArn;
 
 use super::context::Context;
-use super::{confirmation, errors, large_messages, on_behalf, platforms, replay_policies};
+use super::{confirmation, delegated_access, errors, large_messages, platforms, replay_policies};
 use crate::codec::{
     PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeRequest, SubscribeResponse,
     SubscriptionAttributes, SubscriptionProtocol,
@@ -44,9 +44,9 @@ pub(super) async fn call(
         protocol,
         SubscriptionProtocol::Sqs | SubscriptionProtocol::Lambda | SubscriptionProtocol::Firehose
     ) {
-        on_behalf::check_endpoint(cx, &topic, request.endpoint()).await?;
+        delegated_access::check_endpoint(cx, &topic, request.endpoint()).await?;
     }
-    on_behalf::check_dead_letters(cx, &topic, &attributes).await?;
+    delegated_access::check_dead_letter_queue(cx, &topic, &attributes).await?;
     let needs_token = needs_token(cx, protocol, request.endpoint())?;
     let endpoint = endpoint_of(cx, &topic, protocol, request.endpoint()).await?;
     let row = SubscriptionRow {
@@ -94,14 +94,14 @@ async fn subscribe(
         }
         let found = &subscribed.row;
         let same = check_same(attributes, found);
-        let is_owners = same.is_err() && found.account == row.account;
-        if found.token.is_empty() || !(row.token.is_empty() || is_owners) {
+        let is_owner = same.is_err() && found.account == row.account;
+        if found.token.is_empty() || !(row.token.is_empty() || is_owner) {
             same?;
             return Ok(subscribed);
         }
         let (number, version) = (found.subscription, found.version);
-        let gone = cx.broker.unsubscribe(found.topic, number, version).await;
-        match gone.map_err(errors::from_route_error)? {
+        let result = cx.broker.unsubscribe(found.topic, number, version).await;
+        match result.map_err(errors::from_route_error)? {
             Ok(()) | Err(CatalogError::Changed | CatalogError::NoSuchSubscription) => {}
             Err(other) => return Err(errors::from_catalog_error(other, "a subscription")),
         }
@@ -128,8 +128,8 @@ async fn endpoint_of(
     let Some(arn) = arn else {
         return Ok(endpoint.to_owned());
     };
-    let of_another = arn.strip_prefix("arn:aws-");
-    if let Some((_, rest)) = of_another.and_then(|rest| rest.split_once(':')) {
+    let other_partition = arn.strip_prefix("arn:aws-");
+    if let Some((_, rest)) = other_partition.and_then(|rest| rest.split_once(':')) {
         let plain = format!("arn:aws:{rest}");
         let (topic, protocol) = (topic.row.topic, protocol.as_str());
         let found = cx.broker.find_subscription_of(topic, protocol, &plain);
@@ -157,7 +157,7 @@ fn needs_token(
 fn response(topic: &Topic, subscribed: &Subscribed, wants_arn: bool) -> SubscribeResponse {
     let row = &subscribed.row;
     let arn = if row.token.is_empty() || wants_arn {
-        subscription_arn::written(topic, row.subscription, row.created_at)
+        subscription_arn::from_number(topic, row.subscription, row.created_at)
     } else {
         PENDING_CONFIRMATION.to_owned()
     };

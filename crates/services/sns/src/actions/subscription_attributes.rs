@@ -6,7 +6,7 @@ use levada_host::Failure;
 
 use super::context::Context;
 use super::redaction::redact_password;
-use super::{on_behalf, replay_policies};
+use super::{delegated_access, replay_policies};
 use crate::codec::{
     GetSubscriptionAttributesRequest, GetSubscriptionAttributesResponse, NoResult,
     SetSubscriptionAttributesRequest, SnsError, SubscriptionAttributeName, SubscriptionAttributes,
@@ -50,7 +50,7 @@ pub(super) async fn set(
     let changes = request.changes(&facts(&topic, &row)?)?;
     replay_policies::check(&topic, &changes, cx.host.now_ms())
         .map_err(SnsError::invalid_parameter)?;
-    on_behalf::check_dead_letters(cx, &topic, &changes).await?;
+    delegated_access::check_dead_letter_queue(cx, &topic, &changes).await?;
     let replay_policy = SubscriptionAttributeName::ReplayPolicy.as_str();
     let is_about_replays = changes.verbatim.contains_key(replay_policy);
     // The filter policy must be valid for its scope, whichever of the two is being set.
@@ -73,8 +73,8 @@ pub(super) async fn set(
             // A concurrent request changed the policy or the scope, so the client must retry.
             return Err(SnsError::throttled());
         }
-        let had_one = row.attributes.contains_key(replay_policy);
-        if is_about_replays && (had_one || attributes.replay_policy.is_some()) {
+        let had_policy = row.attributes.contains_key(replay_policy);
+        if is_about_replays && (had_policy || attributes.replay_policy.is_some()) {
             // Starts a new replay, or ends the current one.
             row.replay += 1;
         }

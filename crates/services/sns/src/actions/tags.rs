@@ -42,7 +42,7 @@ pub(super) async fn list(
 ) -> Result<ListTagsForResourceResponse, Failure> {
     let arn = request.topic()?;
     let topic = cx.current_topic(&arn, "ListTagsForResource").await;
-    let topic = topic.map_err(of_resource)?;
+    let topic = topic.map_err(to_resource_error)?;
     let tags = topic.row.tags.iter();
     Ok(ListTagsForResourceResponse {
         tags: tags
@@ -61,12 +61,12 @@ async fn change(
     edit: impl Fn(&mut TopicRow) -> Result<(), SnsError> + Send + Sync,
 ) -> Result<Empty, Failure> {
     let changed = cx.change_topic(arn, action, |_, row| edit(row)).await;
-    changed.map_err(of_resource)?;
+    changed.map_err(to_resource_error)?;
     Ok(Empty {})
 }
 
 /// Converts the error for a missing topic to the one that the tagging actions use.
-fn of_resource(failure: Failure) -> Failure {
+fn to_resource_error(failure: Failure) -> Failure {
     match failure {
         Failure::Aws(AwsError { status: 404, .. }) => SnsError::resource_does_not_exist().into(),
         other => other,

@@ -24,21 +24,21 @@ pub(super) async fn call(
 ) -> Result<NoResult, Failure> {
     let arn = request.subscription()?;
     if cx.caller.is_signed {
-        cx.check_own(&arn, ACTION)?;
+        cx.check_identity_policies(&arn, ACTION)?;
     }
     let Some((topic, row)) = cx.find_subscription(&arn).await? else {
         return Ok(NoResult {});
     };
-    let may = if cx.caller.is_signed {
+    let is_allowed = if cx.caller.is_signed {
         cx.owns(&topic, &row)
     } else {
         !row.confirmed_by_owner
     };
-    if !may {
+    if !is_allowed {
         return Err(cx.not_authorized(ACTION, &arn).into());
     }
-    let gone = cx.broker.unsubscribe(row.topic, row.number, 0).await;
-    match gone.map_err(errors::from_route_error)? {
+    let result = cx.broker.unsubscribe(row.topic, row.number, 0).await;
+    match result.map_err(errors::from_route_error)? {
         Ok(()) => {
             if must_notify(cx, &row)
                 && let Err(failure) = notify(cx, &topic, &row, &arn.to_string()).await
@@ -68,13 +68,13 @@ pub(super) async fn call(
 /// Whether AWS notifies the endpoint: "if the call does not require authentication and the requester is not the
 /// subscription owner".
 fn must_notify(cx: &Context<'_>, row: &Subscription) -> bool {
-    let is_owners = cx.caller.is_signed && *row.account == *cx.caller.account.to_string();
+    let is_owner = cx.caller.is_signed && *row.account == *cx.caller.account.to_string();
     let protocol = SubscriptionProtocol::from_name(&row.protocol);
     let is_http = matches!(
         protocol,
         Some(SubscriptionProtocol::Http | SubscriptionProtocol::Https)
     );
-    is_http && row.is_confirmed() && !row.confirmed_by_owner && !is_owners
+    is_http && row.is_confirmed() && !row.confirmed_by_owner && !is_owner
 }
 
 async fn notify(

@@ -17,7 +17,7 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     if call.name.starts_with(outbox::KIND) {
-        let document = outbox::see(call.host.broker(), call.name, call.body).await?;
+        let document = outbox::view(call.host.broker(), call.name, call.body).await?;
         return document.ok_or_else(|| call.unknown());
     }
     let (scope, request) = call.scope().await?;

@@ -27,7 +27,7 @@ struct Request {
 }
 
 /// Returns the named view, or `None` if there is no such view.
-pub(super) async fn see(
+pub(super) async fn view(
     broker: &Broker,
     name: &str,
     body: &[u8],
@@ -51,8 +51,8 @@ fn oldest_ms(broker: &Broker) -> u64 {
 async fn list(broker: &Broker, request: &Request) -> Result<EntryList, ViewError> {
     let since = cursor_at(request.since_ms.unwrap_or(0).max(oldest_ms(broker)));
     let after = request.after.clone().unwrap_or_default().max(since);
-    let lines = OutboxStore(broker).lines(&after, PAGE).await?;
-    let entries = lines.iter().map(|line| read(&line.about));
+    let lines = OutboxStore(broker).summaries(&after, PAGE).await?;
+    let entries = lines.iter().map(|line| read(&line.summary));
     Ok(EntryList {
         at_ms: broker.now_ms(),
         entries: entries.collect::<Result<_, _>>()?,
@@ -67,7 +67,7 @@ async fn show(broker: &Broker, id: Option<&str>) -> Result<EntryDetails, ViewErr
         None => {
             let last = OutboxStore(broker).last().await?;
             let last = last.ok_or_else(|| ViewError::Unknown("the outbox is empty".to_owned()))?;
-            read(&last.about)?.id
+            read(&last.summary)?.id
         }
     };
     let found = OutboxStore(broker).get(&id).await?;

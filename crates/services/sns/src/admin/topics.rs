@@ -9,12 +9,12 @@ use levada_admin_model::topics as model;
 use levada_broker::{DeliveryFailure, Queue, Topic};
 use levada_engine::Subscription;
 use levada_host::Host;
-use levada_host::admin::{Holds, PAGE, Request, Scope, ViewError, whole};
+use levada_host::admin::{CountsByQueue, PAGE, Request, Scope, ViewError, total_counts};
 use levada_host::expressions::{Budget, Expressions};
 use levada_types::QueueId;
 use serde_json::{Value, json};
 
-use crate::deliver::endpoint_shown;
+use crate::deliver::redacted_endpoint;
 use crate::filters::Sample;
 
 /// Maximum number of topics and subscriptions that `topics/failing` scans.
@@ -27,10 +27,10 @@ pub(super) fn list(scope: &Scope, request: &Request) -> Value {
         .broker
         .topics(scope.account, &scope.region, after, PAGE);
     let last = topics.last().filter(|_| topics.len() == PAGE);
-    let shown = topics.iter().map(|topic| summary(scope, topic));
+    let summaries = topics.iter().map(|topic| summary(scope, topic));
     json!(model::TopicList {
         origin: scope.origin(),
-        topics: shown.collect(),
+        topics: summaries.collect(),
         after: last.map(|topic| topic.row.name.clone())
     })
 }
@@ -80,7 +80,7 @@ pub(super) fn subscription(
     host: &Host,
     topic_arn: &str,
     row: &Subscription,
-    holds: &Holds,
+    holds: &CountsByQueue,
 ) -> model::Subscription {
     let attributes = row
         .attributes()
@@ -94,13 +94,13 @@ pub(super) fn subscription(
             detail: failure.message,
             delivered_since: false,
         });
-    let held = whole(row.backlog_queue(), holds)
+    let held = total_counts(row.backlog_queue(), holds)
         .filter(|held| row.queue != 0 || held.counts.ready + held.counts.in_flight > 0);
     model::Subscription {
         number: row.number.to_string(),
         topic: None,
         protocol: row.protocol.to_string(),
-        endpoint: endpoint_shown(&row.endpoint),
+        endpoint: redacted_endpoint(&row.endpoint),
         confirmed: row.is_confirmed(),
         owner: row.account.to_string(),
         created_at_ms: row.created_at,
@@ -183,18 +183,18 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
         let topics = broker.topics(scope.account, &scope.region, after.as_deref(), PAGE);
         let mut rows = Vec::new();
         for topic in &topics {
-            let of_topic = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
-            rows.extend(of_topic.into_iter().map(|row| (topic, row)));
+            let subscriptions = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
+            rows.extend(subscriptions.into_iter().map(|row| (topic, row)));
         }
         let queues = rows
             .iter()
             .filter_map(|(_, row)| broker.queue(row.backlog_queue()));
         let holds = broker.queue_stats(&queues.collect::<Vec<_>>()).await;
         for (topic, row) in &rows {
-            let mut shown = subscription(host, &topic.arn(), row, &holds);
-            if shown.is_failing() {
-                shown.topic = Some(topic.row.name.clone());
-                found.push(shown);
+            let mut summary = subscription(host, &topic.arn(), row, &holds);
+            if summary.is_failing() {
+                summary.topic = Some(topic.row.name.clone());
+                found.push(summary);
             }
         }
         scanned += rows.len() + topics.len();
@@ -210,7 +210,7 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
 }
 
 /// Returns the latest failure across all queue partitions, and whether a message was delivered after it.
-fn last_error(queue: QueueId, holds: &Holds) -> Option<model::DeliveryError> {
+fn last_error(queue: QueueId, holds: &CountsByQueue) -> Option<model::DeliveryError> {
     let partitions = holds.get(&queue)?.iter();
     let failures: Vec<&DeliveryFailure> = partitions.filter_map(|p| p.failure.as_ref()).collect();
     let last = failures.iter().max_by_key(|failure| failure.at)?;
@@ -255,29 +255,29 @@ mod tests {
                 delivered_at: delivered_at.map(Timestamp::from_millis),
             }),
         };
-        let told = |partitions: Vec<QueuePartition>| {
-            let error = last_error(QueueId(1), &Holds::from([(QueueId(1), partitions)]))?;
+        let error_state = |partitions: Vec<QueuePartition>| {
+            let error = last_error(QueueId(1), &CountsByQueue::from([(QueueId(1), partitions)]))?;
             Some((error.at_ms, error.delivered_since))
         };
         assert_eq!(
-            told(vec![queue_partition(1, None), queue_partition(2, None)]),
+            error_state(vec![queue_partition(1, None), queue_partition(2, None)]),
             None
         );
         let first = || queue_partition(1, Some((10, Some(15))));
         let failed = Some((20, false));
         assert_eq!(
-            told(vec![first(), queue_partition(2, Some((20, None)))]),
+            error_state(vec![first(), queue_partition(2, Some((20, None)))]),
             failed
         );
         assert_eq!(
-            told(vec![first(), queue_partition(2, None)]),
+            error_state(vec![first(), queue_partition(2, None)]),
             Some((10, true))
         );
         // A later delivery from another partition shows that the endpoint has recovered.
         let later = queue_partition(1, Some((10, Some(25))));
         let well = Some((20, true));
         assert_eq!(
-            told(vec![later, queue_partition(2, Some((20, None)))]),
+            error_state(vec![later, queue_partition(2, Some((20, None)))]),
             well
         );
     }

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use levada_engine::Subscription;
 use levada_host::Host;
-use levada_host::admin::{Holds, ViewError};
+use levada_host::admin::{CountsByQueue, ViewError};
 use levada_host::delivery::Route;
 use levada_host::regions::is_internal;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
@@ -77,7 +77,7 @@ fn edge(
     account: AccountId,
     topic: &str,
     row: &Subscription,
-    queue_stats: &Holds,
+    queue_stats: &CountsByQueue,
 ) -> Edge {
     let status = subscription(host, topic, row, queue_stats);
     let route = Route {

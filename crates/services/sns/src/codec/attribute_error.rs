@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use levada_types::json;
-use levada_wire::names::yes_or_no;
+use levada_wire::names::parse_bool;
 
 use super::SnsError;
 
@@ -32,7 +32,7 @@ impl AttributeError {
     }
 
     /// Converts to the error of an action that sets several attributes.
-    pub(super) fn among_several(self) -> SnsError {
+    pub(super) fn into_multi_attribute_error(self) -> SnsError {
         match self {
             Self::Unknown(name) => {
                 SnsError::invalid_because("Attributes", format_args!("Unknown attribute {name}"))
@@ -42,7 +42,7 @@ impl AttributeError {
     }
 
     /// Converts to the error of an action that sets one attribute.
-    pub(super) fn alone(self) -> SnsError {
+    pub(super) fn into_single_attribute_error(self) -> SnsError {
         match self {
             Self::Unknown(_) => SnsError::invalid_parameter("AttributeName"),
             Self::Invalid(reason) => SnsError::invalid_parameter(reason),
@@ -52,7 +52,7 @@ impl AttributeError {
 
 /// Parses `true` or `false`.
 pub(super) fn flag(name: &str, value: &str) -> Result<bool, AttributeError> {
-    yes_or_no(value).ok_or_else(|| AttributeError::not_one_of(name, value, "true or false"))
+    parse_bool(value).ok_or_else(|| AttributeError::not_one_of(name, value, "true or false"))
 }
 
 /// Parses a JSON object.
@@ -70,8 +70,8 @@ pub(super) fn object(
         Err(ours) => {
             // AWS returns its JSON parser's message. For input that only `serde_json` rejects, return that error
             // instead.
-            let told = json::compact(value).map_err(|error| error.described(value));
-            let why = told.err().unwrap_or_else(|| ours.to_string());
+            let result = json::compact(value).map_err(|error| error.message_with_location(value));
+            let why = result.err().unwrap_or_else(|| ours.to_string());
             let reason = format_args!("failed to parse JSON. {why}");
             Err(AttributeError::new(name, reason))
         }

@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn each_backoff_function_gives_expected_delays() {
-        for (function, grown) in [
+        for (function, backoff_retries) in [
             (BackoffFunction::Linear, [1000, 4750, 8500, 12_250, 16_000]),
             (
                 BackoffFunction::Arithmetic,
@@ -199,7 +199,7 @@ mod tests {
             ),
         ] {
             let mut expected = vec![0, 1000, 1000];
-            expected.extend(grown);
+            expected.extend(backoff_retries);
             expected.extend([16_000, 16_000]);
             assert_eq!(delays(&with(function)), expected, "{function:?}");
         }
@@ -243,16 +243,16 @@ mod tests {
     proptest! {
         #[test]
         fn delays_are_non_decreasing_and_within_bounds(
-            min in 1u32..100, more in 0u32..3500, no in 0u32..20, least in 0u32..20, grown in 0u32..100,
-            most in 0u32..20, function in 0usize..4,
+            min in 1u32..100, more in 0u32..3500, no in 0u32..20, min_delay_retries in 0u32..20, backoff_retries in 0u32..100,
+            max_delay_retries in 0u32..20, function in 0usize..4,
         ) {
             let policy = RetryPolicy {
                 min_delay_target_secs: min,
                 max_delay_target_secs: min + more,
-                num_retries: no + least + grown + most,
-                num_max_delay_retries: most,
+                num_retries: no + min_delay_retries + backoff_retries + max_delay_retries,
+                num_max_delay_retries: max_delay_retries,
                 num_no_delay_retries: no,
-                num_min_delay_retries: least,
+                num_min_delay_retries: min_delay_retries,
                 backoff_function: BackoffFunction::ALL[function],
             };
             let all = delays(&policy);
@@ -270,17 +270,17 @@ mod tests {
 
         #[test]
         fn arbitrary_policy_values_do_not_panic(
-            min in any::<u32>(), max in any::<u32>(), retries in any::<u32>(), most in any::<u32>(),
-            no in any::<u32>(), least in any::<u32>(), attempt in any::<u32>(),
+            min in any::<u32>(), max in any::<u32>(), retries in any::<u32>(), max_delay_retries in any::<u32>(),
+            no in any::<u32>(), min_delay_retries in any::<u32>(), attempt in any::<u32>(),
         ) {
             for function in BackoffFunction::ALL {
                 let policy = RetryPolicy {
                     min_delay_target_secs: min,
                     max_delay_target_secs: max,
                     num_retries: retries,
-                    num_max_delay_retries: most,
+                    num_max_delay_retries: max_delay_retries,
                     num_no_delay_retries: no,
-                    num_min_delay_retries: least,
+                    num_min_delay_retries: min_delay_retries,
                     backoff_function: *function,
                 };
                 let _ = policy.delay_before_attempt_ms(attempt);

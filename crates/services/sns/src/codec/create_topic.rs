@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use levada_wire::names::yes_or_no;
+use levada_wire::names::parse_bool;
 
 use super::shape::{Members, Shape};
 use super::tags::{Tag, check_tags, read_tags};
-use super::topic_attributes::among_several;
+use super::topic_attributes::into_multi_attribute_error;
 use super::{SnsError, TopicAttributes, TopicName, data_protection};
 
 /// Creates a topic, or returns the existing topic with the same name and attributes.
@@ -25,7 +25,7 @@ pub struct CreateTopicRequest {
 impl CreateTopicRequest {
     /// Parses the name, which must end in `.fifo` if and only if the attributes specify a FIFO topic.
     pub fn topic_name(&self) -> Result<TopicName, SnsError> {
-        let is_declared = self.attributes.get("FifoTopic").map(|v| yes_or_no(v));
+        let is_declared = self.attributes.get("FifoTopic").map(|v| parse_bool(v));
         let name: TopicName = self.name.parse()?;
         if name.is_fifo() == (is_declared == Some(Some(true))) {
             Ok(name)
@@ -43,7 +43,7 @@ impl CreateTopicRequest {
     /// Parses the attributes and validates them against the topic name. AWS checks for an existing topic first.
     pub fn topic_attributes(&self) -> Result<TopicAttributes, SnsError> {
         let fifo = self.name.ends_with(".fifo");
-        among_several(TopicAttributes::for_create(&self.attributes, fifo))
+        into_multi_attribute_error(TopicAttributes::for_create(&self.attributes, fifo))
     }
 }
 

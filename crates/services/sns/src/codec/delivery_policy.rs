@@ -5,7 +5,7 @@
 //! produce. The effective policy is computed per section: the subscription's, else the topic's, else AWS's default.
 //! [`RetryPolicy`] computes the delays.
 
-use levada_wire::names::yes_or_no;
+use levada_wire::names::parse_bool;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -146,7 +146,7 @@ impl TopicDeliveryPolicy {
         let disable_subscription_overrides = match http.get("disableSubscriptionOverrides") {
             None | Some(Value::Null) => false,
             Some(Value::Bool(flag)) => *flag,
-            Some(other) => other.as_str().and_then(yes_or_no).ok_or_else(|| {
+            Some(other) => other.as_str().and_then(parse_bool).ok_or_else(|| {
                 let reason = "must be true or false";
                 invalid_member("http", "disableSubscriptionOverrides", reason)
             })?,
@@ -177,7 +177,7 @@ impl TopicDeliveryPolicy {
 
     /// Formats the `EffectiveDeliveryPolicy` attribute of `GetTopicAttributes`.
     pub fn to_effective_text(&self) -> String {
-        let effective = EffectiveDeliveryPolicy::of(self, &DeliveryPolicy::default());
+        let effective = EffectiveDeliveryPolicy::new(self, &DeliveryPolicy::default());
         self.write(
             Some(RetryPolicyInput::full(&effective.retry)),
             Some(&effective.request),
@@ -210,23 +210,25 @@ pub struct EffectiveDeliveryPolicy {
 
 impl EffectiveDeliveryPolicy {
     /// Combines the policies of a topic and a subscription. Pass an empty policy for one that is not set.
-    pub fn of(topic: &TopicDeliveryPolicy, subscription: &DeliveryPolicy) -> Self {
+    pub fn new(topic: &TopicDeliveryPolicy, subscription: &DeliveryPolicy) -> Self {
         let none = DeliveryPolicy::default();
-        let own = if topic.disable_subscription_overrides {
+        let subscription_policy = if topic.disable_subscription_overrides {
             &none
         } else {
             subscription
         };
-        let retry = own
+        let retry = subscription_policy
             .healthy_retry_policy
             .or(topic.default_healthy_retry_policy);
-        let request = own
+        let request = subscription_policy
             .request_policy
             .as_ref()
             .or(topic.default_request_policy.as_ref());
         Self {
             retry: retry.unwrap_or_default().effective(),
-            throttle: own.throttle_policy.or(topic.default_throttle_policy),
+            throttle: subscription_policy
+                .throttle_policy
+                .or(topic.default_throttle_policy),
             request: request.cloned().unwrap_or_else(|| RequestPolicy {
                 header_content_type: CONTENT_TYPE_DEFAULT.to_owned(),
             }),
@@ -252,7 +254,11 @@ mod tests {
     use crate::codec::delivery_sections::CONTENT_TYPES;
 
     fn error_message(result: Result<impl std::fmt::Debug, AttributeError>) -> String {
-        result.unwrap_err().among_several().message.into_owned()
+        result
+            .unwrap_err()
+            .into_multi_attribute_error()
+            .message
+            .into_owned()
     }
 
     #[test]
@@ -308,7 +314,7 @@ mod tests {
 
     #[test]
     fn serialized_policies_match_aws_recordings() {
-        let own = DeliveryPolicy::parse(
+        let subscription_policy = DeliveryPolicy::parse(
             r#"{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":0},"throttlePolicy":{"maxReceivesPerSecond":1000}}"#,
         )
         .unwrap();
@@ -318,7 +324,7 @@ mod tests {
                 r#"{{"healthyRetryPolicy":{retries},"sicklyRetryPolicy":null,"throttlePolicy":{{"maxReceivesPerSecond":1000}},"requestPolicy":{request},"guaranteed":false}}"#
             )
         };
-        assert_eq!(own.to_text(), text("null"));
+        assert_eq!(subscription_policy.to_text(), text("null"));
         let topic = TopicDeliveryPolicy::parse(
             r#"{"http":{"defaultRequestPolicy":{"headerContentType":"application/json"}}}"#,
         )
@@ -328,15 +334,17 @@ mod tests {
             topic.to_text(),
             r#"{"http":{"disableSubscriptionOverrides":false,"defaultRequestPolicy":{"headerContentType":"application/json"}}}"#
         );
-        let effective = EffectiveDeliveryPolicy::of(&topic, &own);
+        let effective = EffectiveDeliveryPolicy::new(&topic, &subscription_policy);
         assert_eq!(
             effective.to_text(),
             text(r#"{"headerContentType":"application/json"}"#)
         );
         // The serialized form round-trips.
         assert_eq!(
-            DeliveryPolicy::parse(&own.to_text()).unwrap().to_text(),
-            own.to_text()
+            DeliveryPolicy::parse(&subscription_policy.to_text())
+                .unwrap()
+                .to_text(),
+            subscription_policy.to_text()
         );
         assert_eq!(
             TopicDeliveryPolicy::parse(&topic.to_text()),
@@ -369,11 +377,11 @@ mod tests {
             .unwrap()
             .unwrap()
         };
-        let own = DeliveryPolicy::parse(
+        let subscription_policy = DeliveryPolicy::parse(
             r#"{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":2,"numRetries":9}}"#,
         )
         .unwrap();
-        let allowed = EffectiveDeliveryPolicy::of(&topic(false), &own);
+        let allowed = EffectiveDeliveryPolicy::new(&topic(false), &subscription_policy);
         assert_eq!(
             (
                 allowed.retry.num_retries,
@@ -381,7 +389,7 @@ mod tests {
             ),
             (9, 2)
         );
-        let forbidden = EffectiveDeliveryPolicy::of(&topic(true), &own);
+        let forbidden = EffectiveDeliveryPolicy::new(&topic(true), &subscription_policy);
         assert_eq!(
             (
                 forbidden.retry.num_retries,
@@ -393,7 +401,7 @@ mod tests {
             assert_eq!(effective.throttle.unwrap().max_receives_per_second, 5);
             assert_eq!(effective.request.header_content_type, CONTENT_TYPE_DEFAULT);
         }
-        let none = EffectiveDeliveryPolicy::of(
+        let none = EffectiveDeliveryPolicy::new(
             &TopicDeliveryPolicy::default(),
             &DeliveryPolicy::default(),
         );

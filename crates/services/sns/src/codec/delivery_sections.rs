@@ -116,7 +116,7 @@ impl RetryPolicyInput {
                 "backoffFunction",
             ],
         )?;
-        let number = |name: &str, least: u32, most: u32| number(section, map, name, least, most);
+        let number = |name: &str, min: u32, max: u32| number(section, map, name, min, max);
         let function = match map.get("backoffFunction") {
             None | Some(Value::Null) => None,
             Some(value) => {
@@ -271,8 +271,8 @@ fn number(
     section: &str,
     map: &Map<String, Value>,
     name: &str,
-    least: u32,
-    most: u32,
+    min: u32,
+    max: u32,
 ) -> Result<Option<u32>, AttributeError> {
     let value = match map.get(name) {
         None | Some(Value::Null) => return Ok(None),
@@ -282,11 +282,11 @@ fn number(
     let written = value.as_str().and_then(|text| text.parse().ok());
     let number = value.as_f64().or(written).filter(|n| n.fract() == 0.0);
     let number = number.ok_or_else(|| reject("must be an integer"))?;
-    if number < f64::from(least) {
-        return Err(reject(&format!("must be greater than or equal to {least}")));
+    if number < f64::from(min) {
+        return Err(reject(&format!("must be greater than or equal to {min}")));
     }
-    if number > f64::from(most) {
-        return Err(reject(&format!("must be less than or equal to {most}")));
+    if number > f64::from(max) {
+        return Err(reject(&format!("must be less than or equal to {max}")));
     }
     Ok(Some(number as u32))
 }
@@ -297,7 +297,11 @@ mod tests {
     use crate::codec::DeliveryPolicy;
 
     fn error_message(result: Result<impl std::fmt::Debug, AttributeError>) -> String {
-        result.unwrap_err().among_several().message.into_owned()
+        result
+            .unwrap_err()
+            .into_multi_attribute_error()
+            .message
+            .into_owned()
     }
 
     fn retry(text: &str) -> Result<DeliveryPolicy, AttributeError> {

@@ -12,14 +12,14 @@ const DEFAULT: &str = "default";
 
 /// The texts of one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Messages<'a> {
+pub enum MessageTexts<'a> {
     /// One text for all protocols.
     Same(&'a str),
     /// The texts of `MessageStructure=json`, by protocol or platform.
     ByProtocol(BTreeMap<String, String>),
 }
 
-impl<'a> Messages<'a> {
+impl<'a> MessageTexts<'a> {
     /// Parses a message. A message that is published directly to a platform endpoint may omit `default`.
     pub(super) fn parse(
         message: &'a str,
@@ -116,8 +116,8 @@ mod tests {
 
     use SubscriptionProtocol as P;
 
-    fn json(message: &str) -> Result<Messages<'_>, SnsError> {
-        Messages::parse(message, Some("json"), true)
+    fn json(message: &str) -> Result<MessageTexts<'_>, SnsError> {
+        MessageTexts::parse(message, Some("json"), true)
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(texts.for_key("GCM"), "d");
         assert_eq!(texts.for_platform("sqs"), ("q", true));
         assert_eq!(texts.for_platform("GCM"), ("d", false));
-        let plain = Messages::parse(message, None, true).unwrap();
+        let plain = MessageTexts::parse(message, None, true).unwrap();
         assert_eq!(plain.for_protocol(P::Sqs), message);
     }
 
@@ -160,20 +160,20 @@ mod tests {
         }
         let twice = json(r#"{"default":"a","default":"b"}"#).unwrap();
         assert_eq!(twice.for_protocol(P::Sqs), "b");
-        let to_endpoint = Messages::parse(r#"{"GCM":"g"}"#, Some("json"), false).unwrap();
+        let to_endpoint = MessageTexts::parse(r#"{"GCM":"g"}"#, Some("json"), false).unwrap();
         assert_eq!(
             (to_endpoint.for_key("GCM"), to_endpoint.for_key("APNS")),
             ("g", "")
         );
-        let plain = Messages::parse("{}", Some("string"), true);
-        assert_eq!(plain, Ok(Messages::Same("{}")));
+        let plain = MessageTexts::parse("{}", Some("string"), true);
+        assert_eq!(plain, Ok(MessageTexts::Same("{}")));
         assert_eq!(to_endpoint.to_platform("GCM"), Ok(("g", true)));
         let none_of_these = to_endpoint.to_platform("APNS").unwrap_err();
         assert_eq!(
             none_of_these.message,
             "Invalid parameter: JSON must contain an entry for 'default' or 'APNS'."
         );
-        let other = Messages::parse("x", Some("xml"), true).unwrap_err();
+        let other = MessageTexts::parse("x", Some("xml"), true).unwrap_err();
         assert_eq!(other.message, "Invalid parameter: MessageStructure");
     }
 }

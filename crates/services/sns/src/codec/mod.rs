@@ -71,7 +71,7 @@ pub use list_subscriptions::{ListSubscriptionsRequest, ListSubscriptionsResponse
 pub use list_subscriptions_by_topic::ListSubscriptionsByTopicRequest;
 pub use list_topics::{ListTopicsRequest, ListTopicsResponse};
 pub use message_attribute::{MessageAttributeMap, MessageAttributeValue};
-pub use message_structure::Messages;
+pub use message_structure::MessageTexts;
 pub use notification::{
     Confirmation, ConfirmationKind, Envelope, Notification, Signature, timestamp, unsubscribe_url,
 };

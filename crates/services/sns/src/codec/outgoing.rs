@@ -3,7 +3,7 @@
 use levada_types::limits::{GROUP_ID_LEN_MAX, SUBJECT_LEN_MAX, TOPIC_MESSAGE_BYTES_MAX};
 
 use super::message_attribute::{self, MessageAttributeMap};
-use super::{Messages, SnsError};
+use super::{MessageTexts, SnsError};
 
 /// The topic settings that message validation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,8 +46,8 @@ impl<'a> Outgoing<'a> {
     }
 
     /// The texts of the message.
-    pub fn messages(&self) -> Result<Messages<'a>, SnsError> {
-        Messages::parse(self.message, self.structure, self.needs_default)
+    pub fn messages(&self) -> Result<MessageTexts<'a>, SnsError> {
+        MessageTexts::parse(self.message, self.structure, self.needs_default)
     }
 
     /// Runs the checks that do not depend on the topic, except for the size check.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use levada_types::limits::PLATFORM_APPLICATION_NAME_LEN_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 
-use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normal, unknown};
+use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normalize, unknown};
 use super::shape::{Members, ResponseShape, Shape, map_size};
 use super::{Attribute, PlatformApplicationArn, SnsError, TopicArn, arn};
 
@@ -70,7 +70,7 @@ pub struct CreatePlatformApplicationRequest {
 impl CreatePlatformApplicationRequest {
     /// Returns the attributes in their stored form.
     pub fn application_attributes(&self) -> BTreeMap<String, String> {
-        let mut all = normal(&self.attributes);
+        let mut all = normalize(&self.attributes);
         all.retain(|_, value| !value.is_empty());
         all
     }
@@ -213,7 +213,7 @@ impl SetPlatformApplicationAttributesRequest {
     /// Validates and returns the changes. AWS checks that the application exists first.
     pub fn changes(&self) -> Result<BTreeMap<String, String>, SnsError> {
         check_all(&self.attributes, check_attribute)?;
-        Ok(normal(&self.attributes))
+        Ok(normalize(&self.attributes))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_wire::names::yes_or_no;
+use levada_wire::names::parse_bool;
 
 use super::SnsError;
 
@@ -33,17 +33,17 @@ pub(super) fn check_all(
 
 /// Checks for a boolean value. The error reason is not verified against AWS.
 pub(super) fn check_flag(name: &str, value: &str) -> Result<(), SnsError> {
-    match yes_or_no(value) {
+    match parse_bool(value) {
         Some(_) => Ok(()),
         None => Err(invalid(name, "must be either true or false")),
     }
 }
 
 /// Returns the attributes as they are stored and returned, with booleans in lower case.
-pub(super) fn normal(attributes: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+pub(super) fn normalize(attributes: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut all = attributes.clone();
     if let Some(enabled) = all.get_mut("Enabled")
-        && let Some(flag) = yes_or_no(enabled)
+        && let Some(flag) = parse_bool(enabled)
     {
         *enabled = flag.to_string();
     }

@@ -7,7 +7,7 @@ use levada_types::limits::CUSTOM_USER_DATA_BYTES_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::platform_applications::about_application;
-use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normal, unknown};
+use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normalize, unknown};
 use super::shape::{Members, ResponseShape, Shape, map_size};
 use super::{Attribute, PlatformApplicationArn, PlatformEndpointArn, SnsError, paging};
 
@@ -53,7 +53,7 @@ impl CreatePlatformEndpointRequest {
     /// Returns all attributes of the endpoint, which is enabled by default. AWS checks that the application exists
     /// first.
     pub fn endpoint_attributes(&self) -> Result<BTreeMap<String, String>, SnsError> {
-        let mut all = normal(&self.attributes);
+        let mut all = normalize(&self.attributes);
         all.insert(Name::Token.as_str().to_owned(), self.token.clone());
         if let Some(data) = &self.custom_user_data {
             all.entry(Name::CustomUserData.as_str().to_owned())
@@ -149,7 +149,7 @@ impl SetEndpointAttributesRequest {
     /// Validates and returns the changes. AWS checks that the endpoint exists first.
     pub fn changes(&self) -> Result<BTreeMap<String, String>, SnsError> {
         check_all(&self.attributes, check_attribute)?;
-        Ok(normal(&self.attributes))
+        Ok(normalize(&self.attributes))
     }
 }
 

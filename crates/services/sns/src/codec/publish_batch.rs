@@ -1,7 +1,7 @@
 //! `PublishBatch`. Unlike in SQS, one invalid message fails the whole batch.
 
 use levada_types::limits::{BATCH_ENTRY_ID_LEN_MAX, TOPIC_MESSAGE_BYTES_MAX};
-use levada_wire::batch::{self, BatchFault, BatchResultErrorEntry};
+use levada_wire::batch::{self, BatchError, BatchResultErrorEntry};
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::message_attribute::{self, MessageAttributeMap};
@@ -91,15 +91,15 @@ impl PublishBatchRequest {
     fn check_ids(&self) -> Result<(), SnsError> {
         let ids = self.entries.iter().map(|entry| &*entry.id);
         batch::check(ids).map_err(|fault| match fault {
-            BatchFault::Empty => SnsError::new(
+            BatchError::Empty => SnsError::new(
                 SnsErrorKind::EmptyBatchRequest,
                 "The batch request doesn't contain any entries.",
             ),
-            BatchFault::TooMany(_) => SnsError::new(
+            BatchError::TooMany(_) => SnsError::new(
                 SnsErrorKind::TooManyEntriesInBatchRequest,
                 "The batch request contains more entries than permissible.",
             ),
-            BatchFault::InvalidId(id) => {
+            BatchError::InvalidId(id) => {
                 let what = if id.is_empty() {
                     // This message is from the documentation. The other two were recorded from AWS.
                     "The Id of a batch entry in a batch request doesn't abide by the specification."
@@ -113,7 +113,7 @@ impl PublishBatchRequest {
                 };
                 SnsError::new(SnsErrorKind::InvalidBatchEntryId, what)
             }
-            BatchFault::Repeated(_) => SnsError::new(
+            BatchError::Repeated(_) => SnsError::new(
                 SnsErrorKind::BatchEntryIdsNotDistinct,
                 "Two or more batch entries in the request have the same Id.",
             ),

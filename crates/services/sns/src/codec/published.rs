@@ -20,7 +20,7 @@ pub fn published(
     let attributes_md5 = digest::of_attribute_map(outgoing.attributes);
     StoredMessage {
         body: bytes(Some(text)),
-        body_md5: Bytes::copy_from_slice(&Md5::of(text.as_bytes()).0),
+        body_md5: Bytes::copy_from_slice(&Md5::compute(text.as_bytes()).0),
         attributes: attributes.map(StoredAttribute::from_sent).collect(),
         attributes_md5: attributes_md5
             .map_or_else(Bytes::new, |md5| Bytes::copy_from_slice(&md5.0)),
@@ -86,7 +86,7 @@ mod tests {
         let document = StoredMessage::from_payload(arrived.into()).unwrap();
         assert_eq!(document.topic_position, 7);
         let document = document.into_delivered();
-        assert_eq!(document.body_digest(), Md5::of(&document.body));
+        assert_eq!(document.body_digest(), Md5::compute(&document.body));
         assert!(document.attributes.is_empty() && document.attributes_md5.is_empty());
         assert_eq!(
             (&document.group_id[..], &document.deduplication_id[..]),

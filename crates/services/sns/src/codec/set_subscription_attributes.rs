@@ -32,7 +32,7 @@ impl SetSubscriptionAttributesRequest {
         facts: &SubscriptionFacts<'_>,
     ) -> Result<SubscriptionAttributes, SnsError> {
         SubscriptionAttributes::for_set(&self.attribute_name, self.value(), facts)
-            .map_err(AttributeError::alone)
+            .map_err(AttributeError::into_single_attribute_error)
     }
 }
 
@@ -49,6 +49,6 @@ impl Shape for SetSubscriptionAttributesRequest {
         self.subscription()?;
         SubscriptionAttributes::for_set_anywhere(&self.attribute_name, self.value())
             .map(drop)
-            .map_err(AttributeError::alone)
+            .map_err(AttributeError::into_single_attribute_error)
     }
 }

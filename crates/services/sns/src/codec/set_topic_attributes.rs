@@ -22,7 +22,8 @@ impl SetTopicAttributesRequest {
     pub fn changes(&self) -> Result<TopicAttributes, SnsError> {
         let value = self.attribute_value.as_deref().unwrap_or("");
         let fifo = self.topic()?.name.is_fifo();
-        TopicAttributes::for_set(&self.attribute_name, value, fifo).map_err(AttributeError::alone)
+        TopicAttributes::for_set(&self.attribute_name, value, fifo)
+            .map_err(AttributeError::into_single_attribute_error)
     }
 }
 

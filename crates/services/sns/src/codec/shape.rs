@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use levada_wire::error::AwsError;
 use levada_wire::model::{Text, Values, Violations};
-use levada_wire::names::yes_or_no;
+use levada_wire::names::parse_bool;
 use levada_wire::protocol::form::Form;
 use levada_wire::protocol::xml::XmlWriter;
 
@@ -57,12 +57,12 @@ pub(super) struct Members<'a> {
 impl Members<'_> {
     /// Returns a member's path for a violation, with each name starting in lower case.
     fn path_of(&self, name: &str) -> String {
-        let mut letters = name.chars();
-        let first = letters
+        let mut chars = name.chars();
+        let first = chars
             .next()
             .map(|c| c.to_ascii_lowercase())
             .unwrap_or_default();
-        format!("{}{first}{}", self.path, letters.as_str())
+        format!("{}{first}{}", self.path, chars.as_str())
     }
 
     /// Unwraps a parsed value, and records the first type error.
@@ -125,7 +125,7 @@ impl Members<'_> {
     pub(super) fn flag(&mut self, name: &str) -> Option<bool> {
         let read = match self.form.get(name) {
             None | Some("") => Ok(None),
-            Some(text) => yes_or_no(text).map(Some).ok_or_else(|| {
+            Some(text) => parse_bool(text).map(Some).ok_or_else(|| {
                 AwsError::serialization("STRING_VALUE can not be converted to a Boolean")
             }),
         };
@@ -156,8 +156,8 @@ impl Members<'_> {
     /// map.
     pub(super) fn required_member(&mut self, name: &str) {
         let path = self.path_of(name);
-        let there = self.has(name).then_some(());
-        self.violations.required(&path, &there);
+        let present = self.has(name).then_some(());
+        self.violations.required(&path, &present);
     }
 
     /// Reads a list of structures. Their members have the path `name.N.member`, with N starting at 1.

@@ -50,7 +50,7 @@ impl SubscribeRequest {
             fifo_topic: self.topic()?.name.is_fifo(),
         };
         SubscriptionAttributes::for_create(&self.attributes, &facts)
-            .map_err(AttributeError::among_several)
+            .map_err(AttributeError::into_multi_attribute_error)
     }
 }
 

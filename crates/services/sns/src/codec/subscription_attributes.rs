@@ -294,8 +294,8 @@ impl SubscriptionAttributes {
             default("ReplayStatus", status.to_owned());
         }
         if facts.protocol.is_http() {
-            let own = self.delivery_policy.clone().unwrap_or_default();
-            let effective = EffectiveDeliveryPolicy::of(topic_policy, &own);
+            let subscription_policy = self.delivery_policy.clone().unwrap_or_default();
+            let effective = EffectiveDeliveryPolicy::new(topic_policy, &subscription_policy);
             default("EffectiveDeliveryPolicy", effective.to_text());
         }
         all.into_iter().collect()

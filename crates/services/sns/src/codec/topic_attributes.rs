@@ -366,6 +366,8 @@ fn archive_days(value: &str) -> Result<Option<u32>, AttributeError> {
 }
 
 /// Converts to the error of an action that sets several attributes.
-pub(super) fn among_several<T>(result: Result<T, AttributeError>) -> Result<T, SnsError> {
-    result.map_err(AttributeError::among_several)
+pub(super) fn into_multi_attribute_error<T>(
+    result: Result<T, AttributeError>,
+) -> Result<T, SnsError> {
+    result.map_err(AttributeError::into_multi_attribute_error)
 }

@@ -29,14 +29,14 @@ const ACTIONS: &[&str] = &[
     "UntagResource",
 ];
 /// The number of leading `ACTIONS` that the default policy grants to the owner.
-const OWNERS: usize = 8;
+const OWNER_ACTION_COUNT: usize = 8;
 const OUT_OF_SCOPE: &str = "Policy statement action out of service scope!";
 /// The error for an invalid account ID.
 pub(super) const NO_PRINCIPAL: &str = "Policy Error: PrincipalNotFound";
 
 /// Returns the default policy of a topic, which gives its owner full access.
 pub fn default_policy(arn: &TopicArn) -> String {
-    let actions: Vec<String> = ACTIONS[..OWNERS]
+    let actions: Vec<String> = ACTIONS[..OWNER_ACTION_COUNT]
         .iter()
         .map(|action| format!("SNS:{action}"))
         .collect();
@@ -58,7 +58,7 @@ pub fn default_policy(arn: &TopicArn) -> String {
 /// Whether a policy can grant an action to other accounts. That holds for the actions in the default policy; all others
 /// are restricted to the owner's account.
 pub fn is_shared_action(action: &str) -> bool {
-    ACTIONS[..OWNERS].contains(&action)
+    ACTIONS[..OWNER_ACTION_COUNT].contains(&action)
 }
 
 /// Whether an action is valid in a topic policy. Action names are case-insensitive.
@@ -110,7 +110,7 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
 /// Whether a statement's principals have well-formed account IDs. Their existence is not checked.
 fn names_accounts(statement: &Value) -> bool {
     let names = ["Principal", "NotPrincipal"].map(|of| statement.get(of)?.get("AWS"));
-    let is_one = |name: &Value| {
+    let is_valid = |name: &Value| {
         let Some(name) = name.as_str() else {
             return true;
         };
@@ -122,8 +122,8 @@ fn names_accounts(statement: &Value) -> bool {
         account.parse::<AccountId>().is_ok()
     };
     names.into_iter().flatten().all(|names| match names {
-        Value::Array(names) => names.iter().all(is_one),
-        name => is_one(name),
+        Value::Array(names) => names.iter().all(is_valid),
+        name => is_valid(name),
     })
 }
 

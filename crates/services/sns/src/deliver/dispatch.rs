@@ -8,27 +8,31 @@ use levada_host::delivery::{
 };
 use levada_host::trace::StepKind;
 use levada_identity::AuthMode;
-use levada_outbound::{EndpointHealth, NO_FUNCTION_HERE, Report, Verdict};
+use levada_outbound::{EndpointHealth, FUNCTION_NOT_FOUND, Report, Verdict};
 use levada_wire::message::StoredMessage;
 use tokio::time::timeout;
 
-use super::exit::Exit;
+use super::egress::Egress;
 use super::outbound_message::OutboundMessage;
 use super::worker::Transport;
-use crate::documents::DocumentSigner;
+use crate::document_signer::DocumentSigner;
 use crate::limits::REQUESTS_TIME_MAX;
 use crate::queue_policy::SENDER;
 use crate::transport::Outbound;
 
 pub(super) struct Dispatcher {
     host: Arc<Host>,
-    exit: Exit,
+    egress: Egress,
     signer: Arc<DocumentSigner>,
 }
 
 impl Dispatcher {
-    pub(super) fn new(host: Arc<Host>, exit: Exit, signer: Arc<DocumentSigner>) -> Self {
-        Self { host, exit, signer }
+    pub(super) fn new(host: Arc<Host>, egress: Egress, signer: Arc<DocumentSigner>) -> Self {
+        Self {
+            host,
+            egress,
+            signer,
+        }
     }
 
     /// The route to a function, unless the function is outside the cluster.
@@ -88,7 +92,7 @@ impl Dispatcher {
             return self.traced(message, Report::retry(None, "the delivery timed out"));
         };
         let Err(error) = result else {
-            self.exit
+            self.egress
                 .store_copy(outbound, || message.entry_info())
                 .await;
             return Report::delivered(None, "stored in the target");
@@ -102,7 +106,7 @@ impl Dispatcher {
         if error.kind.is_transient() || is_pending {
             Report::retry(None, error)
         } else {
-            Report::never(None, error)
+            Report::permanent_failure(None, error)
         }
     }
 }
@@ -153,7 +157,7 @@ impl Transport for Dispatcher {
                     Err(report) => return report,
                 };
                 let route = Route {
-                    target: &super::endpoint_shown(route.target),
+                    target: &super::redacted_endpoint(route.target),
                     ..route
                 };
                 return self
@@ -164,18 +168,20 @@ impl Transport for Dispatcher {
             Outbound::Sms(_) => "sms",
             Outbound::Push(_) => "application",
         };
-        let lacks_function = self.exit.lacks_function(&outbound);
+        let lacks_function = self.egress.lacks_function(&outbound);
         // A dead-letter queue takes precedence over the outbox.
         let report = if lacks_function && message.row.attribute("RedrivePolicy").is_some() {
-            Report::never(None, NO_FUNCTION_HERE)
+            Report::permanent_failure(None, FUNCTION_NOT_FOUND)
         } else {
-            let attempt = self.exit.attempt(&outbound, endpoint.as_ref(), health, || {
-                message.entry_info()
-            });
+            let attempt = self
+                .egress
+                .attempt(&outbound, endpoint.as_ref(), health, || {
+                    message.entry_info()
+                });
             levada_outbound::on_behalf_of(route.account, attempt).await
         };
         if lacks_function {
-            let error = ErrorKind::NotFound.error(NO_FUNCTION_HERE);
+            let error = ErrorKind::NotFound.error(FUNCTION_NOT_FOUND);
             self.host.deliveries.record(&route, kind, Some(&error), 1);
             if let Some(parent) = message.span {
                 self.host

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use levada_broker::{
-    Counted, DeliveryFailure, DropReason, Queue, ReceivedMessage, RouteError, Topic,
+    DeliveryFailure, DropReason, Queue, ReceivedMessage, RouteError, SampleKind, Topic,
 };
 use levada_engine::Subscription;
 use levada_host::Host;
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::recipients;
 
 /// How often a blocked queue is checked.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of messages per receive.
 const BATCH_MESSAGES_MAX: usize = 10;
 
@@ -51,7 +51,7 @@ impl HeldCopies<'_> {
                         delivered_at: None,
                     },
                 );
-                stop.run_until_cancelled(tokio::time::sleep(RETRY_PAUSE))
+                stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY))
                     .await;
                 return;
             }
@@ -79,7 +79,7 @@ impl HeldCopies<'_> {
         // A copy must not be dropped because this node has yet to learn of a queue or a redrive policy.
         broker.catch_up_catalog().await?;
         let row = find().await?;
-        let owner = RouteKind::Subscription.of(topic.account);
+        let owner = RouteKind::Subscription.for_account(topic.account);
         let queue_partition = (&**self.queue, self.partition);
         let received =
             receive_partition(self.host, owner, queue_partition, BATCH_MESSAGES_MAX, 1).await?;
@@ -99,7 +99,7 @@ impl HeldCopies<'_> {
         let attributes = StoredMessage::from_payload(payload.clone())
             .map_or(0, |stored| stored.attributes.len());
         let Some(to) = recipients::queue_of(self.host, topic, row, attributes) else {
-            broker.count(Counted::NotNotified, row.topic, 1);
+            broker.count(SampleKind::NotNotified, row.topic, 1);
             if let Some(parent) = message.record.span_context() {
                 self.host
                     .tracer
@@ -126,7 +126,7 @@ impl HeldCopies<'_> {
         {
             Ok(admitted) => admitted,
             Err(reason) => {
-                let change = [(message.receipt, RETRY_PAUSE.as_millis() as u64)];
+                let change = [(message.receipt, RETRY_DELAY.as_millis() as u64)];
                 broker.change_visibility(self.queue, &change).await?;
                 return Ok(Err(reason));
             }
@@ -146,9 +146,9 @@ impl HeldCopies<'_> {
                 .is_ok_and(|arn| arn.to_string() == *to.arn);
             broker.count(
                 if is_subscribed {
-                    Counted::Notified
+                    SampleKind::Notified
                 } else {
-                    Counted::Redriven
+                    SampleKind::Redriven
                 },
                 row.topic,
                 1,

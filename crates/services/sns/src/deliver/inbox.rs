@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use levada_broker::{
-    Broker, Counted, DeliveryFailure, DropReason, Queue, ReceivedMessage, RouteError, Topic,
+    Broker, DeliveryFailure, DropReason, Queue, ReceivedMessage, RouteError, SampleKind, Topic,
 };
 use levada_engine::Subscription;
 use levada_host::Host;
@@ -21,9 +21,9 @@ use levada_worker::{Settled, receive_partition};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::endpoint_shown;
-use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, RENDERED_COPIES};
+use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, MEMORY_FACTOR};
 use super::outbound_message::{OutboundMessage, is_confirmation_payload};
+use super::redacted_endpoint;
 use super::settings::Settings;
 use super::wakeup::Wakeup;
 use crate::codec::SubscriptionAttributes;
@@ -40,21 +40,21 @@ pub(super) struct PartitionInbox {
     partition: PartitionId,
     number: u64,
     settings: Settings,
-    known: Mutex<Known>,
+    rows: Mutex<CachedRows>,
     /// The number of claimed messages whose outcome is not recorded in the queue yet.
-    under_way: AtomicUsize,
+    in_flight: AtomicUsize,
     wake: Wakeup,
     stop: CancellationToken,
 }
 
 /// The rows that the last claim was based on.
 #[derive(Clone)]
-struct Known {
+struct CachedRows {
     topic: Arc<Topic>,
     row: Arc<Subscription>,
 }
 
-impl Known {
+impl CachedRows {
     /// Loads the rows. Returns `None` if the subscription was deleted.
     async fn load(broker: &Broker, number: u64) -> Result<Option<Self>, RouteError> {
         let Some(row) = broker.find_subscription(number).await? else {
@@ -96,13 +96,13 @@ impl PartitionInbox {
             return Ok(None);
         };
         let broker = host.broker().clone();
-        let known = Known::load(&broker, number).await?;
+        let rows = CachedRows::load(&broker, number).await?;
         // The copies for a subscribed queue are moved, never pushed.
-        let known = known.filter(|known| known.row.queue != 0);
-        Ok(known.map(|known| Self {
-            settings: Settings::of(&known.topic, &known.row, queue.partitions.len()),
-            known: Mutex::new(known),
-            under_way: AtomicUsize::new(0),
+        let rows = rows.filter(|rows| rows.row.queue != 0);
+        Ok(rows.map(|rows| Self {
+            settings: Settings::new(&rows.topic, &rows.row, queue.partitions.len()),
+            rows: Mutex::new(rows),
+            in_flight: AtomicUsize::new(0),
             host,
             broker,
             queue,
@@ -118,58 +118,58 @@ impl PartitionInbox {
     }
 
     pub(super) fn protocol(&self) -> String {
-        (*self.known().row.protocol).to_owned()
+        (*self.rows().row.protocol).to_owned()
     }
 
-    fn known(&self) -> Known {
-        let known = self.known.lock();
-        known.unwrap_or_else(PoisonError::into_inner).clone()
+    fn rows(&self) -> CachedRows {
+        let rows = self.rows.lock();
+        rows.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the current rows, or `None` if this worker must stop because the leader changed, the subscription was
     /// deleted, or its settings changed.
-    async fn current(&self) -> Result<Option<Known>, RouteError> {
+    async fn current(&self) -> Result<Option<CachedRows>, RouteError> {
         if !self.broker.is_leader_of(self.partition) {
             return Ok(None);
         }
-        let before = self.known();
+        let before = self.rows();
         let topic = self.broker.topic(before.row.topic);
         // A topic's version changes with each change of its subscriptions.
         if topic.is_some_and(|topic| topic.row.version == before.topic.row.version) {
             return Ok(Some(before));
         }
-        let Some(now) = Known::load(&self.broker, self.number).await? else {
+        let Some(now) = CachedRows::load(&self.broker, self.number).await? else {
             return Ok(None);
         };
         let queue = self.broker.queue(self.queue.id);
         let partition_count = queue.as_ref().unwrap_or(&self.queue).partitions.len();
-        let settings = Settings::of(&now.topic, &now.row, partition_count);
+        let settings = Settings::new(&now.topic, &now.row, partition_count);
         if settings != self.settings {
             return Ok(None);
         }
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = now.clone();
+        *self.rows.lock().unwrap_or_else(PoisonError::into_inner) = now.clone();
         Ok(Some(now))
     }
 
     /// Cancels the worker, and waits for it to drop this future.
-    async fn end(&self) -> Infallible {
+    async fn stop_worker(&self) -> Infallible {
         self.stop.cancel();
         std::future::pending().await
     }
 
     /// Claims messages. Dropping the future releases them.
     async fn receive(&self, max: usize) -> Result<Vec<Buffer<ReceivedMessage>>, RouteError> {
-        let owner = RouteKind::Subscription.of(self.known().topic.account);
+        let owner = RouteKind::Subscription.for_account(self.rows().topic.account);
         let queue_partition = (&*self.queue, self.partition);
-        receive_partition(&self.host, owner, queue_partition, max, RENDERED_COPIES).await
+        receive_partition(&self.host, owner, queue_partition, max, MEMORY_FACTOR).await
     }
 
     fn claimed(
         &self,
-        known: &Known,
+        rows: &CachedRows,
         messages: Vec<Buffer<ReceivedMessage>>,
     ) -> Vec<Claimed<Claim, OutboundMessage>> {
-        self.under_way.fetch_add(messages.len(), Ordering::Relaxed);
+        self.in_flight.fetch_add(messages.len(), Ordering::Relaxed);
         let to_claimed = |message: Buffer<ReceivedMessage>| {
             let span = message.record.span_context();
             let published = Duration::from_millis(message.record.sent_at);
@@ -185,8 +185,8 @@ impl PartitionInbox {
                 first_claimed_at: SystemTime::UNIX_EPOCH + first_claimed,
                 published_at: SystemTime::UNIX_EPOCH + published,
                 message: OutboundMessage {
-                    topic: known.topic.clone(),
-                    row: known.row.clone(),
+                    topic: rows.topic.clone(),
+                    row: rows.row.clone(),
                     content_type: self.settings.content_type.clone(),
                     payload: message.map(|message| message.record.payload),
                     span,
@@ -202,7 +202,7 @@ impl PartitionInbox {
         let (queue, partition) = (self.queue.id, self.partition);
         match report.verdict {
             Verdict::Delivered => self.broker.record_delivery(queue, partition, at),
-            Verdict::Retry | Verdict::Unsure | Verdict::Never => {
+            Verdict::Retry | Verdict::InDoubt | Verdict::PermanentFailure => {
                 let failure = DeliveryFailure {
                     at,
                     status: report.status,
@@ -220,22 +220,22 @@ impl PartitionInbox {
         if let Some(parent) = claim.span {
             self.host
                 .tracer
-                .step(parent, kind, &self.known().topic.arn())
+                .step(parent, kind, &self.rows().topic.arn())
                 .detail(detail)
                 .record();
         }
     }
 
     /// Increments a message metric of the topic.
-    fn count(&self, counted: Counted) {
-        self.broker.count(counted, self.known().topic.row.topic, 1);
+    fn count(&self, counted: SampleKind) {
+        self.broker.count(counted, self.rows().topic.row.topic, 1);
     }
 
     /// Handles the result of recording an outcome. A deleted queue counts as success.
     fn settled(&self, result: Result<(), RouteError>) -> Result<(), InboxError> {
         match result {
             Ok(()) | Err(RouteError::NoSuchQueue) => {
-                self.under_way.fetch_sub(1, Ordering::Relaxed);
+                self.in_flight.fetch_sub(1, Ordering::Relaxed);
                 Ok(())
             }
             Err(error) => Err(InboxError(error.to_string())),
@@ -246,7 +246,7 @@ impl PartitionInbox {
         levada_worker::delete(&self.broker, &self.queue, &[claim.receipt], settled).await
     }
 
-    async fn hide(&self, claim: &Claim, delay: Duration) -> Result<(), RouteError> {
+    async fn change_visibility(&self, claim: &Claim, delay: Duration) -> Result<(), RouteError> {
         let change = [(claim.receipt, delay.as_millis() as u64)];
         let changed = self.broker.change_visibility(&self.queue, &change);
         changed.await.map(drop)
@@ -265,7 +265,7 @@ impl PartitionInbox {
             name,
         } = policy.dead_letter_target;
         let found = self.broker.find_queue(account, &region, &name).await?;
-        let topic = self.known().topic;
+        let topic = self.rows().topic;
         // A FIFO queue requires a group, which messages of standard topics may lack.
         let found = found.filter(|queue| {
             !queue.settings.fifo && topic_may_send(&self.host.access, &topic, queue)
@@ -277,7 +277,11 @@ impl PartitionInbox {
     }
 
     /// Moves an undeliverable message to the dead-letter queue. It is dropped only if none is configured.
-    async fn move_to_dead_letters(&self, claim: &Claim, why: GiveUp) -> Result<(), RouteError> {
+    async fn move_to_dead_letter_queue(
+        &self,
+        claim: &Claim,
+        why: GiveUp,
+    ) -> Result<(), RouteError> {
         if claim.is_confirmation {
             return self.delete(claim, Settled::skipped()).await;
         }
@@ -287,7 +291,7 @@ impl PartitionInbox {
                     GiveUp::Rejected => DropReason::Rejected,
                     GiveUp::Exhausted => DropReason::RetriesExhausted,
                 };
-                let arn = self.known().topic.arn();
+                let arn = self.rows().topic.arn();
                 let settled = Settled::dropped(&self.broker, "sns", &arn, reason, 1);
                 self.delete(claim, settled).await?;
                 self.trace(
@@ -298,14 +302,14 @@ impl PartitionInbox {
             }
             DeadLetterQueue::Unavailable(name) => {
                 warn!(queue = %name, subscription = self.number, "the dead-letter queue does not exist or denies access to the topic; the message is kept and retried");
-                self.count(Counted::NotRedriven);
+                self.count(SampleKind::NotRedriven);
                 let detail = format!(
                     "The dead-letter queue {name} does not exist or denies the topic. The message is retained."
                 );
                 self.trace(claim, StepKind::Failed, &detail);
                 let age = Timestamp::from_millis(self.broker.now_ms()) - claim.first_claimed_at;
                 let delay = age.clamp(DEAD_LETTER_RETRY_MIN, DEAD_LETTER_RETRY_MAX);
-                self.hide(claim, delay).await?;
+                self.change_visibility(claim, delay).await?;
             }
             DeadLetterQueue::Available(to) => {
                 let id: [u8; 16] = rand::random();
@@ -314,7 +318,7 @@ impl PartitionInbox {
                     .broker
                     .move_claimed(&self.queue, claim.receipt, "", &to, id);
                 if moved.await? {
-                    self.count(Counted::Redriven);
+                    self.count(SampleKind::Redriven);
                 }
             }
         }
@@ -329,16 +333,16 @@ impl Inbox for PartitionInbox {
     async fn claim(&self, max: usize) -> ClaimResult<Claim, OutboundMessage> {
         let failed = |error: RouteError| InboxError(error.to_string());
         loop {
-            let Some(known) = self.current().await.map_err(failed)? else {
-                match self.end().await {}
+            let Some(rows) = self.current().await.map_err(failed)? else {
+                match self.stop_worker().await {}
             };
             // Enabled before the claim, so that a concurrent wakeup is not missed.
             let mut woken = std::pin::pin!(self.wake.messages.notified());
             woken.as_mut().enable();
             match self.receive(max).await {
-                Ok(messages) if !messages.is_empty() => return Ok(self.claimed(&known, messages)),
+                Ok(messages) if !messages.is_empty() => return Ok(self.claimed(&rows, messages)),
                 Ok(_) => {}
-                Err(RouteError::NoSuchQueue) => match self.end().await {},
+                Err(RouteError::NoSuchQueue) => match self.stop_worker().await {},
                 Err(error) => return Err(failed(error)),
             }
             let is_idle = tokio::select! {
@@ -347,8 +351,8 @@ impl Inbox for PartitionInbox {
                 () = self.wake.idle_timeout() => true,
             };
             if is_idle {
-                if self.under_way.load(Ordering::Relaxed) == 0 {
-                    match self.end().await {}
+                if self.in_flight.load(Ordering::Relaxed) == 0 {
+                    match self.stop_worker().await {}
                 }
                 return Ok(Vec::new());
             }
@@ -356,39 +360,39 @@ impl Inbox for PartitionInbox {
     }
 
     async fn renew(&self, claim: &Claim) -> Result<(), InboxError> {
-        self.hide(claim, CLAIM_TIME_MIN)
+        self.change_visibility(claim, CLAIM_TIME_MIN)
             .await
             .map_err(|error| InboxError(error.to_string()))
     }
 
-    fn uncount(&self, claim: &Claim) {
+    fn revert_attempt(&self, claim: &Claim) {
         self.broker.uncount(self.queue.id, &[claim.receipt]);
     }
 
     async fn done(&self, claim: &Claim, report: &Report) -> Result<(), InboxError> {
         self.record(report);
         if !claim.is_confirmation {
-            self.count(Counted::Notified);
+            self.count(SampleKind::Notified);
         }
         self.settled(self.delete(claim, Settled::confirmed()).await)
     }
 
-    async fn later(
+    async fn retry_later(
         &self,
         claim: &Claim,
         delay: Duration,
         report: &Report,
     ) -> Result<(), InboxError> {
         self.record(report);
-        self.settled(self.hide(claim, delay).await)
+        self.settled(self.change_visibility(claim, delay).await)
     }
 
     async fn give_up(&self, claim: &Claim, why: GiveUp, report: &Report) -> Result<(), InboxError> {
         self.record(report);
-        let row = self.known().row;
+        let row = self.rows().row;
         info!(
             protocol = %row.protocol,
-            endpoint = %endpoint_shown(&row.endpoint),
+            endpoint = %redacted_endpoint(&row.endpoint),
             subscription = self.number,
             why = why.as_str(),
             status = report.status,
@@ -396,8 +400,8 @@ impl Inbox for PartitionInbox {
             "a message could not be delivered"
         );
         if !claim.is_confirmation {
-            self.count(Counted::NotNotified);
+            self.count(SampleKind::NotNotified);
         }
-        self.settled(self.move_to_dead_letters(claim, why).await)
+        self.settled(self.move_to_dead_letter_queue(claim, why).await)
     }
 }

@@ -10,11 +10,11 @@ pub(super) const TIME_SLICE: Duration = Duration::from_secs(10);
 /// How often time slices are checked while queue partitions wait for a worker.
 pub(super) const TIME_SLICE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a worker stays alive without messages, retaining its endpoint's health and rate limit state.
-pub(super) const LINGER: Duration = Duration::from_secs(30);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The idle timeout while other queue partitions wait for a worker. It equals the rate limit period.
-pub(super) const CONTENDED_LINGER: Duration = Duration::from_secs(1);
+pub(super) const CONTENDED_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The memory of a delivery, in multiples of its stored message: that message, and an envelope in which JSON escapes every byte.
-pub(super) const RENDERED_COPIES: usize = 8;
+pub(super) const MEMORY_FACTOR: usize = 8;
 
 /// The minimum retry delay of a message that neither its endpoint nor its dead-letter queue has accepted.
 pub(super) const DEAD_LETTER_RETRY_MIN: Duration = Duration::from_secs(5);

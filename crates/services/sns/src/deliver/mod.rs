@@ -1,19 +1,19 @@
 //! Delivery to subscription endpoints. This node runs a worker for each non-empty partition of a delivery queue that it
 //! leads, and signs the notifications.
 
+mod direct;
 mod dispatch;
-mod exit;
+mod egress;
 mod held;
 mod inbox;
 mod limits;
+mod metrics;
 mod outbound_message;
 mod outbox;
-mod phones;
 mod schedule;
 mod settings;
 mod signer;
-mod status;
-mod statuses;
+mod stats;
 mod throttle;
 mod wakeup;
 mod worker;
@@ -31,30 +31,30 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 
+pub(crate) use self::direct::{PhoneMessage, PushOutcome};
 use self::dispatch::Dispatcher;
-use self::exit::Exit;
-pub use self::exit::ExitSettings;
+use self::egress::Egress;
+pub use self::egress::EgressSettings;
+use self::metrics::StatsByProtocol;
 pub(crate) use self::outbox::RETENTION as OUTBOX_RETENTION;
-pub(crate) use self::phones::{PhoneMessage, PushOutcome};
 pub use self::signer::NodeSigner;
-use self::statuses::Statuses;
 use crate::certificates;
-use crate::documents::DocumentSigner;
+use crate::document_signer::DocumentSigner;
 use crate::fan_out::FanOuts;
-use crate::replays::carry_out_replays;
+use crate::replays::run_replays;
 use crate::signer::MessageSigner;
 use crate::transport::Senders;
 
 /// The delay before another attempt to store the certificate.
-const CERTIFICATE_PAUSE: Duration = Duration::from_secs(1);
+const CERTIFICATE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// This node's outbound deliveries.
 pub(crate) struct Deliveries {
-    settings: ExitSettings,
+    settings: EgressSettings,
     senders: Senders,
     /// Created on first use, because the host is built after its services.
-    exit: OnceLock<Exit>,
-    statuses: Arc<Statuses>,
+    egress: OnceLock<Egress>,
+    stats: Arc<StatsByProtocol>,
     /// The delivery queues that wait for a worker.
     waiting: Arc<AtomicUsize>,
     pending_fan_outs: AtomicUsize,
@@ -63,12 +63,12 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(crate) fn new(settings: ExitSettings, senders: Senders) -> Self {
+    pub(crate) fn new(settings: EgressSettings, senders: Senders) -> Self {
         Self {
             settings,
             senders,
-            exit: OnceLock::new(),
-            statuses: Arc::default(),
+            egress: OnceLock::new(),
+            stats: Arc::default(),
             waiting: Arc::default(),
             pending_fan_outs: AtomicUsize::new(0),
             stop: CancellationToken::new(),
@@ -78,20 +78,20 @@ impl Deliveries {
 
     /// Delivers messages, replays archives and expires the outbox, until it is dropped or [stopped](Self::stop).
     pub(crate) async fn run(&self, host: &Arc<Host>, signer: &Arc<DocumentSigner>) -> Infallible {
-        let exit = self.exit(host).clone();
-        let transport = Dispatcher::new(Arc::clone(host), exit.clone(), Arc::clone(signer));
+        let egress = self.egress(host).clone();
+        let transport = Dispatcher::new(Arc::clone(host), egress.clone(), Arc::clone(signer));
         let stop = self.stop.child_token();
         let _stop_on_drop = stop.clone().drop_guard();
         let workers = workers::run(
             Arc::clone(host),
             Arc::new(transport),
-            Arc::clone(&self.statuses),
+            Arc::clone(&self.stats),
             Arc::clone(&self.waiting),
             stop.clone(),
         );
         let host = Arc::clone(host);
         let maintenance = stop.run_until_cancelled_owned(async move {
-            tokio::join!(carry_out_replays(host), exit.outbox.expire());
+            tokio::join!(run_replays(host), egress.outbox.expire());
         });
         // Spawned, so that the workers can still release their messages after this future is dropped.
         let result = tokio::try_join!(self.tasks.spawn(workers), self.tasks.spawn(maintenance));
@@ -131,11 +131,11 @@ impl Deliveries {
     /// Makes one attempt to deliver a message that was published without a topic.
     pub(crate) async fn send_to_phone(&self, host: &Host, message: PhoneMessage) -> PushOutcome {
         // Boxed, so that it does not enlarge the future of every publish.
-        Box::pin(phones::send(self.exit(host), message)).await
+        Box::pin(direct::send(self.egress(host), message)).await
     }
 
     pub(crate) fn write_metrics(&self, page: &mut Page) {
-        statuses::write_metrics(page, &self.statuses);
+        metrics::write_metrics(page, &self.stats);
         page.single(
             "levada_sns_pending_fan_outs",
             "gauge",
@@ -144,14 +144,14 @@ impl Deliveries {
         );
     }
 
-    fn exit(&self, host: &Host) -> &Exit {
-        self.exit
-            .get_or_init(|| Exit::new(host.broker().clone(), self.senders.clone(), self.settings))
+    fn egress(&self, host: &Host) -> &Egress {
+        self.egress
+            .get_or_init(|| Egress::new(host.broker().clone(), self.senders.clone(), self.settings))
     }
 }
 
 /// Returns an endpoint without its user name and password, for display and logs.
-pub(crate) fn endpoint_shown(endpoint: &str) -> String {
+pub(crate) fn redacted_endpoint(endpoint: &str) -> String {
     match levada_outbound::Endpoint::parse(endpoint) {
         Ok(url) if url.user().is_some() => url.without_user(),
         _ => endpoint.to_owned(),
@@ -169,6 +169,6 @@ pub(crate) async fn share_certificate(broker: &Broker, signer: &dyn MessageSigne
                 debug!(%error, "failed to publish the signing certificate to the cluster; retrying")
             }
         }
-        tokio::time::sleep(CERTIFICATE_PAUSE).await;
+        tokio::time::sleep(CERTIFICATE_RETRY_DELAY).await;
     }
 }

@@ -15,7 +15,7 @@ use crate::codec::{
     PlatformEndpointArn, Signature, StoredNotification, SubscriptionProtocol, phone_number,
     unsubscribe_url,
 };
-use crate::documents::DocumentSigner;
+use crate::document_signer::DocumentSigner;
 use crate::platform_store::{PlatformEndpoint, find_platform_endpoint};
 use crate::sms::text_sender;
 use crate::subscription_arn;
@@ -75,7 +75,7 @@ impl OutboundMessage {
         signer: &DocumentSigner,
     ) -> Result<Prepared, Report> {
         let stored = StoredMessage::from_payload(self.payload.clone());
-        let mut stored = stored.map_err(|error| Report::never(None, error))?;
+        let mut stored = stored.map_err(|error| Report::permanent_failure(None, error))?;
         // None for a protocol that only a newer version knows.
         let protocol = SubscriptionProtocol::from_name(&self.row.protocol);
         if protocol.is_some_and(shows_signature) {
@@ -83,7 +83,7 @@ impl OutboundMessage {
         }
         let notification = stored.notification.clone();
         let notification = notification.ok_or_else(|| {
-            Report::never(None, "the stored message has no SNS notification metadata")
+            Report::permanent_failure(None, "the stored message has no SNS notification metadata")
         })?;
         let decoded = DecodedMessage {
             message: self,
@@ -96,8 +96,8 @@ impl OutboundMessage {
                 "the subscription is already confirmed",
             ));
         }
-        let protocol =
-            protocol.ok_or_else(|| Report::never(None, "unknown subscription protocol"))?;
+        let protocol = protocol
+            .ok_or_else(|| Report::permanent_failure(None, "unknown subscription protocol"))?;
         let outbound = match protocol {
             SubscriptionProtocol::Http | SubscriptionProtocol::Https => decoded.post(),
             SubscriptionProtocol::Email => decoded.mail(),
@@ -113,24 +113,24 @@ impl OutboundMessage {
     /// Returns the message's metadata for an outbox entry.
     pub(super) fn entry_info(&self) -> EntryInfo {
         let stored = StoredMessage::from_payload(self.payload.clone()).ok();
-        let of = stored.and_then(|stored| stored.notification);
-        let of = of.unwrap_or_default();
+        let notification = stored.and_then(|stored| stored.notification);
+        let notification = notification.unwrap_or_default();
         let protocol = SubscriptionProtocol::from_name(&self.row.protocol);
         let is_mail = matches!(
             protocol,
             Some(SubscriptionProtocol::Email | SubscriptionProtocol::EmailJson)
         );
-        let is_confirmation = !of.subscribe_url.is_empty();
-        let arn = subscription_arn::of(&self.topic, &self.row);
+        let is_confirmation = !notification.subscribe_url.is_empty();
+        let arn = subscription_arn::from_row(&self.topic, &self.row);
         EntryInfo {
             protocol: (*self.row.protocol).to_owned(),
             to: (*self.row.endpoint).to_owned(),
             subscription: self.row.number,
             unsubscribe_url: (is_mail && !is_confirmation)
-                .then(|| unsubscribe_url(&of.base_url, &arn)),
-            confirm_url: is_confirmation.then_some(of.subscribe_url),
-            topic_arn: Some(of.topic_arn),
-            message_id: of.message_id,
+                .then(|| unsubscribe_url(&notification.base_url, &arn)),
+            confirm_url: is_confirmation.then_some(notification.subscribe_url),
+            topic_arn: Some(notification.topic_arn),
+            message_id: notification.message_id,
         }
     }
 }
@@ -141,7 +141,7 @@ impl DecodedMessage<'_> {
     }
 
     fn arn(&self) -> String {
-        subscription_arn::of(&self.message.topic, &self.message.row)
+        subscription_arn::from_row(&self.message.topic, &self.message.row)
     }
 
     fn endpoint(&self) -> String {
@@ -193,12 +193,23 @@ impl DecodedMessage<'_> {
     fn mail(&self) -> Outbound {
         let to = self.endpoint();
         let name = self.display_name();
-        let of = &self.notification;
+        let notification = &self.notification;
         let mail = if self.is_confirmation() {
-            Mail::confirmation(&to, name, &of.topic_arn, &of.subscribe_url)
+            Mail::confirmation(
+                &to,
+                name,
+                &notification.topic_arn,
+                &notification.subscribe_url,
+            )
         } else {
             let link = self.unsubscribe_url();
-            Mail::notification(&to, name, of.subject.as_deref(), self.text(), &link)
+            Mail::notification(
+                &to,
+                name,
+                notification.subject.as_deref(),
+                self.text(),
+                &link,
+            )
         };
         Outbound::Mail(mail.with_id(self.mail_id()))
     }
@@ -234,7 +245,7 @@ impl DecodedMessage<'_> {
         Ok(Outbound::Sms(TextMessage {
             to: phone_number(&endpoint).map_or(endpoint.clone(), Into::into),
             message: name.unwrap_or_default() + self.text(),
-            sender: sender.await.map_err(not_now)?,
+            sender: sender.await.map_err(lookup_failed)?,
         }))
     }
 
@@ -274,18 +285,18 @@ impl DecodedMessage<'_> {
 
     async fn push(&self, broker: &Broker) -> Result<Prepared, Report> {
         let arn = PlatformEndpointArn::parse(&self.message.row.endpoint, "Endpoint")
-            .map_err(|error| Report::never(None, error.message))?;
+            .map_err(|error| Report::permanent_failure(None, error.message))?;
         let found = find_platform_endpoint(broker, &arn).await;
-        let endpoint = found
-            .map_err(not_now)?
-            .ok_or_else(|| Report::never(None, "the platform endpoint no longer exists"))?;
+        let endpoint = found.map_err(lookup_failed)?.ok_or_else(|| {
+            Report::permanent_failure(None, "the platform endpoint no longer exists")
+        })?;
         if !endpoint.is_enabled {
-            return Err(Report::never(None, "the endpoint is disabled"));
+            return Err(Report::permanent_failure(None, "the endpoint is disabled"));
         }
         let message = push_message(
             &endpoint,
             self.text().to_owned(),
-            self.notification.is_platforms,
+            self.notification.is_platform_payload,
             self.stored.attribute_map(),
             self.notification.message_id.clone(),
             Timestamp::from_millis(self.notification.time_ms),
@@ -310,7 +321,7 @@ fn on_one_line(document: &[u8]) -> Vec<u8> {
 }
 
 /// The outcome of a failed lookup, which is retried without counting an attempt.
-fn not_now(error: RouteError) -> Report {
+fn lookup_failed(error: RouteError) -> Report {
     Report::not_tried(error)
 }
 
@@ -318,22 +329,22 @@ fn not_now(error: RouteError) -> Report {
 pub(super) fn push_message(
     endpoint: &PlatformEndpoint,
     text: String,
-    is_platforms: bool,
+    is_platform_payload: bool,
     attributes: crate::codec::MessageAttributeMap,
     message_id: String,
     time: Timestamp,
 ) -> PushMessage {
-    let of = |name: &str| endpoint.application.get(name).cloned().unwrap_or_default();
+    let attribute = |name: &str| endpoint.application.get(name).cloned().unwrap_or_default();
     PushMessage {
         platform: endpoint.arn.application.platform.to_string(),
         credentials: Arc::new(PushCredentials {
-            principal: of("PlatformPrincipal"),
-            credential: of("PlatformCredential"),
-            team_id: of("ApplePlatformTeamID"),
-            bundle_id: of("ApplePlatformBundleID"),
+            principal: attribute("PlatformPrincipal"),
+            credential: attribute("PlatformCredential"),
+            team_id: attribute("ApplePlatformTeamID"),
+            bundle_id: attribute("ApplePlatformBundleID"),
         }),
         token: endpoint.token.clone(),
-        text: if is_platforms {
+        text: if is_platform_payload {
             PushText::Structured(text)
         } else {
             PushText::Plain(text)

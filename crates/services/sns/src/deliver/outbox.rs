@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 /// The retention period of an entry.
 pub(crate) const RETENTION: Duration = Duration::from_secs(86_400);
 /// How often expired entries are removed.
-const EXPIRE_EVERY: Duration = Duration::from_secs(600);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum length of the text preview in a listing.
 const PREVIEW_CHARS_MAX: usize = 100;
 
@@ -111,7 +111,7 @@ impl Outbox {
             if let Err(error) = OutboxStore(&self.broker).evict(millis(before)).await {
                 debug!(%error, "failed to delete expired outbox entries; retrying later");
             }
-            tokio::time::sleep(EXPIRE_EVERY).await;
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
         }
     }
 }
@@ -165,15 +165,15 @@ fn entry(
     OutboxEntry {
         id,
         at_ms,
-        about: json!(about).to_string().into(),
+        summary: json!(about).to_string().into(),
         text,
     }
 }
 
 /// The first characters of a text.
 fn preview(text: &[u8]) -> String {
-    let most = PREVIEW_CHARS_MAX * char::MAX.len_utf8();
-    let first = text.get(..most).unwrap_or(text);
+    let bytes_max = PREVIEW_CHARS_MAX * char::MAX.len_utf8();
+    let first = text.get(..bytes_max).unwrap_or(text);
     let first = String::from_utf8_lossy(first);
     first.chars().take(PREVIEW_CHARS_MAX).collect()
 }
@@ -214,14 +214,14 @@ mod tests {
             None,
             "{\"a\":1}",
         ));
-        let made = entry(
+        let stored = entry(
             &entry_info(1),
             &mail,
             Some("no server"),
             Duration::from_millis(5),
         );
-        let about: Value = serde_json::from_slice(&made.about).unwrap();
-        let said = ["from", "subject", "beginning", "not_sent", "at_ms"].map(|key| &about[key]);
+        let about: Value = serde_json::from_slice(&stored.summary).unwrap();
+        let actual = ["from", "subject", "beginning", "not_sent", "at_ms"].map(|key| &about[key]);
         let expected = [
             json!("Shop"),
             json!("AWS Notification Message"),
@@ -229,8 +229,8 @@ mod tests {
             json!("no server"),
             json!(5),
         ];
-        assert_eq!(said, expected.each_ref());
-        assert_eq!((made.at_ms, &*made.text), (5, &b"{\"a\":1}"[..]));
+        assert_eq!(actual, expected.each_ref());
+        assert_eq!((stored.at_ms, &*stored.text), (5, &b"{\"a\":1}"[..]));
     }
 
     #[test]
@@ -240,8 +240,8 @@ mod tests {
             message: "ü€".repeat(1_000),
             sender: None,
         });
-        let made = entry(&entry_info(1), &text, None, Duration::ZERO);
-        let about: Value = serde_json::from_slice(&made.about).unwrap();
+        let stored = entry(&entry_info(1), &text, None, Duration::ZERO);
+        let about: Value = serde_json::from_slice(&stored.summary).unwrap();
         assert_eq!(about["beginning"], "ü€".repeat(PREVIEW_CHARS_MAX / 2));
         assert_eq!(about["not_sent"], Value::Null);
     }

@@ -38,7 +38,7 @@ impl GiveUp {
 
 /// The action for a message after an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum NextAction {
     /// Delete the delivered message.
     Done,
     /// Retry after this delay.
@@ -49,7 +49,7 @@ pub(super) enum Next {
 
 /// The previous attempts to deliver a message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Behind {
+pub(super) struct AttemptHistory {
     /// Number of attempts, the last one included.
     pub attempts: u32,
     /// Time since the first attempt started.
@@ -67,32 +67,32 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Returns the action after an attempt.
-    pub(super) fn next(&self, behind: Behind, report: &Report) -> Next {
-        let is_sent_twice = report.verdict == Verdict::Unsure && !self.knows_repeats;
+    pub(super) fn next(&self, history: AttemptHistory, report: &Report) -> NextAction {
+        let is_sent_twice = report.verdict == Verdict::InDoubt && !self.knows_repeats;
         match report.verdict {
-            Verdict::Delivered => return Next::Done,
-            Verdict::Never => return Next::GiveUp(GiveUp::Rejected),
-            Verdict::NotTried => return Next::Later(SOCKET_BUSY_DELAY),
-            Verdict::Retry | Verdict::Unsure => {}
+            Verdict::Delivered => return NextAction::Done,
+            Verdict::PermanentFailure => return NextAction::GiveUp(GiveUp::Rejected),
+            Verdict::NotTried => return NextAction::Later(SOCKET_BUSY_DELAY),
+            Verdict::Retry | Verdict::InDoubt => {}
         }
-        let next_attempt = behind.attempts.saturating_add(1);
+        let next_attempt = history.attempts.saturating_add(1);
         let delay = self.retry.delay_before_attempt_ms(next_attempt);
-        let is_over = is_sent_twice && behind.since_first >= REPEAT_SPAN_MAX;
+        let is_over = is_sent_twice && history.since_first >= REPEAT_SPAN_MAX;
         let Some(delay) = delay.filter(|_| !is_over) else {
-            return Next::GiveUp(GiveUp::Exhausted);
+            return NextAction::GiveUp(GiveUp::Exhausted);
         };
         let requested = report.wait.unwrap_or_default();
         let delay = Duration::from_millis(delay).max(requested);
-        Next::Later(match is_sent_twice {
-            true => delay.max(REPEAT_WAIT_MIN).max(behind.since_first),
+        NextAction::Later(match is_sent_twice {
+            true => delay.max(REPEAT_WAIT_MIN).max(history.since_first),
             false => delay,
         })
     }
 
     /// Returns the action after an attempt that was aborted by shutdown. The next leader retries immediately, unless
     /// the delivery is in doubt.
-    pub(super) fn after_leaving(&self, may_be_taken: bool) -> Next {
-        Next::Later(match (may_be_taken, self.knows_repeats) {
+    pub(super) fn after_shutdown(&self, is_in_doubt: bool) -> NextAction {
+        NextAction::Later(match (is_in_doubt, self.knows_repeats) {
             (false, _) => Duration::ZERO,
             (true, true) => Duration::from_secs(self.retry.min_delay_target_secs.into()),
             (true, false) => REPEAT_WAIT_MIN,
@@ -140,8 +140,8 @@ mod tests {
         }
     }
 
-    fn tried(attempts: u32) -> Behind {
-        Behind {
+    fn tried(attempts: u32) -> AttemptHistory {
+        AttemptHistory {
             attempts,
             since_first: Duration::ZERO,
         }
@@ -152,9 +152,9 @@ mod tests {
         let mut delays = Vec::new();
         for attempts in 1.. {
             match http(*policy).next(tried(attempts), &failed) {
-                Next::Later(delay) => delays.push(delay),
+                NextAction::Later(delay) => delays.push(delay),
                 other => {
-                    assert_eq!(other, Next::GiveUp(GiveUp::Exhausted));
+                    assert_eq!(other, NextAction::GiveUp(GiveUp::Exhausted));
                     break;
                 }
             }
@@ -166,23 +166,23 @@ mod tests {
     fn each_verdict_maps_to_its_action() {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
         let next = |attempts, report: Report| schedule.next(tried(attempts), &report);
-        assert_eq!(next(1, Report::delivered(Some(200), "")), Next::Done);
+        assert_eq!(next(1, Report::delivered(Some(200), "")), NextAction::Done);
         assert_eq!(
-            next(1, Report::never(Some(403), "")),
-            Next::GiveUp(GiveUp::Rejected)
+            next(1, Report::permanent_failure(Some(403), "")),
+            NextAction::GiveUp(GiveUp::Rejected)
         );
-        let busy = Next::Later(SOCKET_BUSY_DELAY);
+        let busy = NextAction::Later(SOCKET_BUSY_DELAY);
         assert_eq!(next(1, Report::not_tried("busy")), busy);
         // A message that was not attempted is never abandoned, however often it was claimed.
         assert_eq!(next(1000, Report::not_tried("busy")), busy);
-        let twenty = Next::Later(Duration::from_secs(20));
+        let twenty = NextAction::Later(Duration::from_secs(20));
         for attempt in 1..=3 {
             assert_eq!(next(attempt, Report::retry(None, "")), twenty);
         }
         for attempt in [4, u32::MAX] {
             assert_eq!(
                 next(attempt, Report::retry(None, "")),
-                Next::GiveUp(GiveUp::Exhausted)
+                NextAction::GiveUp(GiveUp::Exhausted)
             );
         }
     }
@@ -192,17 +192,17 @@ mod tests {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
         let retry_after =
             |secs| Report::retry(Some(429), "").with_wait(Some(Duration::from_secs(secs)));
-        let later = |secs| Next::Later(Duration::from_secs(secs));
+        let later = |secs| NextAction::Later(Duration::from_secs(secs));
         assert_eq!(schedule.next(tried(1), &retry_after(90)), later(90));
         // The policy's own delay is the minimum.
         assert_eq!(schedule.next(tried(1), &retry_after(1)), later(20));
-        let given_up = Next::GiveUp(GiveUp::Exhausted);
+        let given_up = NextAction::GiveUp(GiveUp::Exhausted);
         assert_eq!(schedule.next(tried(4), &retry_after(90)), given_up);
     }
 
-    fn unsure() -> Report {
+    fn in_doubt_report() -> Report {
         Report {
-            verdict: Verdict::Unsure,
+            verdict: Verdict::InDoubt,
             ..Report::retry(None, "silent")
         }
     }
@@ -218,13 +218,13 @@ mod tests {
         ] {
             let schedule = schedule(protocol, fixed_policy(protocol));
             for attempt_secs in [15, 780] {
-                let mut behind = tried(0);
+                let mut history = tried(0);
                 let waits: Vec<Duration> = std::iter::from_fn(|| {
-                    behind.attempts += 1;
-                    behind.since_first += Duration::from_secs(attempt_secs);
-                    match schedule.next(behind, &unsure()) {
-                        Next::Later(wait) => {
-                            behind.since_first += wait;
+                    history.attempts += 1;
+                    history.since_first += Duration::from_secs(attempt_secs);
+                    match schedule.next(history, &in_doubt_report()) {
+                        NextAction::Later(wait) => {
+                            history.since_first += wait;
                             Some(wait)
                         }
                         _ => None,
@@ -237,14 +237,20 @@ mod tests {
             }
             // A message that was certainly not received gets no extra delay.
             let soon = schedule.next(tried(1), &Report::retry(None, ""));
-            assert!(matches!(soon, Next::Later(wait) if wait < REPEAT_WAIT_MIN));
-            assert_eq!(schedule.after_leaving(false), Next::Later(Duration::ZERO));
-            assert_eq!(schedule.after_leaving(true), Next::Later(REPEAT_WAIT_MIN));
+            assert!(matches!(soon, NextAction::Later(wait) if wait < REPEAT_WAIT_MIN));
+            assert_eq!(
+                schedule.after_shutdown(false),
+                NextAction::Later(Duration::ZERO)
+            );
+            assert_eq!(
+                schedule.after_shutdown(true),
+                NextAction::Later(REPEAT_WAIT_MIN)
+            );
         }
         let http = http(RetryPolicy::HTTP_DEFAULT);
-        let by_policy = Next::Later(Duration::from_secs(20));
-        assert_eq!(http.next(tried(1), &unsure()), by_policy);
-        assert_eq!(http.after_leaving(true), by_policy);
+        let by_policy = NextAction::Later(Duration::from_secs(20));
+        assert_eq!(http.next(tried(1), &in_doubt_report()), by_policy);
+        assert_eq!(http.after_shutdown(true), by_policy);
     }
 
     #[test]
@@ -263,8 +269,9 @@ mod tests {
     fn effective(text: &str) -> Option<RetryPolicy> {
         let stored = [("DeliveryPolicy".to_owned(), text.to_owned())];
         let stored = stored.iter().map(|(name, value)| (name, value));
-        let own = SubscriptionAttributes::from_stored(stored).delivery_policy?;
-        let policy = EffectiveDeliveryPolicy::of(&TopicDeliveryPolicy::default(), &own);
+        let subscription_policy = SubscriptionAttributes::from_stored(stored).delivery_policy?;
+        let policy =
+            EffectiveDeliveryPolicy::new(&TopicDeliveryPolicy::default(), &subscription_policy);
         Some(policy.retry)
     }
 
@@ -273,16 +280,16 @@ mod tests {
         /// retries. A rejected policy would exceed the limit.
         #[test]
         fn phase_counts_match_policy_and_total_delay_is_bounded(
-            min in 1u32..=60, more in 0u32..=300, no in 0u32..=20, least in 0u32..=20, grown in 0u32..=40,
-            most in 0u32..=20, function in 0usize..4,
+            min in 1u32..=60, more in 0u32..=300, no in 0u32..=20, min_delay_retries in 0u32..=20, backoff_retries in 0u32..=40,
+            max_delay_retries in 0u32..=20, function in 0usize..4,
         ) {
             let policy = RetryPolicy {
                 min_delay_target_secs: min,
                 max_delay_target_secs: min + more,
-                num_retries: no + least + grown + most,
+                num_retries: no + min_delay_retries + backoff_retries + max_delay_retries,
                 num_no_delay_retries: no,
-                num_min_delay_retries: least,
-                num_max_delay_retries: most,
+                num_min_delay_retries: min_delay_retries,
+                num_max_delay_retries: max_delay_retries,
                 backoff_function: BackoffFunction::ALL[function],
             };
             let text = serde_json::json!({"healthyRetryPolicy": {
@@ -290,8 +297,8 @@ mod tests {
                 "maxDelayTarget": policy.max_delay_target_secs,
                 "numRetries": policy.num_retries,
                 "numNoDelayRetries": no,
-                "numMinDelayRetries": least,
-                "numMaxDelayRetries": most,
+                "numMinDelayRetries": min_delay_retries,
+                "numMaxDelayRetries": max_delay_retries,
                 "backoffFunction": policy.backoff_function.as_str(),
             }});
             let delays = delays(&policy);
@@ -302,12 +309,12 @@ mod tests {
 
             prop_assert_eq!(delays.len() as u32, policy.num_retries);
             let (min, max) = (Duration::from_secs(min.into()), Duration::from_secs((min + more).into()));
-            let (no, least) = (no as usize, least as usize);
+            let (no, min_delay_retries) = (no as usize, min_delay_retries as usize);
             prop_assert!(delays[..no].iter().all(Duration::is_zero));
-            prop_assert!(delays[no..no + least].iter().all(|delay| *delay == min));
-            let before_max = delays.len() - most as usize;
+            prop_assert!(delays[no..no + min_delay_retries].iter().all(|delay| *delay == min));
+            let before_max = delays.len() - max_delay_retries as usize;
             prop_assert!(delays[before_max..].iter().all(|delay| *delay == max));
-            prop_assert!(delays[no + least..before_max].iter().all(|delay| (min..=max).contains(delay)));
+            prop_assert!(delays[no + min_delay_retries..before_max].iter().all(|delay| (min..=max).contains(delay)));
             prop_assert!(delays.is_sorted());
         }
     }

@@ -30,20 +30,20 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Computes a subscription's settings. Its rate limit is divided among the partitions of its delivery queue.
-    pub(super) fn of(topic: &Topic, row: &Subscription, partition_count: usize) -> Self {
-        let of_topic = topic.row.attributes.get(POLICY);
-        Self::by(
+    pub(super) fn new(topic: &Topic, row: &Subscription, partition_count: usize) -> Self {
+        let topic_policy = topic.row.attributes.get(POLICY);
+        Self::from_policies(
             &row.protocol,
             row.attribute(POLICY),
-            of_topic.map(|text| &**text),
+            topic_policy.map(|text| &**text),
             partition_count,
         )
     }
 
-    fn by(
+    fn from_policies(
         protocol: &str,
-        own: Option<&str>,
-        of_topic: Option<&str>,
+        subscription_policy: Option<&str>,
+        topic_policy: Option<&str>,
         partition_count: usize,
     ) -> Self {
         // A protocol that only a newer version knows is not delivered here.
@@ -57,10 +57,15 @@ impl Settings {
                 content_type: NO_CONTENT_TYPE.to_owned(),
             };
         }
-        let own = SubscriptionAttributes::from_stored(&only(own)).delivery_policy;
-        let of_topic = TopicAttributes::from_stored(&only(of_topic)).delivery_policy;
-        let policy =
-            EffectiveDeliveryPolicy::of(&of_topic.unwrap_or_default(), &own.unwrap_or_default());
+        let subscription_policy =
+            SubscriptionAttributes::from_stored(&policy_attribute(subscription_policy))
+                .delivery_policy;
+        let topic_policy =
+            TopicAttributes::from_stored(&policy_attribute(topic_policy)).delivery_policy;
+        let policy = EffectiveDeliveryPolicy::new(
+            &topic_policy.unwrap_or_default(),
+            &subscription_policy.unwrap_or_default(),
+        );
         let partition_count = u32::try_from(partition_count.max(1)).unwrap_or(1);
         let per_partition = |rate: u32| NonZeroU32::new((rate / partition_count).max(1));
         Self {
@@ -83,7 +88,7 @@ impl Settings {
 }
 
 /// Returns an attribute map with only the delivery policy, because other attributes are slow to parse.
-fn only(policy: Option<&str>) -> BTreeMap<String, String> {
+fn policy_attribute(policy: Option<&str>) -> BTreeMap<String, String> {
     let policy = policy.map(|text| (POLICY.to_owned(), text.to_owned()));
     policy.into_iter().collect()
 }
@@ -96,25 +101,29 @@ mod tests {
 
     #[test]
     fn subscription_policy_overrides_topic_policy() {
-        let own =
+        let subscription_policy =
             r#"{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":2}}"#;
-        let own = Settings::by("http", Some(own), Some(OF_TOPIC), 3);
-        assert_eq!(own.retry.num_retries, 2);
-        assert_eq!(own.receives_per_second.map(NonZeroU32::get), Some(3));
-        assert_eq!(own.content_type, "application/json");
-        let of_topic = Settings::by("https", None, Some(OF_TOPIC), 1);
-        assert_eq!(of_topic.retry.num_retries, 7);
-        let rate = of_topic.worker().receives_per_second;
+        let subscription_policy =
+            Settings::from_policies("http", Some(subscription_policy), Some(OF_TOPIC), 3);
+        assert_eq!(subscription_policy.retry.num_retries, 2);
+        assert_eq!(
+            subscription_policy.receives_per_second.map(NonZeroU32::get),
+            Some(3)
+        );
+        assert_eq!(subscription_policy.content_type, "application/json");
+        let topic_policy = Settings::from_policies("https", None, Some(OF_TOPIC), 1);
+        assert_eq!(topic_policy.retry.num_retries, 7);
+        let rate = topic_policy.worker().receives_per_second;
         assert_eq!(rate.map(NonZeroU32::get), Some(10));
         assert_eq!(
-            Settings::by("http", None, None, 1).retry,
+            Settings::from_policies("http", None, None, 1).retry,
             RetryPolicy::HTTP_DEFAULT
         );
     }
 
     #[test]
     fn non_http_protocols_have_fixed_policies() {
-        let settings = Settings::by("lambda", None, Some(OF_TOPIC), 1);
+        let settings = Settings::from_policies("lambda", None, Some(OF_TOPIC), 1);
         assert_eq!(settings.retry, RetryPolicy::AWS_MANAGED);
         assert_eq!(settings.receives_per_second, None);
     }

@@ -23,7 +23,7 @@ impl NodeSigner {
     pub async fn open(data_dir: &Path, now: SystemTime) -> Result<Self, SigningError> {
         let directory = data_dir.join(DIRECTORY);
         let opened = tokio::task::spawn_blocking(move || Signer::open(&directory, now)).await;
-        let opened = opened.map_err(|error| SigningError::Unmade(error.to_string()))?;
+        let opened = opened.map_err(|error| SigningError::KeyGeneration(error.to_string()))?;
         Ok(Self(Arc::new(opened?)))
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::{Notify, watch};
 
-use super::limits::{CONTENDED_LINGER, LINGER};
+use super::limits::{CONTENDED_IDLE_TIMEOUT, IDLE_TIMEOUT};
 
 /// Signals from the worker pool to one worker.
 #[derive(Clone)]
@@ -18,10 +18,10 @@ pub(super) struct Wakeup {
 impl Wakeup {
     /// Resolves when a worker that has been idle since this call should exit.
     pub(super) async fn idle_timeout(&self) {
-        tokio::time::sleep(CONTENDED_LINGER).await;
+        tokio::time::sleep(CONTENDED_IDLE_TIMEOUT).await;
         let mut is_contended = self.is_contended.clone();
         let contended = async { is_contended.wait_for(|value| *value).await.is_ok() };
-        let _ = tokio::time::timeout(LINGER - CONTENDED_LINGER, contended).await;
+        let _ = tokio::time::timeout(IDLE_TIMEOUT - CONTENDED_IDLE_TIMEOUT, contended).await;
     }
 }
 
@@ -31,7 +31,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn idle_worker_exits_early_only_under_contention() {
-        for (value, expected) in [(false, LINGER), (true, CONTENDED_LINGER)] {
+        for (value, expected) in [(false, IDLE_TIMEOUT), (true, CONTENDED_IDLE_TIMEOUT)] {
             let (_pool, is_contended) = watch::channel(value);
             let wakeup = Wakeup {
                 messages: Arc::default(),

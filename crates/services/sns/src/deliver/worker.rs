@@ -11,7 +11,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use levada_outbound::handover::Handover;
+use levada_outbound::in_doubt::InDoubtFlag;
 use levada_outbound::{EndpointHealth, Report, Verdict};
 use levada_types::clock::Clock;
 use levada_worker::{ConfigSource, RetryPolicy};
@@ -22,12 +22,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use self::flow_control::FlowControl;
-use crate::deliver::schedule::{Behind, GiveUp, Next, Schedule};
-use crate::deliver::status::Status;
+use crate::deliver::schedule::{AttemptHistory, GiveUp, NextAction, Schedule};
+use crate::deliver::stats::DeliveryStats;
 use crate::deliver::throttle::Throttle;
 use crate::limits::{
-    CLAIM_MAX, CLAIM_RENEWED_EVERY, DELIVERY_TIME_MAX, IN_FLIGHT_MAX, INBOX_PAUSE, SETTLE_TRIES,
-    SHUTDOWN_GRACE,
+    CLAIM_MAX, CLAIM_RENEWAL_INTERVAL, DELIVERY_TIME_MAX, IN_FLIGHT_MAX, INBOX_RETRY_DELAY,
+    SETTLE_ATTEMPTS_MAX, SHUTDOWN_GRACE,
 };
 
 /// A request to the delivery queue failed, for example because it has no leader now.
@@ -76,7 +76,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
     fn renew(&self, claim: &Self::Claim) -> impl Future<Output = Result<(), InboxError>> + Send;
 
     /// Subtracts the attempt of a message that was not sent. The claim remains.
-    fn uncount(&self, claim: &Self::Claim);
+    fn revert_attempt(&self, claim: &Self::Claim);
 
     /// Deletes a delivered message.
     fn done(
@@ -86,7 +86,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), InboxError>> + Send;
 
     /// Hides a message until it is retried after `delay`.
-    fn later(
+    fn retry_later(
         &self,
         claim: &Self::Claim,
         delay: Duration,
@@ -160,7 +160,7 @@ pub(super) async fn run<I, C>(
     transport: Arc<C>,
     settings: WorkerSettings,
     clock: Clock,
-    status: Arc<Status>,
+    status: Arc<DeliveryStats>,
     stop: CancellationToken,
 ) where
     I: Inbox,
@@ -193,17 +193,17 @@ struct Worker<I, C> {
     transport: Arc<C>,
     schedule: Schedule,
     clock: Clock,
-    status: Arc<Status>,
+    status: Arc<DeliveryStats>,
     throttle: Throttle,
     flow_control: FlowControl,
-    attempts: JoinSet<Ended>,
+    attempts: JoinSet<AttemptOutcome>,
     abandon: CancellationToken,
 }
 
 impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for Worker<I, C> {
     type Batch = ();
     type Error = InboxError;
-    const RETRY: RetryPolicy = RetryPolicy::new(INBOX_PAUSE, INBOX_PAUSE);
+    const RETRY: RetryPolicy = RetryPolicy::new(INBOX_RETRY_DELAY, INBOX_RETRY_DELAY);
 
     async fn read(&mut self, (): &()) -> Result<(), InboxError> {
         let (inbox, max) = (Arc::clone(&self.inbox), self.wait_for_capacity().await);
@@ -270,14 +270,14 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             abandon: self.abandon.clone(),
             claimed,
         };
-        self.attempts.spawn(attempt.make());
+        self.attempts.spawn(attempt.run());
     }
 
-    fn record(&mut self, ended: Result<Ended, JoinError>) {
+    fn record(&mut self, ended: Result<AttemptOutcome, JoinError>) {
         // An attempt that panicked has recorded no outcome, so its claim will expire.
         let ended = ended.unwrap_or_else(|error| {
             warn!(%error, "a delivery task panicked or was cancelled; the message will be retried");
-            Ended {
+            AttemptOutcome {
                 verdict: Verdict::Retry,
                 wait: None,
             }
@@ -308,7 +308,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
 }
 
 /// The result of an attempt, as input to flow control.
-struct Ended {
+struct AttemptOutcome {
     verdict: Verdict,
     wait: Option<Duration>,
 }
@@ -318,7 +318,7 @@ struct Attempt<I: Inbox, C> {
     inbox: Arc<I>,
     transport: Arc<C>,
     clock: Clock,
-    status: Arc<Status>,
+    status: Arc<DeliveryStats>,
     schedule: Schedule,
     health: EndpointHealth,
     abandon: CancellationToken,
@@ -330,10 +330,10 @@ where
     I: Inbox,
     C: Transport<Message = I::Message>,
 {
-    async fn make(self) -> Ended {
-        let _counted = Counted::new(&self.status);
-        let handover = Handover::default();
-        let delivery = handover.during(self.transport.deliver(&self.claimed.message, self.health));
+    async fn run(self) -> AttemptOutcome {
+        let _counted = InFlightGuard::new(&self.status);
+        let in_doubt = InDoubtFlag::default();
+        let delivery = in_doubt.scope(self.transport.deliver(&self.claimed.message, self.health));
         let report = tokio::select! {
             biased;
             report = tokio::time::timeout(DELIVERY_TIME_MAX, delivery) => Some(report),
@@ -341,31 +341,31 @@ where
             never = self.renew_claim() => match never {},
         };
         let Some(report) = report else {
-            if !handover.is_open() {
-                self.inbox.uncount(&self.claimed.claim);
+            if !in_doubt.is_set() {
+                self.inbox.revert_attempt(&self.claimed.claim);
             }
-            let next = self.schedule.after_leaving(handover.is_open());
+            let next = self.schedule.after_shutdown(in_doubt.is_set());
             self.settle(next, &Report::not_tried("the node is shutting down"))
                 .await;
-            return Ended {
+            return AttemptOutcome {
                 verdict: Verdict::NotTried,
                 wait: None,
             };
         };
         let report = report.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"));
-        let report = handover.judge(report);
+        let report = in_doubt.adjust_report(report);
         if report.verdict == Verdict::NotTried {
-            self.inbox.uncount(&self.claimed.claim);
+            self.inbox.revert_attempt(&self.claimed.claim);
         }
-        let behind = Behind {
+        let history = AttemptHistory {
             attempts: self.claimed.attempt,
             since_first: self.clock.since(self.claimed.first_claimed_at),
         };
-        let next = self.schedule.next(behind, &report);
+        let next = self.schedule.next(history, &report);
         let dwell = self.clock.since(self.claimed.published_at);
         self.status.record(&report, next, dwell, self.clock.now());
         self.settle(next, &report).await;
-        Ended {
+        AttemptOutcome {
             verdict: report.verdict,
             wait: report.wait,
         }
@@ -374,7 +374,7 @@ where
     /// Renews the claim while the attempt runs. If it expired, another worker would also send the message.
     async fn renew_claim(&self) -> Infallible {
         loop {
-            tokio::time::sleep(CLAIM_RENEWED_EVERY).await;
+            tokio::time::sleep(CLAIM_RENEWAL_INTERVAL).await;
             if let Err(error) = self.inbox.renew(&self.claimed.claim).await {
                 debug!(%error, "failed to extend the visibility timeout of an in-flight delivery");
             }
@@ -383,16 +383,16 @@ where
 
     /// Reports the outcome to the inbox. If that fails, the claim expires and the message is retried, even if it was
     /// delivered.
-    async fn settle(&self, next: Next, report: &Report) {
+    async fn settle(&self, next: NextAction, report: &Report) {
         let claim = &self.claimed.claim;
-        let mut pause = INBOX_PAUSE / 10;
-        for _ in 0..SETTLE_TRIES {
-            let told = match next {
-                Next::Done => self.inbox.done(claim, report).await,
-                Next::Later(delay) => self.inbox.later(claim, delay, report).await,
-                Next::GiveUp(why) => self.inbox.give_up(claim, why, report).await,
+        let mut pause = INBOX_RETRY_DELAY / 10;
+        for _ in 0..SETTLE_ATTEMPTS_MAX {
+            let result = match next {
+                NextAction::Done => self.inbox.done(claim, report).await,
+                NextAction::Later(delay) => self.inbox.retry_later(claim, delay, report).await,
+                NextAction::GiveUp(why) => self.inbox.give_up(claim, why, report).await,
             };
-            let Err(error) = told else { return };
+            let Err(error) = result else { return };
             debug!(%error, "failed to record a delivery result in the delivery queue");
             tokio::select! {
                 () = tokio::time::sleep(pause) => pause *= 2,
@@ -403,18 +403,18 @@ where
 }
 
 /// Counts an attempt as in flight until it is dropped, however the attempt ends.
-struct Counted<'a>(&'a Status);
+struct InFlightGuard<'a>(&'a DeliveryStats);
 
-impl<'a> Counted<'a> {
-    fn new(status: &'a Status) -> Self {
+impl<'a> InFlightGuard<'a> {
+    fn new(status: &'a DeliveryStats) -> Self {
         status.start_attempt();
         Self(status)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        self.0.end();
+        self.0.end_attempt();
     }
 }
 

@@ -20,7 +20,7 @@ use super::dispatch::Dispatcher;
 use super::held::HeldCopies;
 use super::inbox::PartitionInbox;
 use super::limits::{TIME_SLICE, TIME_SLICE_CHECK_INTERVAL, WORKERS_MAX};
-use super::statuses::Statuses;
+use super::metrics::StatsByProtocol;
 use super::wakeup::Wakeup;
 
 /// Identifies a queue partition.
@@ -30,7 +30,7 @@ type Key = (QueueId, PartitionId);
 pub(super) async fn run(
     host: Arc<Host>,
     transport: Arc<Dispatcher>,
-    statuses: Arc<Statuses>,
+    stats: Arc<StatsByProtocol>,
     waiting: Arc<AtomicUsize>,
     stop: CancellationToken,
 ) {
@@ -38,7 +38,7 @@ pub(super) async fn run(
     let mut workers = Workers {
         host,
         transport,
-        statuses,
+        stats,
         stop: stop.clone(),
         running: Supervisor::new(&broker, "subscription"),
         waiting: VecDeque::new(),
@@ -76,7 +76,7 @@ struct Running {
 struct Workers {
     host: Arc<Host>,
     transport: Arc<Dispatcher>,
-    statuses: Arc<Statuses>,
+    stats: Arc<StatsByProtocol>,
     stop: CancellationToken,
     running: Supervisor<Key, Running>,
     /// The queue partitions that wait for a worker, without duplicates.
@@ -129,15 +129,15 @@ impl Workers {
         let shared = (
             Arc::clone(&self.host),
             Arc::clone(&self.transport),
-            Arc::clone(&self.statuses),
+            Arc::clone(&self.stats),
         );
         let input = (shared, queue, wake, running.stop.clone());
         self.running.start(
             key,
             running,
             input,
-            move |((host, transport, statuses), queue, wake, stop)| {
-                work(host, queue, key.1, transport, statuses, wake, stop)
+            move |((host, transport, stats), queue, wake, stop)| {
+                work(host, queue, key.1, transport, stats, wake, stop)
             },
         );
     }
@@ -159,7 +159,7 @@ async fn work(
     queue: Arc<Queue>,
     partition: PartitionId,
     transport: Arc<Dispatcher>,
-    statuses: Arc<Statuses>,
+    stats: Arc<StatsByProtocol>,
     wake: Wakeup,
     stop: CancellationToken,
 ) {
@@ -185,7 +185,7 @@ async fn work(
             return;
         }
     };
-    let status = statuses.of(&inbox.protocol());
+    let status = stats.for_protocol(&inbox.protocol());
     let settings = inbox.settings().worker();
     debug!(?settings, "delivery worker started");
     super::worker::run(Arc::new(inbox), transport, settings, clock, status, stop).await;

@@ -5,7 +5,7 @@
 //! put stores the entry once. When the outbox is full, the oldest entries are evicted.
 
 use bytes::{Bytes, BytesMut};
-use levada_broker::{Before, Broker, InternalTable, InternalWrite, PutResult, RouteError};
+use levada_broker::{Broker, InternalTable, InternalWrite, Precondition, PutResult, RouteError};
 use levada_types::boxed;
 
 const TABLE_NAME: &str = "outbox";
@@ -16,15 +16,15 @@ const BYTES_MAX: u64 = 32 * 1024 * 1024;
 /// A full outbox frees 1/`FREED_DIVISOR` of both limits, so that eviction does not run for every entry.
 const FREED_DIVISOR: u64 = 8;
 /// The kind under which summaries are listed. The kind of a chunk is its entry's ID.
-const LINES: &str = "lines";
+const SUMMARIES_KIND: &str = "lines";
 /// Minimum number of rows per entry: the listed summary, a copy of it under the entry's ID, and one chunk of text.
 const ROWS_MIN: u64 = 3;
 /// Maximum size of a chunk.
-const PIECE_BYTES_MAX: usize = 256 * 1024;
+const CHUNK_BYTES_MAX: usize = 256 * 1024;
 /// Number of chunks that one request reads.
-const PIECES_READ: usize = 4;
+const CHUNKS_PER_READ: usize = 4;
 /// Maximum number of entries that one command deletes.
-const DROPPED_MAX: usize = 100;
+const DELETE_BATCH_MAX: usize = 100;
 
 /// An entry of the outbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,18 +34,18 @@ pub(crate) struct OutboxEntry {
     /// The time at which it was added, in milliseconds since the epoch.
     pub(crate) at_ms: u64,
     /// The summary for listings, a few hundred bytes.
-    pub(crate) about: Bytes,
+    pub(crate) summary: Bytes,
     /// The full text.
     pub(crate) text: Bytes,
 }
 
 /// An entry in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct OutboxLine {
+pub(crate) struct OutboxSummary {
     /// The entry's sort key. The next page starts after it.
     pub(crate) cursor: String,
     /// The entry's summary.
-    pub(crate) about: Bytes,
+    pub(crate) summary: Bytes,
 }
 
 /// Formats an entry's ID.
@@ -58,28 +58,28 @@ pub(crate) fn cursor_at(at_ms: u64) -> String {
     format!("{at_ms:015}")
 }
 
-fn piece_name(number: usize) -> String {
+fn chunk_name(number: usize) -> String {
     format!("{number:06}")
 }
 
 /// The key of a listed summary: the entry's time, ID and number of chunks.
-struct LineName {
+struct SummaryKey {
     at_ms: u64,
     id: String,
-    pieces: usize,
+    chunks: usize,
 }
 
-impl LineName {
-    fn written(&self) -> String {
-        format!("{}/{}/{}", cursor_at(self.at_ms), self.id, self.pieces)
+impl SummaryKey {
+    fn encode(&self) -> String {
+        format!("{}/{}/{}", cursor_at(self.at_ms), self.id, self.chunks)
     }
 
-    fn read(name: &str) -> Option<Self> {
+    fn parse(name: &str) -> Option<Self> {
         let mut segments = name.split('/');
         Some(Self {
             at_ms: segments.next()?.parse().ok()?,
             id: segments.next()?.to_owned(),
-            pieces: segments.next()?.parse().ok()?,
+            chunks: segments.next()?.parse().ok()?,
         })
     }
 }
@@ -93,28 +93,28 @@ impl OutboxStore<'_> {
     pub(crate) async fn put(&self, entry: &OutboxEntry) -> Result<(), RouteError> {
         let table = InternalTable::open_or_create(self.0, TABLE_NAME).await?;
         let id = outbox_id(entry.id);
-        let texts = entry.text.chunks(PIECE_BYTES_MAX);
-        let mut pieces = vec![entry.about.clone()];
-        pieces.extend(texts.map(|piece| entry.text.slice_ref(piece)));
+        let texts = entry.text.chunks(CHUNK_BYTES_MAX);
+        let mut chunks = vec![entry.summary.clone()];
+        chunks.extend(texts.map(|chunk| entry.text.slice_ref(chunk)));
         if entry.text.is_empty() {
-            pieces.push(Bytes::new());
+            chunks.push(Bytes::new());
         }
-        let line = LineName {
+        let line = SummaryKey {
             at_ms: entry.at_ms,
             id: id.clone(),
-            pieces: pieces.len(),
+            chunks: chunks.len(),
         };
-        let (line, names) = (line.written(), (0..pieces.len()).map(piece_name));
+        let (line, names) = (line.encode(), (0..chunks.len()).map(chunk_name));
         let names: Vec<String> = names.collect();
         let put = |kind, name, value| InternalWrite {
             kind,
             name,
             value: Some(value),
-            before: Before::Nothing,
+            precondition: Precondition::Absent,
         };
-        let mut changes = vec![put(LINES, line.as_str(), entry.about.clone())];
-        let pieces = names.iter().zip(pieces);
-        changes.extend(pieces.map(|(name, piece)| put(id.as_str(), name.as_str(), piece)));
+        let mut changes = vec![put(SUMMARIES_KIND, line.as_str(), entry.summary.clone())];
+        let chunks = names.iter().zip(chunks);
+        changes.extend(chunks.map(|(name, chunk)| put(id.as_str(), name.as_str(), chunk)));
         match table.write(changes).await? {
             PutResult::Done | PutResult::Changed => Ok(()),
             PutResult::Full => Err(RouteError::Overloaded),
@@ -123,55 +123,55 @@ impl OutboxStore<'_> {
 
     /// Lists up to `max` summaries after a cursor, oldest first. Only an empty page marks the end.
     #[boxed]
-    pub(crate) async fn lines(
+    pub(crate) async fn summaries(
         &self,
         after: &str,
         max: usize,
-    ) -> Result<Vec<OutboxLine>, RouteError> {
+    ) -> Result<Vec<OutboxSummary>, RouteError> {
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(Vec::new());
         };
-        let lines = table.page(LINES, Some(after), max).await?;
+        let lines = table.page(SUMMARIES_KIND, Some(after), max).await?;
         let lines = lines
             .into_iter()
-            .map(|(cursor, about)| OutboxLine { cursor, about });
+            .map(|(cursor, summary)| OutboxSummary { cursor, summary });
         Ok(lines.collect())
     }
 
     /// The newest summary.
     #[boxed]
-    pub(crate) async fn last(&self) -> Result<Option<OutboxLine>, RouteError> {
+    pub(crate) async fn last(&self) -> Result<Option<OutboxSummary>, RouteError> {
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(None);
         };
-        let last = table.last(LINES).await?;
-        Ok(last.map(|(cursor, about)| OutboxLine { cursor, about }))
+        let last = table.last(SUMMARIES_KIND).await?;
+        Ok(last.map(|(cursor, summary)| OutboxSummary { cursor, summary }))
     }
 
     /// Reads an entry's summary and text.
     #[boxed]
     pub(crate) async fn get(&self, id: &str) -> Result<Option<(Bytes, Bytes)>, RouteError> {
         // The kind of the listed summaries is not a valid entry ID.
-        if id == LINES {
+        if id == SUMMARIES_KIND {
             return Ok(None);
         }
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(None);
         };
-        let Some(about) = table.get(id, &piece_name(0)).await? else {
+        let Some(summary) = table.get(id, &chunk_name(0)).await? else {
             return Ok(None);
         };
         let mut text = BytesMut::new();
-        let mut after = piece_name(0);
+        let mut after = chunk_name(0);
         loop {
-            let pieces = table.page(id, Some(&after), PIECES_READ).await?;
-            let Some((last, _)) = pieces.last() else {
-                return Ok(Some((about, text.freeze())));
+            let chunks = table.page(id, Some(&after), CHUNKS_PER_READ).await?;
+            let Some((last, _)) = chunks.last() else {
+                return Ok(Some((summary, text.freeze())));
             };
             after.clone_from(last);
-            pieces
+            chunks
                 .iter()
-                .for_each(|(_, piece)| text.extend_from_slice(piece));
+                .for_each(|(_, chunk)| text.extend_from_slice(chunk));
         }
     }
 
@@ -181,23 +181,26 @@ impl OutboxStore<'_> {
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(());
         };
-        let mut is_full = Self::holds(&table, ENTRIES_MAX, BYTES_MAX).await?;
+        let mut is_full = Self::has_at_least(&table, ENTRIES_MAX, BYTES_MAX).await?;
         loop {
-            let lines = table.page(LINES, None, DROPPED_MAX).await?;
-            let is_over = |name: &LineName| is_full || name.at_ms < before_ms;
+            let lines = table.page(SUMMARIES_KIND, None, DELETE_BATCH_MAX).await?;
+            let should_evict = |name: &SummaryKey| is_full || name.at_ms < before_ms;
             let lines = lines.iter().map(|(name, _)| name.as_str());
-            let over: Vec<(&str, LineName)> = lines
-                .map_while(|line| Some((line, LineName::read(line).filter(is_over)?)))
+            let evicted: Vec<(&str, SummaryKey)> = lines
+                .map_while(|line| Some((line, SummaryKey::parse(line).filter(should_evict)?)))
                 .collect();
-            if over.is_empty() {
+            if evicted.is_empty() {
                 return Ok(());
             }
-            Self::drop_entries(&table, &over).await?;
+            Self::drop_entries(&table, &evicted).await?;
             if is_full {
                 let low_watermark = |max: u64| max - max / FREED_DIVISOR;
-                let holds =
-                    Self::holds(&table, low_watermark(ENTRIES_MAX), low_watermark(BYTES_MAX));
-                is_full = holds.await?;
+                let is_above = Self::has_at_least(
+                    &table,
+                    low_watermark(ENTRIES_MAX),
+                    low_watermark(BYTES_MAX),
+                );
+                is_full = is_above.await?;
             }
         }
     }
@@ -206,13 +209,13 @@ impl OutboxStore<'_> {
     #[boxed]
     pub(crate) async fn has_capacity(&self) -> Result<bool, RouteError> {
         match InternalTable::open(self.0, TABLE_NAME).await? {
-            Some(table) => Ok(!Self::holds(&table, ENTRIES_MAX, BYTES_MAX).await?),
+            Some(table) => Ok(!Self::has_at_least(&table, ENTRIES_MAX, BYTES_MAX).await?),
             None => Ok(true),
         }
     }
 
     /// Whether the table has at least this many entries or bytes.
-    async fn holds(
+    async fn has_at_least(
         table: &InternalTable<'_>,
         entries: u64,
         bytes: u64,
@@ -223,20 +226,20 @@ impl OutboxStore<'_> {
 
     async fn drop_entries(
         table: &InternalTable<'_>,
-        entries: &[(&str, LineName)],
+        entries: &[(&str, SummaryKey)],
     ) -> Result<(), RouteError> {
-        let pieces = entries.iter().map(|(_, name)| name.pieces).max();
-        let names: Vec<String> = (0..pieces.unwrap_or(0)).map(piece_name).collect();
-        let take = |kind, name| InternalWrite {
+        let chunks = entries.iter().map(|(_, name)| name.chunks).max();
+        let names: Vec<String> = (0..chunks.unwrap_or(0)).map(chunk_name).collect();
+        let delete = |kind, name| InternalWrite {
             kind,
             name,
             value: None,
-            before: Before::Anything,
+            precondition: Precondition::Any,
         };
         let changes = entries.iter().flat_map(|(line, entry)| {
-            let pieces = names.iter().take(entry.pieces);
-            let pieces = pieces.map(|piece| take(entry.id.as_str(), piece.as_str()));
-            std::iter::once(take(LINES, *line)).chain(pieces)
+            let chunks = names.iter().take(entry.chunks);
+            let chunks = chunks.map(|chunk| delete(entry.id.as_str(), chunk.as_str()));
+            std::iter::once(delete(SUMMARIES_KIND, *line)).chain(chunks)
         });
         table.write(changes.collect()).await.map(drop)
     }

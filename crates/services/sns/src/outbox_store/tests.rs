@@ -13,26 +13,28 @@ fn entry(id: u64, at_ms: u64, text: Vec<u8>) -> OutboxEntry {
     OutboxEntry {
         id,
         at_ms,
-        about: Bytes::from(format!("line {id}")),
+        summary: Bytes::from(format!("line {id}")),
         text: text.into(),
     }
 }
 
-async fn lines(store: &OutboxStore<'_>) -> Vec<String> {
+async fn summaries(store: &OutboxStore<'_>) -> Vec<String> {
     let (mut all, mut after) = (Vec::new(), cursor_at(0));
     loop {
-        let page = store.lines(&after, 7).await.expect("a leader");
+        let page = store.summaries(&after, 7).await.expect("a leader");
         let Some(last) = page.last() else { return all };
         after.clone_from(&last.cursor);
-        let said = page.iter().map(|line| String::from_utf8_lossy(&line.about));
-        all.extend(said.map(String::from));
+        let texts = page
+            .iter()
+            .map(|line| String::from_utf8_lossy(&line.summary));
+        all.extend(texts.map(String::from));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = Node::start(NodeOptions::alone(dir.path(), 2))
+    let node = Node::start(NodeOptions::single_node(dir.path(), 2))
         .await
         .expect("the node starts");
     let ready = tokio::time::timeout(START_TIMEOUT, node.wait_ready()).await;
@@ -43,7 +45,7 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     let get = async |id: u64| store.get(&outbox_id(id)).await.expect("a leader");
 
     // Reads and eviction succeed before the table exists.
-    assert!(lines(&store).await.is_empty());
+    assert!(summaries(&store).await.is_empty());
     assert_eq!((store.last().await, get(1).await), (Ok(None), None));
     store
         .evict(9)
@@ -55,11 +57,11 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     put(entry(1, 20, long.clone())).await;
     put(entry(2, 10, Vec::new())).await;
     put(entry(1, 30, b"again".to_vec())).await;
-    assert_eq!(lines(&store).await, ["line 2", "line 1"]);
+    assert_eq!(summaries(&store).await, ["line 2", "line 1"]);
     let last = store.last().await.expect("a leader");
-    assert_eq!(last.expect("a summary").about, "line 1");
-    let (about, text) = get(1).await.expect("an entry");
-    assert!(about == "line 1" && text == long);
+    assert_eq!(last.expect("a summary").summary, "line 1");
+    let (summary, text) = get(1).await.expect("an entry");
+    assert!(summary == "line 1" && text == long);
     assert_eq!(get(2).await, Some(("line 2".into(), Bytes::new())));
     assert_eq!(get(3).await, None);
     assert_eq!(store.get("lines").await, Ok(None));
@@ -67,7 +69,7 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     // Old entries are deleted with their chunks.
     store.evict(20).await.expect("a leader");
     assert_eq!(
-        (lines(&store).await, get(2).await),
+        (summaries(&store).await, get(2).await),
         (vec!["line 1".to_owned()], None)
     );
 
@@ -80,7 +82,7 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
         }
         put(entry(id, 100 + id, vec![7; 256 * KIB])).await;
     }
-    let retained = lines(&store).await;
+    let retained = summaries(&store).await;
     assert!(
         (50..130).contains(&retained.len()),
         "{} entries remain",
@@ -95,17 +97,17 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
 fn summary_keys_sort_by_arrival_time() {
     let name = |at_ms: u64, id: u64| {
         let id = outbox_id(id);
-        LineName {
+        SummaryKey {
             at_ms,
             id,
-            pieces: 2,
+            chunks: 2,
         }
-        .written()
+        .encode()
     };
     let (early, late) = (name(999, 9), name(1_766_000_000_000, 1));
     assert!(early < late);
     assert!(cursor_at(999) < early && early < cursor_at(1_000));
-    let read = LineName::read(&late).unwrap();
-    assert_eq!((read.at_ms, read.pieces), (1_766_000_000_000, 2));
+    let read = SummaryKey::parse(&late).unwrap();
+    assert_eq!((read.at_ms, read.chunks), (1_766_000_000_000, 2));
     assert_eq!(read.id, outbox_id(1));
 }

@@ -138,7 +138,7 @@ pub(crate) async fn send_page(
         denied,
     };
     let topic = &page.subscribers.topic;
-    let selected = filters::narrowed_page(
+    let selected = filters::matching_page(
         &host.expressions,
         &page.subscribers,
         &attributes,
@@ -150,7 +150,7 @@ pub(crate) async fn send_page(
         ..Tally::default()
     };
     let (copies, errors) = publisher
-        .addressed(
+        .build_outgoing(
             &selected,
             &attributes_for_publishing(&topic.row),
             &message,

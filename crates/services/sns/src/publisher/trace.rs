@@ -22,7 +22,7 @@ const SAMPLED_SUBSCRIPTIONS_MAX: usize = 1_024;
 pub(super) struct Routing<'a> {
     pub(super) all: &'a Subscribers,
     pub(super) matched: &'a Subscribers,
-    /// See [`recipients::Found::errors`].
+    /// See [`recipients::Recipients::errors`].
     pub(super) errors: &'a BTreeMap<usize, bool>,
     pub(super) copies: &'a Outgoing,
 }

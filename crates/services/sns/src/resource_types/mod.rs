@@ -8,8 +8,8 @@ use levada_host::stacks::Provider;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
-    Provider::of::<topic::Topic>(),
-    Provider::of::<subscription::Subscription>(),
-    Provider::of::<policy::TopicPolicy>(),
-    Provider::of::<policy::TopicInlinePolicy>(),
+    Provider::new::<topic::Topic>(),
+    Provider::new::<subscription::Subscription>(),
+    Provider::new::<policy::TopicPolicy>(),
+    Provider::new::<policy::TopicInlinePolicy>(),
 ];

@@ -116,7 +116,7 @@ pub(super) async fn find(
         .await?;
     let row =
         row.filter(|row| arn.account == cx.account || *row.account == *cx.account.to_string());
-    Ok(row.map(|row| subscription_arn::of(&topic, &row)))
+    Ok(row.map(|row| subscription_arn::from_row(&topic, &row)))
 }
 
 pub(super) async fn unsubscribe(cx: &StackContext<'_>, arn: &str) -> Result<(), Failure> {

@@ -40,7 +40,7 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, FileError> {
 
 /// Atomically creates a file unless it exists, and returns its content, which a concurrent process may have written
 /// first.
-pub(super) fn make(path: &Path, text: &str, mode: u32) -> Result<String, FileError> {
+pub(super) fn create_if_missing(path: &Path, text: &str, mode: u32) -> Result<String, FileError> {
     let failed = |error| FileError {
         path: path.to_owned(),
         error,

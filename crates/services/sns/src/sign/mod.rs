@@ -24,7 +24,7 @@ use thiserror::Error;
 
 use self::files::FileError;
 use self::sha1::Sha1Key;
-use crate::limits::{CERTIFICATE_BACKDATE, CERTIFICATE_GOOD_FOR, SIGNING_KEY_BITS};
+use crate::limits::{CERTIFICATE_BACKDATE, CERTIFICATE_VALIDITY, SIGNING_KEY_BITS};
 
 /// The key's file, readable by its owner alone.
 const KEY_FILE: &str = "sns-signing-key.pem";
@@ -41,7 +41,7 @@ pub enum SigningError {
     File(#[from] FileError),
     /// Key generation failed.
     #[error("failed to generate the SNS signing key: {0}")]
-    Unmade(String),
+    KeyGeneration(String),
     /// The key file does not contain a valid key.
     #[error(
         "{0} is not an RSA key in PKCS#8 format; delete it and its certificate, then restart to generate new ones"
@@ -52,7 +52,7 @@ pub enum SigningError {
     NotACertificate(String),
     /// Certificate generation failed.
     #[error("failed to generate the SNS signing certificate: {0}")]
-    Uncertified(#[from] rcgen::Error),
+    CertificateGeneration(#[from] rcgen::Error),
 }
 
 /// A string could not be signed, because the system provided no random bytes or the result failed verification.
@@ -95,7 +95,7 @@ impl Signer {
         let key_path = directory.join(KEY_FILE);
         let key_pem = match files::read(&key_path)? {
             Some(pem) => pem,
-            None => files::make(&key_path, &new_key()?, 0o600)?,
+            None => files::create_if_missing(&key_path, &new_key()?, 0o600)?,
         };
         let no_key = || SigningError::NotAKey(key_path.display().to_string());
         let key = PrivateKey::from_pkcs8_pem(&key_pem).map_err(|_| no_key())?;
@@ -105,7 +105,11 @@ impl Signer {
         let certificate_path = directory.join(CERTIFICATE_FILE);
         let certificate_pem = match files::read(&certificate_path)? {
             Some(pem) => pem,
-            None => files::make(&certificate_path, &new_certificate(&key_pem, now)?, 0o644)?,
+            None => files::create_if_missing(
+                &certificate_path,
+                &new_certificate(&key_pem, now)?,
+                0o644,
+            )?,
         };
         let certificate = CertificateDer::from_pem_slice(certificate_pem.as_bytes())
             .map_err(|_| SigningError::NotACertificate(certificate_path.display().to_string()))?;
@@ -161,7 +165,7 @@ fn id_of(certificate: &CertificateDer<'_>) -> String {
 }
 
 fn new_key() -> Result<String, SigningError> {
-    let unmade = |error: &dyn std::fmt::Display| SigningError::Unmade(error.to_string());
+    let unmade = |error: &dyn std::fmt::Display| SigningError::KeyGeneration(error.to_string());
     let key = PrivateKey::new(&mut rand::rng(), SIGNING_KEY_BITS).map_err(|e| unmade(&e))?;
     let pem = key.to_pkcs8_pem(LineEnding::LF).map_err(|e| unmade(&e))?;
     Ok((*pem).clone())
@@ -175,7 +179,7 @@ fn new_certificate(key_pem: &str, now: SystemTime) -> Result<String, rcgen::Erro
     let since = now.duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
     params.not_before = now - CERTIFICATE_BACKDATE;
-    params.not_after = now + CERTIFICATE_GOOD_FOR;
+    params.not_after = now + CERTIFICATE_VALIDITY;
     params.distinguished_name = rcgen::DistinguishedName::new();
     params
         .distinguished_name

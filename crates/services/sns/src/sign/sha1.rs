@@ -28,15 +28,15 @@ type WideResidue = FixedMontyForm<{ U2048::LIMBS }>;
 /// A private key.
 pub(super) enum Sha1Key {
     /// A 2,048-bit key with two primes and the public exponent 65,537.
-    Usual(Box<CrtKey>),
+    Crt(Box<CrtKey>),
     /// Any other key.
     Other(Box<PrivateKey>),
 }
 
 impl Sha1Key {
     pub(super) fn new(key: PrivateKey) -> Self {
-        match CrtKey::of(&key) {
-            Some(usual) => Self::Usual(Box::new(usual)),
+        match CrtKey::new(&key) {
+            Some(usual) => Self::Crt(Box::new(usual)),
             None => Self::Other(Box::new(key)),
         }
     }
@@ -44,7 +44,7 @@ impl Sha1Key {
     /// The signature of a text.
     pub(super) fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
         match self {
-            Self::Usual(key) => {
+            Self::Crt(key) => {
                 let mut blinding = [0; SIGNATURE_BYTES];
                 rand::rng().fill_bytes(&mut blinding);
                 key.sign(text, &U2048::from_be_slice(&blinding))
@@ -106,7 +106,7 @@ fn number(bytes: &[u8]) -> Option<U1024> {
 
 impl CrtKey {
     /// None if the key has another length, another public exponent or more primes.
-    fn of(key: &PrivateKey) -> Option<Self> {
+    fn new(key: &PrivateKey) -> Option<Self> {
         let [p, q] = key.primes() else { return None };
         let modulus = key.n().as_ref().to_be_bytes();
         if modulus.len() != SIGNATURE_BYTES || key.n().as_ref().bit_width() != U2048::BITS {
@@ -179,7 +179,7 @@ mod tests {
     fn blinding_preserves_the_signature_and_faults_are_detected() {
         let reference = PrivateKey::new(&mut rand::rng(), 2048).unwrap();
         let expected = reference.pkcs1v15_sign::<sha1::Sha1>(b"text").unwrap();
-        let mut key = CrtKey::of(&reference).unwrap();
+        let mut key = CrtKey::new(&reference).unwrap();
         for blinding in [U2048::ONE, U2048::from_u32(7), U2048::MAX] {
             assert_eq!(key.sign(b"text", &blinding).unwrap(), expected);
         }

@@ -102,10 +102,10 @@ fn openssl_agrees(signer: &Signer) {
         let mut command = Command::new("openssl");
         command.current_dir(directory.path()).args(arguments);
         let output = command.output().expect("failed to run openssl");
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        let erred = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{arguments:?}: {said}{erred}");
-        said
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{arguments:?}: {stdout}{stderr}");
+        stdout
     };
     let key = openssl(&["x509", "-in", "c.pem", "-pubkey", "-noout"]);
     std::fs::write(path("key.pem"), key).unwrap();
@@ -125,13 +125,13 @@ fn openssl_agrees(signer: &Signer) {
             "text",
         ]);
     }
-    let told = openssl(&["x509", "-in", "c.pem", "-noout", "-subject", "-text"]);
+    let description = openssl(&["x509", "-in", "c.pem", "-noout", "-subject", "-text"]);
     assert!(
-        told.contains("CN = levada") || told.contains("CN=levada"),
-        "{told}"
+        description.contains("CN = levada") || description.contains("CN=levada"),
+        "{description}"
     );
-    assert!(told.contains("Version: 3"), "{told}");
-    assert!(told.contains("2048 bit"), "{told}");
+    assert!(description.contains("Version: 3"), "{description}");
+    assert!(description.contains("2048 bit"), "{description}");
 }
 
 /// The key length selects one of two SHA-1 implementations.
@@ -139,7 +139,7 @@ fn openssl_agrees(signer: &Signer) {
 fn both_sha1_implementations_produce_the_same_signature() {
     let key = PrivateKey::new(&mut rand::rng(), SIGNING_KEY_BITS).unwrap();
     let usual = Sha1Key::new(key.clone());
-    assert!(matches!(usual, Sha1Key::Usual(_)));
+    assert!(matches!(usual, Sha1Key::Crt(_)));
     for text in ["", TEXT, &TEXT.repeat(100)] {
         let by_the_other = Sha1Key::Other(Box::new(key.clone())).sign(text.as_bytes());
         assert!(by_the_other.is_some());

@@ -1,7 +1,7 @@
 //! Sends emails: subscription confirmations, plain text notifications and JSON envelopes.
 
-mod dialogue;
 mod mime;
+mod smtp_session;
 
 use std::time::{Duration, SystemTime};
 
@@ -13,7 +13,7 @@ use lettre::transport::smtp::extension::ClientId;
 use levada_types::boxed;
 use thiserror::Error;
 
-use self::dialogue::Server;
+use self::smtp_session::Server;
 use levada_outbound::Report;
 use levada_outbound::Roots;
 use levada_outbound::{EndpointHealth, Sockets};
@@ -199,7 +199,7 @@ impl Mailer {
             Ok(to) => to,
             Err(error) => {
                 let why = format!("{} is not a valid email address: {error}", mail.to);
-                return Report::never(None, why);
+                return Report::permanent_failure(None, why);
             }
         };
         let text = mime::message(mail, &self.from, now);

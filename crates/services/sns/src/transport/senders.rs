@@ -1,8 +1,8 @@
 //! Selects the protocol for a message.
 
 use bytes::Bytes;
-use levada_outbound::handover::Handover;
-use levada_outbound::{EndpointHealth, Invocation, NO_FUNCTION_HERE, Report, Transports};
+use levada_outbound::in_doubt::InDoubtFlag;
+use levada_outbound::{EndpointHealth, FUNCTION_NOT_FOUND, Invocation, Report, Transports};
 
 use crate::limits::REQUESTS_TIME_MAX;
 use crate::transport::email::{Mail, Mailer};
@@ -47,9 +47,9 @@ pub struct Senders {
 impl Senders {
     /// Makes one attempt.
     pub(crate) async fn deliver(&self, message: &Outbound, health: EndpointHealth) -> Report {
-        let handover = Handover::current();
-        let report = handover.during(self.attempt(message, health)).await;
-        handover.judge(report)
+        let in_doubt = InDoubtFlag::current();
+        let report = in_doubt.scope(self.attempt(message, health)).await;
+        in_doubt.adjust_report(report)
     }
 
     async fn attempt(&self, message: &Outbound, health: EndpointHealth) -> Report {
@@ -65,7 +65,8 @@ impl Senders {
     }
 
     async fn send(&self, message: &Outbound, health: EndpointHealth) -> Report {
-        let missing = |what: &str| Report::never(None, format_args!("no {what} is configured"));
+        let missing =
+            |what: &str| Report::permanent_failure(None, format_args!("no {what} is configured"));
         match message {
             Outbound::Mail(_) => missing("mail server"),
             Outbound::Sms(text) => match &self.sms {
@@ -79,7 +80,7 @@ impl Senders {
                         .send(&self.transports.client, endpoint, health)
                         .await
                 }
-                None => Report::never(None, NO_FUNCTION_HERE),
+                None => Report::permanent_failure(None, FUNCTION_NOT_FOUND),
             },
             // The dispatcher passes these to the shared delivery path.
             Outbound::Http(_) | Outbound::Firehose { .. } => missing("transport"),
@@ -92,10 +93,10 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::mock_server::{Reply, StandIn, client, hasty_client};
+    use crate::mock_server::{MockServer, Reply, client, short_timeout_client};
     use crate::transport::email::Mail;
     use crate::transport::push::PushAddresses;
-    use levada_outbound::NO_FUNCTION_HERE;
+    use levada_outbound::FUNCTION_NOT_FOUND;
     use levada_outbound::Verdict;
     use levada_outbound::{Client, Endpoint};
 
@@ -124,7 +125,7 @@ mod tests {
 
     #[tokio::test]
     async fn functions_are_invoked_asynchronously() {
-        let server = StandIn::plain(|seen| match seen.uri.contains("/f/") {
+        let server = MockServer::plain(|seen| match seen.uri.contains("/f/") {
             true => Reply::status(202),
             false => Reply::status(404),
         })
@@ -137,7 +138,7 @@ mod tests {
             (report.verdict, report.status),
             (Verdict::Delivered, Some(202))
         );
-        let seen = &server.seen()[0];
+        let seen = &server.requests()[0];
         assert_eq!(
             (&*seen.method, &*seen.uri),
             (
@@ -147,17 +148,20 @@ mod tests {
         );
         assert_eq!(seen.header("x-amz-invocation-type"), Some("Event"));
         assert_eq!(seen.body, "{\"Records\":[]}");
-        let gone = Outbound::Lambda(Invocation {
+        let missing = Outbound::Lambda(Invocation {
             function_arn: "arn:aws:lambda:eu-west-1:123456789012:function:g".to_owned(),
             payload: Bytes::new(),
         });
-        let report = senders.deliver(&gone, EndpointHealth::Healthy).await;
-        assert_eq!((report.verdict, report.status), (Verdict::Never, Some(404)));
+        let report = senders.deliver(&missing, EndpointHealth::Healthy).await;
+        assert_eq!(
+            (report.verdict, report.status),
+            (Verdict::PermanentFailure, Some(404))
+        );
     }
 
     #[tokio::test]
     async fn function_update_conflict_is_retried() {
-        let server = StandIn::plain(|_| {
+        let server = MockServer::plain(|_| {
             Reply::text(409, "{\"Type\":\"User\",\"Message\":\"The operation cannot be performed at this time.\"}")
         })
         .await;
@@ -171,17 +175,17 @@ mod tests {
     /// Simulates a runtime that responds only when the function has finished, which is after the timeout.
     #[tokio::test]
     async fn invocation_without_response_is_in_doubt() {
-        let server = StandIn::plain(|_| Reply::Hang).await;
-        let senders = with_client(hasty_client(), Some(&server.url("/")));
+        let server = MockServer::plain(|_| Reply::Hang).await;
+        let senders = with_client(short_timeout_client(), Some(&server.url("/")));
         let report = senders
             .deliver(&invocation(), EndpointHealth::Healthy)
             .await;
-        assert_eq!(report.verdict, Verdict::Unsure, "{report:?}");
-        let nobody = {
+        assert_eq!(report.verdict, Verdict::InDoubt, "{report:?}");
+        let closed_url = {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             format!("http://{}", listener.local_addr().unwrap())
         };
-        let senders = with_client(hasty_client(), Some(&nobody));
+        let senders = with_client(short_timeout_client(), Some(&closed_url));
         let report = senders
             .deliver(&invocation(), EndpointHealth::Healthy)
             .await;
@@ -196,8 +200,8 @@ mod tests {
             message: "x".to_owned(),
             sender: None,
         };
-        for (message, told) in [
-            (invocation(), NO_FUNCTION_HERE),
+        for (message, expected) in [
+            (invocation(), FUNCTION_NOT_FOUND),
             (Outbound::Sms(text), "no SMS gateway is configured"),
             (
                 Outbound::Mail(Mail::json("a@b.c", None, None, "{}")),
@@ -205,7 +209,7 @@ mod tests {
             ),
         ] {
             let report = senders.deliver(&message, EndpointHealth::Healthy).await;
-            assert_eq!(report, Report::never(None, told));
+            assert_eq!(report, Report::permanent_failure(None, expected));
         }
     }
 }

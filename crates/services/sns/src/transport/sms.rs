@@ -107,7 +107,7 @@ const UCS2_SEGMENT_LEN: usize = 67;
 
 impl Segments {
     /// The segments of a text.
-    pub fn of(text: &str) -> Self {
+    pub fn from_text(text: &str) -> Self {
         let width = |c: char| {
             let is_extended = GSM_EXTENDED.contains(c);
             (is_extended || GSM.contains(c)).then_some(1 + usize::from(is_extended))
@@ -207,7 +207,7 @@ impl SmsGateway {
         health: EndpointHealth,
     ) -> Report {
         if message.message.chars().count() > SMS_LEN_MAX {
-            return Report::never(
+            return Report::permanent_failure(
                 None,
                 format_args!("the SMS message exceeds {SMS_LEN_MAX} characters"),
             );
@@ -218,7 +218,7 @@ impl SmsGateway {
             _ => message.sender.clone().unwrap_or_default(),
         };
         let Ok(endpoint) = Endpoint::parse(&fill_url(&self.url, &value)) else {
-            return Report::never(
+            return Report::permanent_failure(
                 None,
                 "the SMS gateway URL is invalid after substituting its placeholders",
             );
@@ -235,7 +235,7 @@ impl SmsGateway {
             origin: Origin::Operator,
             health,
             version: Version::Http1,
-            party: None,
+            identity_key: None,
             method: self.method.clone(),
             headers,
             body,
@@ -249,9 +249,9 @@ impl SmsGateway {
     /// to report a transient error, and a retry is cheap.
     fn report(&self, response: &CallResponse) -> Report {
         let report = response.report();
-        let is_taken = |success: &Regex| success.is_match(&response.text());
+        let is_accepted = |success: &Regex| success.is_match(&response.text());
         match &self.success {
-            Some(success) if response.status.is_success() && !is_taken(success) => {
+            Some(success) if response.status.is_success() && !is_accepted(success) => {
                 Report::retry(report.status, report.detail)
             }
             _ => report,

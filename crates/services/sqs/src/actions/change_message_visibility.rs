@@ -13,7 +13,8 @@ pub(super) async fn call(
     request: ChangeMessageVisibilityRequest,
 ) -> Result<Empty, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    let receipt = receipts::of_queue(&Handles::of(cx.host), &request.receipt_handle, &queue)?;
+    let receipt =
+        receipts::decode_for_queue(&Handles::new(cx.host), &request.receipt_handle, &queue)?;
     let seconds = request.visibility_timeout_secs();
     let results = cx
         .broker

@@ -16,16 +16,16 @@ pub(super) async fn call(
     request: ChangeMessageVisibilityBatchRequest,
 ) -> Result<ChangeMessageVisibilityBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    let (tried, failed) = request.triage();
+    let (valid_entries, failed) = request.triage();
     let mut response = ChangeMessageVisibilityBatchResponse {
         successful: Vec::new(),
         failed,
     };
-    let mut changes = Vec::with_capacity(tried.len());
-    let mut entries = Vec::with_capacity(tried.len());
-    let handles = Handles::of(cx.host);
-    for entry in tried {
-        match receipts::of_queue(&handles, &entry.receipt_handle, &queue) {
+    let mut changes = Vec::with_capacity(valid_entries.len());
+    let mut entries = Vec::with_capacity(valid_entries.len());
+    let handles = Handles::new(cx.host);
+    for entry in valid_entries {
+        match receipts::decode_for_queue(&handles, &entry.receipt_handle, &queue) {
             Ok(claim) => {
                 changes.push((claim, u64::from(entry.visibility_timeout_secs()) * 1_000));
                 entries.push(entry);

@@ -29,17 +29,17 @@ impl Context<'_> {
             let queue = found.ok_or_else(|| queue_url::invalid_address(url))?;
             return self.authorized(queue).await;
         }
-        let queue_url::Named {
+        let queue_url::QueueLocator {
             region,
             account,
             name,
         } = queue_url::parse(url).or_else(|error| {
-            let own = |name| queue_url::Named {
+            let own_queue = |name| queue_url::QueueLocator {
                 region: None,
                 account: self.caller.account,
                 name,
             };
-            queue_url::elasticmq_name(url).map(own).ok_or(error)
+            queue_url::elasticmq_name(url).map(own_queue).ok_or(error)
         })?;
         let region = region.as_ref().unwrap_or(&self.caller.region);
         if self.host.options.check_region(region).is_err() {
@@ -53,16 +53,16 @@ impl Context<'_> {
     /// Returns `queue` if the caller may perform the action on it.
     pub(super) async fn authorized(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
         let access = &self.host.access;
-        if access.is_free(self.caller, queue.account, policy_of(&queue))
+        if access.is_implicitly_allowed(self.caller, queue.account, policy_of(&queue))
             || self.check(&queue).is_ok()
         {
             return Ok(queue);
         }
         // Boxed, so that it does not enlarge the future of every request.
-        Box::pin(self.judged_anew(queue)).await
+        Box::pin(self.reauthorize(queue)).await
     }
 
-    async fn judged_anew(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
+    async fn reauthorize(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
         // Another node may have just changed the policy, so evaluate it again on the current catalog.
         self.broker.catch_up_catalog().await?;
         let (account, region) = (queue.account, &queue.region);
@@ -75,7 +75,7 @@ impl Context<'_> {
     /// Authorizes the action against this version of the queue.
     pub(super) fn permit(&self, queue: &Queue) -> Result<(), SqsError> {
         self.check(queue).map_err(|denial| {
-            let why = |action: &str| denial.words(action);
+            let why = |action: &str| denial.message_suffix(action);
             SqsError::access_denied(
                 &self.caller.arn(),
                 self.action.permission().unwrap_or(self.action).name(),
@@ -90,7 +90,7 @@ impl Context<'_> {
             Some(action) => action,
             None if queue.account == self.caller.account => self.action,
             // No policy can grant this action to another account.
-            None => return Err(Denial::NOT_OPENED),
+            None => return Err(Denial::NOT_SHARED),
         };
         let request = AccessRequest {
             action: action.in_policies(),

@@ -49,13 +49,13 @@ pub(super) async fn create(
         reuse_after_ms: Some(cx.host.options.deleted_name_wait_ms),
     };
     let mut created = cx.broker.create_queue(command.clone()).await?;
-    let own_encryption = QueueAttributeName::SqsManagedSseEnabled.as_str();
+    let managed_sse = QueueAttributeName::SqsManagedSseEnabled.as_str();
     if matches!(created, Err(CatalogError::ExistsWithOtherAttributes))
-        && !cx.host.encryption().may_be_claimed()
-        && attributes.verbatim.remove(own_encryption).is_some()
+        && !cx.host.encryption().may_report_enabled()
+        && attributes.verbatim.remove(managed_sse).is_some()
     {
         // Without encryption every queue reports `false`, regardless of its stored value.
-        command.attributes.remove(own_encryption);
+        command.attributes.remove(managed_sse);
         created = cx.broker.create_queue(command).await?;
     }
     match created {
@@ -75,7 +75,7 @@ fn check_queue_quota(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError>
         let key = (account, caller.region.clone(), name.clone());
         cx.broker.known_queue(&key).is_some()
     };
-    let is_bound = caller.principal().is_some() && !caller.is_reported();
+    let is_bound = caller.principal().is_some() && !caller.is_report_only();
     if !is_bound || is_known() || !cx.broker.has_queues(account, ACCOUNT_QUEUES_MAX) {
         return Ok(());
     }

@@ -13,7 +13,8 @@ pub(super) async fn call(
     request: DeleteMessageRequest,
 ) -> Result<Empty, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    let receipt = receipts::of_queue(&Handles::of(cx.host), &request.receipt_handle, &queue)?;
+    let receipt =
+        receipts::decode_for_queue(&Handles::new(cx.host), &request.receipt_handle, &queue)?;
     let results = cx.broker.delete(&queue, &[receipt]).await?;
     let result = results.first().ok_or_else(AwsError::internal_failure)?;
     trace::deleted(cx, &queue, &request.receipt_handle, *result);

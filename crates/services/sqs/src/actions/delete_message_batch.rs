@@ -15,16 +15,16 @@ pub(super) async fn call(
     request: DeleteMessageBatchRequest,
 ) -> Result<DeleteMessageBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    let (tried, failed) = request.triage();
+    let (valid_entries, failed) = request.triage();
     let mut response = DeleteMessageBatchResponse {
         successful: Vec::new(),
         failed,
     };
-    let mut claims = Vec::with_capacity(tried.len());
-    let mut entries = Vec::with_capacity(tried.len());
-    let handles = Handles::of(cx.host);
-    for entry in tried {
-        match receipts::of_queue(&handles, &entry.receipt_handle, &queue) {
+    let mut claims = Vec::with_capacity(valid_entries.len());
+    let mut entries = Vec::with_capacity(valid_entries.len());
+    let handles = Handles::new(cx.host);
+    for entry in valid_entries {
+        match receipts::decode_for_queue(&handles, &entry.receipt_handle, &queue) {
             Ok(claim) => {
                 claims.push(claim);
                 entries.push(entry);

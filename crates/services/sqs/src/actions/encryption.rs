@@ -7,9 +7,10 @@ use levada_host::{Caller, Host};
 use crate::codec::{QueueAttributeName as Name, QueueAttributes, SqsError, SqsErrorKind as Kind};
 
 /// The KMS operations that a sender needs. Source: the SQS guide, "Amazon SQS key management".
-pub(crate) const TO_SEND: &[KeyOperation] = &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt];
+pub(crate) const SEND_KEY_OPERATIONS: &[KeyOperation] =
+    &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt];
 /// The KMS operations that a receiver needs.
-pub(crate) const TO_RECEIVE: &[KeyOperation] = &[KeyOperation::Decrypt];
+pub(crate) const RECEIVE_KEY_OPERATIONS: &[KeyOperation] = &[KeyOperation::Decrypt];
 
 /// Rejects attributes that enable encryption if the cluster cannot provide it.
 pub(super) fn check_available(host: &Host, requested: &QueueAttributes) -> Result<(), SqsError> {
@@ -20,7 +21,7 @@ pub(super) fn check_available(host: &Host, requested: &QueueAttributes) -> Resul
     } else {
         return Ok(());
     };
-    if host.encryption().may_be_claimed() {
+    if host.encryption().may_report_enabled() {
         return Ok(());
     }
     Err(SqsError::invalid_attribute_value_because(
@@ -30,8 +31,8 @@ pub(super) fn check_available(host: &Host, requested: &QueueAttributes) -> Resul
 }
 
 /// Reports encryption as disabled in a response if the cluster cannot provide it.
-pub(super) fn correct(host: &Host, attributes: &mut Vec<(Name, String)>) {
-    if host.encryption().may_be_claimed() {
+pub(super) fn hide_if_unavailable(host: &Host, attributes: &mut Vec<(Name, String)>) {
+    if host.encryption().may_report_enabled() {
         return;
     }
     attributes.retain_mut(|(name, value)| {

@@ -9,7 +9,7 @@ use crate::codec::{
 };
 
 /// The attributes that are read from the queue's partitions. All others come from the catalog.
-const COUNTED: [Name; 3] = [
+const COUNT_ATTRIBUTES: [Name; 3] = [
     Name::ApproximateNumberOfMessages,
     Name::ApproximateNumberOfMessagesNotVisible,
     Name::ApproximateNumberOfMessagesDelayed,
@@ -22,7 +22,7 @@ pub(super) async fn call(
     let names = request.names()?;
     let queue = cx.current_queue(&request.queue_url).await?;
     let mut counts = QueueCounts::default();
-    if names.iter().any(|name| COUNTED.contains(name)) {
+    if names.iter().any(|name| COUNT_ATTRIBUTES.contains(name)) {
         let totals = cx.broker.counts(&queue).await?;
         counts = QueueCounts {
             visible: totals.ready,
@@ -37,6 +37,6 @@ pub(super) async fn call(
         queue.created_at,
         queue.modified_at,
     );
-    encryption::correct(cx.host, &mut attributes);
+    encryption::hide_if_unavailable(cx.host, &mut attributes);
     Ok(GetQueueAttributesResponse { attributes })
 }

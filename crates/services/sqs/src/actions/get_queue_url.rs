@@ -30,7 +30,7 @@ pub(super) async fn call(
         Err(Failure::Aws(_)) if owner != cx.caller.account => {
             return Err(SqsError::queue_does_not_exist().into());
         }
-        judged => judged?,
+        result => result?,
     };
     Ok(GetQueueUrlResponse {
         queue_url: cx.url(&queue),

@@ -3,14 +3,14 @@
 use levada_host::Failure;
 
 use super::context::Context;
-use super::page::Page;
+use super::queue_page::Page;
 use crate::codec::{ListDeadLetterSourceQueuesRequest, ListDeadLetterSourceQueuesResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,
     request: ListDeadLetterSourceQueuesRequest,
 ) -> Result<ListDeadLetterSourceQueuesResponse, Failure> {
-    let page = Page::of(request.max_results, request.next_token.as_deref())?;
+    let page = Page::new(request.max_results, request.next_token.as_deref())?;
     let target = cx.current_queue(&request.queue_url).await?;
     let queues = cx
         .broker

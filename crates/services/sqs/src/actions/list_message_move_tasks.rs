@@ -39,7 +39,7 @@ fn describe(row: MoveTaskRow, source: &QueueArn) -> MessageMoveTask {
     let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     MessageMoveTask {
         task_handle: (status == MoveTaskStatus::Running).then(handle),
-        status: word(status).to_owned(),
+        status: status_name(status).to_owned(),
         source_arn: row.source_arn.clone(),
         destination_arn: text(&row.destination_arn),
         max_number_of_messages_per_second: (row.rate_max > 0).then_some(row.rate_max),
@@ -50,7 +50,7 @@ fn describe(row: MoveTaskRow, source: &QueueArn) -> MessageMoveTask {
     }
 }
 
-const fn word(status: MoveTaskStatus) -> &'static str {
+const fn status_name(status: MoveTaskStatus) -> &'static str {
     match status {
         MoveTaskStatus::Running => "RUNNING",
         MoveTaskStatus::Completed => "COMPLETED",

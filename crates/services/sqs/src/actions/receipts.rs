@@ -5,29 +5,29 @@ use std::sync::Arc;
 use levada_broker::Queue;
 use levada_engine::proto::{DeleteResult, VisibilityResult};
 use levada_host::Host;
-use levada_identity::Marks;
+use levada_identity::MacKeys;
 use levada_types::Receipt;
 use ring::hmac;
 
-use crate::codec::receipt::{self, MARK_LEN, Proof};
+use crate::codec::receipt::{self, MAC_LEN, Verification};
 use crate::codec::{SqsError, traced_receipt};
 
 /// Encodes and verifies receipt handles. Rejects forged handles and those of other clusters.
 pub(super) struct Handles {
-    marks: Option<Arc<Marks>>,
+    marks: Option<Arc<MacKeys>>,
     now_ms: u64,
 }
 
-fn mark(marks: &Marks, bytes: &[u8]) -> [u8; MARK_LEN] {
-    let mut mark = [0; MARK_LEN];
-    mark.copy_from_slice(&hmac::sign(&marks.receipts, bytes).as_ref()[..MARK_LEN]);
+fn mark(marks: &MacKeys, bytes: &[u8]) -> [u8; MAC_LEN] {
+    let mut mark = [0; MAC_LEN];
+    mark.copy_from_slice(&hmac::sign(&marks.receipts, bytes).as_ref()[..MAC_LEN]);
     mark
 }
 
 impl Handles {
-    pub(super) fn of(host: &Host) -> Self {
+    pub(super) fn new(host: &Host) -> Self {
         Self {
-            marks: host.identity().marks(),
+            marks: host.identity().mac_keys(),
             now_ms: host.now_ms(),
         }
     }
@@ -35,8 +35,8 @@ impl Handles {
     /// Encodes the handle of a claim. During a rolling upgrade, it uses a format that the older version can read.
     pub(super) fn encode(&self, receipt: &Receipt, format: u32) -> String {
         match &self.marks {
-            Some(marks) if marks.are_given => {
-                receipt::encode_marked(receipt, &|bytes| mark(marks, bytes))
+            Some(marks) if marks.is_signing_enabled => {
+                receipt::encode_with_mac(receipt, &|bytes| mark(marks, bytes))
             }
             _ if format > 1 => receipt::encode(receipt),
             _ => receipt::encode_with_hyphens(receipt),
@@ -45,20 +45,20 @@ impl Handles {
 
     fn decode(&self, handle: &str) -> Result<Receipt, SqsError> {
         let Some(marks) = &self.marks else {
-            return receipt::decode(handle, Proof::Checksum);
+            return receipt::decode(handle, Verification::Checksum);
         };
         let mark = |bytes: &[u8]| mark(marks, bytes);
-        let proof = if self.now_ms < marks.unmarked_until_ms {
-            Proof::Either(&mark)
+        let proof = if self.now_ms < marks.accept_unsigned_until_ms {
+            Verification::Either(&mark)
         } else {
-            Proof::Mark(&mark)
+            Verification::Mac(&mark)
         };
         receipt::decode(handle, proof)
     }
 }
 
 /// Decodes a receipt handle, and rejects one that belongs to another queue.
-pub(super) fn of_queue(
+pub(super) fn decode_for_queue(
     handles: &Handles,
     handle: &str,
     queue: &Queue,
@@ -92,7 +92,7 @@ pub(super) fn changed(
     match result {
         VisibilityResult::Changed => Ok(()),
         VisibilityResult::NotInFlight if !queue.settings.fifo => Ok(()),
-        VisibilityResult::NotInFlight | VisibilityResult::Gone => {
+        VisibilityResult::NotInFlight | VisibilityResult::NotFound => {
             Err(SqsError::message_not_inflight(handle))
         }
         VisibilityResult::TooLong => Err(SqsError::total_visibility_timeout(i64::from(seconds))),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use levada_broker::{
-    Broker, ClaimGuard, Counted, GuardedReceive, Queue, ReceiveOptions, ReceivedMessage as Claimed,
-    RouteError,
+    Broker, ClaimGuard, GuardedReceive, Queue, ReceiveOptions, ReceivedMessage as Claimed,
+    RouteError, SampleKind,
 };
 use levada_engine::proto::Resolution;
 use levada_host::{Caller, Failure, Host};
@@ -28,7 +28,12 @@ pub(super) async fn call(
 ) -> Result<ReceiveMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await;
     let queue = trace::polled(cx, &request.queue_url, queue)?;
-    encryption::check_key(cx.host, cx.caller, &queue, encryption::TO_RECEIVE)?;
+    encryption::check_key(
+        cx.host,
+        cx.caller,
+        &queue,
+        encryption::RECEIVE_KEY_OPERATIONS,
+    )?;
     request.check_against(queue.settings.fifo)?;
     let wait_secs = request
         .wait_time_secs()
@@ -57,7 +62,7 @@ pub(super) async fn call(
     if received.over_limit && wait_secs == 0 {
         return Err(SqsError::over_limit_in_flight(queue.name.as_str()).into());
     }
-    let handles = Handles::of(cx.host);
+    let handles = Handles::new(cx.host);
     let stored = stored_messages(cx, &queue, &received.messages, guard).await?;
     let messages = received.messages.into_iter().zip(stored);
     let messages = messages
@@ -69,8 +74,8 @@ pub(super) async fn call(
 
 fn count(broker: &Broker, queue: &Queue, messages: usize) {
     let counted = match messages {
-        0 => Counted::EmptyReceive,
-        _ => Counted::Received,
+        0 => SampleKind::EmptyReceive,
+        _ => SampleKind::Received,
     };
     broker.count(counted, queue.id.0, messages.max(1));
 }
@@ -96,7 +101,7 @@ pub(crate) async fn receive_for_function(
     trace::received(&cx, queue, &received.messages, None, || {
         "an event source mapping or pipe".to_owned()
     });
-    let handles = Handles::of(host);
+    let handles = Handles::new(host);
     let stored = stored_messages(&cx, queue, &received.messages, &mut claims).await?;
     let selection = Selection::everything();
     let messages = received.messages.into_iter().zip(stored);
@@ -127,7 +132,7 @@ pub(crate) async fn receive_for_function(
             })
         })
         .collect::<Result<_, RouteError>>()?;
-    claims.hand_over().await;
+    claims.confirm().await;
     Ok(records)
 }
 
@@ -144,7 +149,7 @@ async fn receive(
     let authorize = |caller: &Caller| {
         if let Some(queue) = cx.broker.queue(queue.id) {
             Context { caller, ..*cx }.permit(&queue)?;
-            encryption::check_key(cx.host, caller, &queue, encryption::TO_RECEIVE)?;
+            encryption::check_key(cx.host, caller, &queue, encryption::RECEIVE_KEY_OPERATIONS)?;
         }
         Ok(())
     };

@@ -1,11 +1,11 @@
 //! `SendMessage`.
 
-use levada_broker::Counted;
+use levada_broker::SampleKind;
 use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::{Context, facts_of};
-use super::{encryption, outgoing, trace};
+use super::{encryption, send_common, trace};
 use crate::codec::{SendMessageRequest, SendMessageResponse};
 
 pub(super) async fn call(
@@ -13,7 +13,7 @@ pub(super) async fn call(
     request: SendMessageRequest,
 ) -> Result<SendMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    encryption::check_key(cx.host, cx.caller, &queue, encryption::TO_SEND)?;
+    encryption::check_key(cx.host, cx.caller, &queue, encryption::SEND_KEY_OPERATIONS)?;
     request.check_against(&facts_of(&queue))?;
     let (delay_seconds, bytes) = (request.delay_seconds, request.message_body.len());
     let system_attributes = request.outgoing().system_attributes_md5();
@@ -21,7 +21,7 @@ pub(super) async fn call(
     let span = trace::start(trace::sampler(cx, &queue), &stored);
     cx.caller.add_trace(&mut stored);
     let (message, digests) =
-        outgoing::new_message(&queue, stored, delay_seconds, system_attributes, span);
+        send_common::new_message(&queue, stored, delay_seconds, system_attributes, span);
     cx.host
         .quotas
         .admit_write("sqs", cx.caller, queue.account, message.payload.len())
@@ -30,9 +30,9 @@ pub(super) async fn call(
     let sent = sent.first().ok_or_else(AwsError::internal_failure)?;
     trace::sent(cx, &queue, span, sent);
     if sent.duplicate {
-        cx.broker.count(Counted::Deduplicated, queue.id.0, 1);
+        cx.broker.count(SampleKind::Deduplicated, queue.id.0, 1);
     } else {
-        cx.broker.count(Counted::SentBytes, queue.id.0, bytes);
+        cx.broker.count(SampleKind::SentBytes, queue.id.0, bytes);
     }
-    Ok(outgoing::response(&queue, sent, digests))
+    Ok(send_common::response(&queue, sent, digests))
 }

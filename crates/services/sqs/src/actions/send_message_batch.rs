@@ -1,11 +1,11 @@
 //! `SendMessageBatch`. Each entry is validated separately, and one command per partition stores the valid ones.
 
-use levada_broker::Counted;
+use levada_broker::SampleKind;
 use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::{Context, facts_of};
-use super::{encryption, outgoing, trace};
+use super::{encryption, send_common, trace};
 use crate::codec::{
     BatchResultErrorEntry, SendMessageBatchRequest, SendMessageBatchRequestEntry,
     SendMessageBatchResponse, SendMessageBatchResultEntry,
@@ -16,7 +16,7 @@ pub(super) async fn call(
     request: SendMessageBatchRequest,
 ) -> Result<SendMessageBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    encryption::check_key(cx.host, cx.caller, &queue, encryption::TO_SEND)?;
+    encryption::check_key(cx.host, cx.caller, &queue, encryption::SEND_KEY_OPERATIONS)?;
     let sender_id = cx.caller.user_id();
     let (entries, failed) = request.triage(&facts_of(&queue))?;
     let mut response = SendMessageBatchResponse {
@@ -34,7 +34,7 @@ pub(super) async fn call(
         let span = trace::start(sampler, &stored);
         cx.caller.add_trace(&mut stored);
         let (message, digests) =
-            outgoing::new_message(&queue, stored, delay_seconds, system_attributes, span);
+            send_common::new_message(&queue, stored, delay_seconds, system_attributes, span);
         messages.push(message);
         accepted.push((id, digests, bytes, span));
     }
@@ -66,10 +66,11 @@ pub(super) async fn call(
         .zip(&results)
         .filter(|(_, sent)| sent.as_ref().is_ok_and(|sent| !sent.duplicate));
     let sizes = stored.map(|((_, _, bytes, _), _)| *bytes);
-    cx.broker.count_each(Counted::SentBytes, queue.id.0, sizes);
+    cx.broker
+        .count_each(SampleKind::SentBytes, queue.id.0, sizes);
     let duplicates = results.iter().flatten().filter(|sent| sent.duplicate);
     cx.broker
-        .count_each(Counted::Deduplicated, queue.id.0, duplicates.map(|_| 1));
+        .count_each(SampleKind::Deduplicated, queue.id.0, duplicates.map(|_| 1));
     response.successful.reserve(results.len());
     for ((id, digests, _, span), result) in accepted.into_iter().zip(results) {
         if let Ok(sent) = &result {
@@ -78,7 +79,7 @@ pub(super) async fn call(
         match result {
             Ok(sent) => response.successful.push(SendMessageBatchResultEntry {
                 id,
-                sent: outgoing::response(&queue, &sent, digests),
+                sent: send_common::response(&queue, &sent, digests),
             }),
             Err(error) => response.failed.push(BatchResultErrorEntry {
                 message: format!(

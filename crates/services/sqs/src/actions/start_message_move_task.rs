@@ -5,14 +5,14 @@ use levada_engine::proto::StartMoveTask;
 use levada_host::Failure;
 
 use super::context::Context;
-use super::encryption::{self, TO_RECEIVE, TO_SEND};
+use super::encryption::{self, RECEIVE_KEY_OPERATIONS, SEND_KEY_OPERATIONS};
 use super::errors;
 use crate::codec::paging::TaskHandle;
 use crate::codec::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
 
 /// The permissions that a task needs on its source. Source: the SQS guide, "Configuring queue permissions for
 /// dead-letter queue redrive".
-const TO_TAKE: &[&str] = &[
+const SOURCE_ACTIONS: &[&str] = &[
     "sqs:receivemessage",
     "sqs:deletemessage",
     "sqs:getqueueattributes",
@@ -33,11 +33,16 @@ pub(super) async fn call(
         return Err(StartMessageMoveTaskRequest::source_is_no_dead_letter_queue().into());
     }
     let behalf = cx.host.on_behalf_of(cx.caller);
-    behalf.use_queue(&source, TO_TAKE)?;
-    encryption::check_key(cx.host, cx.caller, &source, TO_RECEIVE)?;
+    behalf.use_queue(&source, SOURCE_ACTIONS)?;
+    encryption::check_key(cx.host, cx.caller, &source, RECEIVE_KEY_OPERATIONS)?;
     let check_sending = |queue: &Queue| -> Result<(), Failure> {
         behalf.use_queue(queue, &["sqs:sendmessage"])?;
-        Ok(encryption::check_key(cx.host, cx.caller, queue, TO_SEND)?)
+        Ok(encryption::check_key(
+            cx.host,
+            cx.caller,
+            queue,
+            SEND_KEY_OPERATIONS,
+        )?)
     };
     let mut destination = 0;
     if let Some(arn) = request.destination()? {

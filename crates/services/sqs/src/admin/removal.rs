@@ -17,7 +17,7 @@ use levada_host::trace::StepKind;
 use levada_types::{PartitionId, QueueId};
 use levada_wire::message::Uuid;
 
-use crate::actions::{TO_RECEIVE, TO_SEND, check_key};
+use crate::actions::{RECEIVE_KEY_OPERATIONS, SEND_KEY_OPERATIONS, check_key};
 
 /// The destination of removed messages.
 pub(super) enum Target {
@@ -38,7 +38,7 @@ pub(super) async fn remove(
         call,
         queue,
         &["sqs:receivemessage", "sqs:deletemessage"],
-        TO_RECEIVE,
+        RECEIVE_KEY_OPERATIONS,
     )?;
     if !broker.can_remove_messages() {
         return Err(invalid(
@@ -64,7 +64,7 @@ pub(super) async fn remove(
             ..Removal::default()
         };
         if let Some(to) = destination(broker, queue, &record, &target)? {
-            authorize(call, &to, &["sqs:sendmessage"], TO_SEND)?;
+            authorize(call, &to, &["sqs:sendmessage"], SEND_KEY_OPERATIONS)?;
             removal.to_queue = to.id.0;
             removal.to_partition = to
                 .partition_for(&record.group, position)

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use futures::future::{BoxFuture, join_all};
 use levada_broker::Broker;
 use levada_host::Host;
-use levada_host::admin::{ViewError, whole};
+use levada_host::admin::{ViewError, total_counts};
 use levada_host::regions::is_internal;
 use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
@@ -31,16 +31,16 @@ impl Topology for Queues {
 }
 
 async fn graph(broker: &Broker, account: AccountId) -> Graph {
-    let mut queues = broker.every_queue();
+    let mut queues = broker.all_queues();
     queues.retain(|queue| queue.account == account && !is_internal(&queue.region));
     queues.truncate(NODES_MAX);
     let queue_stats = broker.queue_stats(&queues).await;
     let mut candidates: Vec<_> = queues
         .iter()
-        .filter(|queue| may_be_blocked(queue, whole(queue.id, &queue_stats)))
+        .filter(|queue| may_be_blocked(queue, total_counts(queue.id, &queue_stats)))
         .collect();
     candidates.sort_by_cached_key(|queue| {
-        Reverse(whole(queue.id, &queue_stats).and_then(|total| total.oldest_age_ms))
+        Reverse(total_counts(queue.id, &queue_stats).and_then(|total| total.oldest_age_ms))
     });
     let lookups = candidates
         .into_iter()
@@ -49,7 +49,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let mut blocked = BTreeMap::from_iter(join_all(lookups).await);
     let mut graph = Graph::default();
     for queue in queues {
-        let sum = whole(queue.id, &queue_stats);
+        let sum = total_counts(queue.id, &queue_stats);
         let blocked_group = blocked.remove(&queue.id).flatten().map(Box::new);
         graph.nodes.push(Node {
             blocked_group,
@@ -57,7 +57,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
             in_flight: sum.map(|sum| sum.counts.in_flight),
             delayed: sum.map(|sum| sum.counts.delayed),
             oldest_age_ms: sum.and_then(|sum| sum.oldest_age_ms),
-            accepted: sum.map(|sum| sum.taken),
+            accepted: sum.map(|sum| sum.accepted),
             ..Node::new(
                 Kind::Queue,
                 queue.arn.to_string(),

@@ -12,7 +12,7 @@ use levada_types::limits::{
     VISIBILITY_TIMEOUT_SECS_DEFAULT, VISIBILITY_TIMEOUT_SECS_MAX, WAIT_TIME_SECS_MAX,
 };
 use levada_types::{QueueArn, Timestamp};
-use levada_wire::names::yes_or_no;
+use levada_wire::names::parse_bool;
 use levada_wire::protocol::tree::is_same_object;
 use levada_wire::statements::Statements;
 use serde_json::Value;
@@ -195,7 +195,7 @@ impl QueueAttributes {
             let unknown = || SqsError::unknown_attribute(name);
             let known = Name::from_name(name).ok_or_else(unknown)?;
             check_settable(known, fifo)?;
-            if known == Name::FifoQueue && yes_or_no(value) != Some(true) {
+            if known == Name::FifoQueue && parse_bool(value) != Some(true) {
                 if creating {
                     return Err(unknown());
                 }
@@ -443,10 +443,10 @@ fn canonical(name: Name, value: &str) -> String {
             value.parse::<u32>().ok().map(|number| number.to_string())
         }
         Name::SqsManagedSseEnabled | Name::FifoQueue | Name::ContentBasedDeduplication => {
-            yes_or_no(value).map(|flag| flag.to_string())
+            parse_bool(value).map(|flag| flag.to_string())
         }
         Name::RedrivePolicy => RedrivePolicy::rewritten(value),
-        Name::Policy => Statements::listed(value),
+        Name::Policy => Statements::with_statement_list(value),
         _ => None,
     };
     rewritten.unwrap_or_else(|| value.to_owned())
@@ -455,7 +455,7 @@ fn canonical(name: Name, value: &str) -> String {
 /// Whether the attributes of a new queue specify a FIFO queue.
 pub(super) fn requests_fifo(attributes: &BTreeMap<String, String>) -> bool {
     let value = attributes.get(Name::FifoQueue.as_str());
-    value.and_then(|value| yes_or_no(value)) == Some(true)
+    value.and_then(|value| parse_bool(value)) == Some(true)
 }
 
 /// Parses digits only. AWS rejects a sign, a space or a fraction.
@@ -469,7 +469,7 @@ fn number(name: Name, value: &str, bounds: RangeInclusive<u32>) -> Result<u32, S
 }
 
 fn flag(name: Name, value: &str) -> Result<bool, SqsError> {
-    yes_or_no(value).ok_or_else(|| SqsError::invalid_attribute_value(name.as_str()))
+    parse_bool(value).ok_or_else(|| SqsError::invalid_attribute_value(name.as_str()))
 }
 
 /// The error for an invalid queue name or FIFO queue name.

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::{SqsError, SqsErrorKind};
 
 pub use levada_wire::batch::BatchResultErrorEntry;
-use levada_wire::batch::{self, BatchFault};
+use levada_wire::batch::{self, BatchError};
 use levada_wire::protocol::xml::{FlatList, XmlWriter};
 
 /// Checks the number of entries and their IDs. `shape` is the entries' name in the Query protocol.
@@ -18,21 +18,21 @@ pub(super) fn check_ids<'a>(
         return Ok(());
     };
     Err(match fault {
-        BatchFault::Empty => SqsError::new(
+        BatchError::Empty => SqsError::new(
             SqsErrorKind::EmptyBatchRequest,
             format!("There should be at least one {shape} in the request."),
         ),
-        BatchFault::TooMany(count) => SqsError::new(
+        BatchError::TooMany(count) => SqsError::new(
             SqsErrorKind::TooManyEntriesInBatchRequest,
             format!(
                 "Maximum number of entries per request are {BATCH_ENTRIES_MAX}. You have sent {count}."
             ),
         ),
-        BatchFault::InvalidId(_) => SqsError::new(
+        BatchError::InvalidId(_) => SqsError::new(
             SqsErrorKind::InvalidBatchEntryId,
             "A batch entry id can only contain alphanumeric characters, hyphens and underscores. It can be at most 80 letters long.",
         ),
-        BatchFault::Repeated(id) => SqsError::new(
+        BatchError::Repeated(id) => SqsError::new(
             SqsErrorKind::BatchEntryIdsNotDistinct,
             format!("Id {id} repeated."),
         ),

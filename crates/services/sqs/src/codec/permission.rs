@@ -104,9 +104,9 @@ mod tests {
             queue_url: String::new(),
             label: label.into(),
         };
-        let gone = remove("b").remove_from(Some(&policy)).unwrap_err();
+        let missing = remove("b").remove_from(Some(&policy)).unwrap_err();
         assert_eq!(
-            gone.message,
+            missing.message,
             "Value b for parameter Label is invalid. Reason: can't find label."
         );
         assert_eq!(remove("a").remove_from(Some(&policy)).unwrap(), "");

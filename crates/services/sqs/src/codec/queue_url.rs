@@ -10,7 +10,7 @@ const WITH_REGION: &str = "queue/";
 
 /// The queue that a URL identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct QueueLocator {
     /// The region in the URL. `None` means the caller's region.
     pub region: Option<Region>,
     /// The owner's account.
@@ -30,7 +30,7 @@ pub fn build(base: &str, region: Option<&Region>, account: AccountId, name: &Que
 }
 
 /// Parses a queue URL or its path, with or without the leading slash. The host is ignored, because a cluster has many.
-pub fn parse(url: &str) -> Result<Named, SqsError> {
+pub fn parse(url: &str) -> Result<QueueLocator, SqsError> {
     let path = match url.split_once("://") {
         // There is a leading slash if a client uses the whole URL as the request path.
         Some(("http" | "https" | "/http" | "/https", rest)) => {
@@ -60,7 +60,7 @@ pub fn parse(url: &str) -> Result<Named, SqsError> {
     }
     // An invalid name is reported as a queue that does not exist.
     let name = name.parse().map_err(|_| SqsError::queue_does_not_exist())?;
-    Ok(Named {
+    Ok(QueueLocator {
         region,
         account,
         name,
@@ -103,7 +103,7 @@ mod tests {
     fn all_url_forms_identify_the_queue() {
         let account: AccountId = "000000000042".parse().unwrap();
         let name: QueueName = "orders.fifo".parse().unwrap();
-        let named = |region: Option<&Region>| Named {
+        let named = |region: Option<&Region>| QueueLocator {
             region: region.cloned(),
             account,
             name: name.clone(),

@@ -18,29 +18,29 @@ use levada_types::{PartitionId, QueueId, Receipt};
 use super::SqsError;
 
 const VERSION: u8 = 1;
-const MARKED: u8 = 2;
+const VERSION_WITH_MAC: u8 = 2;
 const BODY_LEN: usize = 1 + 4 + 8 + 8 + 4;
 const LEN: usize = BODY_LEN + 4;
 /// The length of a handle with a checksum.
 const HANDLE_LEN: usize = (LEN * 8).div_ceil(6);
 /// The length of the MAC in bytes, enough to prevent guessing.
-pub const MARK_LEN: usize = 8;
-const MARKED_LEN: usize = BODY_LEN + MARK_LEN;
+pub const MAC_LEN: usize = 8;
+const LEN_WITH_MAC: usize = BODY_LEN + MAC_LEN;
 /// The length of a handle with a MAC.
-const MARKED_HANDLE_LEN: usize = (MARKED_LEN * 8).div_ceil(6);
+const HANDLE_LEN_WITH_MAC: usize = (LEN_WITH_MAC * 8).div_ceil(6);
 
 /// A function that computes the MAC of some bytes.
-pub type Mark<'a> = &'a dyn Fn(&[u8]) -> [u8; MARK_LEN];
+pub type Mac<'a> = &'a dyn Fn(&[u8]) -> [u8; MAC_LEN];
 
 /// How a handle is verified.
 #[derive(Clone, Copy)]
-pub enum Proof<'a> {
+pub enum Verification<'a> {
     /// By its checksum, because the cluster has no secret yet.
     Checksum,
     /// By its MAC.
-    Mark(Mark<'a>),
+    Mac(Mac<'a>),
     /// By either, because the handle may predate the cluster's secret.
-    Either(Mark<'a>),
+    Either(Mac<'a>),
 }
 
 /// Encodes a handle with a checksum.
@@ -58,9 +58,9 @@ pub fn encode_with_hyphens(receipt: &Receipt) -> String {
 }
 
 /// Encodes a handle with a MAC.
-pub fn encode_marked(receipt: &Receipt, mark: Mark<'_>) -> String {
-    let mut bytes = [0; MARKED_LEN];
-    write(&mut bytes, MARKED, receipt);
+pub fn encode_with_mac(receipt: &Receipt, mark: Mac<'_>) -> String {
+    let mut bytes = [0; LEN_WITH_MAC];
+    write(&mut bytes, VERSION_WITH_MAC, receipt);
     let mark = mark(&bytes[..BODY_LEN]);
     bytes[BODY_LEN..].copy_from_slice(&mark);
     BASE64_URL_SAFE_NO_PAD.encode(bytes).replace('-', ".")
@@ -75,28 +75,30 @@ fn write(bytes: &mut [u8], version: u8, receipt: &Receipt) {
 }
 
 /// Decodes a handle. The caller must check that it belongs to the request's queue.
-pub fn decode(handle: &str, proof: Proof<'_>) -> Result<Receipt, SqsError> {
+pub fn decode(handle: &str, proof: Verification<'_>) -> Result<Receipt, SqsError> {
     parse(handle, proof).ok_or_else(|| SqsError::receipt_handle_is_invalid(handle))
 }
 
-fn parse(handle: &str, proof: Proof<'_>) -> Option<Receipt> {
+fn parse(handle: &str, proof: Verification<'_>) -> Option<Receipt> {
     let len = match handle.len() {
         HANDLE_LEN => LEN,
-        MARKED_HANDLE_LEN => MARKED_LEN,
+        HANDLE_LEN_WITH_MAC => LEN_WITH_MAC,
         _ => return None,
     };
-    let mut bytes = [0; MARKED_LEN];
+    let mut bytes = [0; LEN_WITH_MAC];
     let decoded = BASE64_URL_SAFE_NO_PAD.decode_slice(handle.replace('.', "-"), &mut bytes[..len]);
     if decoded.ok()? != len {
         return None;
     }
     let (body, end) = bytes[..len].split_at(BODY_LEN);
     let is_good = match (body[0], proof) {
-        (VERSION, Proof::Checksum | Proof::Either(_)) => end == crc32c::crc32c(body).to_be_bytes(),
-        (MARKED, Proof::Mark(mark) | Proof::Either(mark)) => {
+        (VERSION, Verification::Checksum | Verification::Either(_)) => {
+            end == crc32c::crc32c(body).to_be_bytes()
+        }
+        (VERSION_WITH_MAC, Verification::Mac(mark) | Verification::Either(mark)) => {
             // Compares in constant time.
             let pairs = end.iter().zip(mark(body));
-            end.len() == MARK_LEN && pairs.fold(0, |wrong, (a, b)| wrong | (a ^ b)) == 0
+            end.len() == MAC_LEN && pairs.fold(0, |wrong, (a, b)| wrong | (a ^ b)) == 0
         }
         _ => false,
     };
@@ -145,7 +147,7 @@ mod tests {
             &"A".repeat(39),
             &"A".repeat(4_000),
         ] {
-            let error = decode(bad, Proof::Checksum).unwrap_err();
+            let error = decode(bad, Verification::Checksum).unwrap_err();
             assert_eq!(
                 error.kind,
                 super::super::SqsErrorKind::ReceiptHandleIsInvalid
@@ -157,23 +159,23 @@ mod tests {
         }
     }
 
-    fn mark(bytes: &[u8]) -> [u8; MARK_LEN] {
+    fn mark(bytes: &[u8]) -> [u8; MAC_LEN] {
         (u64::from(crc32c::crc32c(bytes)) * 7).to_be_bytes()
     }
 
     #[test]
     fn handle_without_required_mac_is_rejected() {
         let receipt = receipt(3, 7, 9, 2);
-        let (marked, plain) = (encode_marked(&receipt, &mark), encode(&receipt));
-        assert_eq!(marked.len(), MARKED_HANDLE_LEN);
-        let other = |_: &[u8]| [0; MARK_LEN];
+        let (marked, plain) = (encode_with_mac(&receipt, &mark), encode(&receipt));
+        assert_eq!(marked.len(), HANDLE_LEN_WITH_MAC);
+        let other = |_: &[u8]| [0; MAC_LEN];
         for (handle, proof, is_good) in [
-            (&marked, Proof::Mark(&mark), true),
-            (&marked, Proof::Either(&mark), true),
-            (&marked, Proof::Mark(&other), false),
-            (&marked, Proof::Checksum, false),
-            (&plain, Proof::Either(&mark), true),
-            (&plain, Proof::Mark(&mark), false),
+            (&marked, Verification::Mac(&mark), true),
+            (&marked, Verification::Either(&mark), true),
+            (&marked, Verification::Mac(&other), false),
+            (&marked, Verification::Checksum, false),
+            (&plain, Verification::Either(&mark), true),
+            (&plain, Verification::Mac(&mark), false),
         ] {
             assert_eq!(decode(handle, proof).is_ok(), is_good, "{handle}");
         }
@@ -185,8 +187,8 @@ mod tests {
             let receipt = receipt(p, q, at, g);
             let handle = encode(&receipt);
             prop_assert!(handle.bytes().all(|b| b.is_ascii_alphanumeric() || b"._".contains(&b)));
-            prop_assert_eq!(decode(&handle, Proof::Checksum).unwrap(), receipt);
-            prop_assert_eq!(decode(&encode_with_hyphens(&receipt), Proof::Checksum).unwrap(), receipt);
+            prop_assert_eq!(decode(&handle, Verification::Checksum).unwrap(), receipt);
+            prop_assert_eq!(decode(&encode_with_hyphens(&receipt), Verification::Checksum).unwrap(), receipt);
         }
 
         #[test]
@@ -194,12 +196,12 @@ mod tests {
             let handle = encode(&receipt(1, 2, at, 3));
             let mut changed = handle.clone();
             changed.replace_range(index..=index, &c);
-            prop_assert!(changed == handle || decode(&changed, Proof::Checksum).is_err());
+            prop_assert!(changed == handle || decode(&changed, Verification::Checksum).is_err());
         }
 
         #[test]
         fn decoding_arbitrary_text_does_not_panic(text in any::<String>()) {
-            let _ = decode(&text, Proof::Either(&mark));
+            let _ = decode(&text, Verification::Either(&mark));
         }
     }
 }

@@ -30,7 +30,7 @@ pub struct ReceiveMessageRequest {
     #[serde(default, deserialize_with = "json::texts")]
     pub message_system_attribute_names: Vec<String>,
     /// The message attributes to return: names, prefixes such as `a.*`, `All` or `.*`.
-    #[serde(default, deserialize_with = "json::many_texts")]
+    #[serde(default, deserialize_with = "json::long_text_list")]
     pub message_attribute_names: Vec<String>,
     /// 1 to 10.
     #[serde(default, deserialize_with = "json::opt_int")]
@@ -88,7 +88,7 @@ impl ReceiveMessageRequest {
 
 impl Shape for ReceiveMessageRequest {
     fn from_form(form: &Form) -> Result<Self, AwsError> {
-        let (attribute_names, message_system_attribute_names) = named_by_both(
+        let (attribute_names, message_system_attribute_names) = intersect_names(
             form.texts("AttributeName"),
             form.texts("MessageSystemAttributeName"),
         );
@@ -148,7 +148,7 @@ impl Shape for ReceiveMessageRequest {
 
 /// Combines the deprecated and the current list of attribute names in a form. If both are set, their intersection
 /// applies unless it is empty. This matches recordings of AWS, whose JSON protocol uses the union instead.
-fn named_by_both(older: Vec<String>, newer: Vec<String>) -> (Vec<String>, Vec<String>) {
+fn intersect_names(older: Vec<String>, newer: Vec<String>) -> (Vec<String>, Vec<String>) {
     let has = |names: &[String], name: &String| names.iter().any(|n| n == "All" || n == name);
     let both = older.iter().filter(|name| has(&newer, name));
     let both = both.chain(newer.iter().filter(|name| has(&older, name)));
@@ -312,7 +312,7 @@ impl ReceivedMessage {
         let replaced = |bytes: &Bytes| Bytes::from(text(bytes).replace(is_invalid, "\u{FFFD}"));
         let mut message = self.clone();
         message.body = replaced(&self.body);
-        message.md5_of_body = Md5::of(&message.body);
+        message.md5_of_body = Md5::compute(&message.body);
         for attribute in &mut message.message_attributes {
             if !attribute.is_binary {
                 attribute.value = replaced(&attribute.value);

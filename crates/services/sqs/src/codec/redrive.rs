@@ -64,9 +64,9 @@ impl RedrivePolicy {
             .and_then(|n| u32::try_from(n).ok())
             .filter(|n| (1..=MAX_RECEIVE_COUNT_MAX).contains(n))
             .ok_or_else(|| {
-                let shown = count.as_str().map_or_else(|| count.to_string(), str::to_owned);
+                let formatted = count.as_str().map_or_else(|| count.to_string(), str::to_owned);
                 reject(&format!(
-                    "Invalid value for maxReceiveCount: {shown}, valid values are from 1 to {MAX_RECEIVE_COUNT_MAX} both inclusive."
+                    "Invalid value for maxReceiveCount: {formatted}, valid values are from 1 to {MAX_RECEIVE_COUNT_MAX} both inclusive."
                 ))
             })?;
         Ok(Self {

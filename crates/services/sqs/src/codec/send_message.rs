@@ -57,7 +57,7 @@ impl SendMessageRequest {
 
     /// Converts the message to its stored form. The body is moved, not copied.
     pub fn into_stored(self, sender_id: &str) -> StoredMessage {
-        let body_md5 = Md5::of(self.message_body.as_bytes());
+        let body_md5 = Md5::compute(self.message_body.as_bytes());
         outgoing::into_stored(
             (self.message_body, body_md5),
             self.message_attributes,
@@ -148,7 +148,7 @@ impl SendMessageResponse {
 }
 
 impl Output for SendMessageResponse {
-    fn own_json(&self) -> Option<Vec<u8>> {
+    fn fast_json(&self) -> Option<Vec<u8>> {
         let mut json = Vec::with_capacity(self.size_hint());
         json.push(b'{');
         self.write_json(&mut json);

@@ -86,7 +86,7 @@ impl SendMessageBatchRequestEntry {
     /// The digests of these entries' bodies.
     pub fn body_digests(entries: &[Self]) -> Vec<Md5> {
         let bodies = entries.iter().map(|entry| entry.message_body.as_bytes());
-        Md5::of_each(&bodies.collect::<Vec<_>>())
+        Md5::compute_all(&bodies.collect::<Vec<_>>())
     }
 
     /// Returns the entry ID and the stored form of the message. The body is moved, not copied.
@@ -201,7 +201,7 @@ impl Output for SendMessageBatchResponse {
         64 + self.successful.len() * 320 + self.failed.len() * 512
     }
 
-    fn own_json(&self) -> Option<Vec<u8>> {
+    fn fast_json(&self) -> Option<Vec<u8>> {
         if !self.failed.is_empty() {
             return None;
         }
@@ -240,16 +240,16 @@ mod tests {
     fn custom_json_matches_serde_for_all_member_combinations() {
         let mut batch = SendMessageBatchResponse::default();
         for members in 0..=8 {
-            assert_eq!(batch.own_json(), serde_json::to_vec(&batch).ok());
-            let digest = |bit: u8| (members & bit != 0).then(|| Md5::of(&[bit]));
+            assert_eq!(batch.fast_json(), serde_json::to_vec(&batch).ok());
+            let digest = |bit: u8| (members & bit != 0).then(|| Md5::compute(&[bit]));
             let sent = SendMessageResponse {
-                md5_of_message_body: Md5::of(b"body"),
+                md5_of_message_body: Md5::compute(b"body"),
                 md5_of_message_attributes: digest(1),
                 md5_of_message_system_attributes: digest(2),
                 message_id: format!("id-{members}"),
                 sequence_number: (members & 4 != 0).then(|| "17".to_owned()),
             };
-            assert_eq!(sent.own_json(), serde_json::to_vec(&sent).ok());
+            assert_eq!(sent.fast_json(), serde_json::to_vec(&sent).ok());
             let id = format!("\"{members}\\é");
             batch
                 .successful

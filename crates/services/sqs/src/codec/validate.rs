@@ -96,7 +96,7 @@ pub(super) fn tag_key(key: &str) -> Result<(), SqsError> {
             "Tag keys cannot start with \"aws:\".",
         ));
     }
-    characters_of_tag(key)
+    check_tag_characters(key)
 }
 
 /// Checks a tag value.
@@ -106,11 +106,11 @@ pub(super) fn tag_value(value: &str) -> Result<(), SqsError> {
             "Tag values must be between 0 and 256 characters in length.",
         ));
     }
-    characters_of_tag(value)
+    check_tag_characters(value)
 }
 
 /// Allows Unicode alphanumeric characters, spaces and `_.:/=+-@`. The message is not verified against AWS.
-fn characters_of_tag(text: &str) -> Result<(), SqsError> {
+fn check_tag_characters(text: &str) -> Result<(), SqsError> {
     if text
         .chars()
         .all(|c| c.is_alphanumeric() || c == ' ' || "_.:/=+-@".contains(c))

@@ -22,7 +22,7 @@ pub(super) async fn put(
     let overwrites = input.overwrite.unwrap_or(false);
     let stored = call.authorize(name, &[("ssm:Overwrite", &overwrites.to_string())])?;
     host.access
-        .permit_first_tags(caller, "ssm:AddTagsToResource", &model::arn(caller, name))?;
+        .permit_tag_on_create(caller, "ssm:AddTagsToResource", &model::arn(caller, name))?;
     validate(name, input)?;
     host.quotas
         .admit_write("ssm", caller, caller.account, input.value.len())

@@ -126,7 +126,7 @@ impl Call<'_> {
             return Err(no_fragments());
         }
         // Report unsupported codecs now, because players rarely show an error's message.
-        HeaderCache::new(&recording).of(last).await?;
+        HeaderCache::new(&recording).tracks(last).await?;
         let base = self.caller.base_url(&self.host.options);
         let signer = self.host.token_signer();
         let token = session.to_token(&signer);

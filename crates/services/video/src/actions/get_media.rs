@@ -29,7 +29,7 @@ const QUEUED_PARTS_MAX: usize = 1;
 
 /// The response ends if no fragment arrives for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 enum Selection {
     /// Follows the stream from a position.
@@ -172,7 +172,7 @@ impl Reader {
             () = sender.frames.closed() => End::Disconnected,
         };
         if matches!(end, End::Aborted) {
-            sender.cut_off();
+            sender.abort();
         }
     }
 
@@ -203,7 +203,7 @@ impl Reader {
                 // Probably a leader election, which the client need not notice.
                 Err(error) if !wait.is_zero() => {
                     debug!(stream = %self.recording.key, %error, "failed to read a fragment; retrying");
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
                 Err(_) => return End::Aborted,

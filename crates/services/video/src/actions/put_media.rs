@@ -248,7 +248,7 @@ impl Producer {
                     Some(Err(_)) => return Next::Disconnected,
                     None => return Next::End,
                 },
-                () = lease.displaced(), if !self.is_closing => self.is_closing = true,
+                () = lease.wait_until_displaced(), if !self.is_closing => self.is_closing = true,
                 () = drained(&mut self.draining), if !self.is_closing => self.is_closing = true,
                 () = self.acks.frames.closed() => return Next::Disconnected,
                 () = tokio::time::sleep(left.min(IDLE_ACK_INTERVAL)) => {

@@ -32,8 +32,8 @@ impl Call<'_> {
         let arn = key.arn(created_ms);
         self.authorize(&arn, None)?;
         let access = &self.host.access;
-        access.permit_first_tags(self.caller, "kinesisvideo:TagStream", &arn)?;
-        if input.kms_key_id.is_some() && !self.host.encryption().may_be_claimed() {
+        access.permit_tag_on_create(self.caller, "kinesisvideo:TagStream", &arn)?;
+        if input.kms_key_id.is_some() && !self.host.encryption().may_report_enabled() {
             return Err(invalid_argument(NO_MASTER_KEY));
         }
         if VideoStream::list(self.broker, key.account, &key.region).len() >= STREAMS_MAX {
@@ -103,7 +103,7 @@ impl Call<'_> {
             kms_key_id: self
                 .host
                 .encryption()
-                .may_be_claimed()
+                .may_report_enabled()
                 .then_some(kms_key_id),
             version: Some(row.version.to_string()),
             status: Some(if is_ready {

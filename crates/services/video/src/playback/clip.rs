@@ -66,7 +66,7 @@ pub(crate) async fn clip(
             _ = revoked => None,
         };
         if sent.is_none() {
-            sender.cut_off();
+            sender.abort();
         }
     });
     Ok(frames)
@@ -86,13 +86,13 @@ async fn build_tables(
     let (mut frames, mut shares) = (0, Vec::new());
     let mut headers = HeaderCache::new(recording);
     let first = headers
-        .of(fragments.first().ok_or_else(no_fragments)?)
+        .tracks(fragments.first().ok_or_else(no_fragments)?)
         .await?;
     let mut clip = Clip::new(first.codecs.clone());
     let mut at_ms = 0;
     let mut count = 0;
     for (position, fragment) in fragments.iter().enumerate() {
-        let tracks = headers.of(fragment).await?;
+        let tracks = headers.tracks(fragment).await?;
         if tracks.codecs != first.codecs {
             break;
         }
@@ -135,7 +135,7 @@ async fn send(
     send_pieces(sender, &clip.head()).await?;
     let mut headers = HeaderCache::new(recording);
     for fragment in fragments {
-        let tracks = headers.of(fragment).await.ok()?;
+        let tracks = headers.tracks(fragment).await.ok()?;
         let loaded = read(recording, fragment, &tracks.header, budget)
             .await
             .ok()?;

@@ -126,7 +126,7 @@ async fn serve_file(
         "getHLSMasterPlaylist.m3u8" => {
             let window = session.window(&recording).await?;
             let last = window.fragments.last().ok_or_else(no_fragments)?;
-            let tracks = HeaderCache::new(&recording).of(last).await?;
+            let tracks = HeaderCache::new(&recording).tracks(last).await?;
             let bits = window
                 .fragments
                 .iter()
@@ -141,7 +141,7 @@ async fn serve_file(
                 format!("getMP4InitFragment.mp4?Tracks={tracks}")
             };
             let (playlist, share) = session.playlist(&recording, &init_uri, budget).await?;
-            Ok(response::holding(
+            Ok(response::with_memory_share(
                 page(PLAYLIST, playlist.text(), NO_STORE),
                 Some(share),
             ))
@@ -153,12 +153,12 @@ async fn serve_file(
             let fragment = recording.find(number).await?;
             let fragment = fragment.filter(|fragment| session.may_play(fragment));
             let fragment = fragment.ok_or_else(no_fragments)?;
-            let tracks = HeaderCache::new(&recording).of(&fragment).await?;
+            let tracks = HeaderCache::new(&recording).tracks(&fragment).await?;
             let loaded = read(&recording, &fragment, &tracks.header, budget).await?;
             let number = u32::try_from(fragment.position % (1 << 32)).unwrap_or(1);
             let segment =
                 media_segment(&tracks.codecs, &loaded.frames, fragment.producer_ms, number);
-            Ok(response::holding(
+            Ok(response::with_memory_share(
                 page(MP4, segment, IMMUTABLE),
                 loaded.share,
             ))

@@ -43,7 +43,7 @@ impl<'a> HeaderCache<'a> {
         }
     }
 
-    pub(crate) async fn of(&mut self, fragment: &Fragment) -> Result<Arc<Tracks>, Failure> {
+    pub(crate) async fn tracks(&mut self, fragment: &Fragment) -> Result<Arc<Tracks>, Failure> {
         let id = fragment.header_id();
         if let Some((cached, tracks)) = &self.last
             && *cached == id
@@ -52,7 +52,7 @@ impl<'a> HeaderCache<'a> {
         }
         let bytes = self.recording.header(fragment).await.map_err(read_error)?;
         let header = Header::parse(&bytes).map_err(|error| unplayable(&error.into()))?;
-        let codecs = Codecs::of(&header).map_err(|error| unplayable(&error))?;
+        let codecs = Codecs::from_header(&header).map_err(|error| unplayable(&error))?;
         let init = init_segment(&codecs);
         if init.len() > INIT_BYTES_MAX {
             let message = "The codec private data of the stream is too long.";
@@ -152,7 +152,7 @@ impl Session {
             let before_ms = (self.fragments_max as u64 + 3) * 10_000;
             return fragment.server_ms + before_ms >= self.started_ms;
         }
-        (self.from_ms..=self.to_ms).contains(&self.clock.of(fragment))
+        (self.from_ms..=self.to_ms).contains(&self.clock.timestamp_ms(fragment))
     }
 
     pub(crate) async fn window(&self, recording: &Recording) -> Result<Window, Failure> {
@@ -177,7 +177,7 @@ impl Session {
                     return Err(no_fragments());
                 };
                 let played_ms = recording.now_ms().saturating_sub(self.started_ms);
-                let now_ms = self.clock.of(first) + played_ms;
+                let now_ms = self.clock.timestamp_ms(first) + played_ms;
                 let max = self.fragments_max as u64;
                 let end = recording.position_at(self.clock, now_ms).await? + 1;
                 let from = end.max(first.position + max) - max;
@@ -214,7 +214,7 @@ impl Session {
         let mut previous: Option<&Fragment> = None;
         let mut init: Option<(Arc<Tracks>, String)> = None;
         for (position, fragment) in fragments.iter().enumerate() {
-            let tracks = headers.of(fragment).await?;
+            let tracks = headers.tracks(fragment).await?;
             let init_uri = match &init {
                 Some((cached, uri)) if cached.init == tracks.init => uri.clone(),
                 _ => init_uri(&tracks.init),
@@ -244,7 +244,7 @@ impl Session {
                 is_discontinuous,
                 program_date_time: self
                     .has_timestamps
-                    .then(|| clock::iso_ms(self.clock.of(fragment))),
+                    .then(|| clock::iso_ms(self.clock.timestamp_ms(fragment))),
             });
             previous = Some(fragment);
         }

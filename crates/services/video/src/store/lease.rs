@@ -68,7 +68,7 @@ impl Store {
 impl Lease {
     /// Resolves when a newer connection requests a takeover.
     #[boxed]
-    pub(crate) async fn displaced(&mut self) {
+    pub(crate) async fn wait_until_displaced(&mut self) {
         // A dropped sender also means a takeover.
         let _ = self.takeover.changed().await;
     }

@@ -38,7 +38,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    fn of(stream: Arc<Stream>) -> Option<Self> {
+    fn from_stream(stream: Arc<Stream>) -> Option<Self> {
         Some(Self {
             bytes: stream.shard_for(MEDIA_SHARD)?.clone(),
             entries: stream.shard_for(INDEX_SHARD)?.clone(),
@@ -135,7 +135,7 @@ impl VideoStream {
         let region = internal_region(&key.region);
         let found = broker.find_stream(key.account, &region, &self.log).await?;
         let found = found.filter(|stream| stream.row.status() != StreamStatus::Creating);
-        Ok(found.and_then(Log::of))
+        Ok(found.and_then(Log::from_stream))
     }
 
     /// Copies the row's retention period to the backing stream.

@@ -35,7 +35,7 @@ pub(crate) enum Clock {
 }
 
 impl Clock {
-    pub(crate) const fn of(self, fragment: &Fragment) -> u64 {
+    pub(crate) const fn timestamp_ms(self, fragment: &Fragment) -> u64 {
         match self {
             Self::Producer => fragment.producer_ms,
             Self::Server => fragment.server_ms,
@@ -182,7 +182,7 @@ impl Recording {
             Clock::Producer => index.runs().await?,
         };
         for run in runs {
-            let is_at_or_after = move |fragment: &Fragment| clock.of(fragment) >= at_ms;
+            let is_at_or_after = move |fragment: &Fragment| clock.timestamp_ms(fragment) >= at_ms;
             let position = index.first_where(run.clone(), &is_at_or_after).await?;
             if clock == Clock::Producer && position > run.start {
                 let before = index.entry(position - 1).await?;
@@ -214,8 +214,10 @@ impl Recording {
         let max = max.min(FRAGMENTS_MAX);
         let mut found = Vec::new();
         for run in runs.into_iter().filter(|run| run.end > from_position) {
-            let is_at_or_after = move |fragment: &Fragment| span.clock.of(fragment) >= span.from_ms;
-            let is_after = move |fragment: &Fragment| span.clock.of(fragment) > span.to_ms;
+            let is_at_or_after =
+                move |fragment: &Fragment| span.clock.timestamp_ms(fragment) >= span.from_ms;
+            let is_after =
+                move |fragment: &Fragment| span.clock.timestamp_ms(fragment) > span.to_ms;
             let first = index.first_where(run.clone(), &is_at_or_after).await?;
             let end = index.first_where(first..run.end, &is_after).await?;
             let positions = first.max(from_position)..end;

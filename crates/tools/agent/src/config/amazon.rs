@@ -8,7 +8,7 @@
 use levada_client::Credentials;
 use serde_json::{Map, Value};
 
-use super::written::{Patterns, WrittenFile, WrittenFlow};
+use super::raw::{Patterns, RawConfig, RawFlow};
 use super::{csv_conversion, log_pattern};
 use crate::convert::Conversion;
 
@@ -53,7 +53,7 @@ fn end_of_string(text: &str) -> usize {
 }
 
 /// Reads an `agent.json` without comments.
-pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
+pub(super) fn read(text: &str) -> Result<RawConfig, String> {
     let document: Value = serde_json::from_str(text).map_err(|e| e.to_string())?;
     let mut file = Keys::of(document, "the file")?;
     let mut notes = Vec::new();
@@ -98,21 +98,21 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
                 .to_owned(),
         );
     }
-    Ok(WrittenFile {
+    Ok(RawConfig {
         region: endpoint.as_deref().and_then(region_of),
         endpoint,
         state_dir,
         flows,
         credentials,
         notes,
-        ..WrittenFile::default()
+        ..RawConfig::default()
     })
 }
 
 /// Selects the single endpoint: that of the service that the flows use, or else the other one.
 fn endpoint_of(
     (kinesis, firehose): (Option<String>, Option<String>),
-    flows: &[WrittenFlow],
+    flows: &[RawFlow],
 ) -> Result<Option<String>, String> {
     let has_streams = flows.iter().any(|flow| flow.stream.is_some());
     let has_deliveries = flows.iter().any(|flow| flow.delivery_stream.is_some());
@@ -138,7 +138,7 @@ fn endpoint_of(
     }))
 }
 
-fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<WrittenFlow, String> {
+fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<RawFlow, String> {
     let start = match flow.text("initialPosition")?.as_deref() {
         None | Some("END_OF_FILE") => "end",
         Some("START_OF_FILE") => "beginning",
@@ -158,7 +158,7 @@ fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<WrittenFlow, Str
     }
     let skip_header_lines = flow.number("skipHeaderLines")?.unwrap_or(0);
     let stream = flow.text("kinesisStream")?;
-    let written = WrittenFlow {
+    let written = RawFlow {
         files: Patterns::Several(flow.text("filePattern")?.into_iter().collect()),
         partition_key: stream.is_some().then(|| key.to_owned()),
         stream,
@@ -177,7 +177,7 @@ fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<WrittenFlow, Str
         ),
         max_buffer_records: flow.number("maxBufferSizeRecords")?,
         max_buffer_bytes: flow.number("maxBufferSizeBytes")?,
-        ..WrittenFlow::default()
+        ..RawFlow::default()
     };
     flow.report_unknown_keys(notes);
     Ok(written)

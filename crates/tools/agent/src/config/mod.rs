@@ -6,9 +6,9 @@
 mod amazon;
 #[doc(hidden)]
 pub mod fuzzing;
+mod raw;
 #[cfg(test)]
 mod tests;
-mod written;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use crate::convert::{Conversion, Csv, LogFormat, LogPattern};
 use crate::glob::Glob;
 use crate::limits;
 use crate::split::Splitter;
-use written::{CsvTable, LogTable, WrittenFile, WrittenFlow};
+use raw::{CsvTable, LogTable, RawConfig, RawFlow};
 
 const NO_KEYS: &str = "no credentials found; set AWS_PROFILE, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
      credentials_file";
@@ -182,7 +182,7 @@ fn read(path: &Path) -> Result<String, String> {
     text_of(bytes).map_err(|e| e.to_string())
 }
 
-fn parse(text: &str) -> Result<WrittenFile, String> {
+fn parse(text: &str) -> Result<RawConfig, String> {
     let json = amazon::without_comments(text);
     if json.trim_start().starts_with('{') {
         amazon::read(&json)
@@ -193,7 +193,7 @@ fn parse(text: &str) -> Result<WrittenFile, String> {
 
 /// Resolves the endpoint, region and credentials. The file's settings act as flags.
 fn settings(
-    written: &WrittenFile,
+    written: &RawConfig,
     flags: Options,
     set: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Settings, String> {
@@ -227,7 +227,7 @@ fn settings(
 }
 
 fn checked(
-    written: WrittenFile,
+    written: RawConfig,
     flags: Options,
     set: impl Fn(&str) -> Option<String>,
 ) -> Result<Config, String> {
@@ -263,7 +263,7 @@ fn checked(
         .state_dir
         .unwrap_or_else(|| STATE_DIR_DEFAULT.into());
     Ok(Config {
-        client: client.with_read_timeout(limits::CALL_MAX),
+        client: client.with_read_timeout(limits::REQUEST_TIMEOUT),
         identity,
         state_dir: std::path::absolute(state_dir).map_err(|e| format!("state_dir: {e}"))?,
         poll,
@@ -293,7 +293,7 @@ fn endpoint(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-fn checked_flow(flow: WrittenFlow) -> Result<FlowConfig, String> {
+fn checked_flow(flow: RawFlow) -> Result<FlowConfig, String> {
     let target = target(flow.stream, flow.queue, flow.delivery_stream)?;
     let key = key_rule(flow.partition_key.as_deref(), flow.partition_field, &target)?;
     let patterns = flow.files.list();
@@ -326,7 +326,7 @@ fn checked_flow(flow: WrittenFlow) -> Result<FlowConfig, String> {
     };
     let wait =
         |name, value, default| millis(name, value, default, Duration::ZERO, limits::LINE_WAIT_MAX);
-    let title = titled(&files, &target);
+    let title = flow_title(&files, &target);
     Ok(FlowConfig {
         name: name(&title, &target),
         title,
@@ -508,7 +508,7 @@ fn log_pattern(
     LogPattern::of(format, names).map(Conversion::Log)
 }
 
-fn titled(files: &[Glob], target: &Target) -> String {
+fn flow_title(files: &[Glob], target: &Target) -> String {
     let files: Vec<&str> = files.iter().map(Glob::text).collect();
     let target = match target {
         Target::Stream(stream) => format!("stream {stream}"),

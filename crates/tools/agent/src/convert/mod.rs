@@ -22,17 +22,20 @@ pub(crate) enum Conversion {
 
 /// The record does not have the format that the flow configures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Unfit;
+pub(crate) struct FormatMismatch;
 
 /// Applies all conversions in order.
-pub(crate) fn convert<'a>(steps: &[Conversion], record: &'a [u8]) -> Result<Cow<'a, [u8]>, Unfit> {
+pub(crate) fn convert<'a>(
+    steps: &[Conversion],
+    record: &'a [u8],
+) -> Result<Cow<'a, [u8]>, FormatMismatch> {
     let mut record = Cow::Borrowed(record);
     for step in steps {
-        let text = std::str::from_utf8(&record).map_err(|_| Unfit)?;
+        let text = std::str::from_utf8(&record).map_err(|_| FormatMismatch)?;
         let converted = match step {
             Conversion::SingleLine => text.lines().map(str::trim).collect(),
             Conversion::Csv(csv) => csv.to_json(text),
-            Conversion::Log(pattern) => pattern.to_json(text).ok_or(Unfit)?,
+            Conversion::Log(pattern) => pattern.to_json(text).ok_or(FormatMismatch)?,
         };
         record = Cow::Owned(converted.into_bytes());
     }
@@ -72,6 +75,6 @@ mod tests {
     #[test]
     fn record_is_unchanged_without_conversions() {
         assert_eq!(convert(&[], b"\xff\n").unwrap(), &b"\xff\n"[..]);
-        assert_eq!(convert(&[csv()], b"\xff"), Err(Unfit));
+        assert_eq!(convert(&[csv()], b"\xff"), Err(FormatMismatch));
     }
 }

@@ -79,7 +79,7 @@ impl Sender {
         while !rest.is_empty() {
             let count = match self.target {
                 Target::Stream(_) | Target::DeliveryStream(_) => rest.len(),
-                Target::Queue(_) => queue::count_of_call(rest),
+                Target::Queue(_) => queue::batch_len(rest),
             };
             let (call, after) = rest.split_at(count);
             if !self.send_call(call.iter().collect()).await {
@@ -97,7 +97,7 @@ impl Sender {
         loop {
             let outcome = tokio::select! {
                 outcome = self.call(&records) => outcome,
-                () = must_end(&mut stop) => return false,
+                () = wait_for_deadline(&mut stop) => return false,
             };
             let (why, is_throttled) = match outcome {
                 Ok(None) => {
@@ -129,7 +129,7 @@ impl Sender {
             let wait: Duration = backoff.next_jittered(rand::random());
             tokio::select! {
                 () = sleep(wait) => {}
-                () = must_end(&mut stop) => return false,
+                () = wait_for_deadline(&mut stop) => return false,
             }
         }
     }
@@ -171,8 +171,8 @@ impl Sender {
             logged_at: None,
         });
         let is_due = match outage.logged_at {
-            Some(logged_at) => now >= logged_at + limits::FAILURE_LOG_EVERY,
-            None => !is_throttled || now >= outage.since + limits::FAILURE_LOG_EVERY,
+            Some(logged_at) => now >= logged_at + limits::FAILURE_LOG_INTERVAL,
+            None => !is_throttled || now >= outage.since + limits::FAILURE_LOG_INTERVAL,
         };
         if is_due {
             outage.logged_at = Some(now);
@@ -191,7 +191,7 @@ impl Sender {
 }
 
 /// Returns at the shutdown deadline.
-async fn must_end(stop: &mut Stop) {
+async fn wait_for_deadline(stop: &mut Stop) {
     let deadline = match stop.wait_for(Option::is_some).await {
         Ok(deadline) => *deadline,
         // `run` has returned: there is no more time.

@@ -29,7 +29,7 @@ struct Entry<'a> {
 }
 
 /// How many of the first records fit into one call.
-pub(super) fn count_of_call(records: &[Record]) -> usize {
+pub(super) fn batch_len(records: &[Record]) -> usize {
     let mut bytes = 0_usize;
     let fits = |record: &&Record| {
         bytes += record.data.len();
@@ -147,10 +147,10 @@ mod tests {
 
     #[test]
     fn request_is_limited_to_ten_entries_and_one_mebibyte() {
-        assert_eq!(count_of_call(&records(&[1; 25])), 10);
-        assert_eq!(count_of_call(&records(&[400_000; 5])), 2);
-        assert_eq!(count_of_call(&records(&[2_000_000, 1])), 1);
-        assert_eq!(count_of_call(&records(&[1])), 1);
+        assert_eq!(batch_len(&records(&[1; 25])), 10);
+        assert_eq!(batch_len(&records(&[400_000; 5])), 2);
+        assert_eq!(batch_len(&records(&[2_000_000, 1])), 1);
+        assert_eq!(batch_len(&records(&[1])), 1);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::time::Instant;
 use tracing::{info, warn};
 
 use super::Tailer;
-use super::listing::{self, Found};
+use super::listing::{self, ListedFile};
 use super::source::{Change, Source, Wait, WaitRule};
 use crate::batch::SourceKey;
 use crate::identity::{self, FileId};
@@ -31,7 +31,7 @@ impl Tailer {
         self.update_paths(&listing, now);
         self.close_finished(now);
         let known: HashSet<FileId> = self.sources.iter().map(|source| source.id).collect();
-        let mut new: Vec<&Found> = listing
+        let mut new: Vec<&ListedFile> = listing
             .iter()
             .filter(|found| !known.contains(&found.id))
             .filter(|found| !self.is_copy_of_known(found))
@@ -73,7 +73,7 @@ impl Tailer {
             // Older files of a log come before younger ones.
             let before = self.sources[..index]
                 .iter()
-                .rfind(|other| listing::are_of_one_series(&other.log_path, &found.path));
+                .rfind(|other| listing::is_same_series(&other.log_path, &found.path));
             let before = before.map(|other| other.key);
             self.set_wait(key, before, WaitRule::ReachedEnd, now);
         }
@@ -91,7 +91,7 @@ impl Tailer {
         Ok(from + end as u64)
     }
 
-    pub(super) fn list(&mut self) -> Vec<Found> {
+    pub(super) fn list(&mut self) -> Vec<ListedFile> {
         let mut problems = Vec::new();
         let listing = listing::list(&self.flow.files, &mut |path, e| {
             problems.push((path.to_owned(), e));
@@ -120,7 +120,7 @@ impl Tailer {
         }
     }
 
-    fn update_paths(&mut self, listing: &[Found], now: Instant) {
+    fn update_paths(&mut self, listing: &[ListedFile], now: Instant) {
         let named: HashMap<FileId, &Path> = listing
             .iter()
             .map(|found| (found.id, found.path.as_path()))
@@ -154,7 +154,7 @@ impl Tailer {
     }
 
     /// Begins to follow a file that has taken over the path of another one.
-    fn follow_successor(&mut self, found: &Found, now: Instant) {
+    fn follow_successor(&mut self, found: &ListedFile, now: Instant) {
         if self.is_known(found.id) {
             return;
         }
@@ -229,7 +229,7 @@ impl Tailer {
     /// Begins to follow a file from an offset on.
     pub(super) fn register(
         &mut self,
-        found: &Found,
+        found: &ListedFile,
         log_path: &Path,
         offset: u64,
         now: Instant,
@@ -262,12 +262,12 @@ impl Tailer {
 
     /// Whether a new file is a prefix of a followed file that still has its path, and so a complete or partial copy.
     /// Also true while that file is being truncated, when the two cannot be compared.
-    fn is_copy_of_known(&self, found: &Found) -> bool {
+    fn is_copy_of_known(&self, found: &ListedFile) -> bool {
         let mut others = self.sources.iter().filter(|source| {
             source.is_at_log_path
                 && !source.head.is_empty()
                 && source.log_path != found.path
-                && listing::are_of_one_series(&source.log_path, &found.path)
+                && listing::is_same_series(&source.log_path, &found.path)
         });
         others.any(|source| is_copy(found, source).unwrap_or(false))
     }
@@ -343,7 +343,7 @@ impl Tailer {
     /// Continues reading in the copy of a truncated file, under the original's key.
     fn follow_copy(
         &mut self,
-        copy: &Found,
+        copy: &ListedFile,
         log_path: &Path,
         key: SourceKey,
         (offset, acked): (u64, u64),
@@ -363,12 +363,12 @@ impl Tailer {
     pub(super) fn find_copy(
         &self,
         log_path: &Path,
-        begins_so: impl Fn(&[u8]) -> bool,
-    ) -> Option<Found> {
-        let fits = |found: &Found| {
+        matches_head: impl Fn(&[u8]) -> bool,
+    ) -> Option<ListedFile> {
+        let fits = |found: &ListedFile| {
             let file = found.open().ok().flatten();
             let head = file.and_then(|file| identity::head(&file).ok());
-            head.is_some_and(|head| begins_so(&head))
+            head.is_some_and(|head| matches_head(&head))
         };
         listing::siblings(log_path)
             .into_iter()
@@ -378,12 +378,12 @@ impl Tailer {
 }
 
 /// Sorts older files first, and those with the same time as `app.log.2`, `app.log.1`, `app.log`.
-fn by_age(found: &Found) -> (i64, Reverse<PathBuf>) {
+fn by_age(found: &ListedFile) -> (i64, Reverse<PathBuf>) {
     (found.modified_ns, Reverse(found.path.clone()))
 }
 
 /// See [`Tailer::is_copy_of_known`].
-fn is_copy(found: &Found, source: &Source) -> io::Result<bool> {
+fn is_copy(found: &ListedFile, source: &Source) -> io::Result<bool> {
     let Some(file) = found.open()? else {
         return Ok(true);
     };

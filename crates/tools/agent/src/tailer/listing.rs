@@ -10,14 +10,14 @@ use crate::series;
 
 /// A file at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct ListedFile {
     pub(super) path: PathBuf,
     pub(super) id: FileId,
     pub(super) size: u64,
     pub(super) modified_ns: i64,
 }
 
-impl Found {
+impl ListedFile {
     fn stat(path: &Path) -> Option<Self> {
         let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
         Some(Self {
@@ -41,16 +41,16 @@ impl Found {
 }
 
 /// The files that match, each once, without compressed ones.
-pub(super) fn list(globs: &[Glob], problem: &mut dyn FnMut(&Path, io::Error)) -> Vec<Found> {
+pub(super) fn list(globs: &[Glob], problem: &mut dyn FnMut(&Path, io::Error)) -> Vec<ListedFile> {
     let mut paths = Vec::new();
     for glob in globs {
         glob.find(&mut paths, problem);
     }
-    let mut found: Vec<Found> = Vec::new();
+    let mut found: Vec<ListedFile> = Vec::new();
     let mut seen = std::collections::HashSet::new();
     for path in paths {
         if !series::is_compressed_name(name(&path))
-            && let Some(one) = Found::stat(&path)
+            && let Some(one) = ListedFile::stat(&path)
             && seen.insert(one.id)
         {
             found.push(one);
@@ -61,7 +61,7 @@ pub(super) fn list(globs: &[Glob], problem: &mut dyn FnMut(&Path, io::Error)) ->
 
 /// Files of the same log in the same directory, without the one at `path`. If that is a symbolic link, also those
 /// beside its target.
-pub(super) fn siblings(path: &Path) -> Vec<Found> {
+pub(super) fn siblings(path: &Path) -> Vec<ListedFile> {
     let own_series = series::series(name(path));
     let mut directories = vec![path.parent().unwrap_or(Path::new("/")).to_owned()];
     if let Ok(target) = fs::canonicalize(path)
@@ -80,7 +80,7 @@ pub(super) fn siblings(path: &Path) -> Vec<Found> {
             let is_of_series = series::series(name(&sibling)) == own_series
                 && !series::is_compressed_name(name(&sibling));
             if is_of_series && sibling != path {
-                found.extend(Found::stat(&sibling));
+                found.extend(ListedFile::stat(&sibling));
             }
         }
     }
@@ -88,7 +88,7 @@ pub(super) fn siblings(path: &Path) -> Vec<Found> {
 }
 
 /// Whether two file names belong to the same log.
-pub(super) fn are_of_one_series(one: &Path, other: &Path) -> bool {
+pub(super) fn is_same_series(one: &Path, other: &Path) -> bool {
     one.parent() == other.parent() && series::series(name(one)) == series::series(name(other))
 }
 

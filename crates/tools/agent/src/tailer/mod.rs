@@ -32,7 +32,7 @@ use crate::batch::{Batch, Record, SourceKey};
 use crate::checkpoint::{Checkpoint, CheckpointError, FilePosition, Store};
 use crate::config::{FlowConfig, KeyRule, Target};
 use crate::convert::convert;
-use crate::identity::{self, HeadSum};
+use crate::identity::{self, HeadChecksum};
 use crate::limits;
 use crate::split::Ending;
 use crate::status::Counters;
@@ -165,7 +165,7 @@ impl Tailer {
     pub(crate) fn save_if_due(&mut self, now: Instant, is_last: bool) {
         let is_due = self
             .saved
-            .is_none_or(|saved| now >= saved + limits::CHECKPOINT_EVERY);
+            .is_none_or(|saved| now >= saved + limits::CHECKPOINT_INTERVAL);
         // A file's first bytes are saved even if nothing of it was acknowledged: after a kill they identify its copy.
         let is_head_new = |source: &Source| source.head.len() != source.saved_head_bytes;
         self.is_dirty |= self.sources.iter().any(is_head_new);
@@ -186,7 +186,7 @@ impl Tailer {
         let files = sources.into_iter().map(|source| FilePosition {
             path: source.log_path.clone(),
             id: source.id,
-            head: HeadSum::of(&source.head),
+            head: HeadChecksum::of(&source.head),
             offset: source.acked,
             generation: source.generation,
             modified_ns: source.modified_ns,

@@ -6,7 +6,7 @@ use std::time::Instant;
 use tracing::warn;
 
 use super::Tailer;
-use super::listing::{self, Found};
+use super::listing::{self, ListedFile};
 use super::source::WaitRule;
 use crate::batch::SourceKey;
 use crate::checkpoint::{Checkpoint, FilePosition};
@@ -57,7 +57,7 @@ impl Tailer {
     /// Resumes a located file and its predecessors. Returns the key of the first file to read, and the file's own key.
     fn resume(
         &mut self,
-        found: &Found,
+        found: &ListedFile,
         position: &FilePosition,
         now: Instant,
     ) -> Option<(SourceKey, SourceKey)> {
@@ -107,8 +107,8 @@ impl Tailer {
 }
 
 /// Finds a checkpointed file, even if it was renamed.
-fn find(position: &FilePosition, listing: &[Found]) -> Option<Found> {
-    let is_it = |found: &Found| found.id == position.id;
+fn find(position: &FilePosition, listing: &[ListedFile]) -> Option<ListedFile> {
+    let is_it = |found: &ListedFile| found.id == position.id;
     if let Some(found) = listing.iter().find(|found| is_it(found)) {
         return Some(found.clone());
     }

@@ -218,7 +218,7 @@ fn validate_rows(rows: &[Row], noun: &str) -> Option<String> {
         "" => format!("Enter a name for each {noun}."),
         name => format!(
             "The name “{}” is used more than once.",
-            words::beginning(name, 100)
+            words::truncate_line(name, 100)
         ),
     })
 }

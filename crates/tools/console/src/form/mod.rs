@@ -17,7 +17,7 @@ use crate::api::Attributes;
 use crate::documents::PageError;
 use crate::indent::indented;
 use crate::notice::Notice;
-use crate::request::Members;
+use crate::request::Parameters;
 use crate::view::View;
 
 /// The maximum number of rows in a field. Lambda's 4 KB of environment variables hold fewer.
@@ -63,7 +63,7 @@ struct Control {
 /// A form that is being displayed or submitted.
 pub(crate) struct Form<'a> {
     pub(crate) view: &'a View<'a>,
-    input: Option<&'a Members>,
+    input: Option<&'a Parameters>,
     /// The stored values, if this is an edit form.
     stored: Option<Attributes>,
     controls: Vec<Control>,
@@ -77,7 +77,7 @@ pub(crate) struct Form<'a> {
 }
 
 impl<'a> Form<'a> {
-    pub(crate) fn new(view: &'a View<'a>, input: Option<&'a Members>, back: String) -> Self {
+    pub(crate) fn new(view: &'a View<'a>, input: Option<&'a Parameters>, back: String) -> Self {
         Self {
             view,
             input,
@@ -305,12 +305,12 @@ impl<'a> Form<'a> {
 }
 
 /// Browsers submit every line break as CRLF.
-fn text_of(input: &Members, name: &str) -> String {
+fn text_of(input: &Parameters, name: &str) -> String {
     input.get(name).unwrap_or_default().replace("\r\n", "\n")
 }
 
 /// Returns a field's submitted value, and an error if the value was truncated.
-fn read(input: &Members, field: &Field) -> (String, Option<String>) {
+fn read(input: &Parameters, field: &Field) -> (String, Option<String>) {
     let text = text_of(input, field.name);
     let value = match field.kind {
         Kind::Multiline => text,
@@ -322,7 +322,7 @@ fn read(input: &Members, field: &Field) -> (String, Option<String>) {
     (value, None)
 }
 
-fn read_rows(input: &Members, field: &str) -> (String, Option<String>) {
+fn read_rows(input: &Parameters, field: &str) -> (String, Option<String>) {
     let rows = (0..=ROWS_MAX)
         .take_while(|n| input.contains(&format!("{field}.{n}.name")))
         .map(|n| Row {

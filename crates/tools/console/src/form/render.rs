@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::{Control, Form, Kind, Row, decode_rows};
 use crate::documents::PageError;
-use crate::layout::{copied, token};
+use crate::layout::{copyable_command, token};
 use crate::words;
 
 /// An API error can quote an entire message body.
@@ -17,7 +17,7 @@ impl Form<'_> {
 
     /// Renders the form after a failed API call.
     pub(crate) fn render_failure(&mut self, failure: &PageError) -> Markup {
-        let message = words::capital(&words::beginning(&failure.why, ERROR_CHARS_MAX));
+        let message = words::capital(&words::truncate_line(&failure.why, ERROR_CHARS_MAX));
         if let Some(name) = self.field_of(failure) {
             self.reject(name, message);
             return self.render();
@@ -26,7 +26,7 @@ impl Form<'_> {
             div.reason role="alert" data-refused {
                 p.what { @if failure.status == 403 { "Access denied" } @else { "Request failed" } }
                 p { bdi { (message) } }
-                @if failure.is_silence() { p { "The request may still have taken effect. Check before you retry." } }
+                @if failure.is_unavailable() { p { "The request may still have taken effect. Check before you retry." } }
             }
             (self.render())
         }
@@ -78,7 +78,7 @@ fn read_only() -> Markup {
     html! {
         div.stale role="status" {
             p { strong { "The console is read-only." } " To allow changes, set " code { "console.changes = true" } " or restart the node with this option:" }
-            (copied("levada serve --console-changes"))
+            (copyable_command("levada serve --console-changes"))
         }
     }
 }

@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::api::{IAM, Params};
 use crate::form::{Field, Form, FormResult, Outcome};
-use crate::layout::copied;
+use crate::layout::copyable_command;
 use crate::notice::Notice;
 use crate::resources::iam::{Entities, IdentityType, ROLE, USER};
 use crate::resources::values;
@@ -109,8 +109,8 @@ pub(super) async fn create_key(form: &mut Form<'_>, user: &str) -> FormResult {
     Ok(Outcome::Final(html! {
         p.done role="status" { "The access key was created. Copy the secret now, because you cannot retrieve it later." }
         dl.facts.card {
-            dt { "Access key ID" } dd { (copied(&access_key.access_key_id)) }
-            dt { "Secret access key" } dd { (copied(&access_key.secret_access_key)) }
+            dt { "Access key ID" } dd { (copyable_command(&access_key.access_key_id)) }
+            dt { "Secret access key" } dd { (copyable_command(&access_key.secret_access_key)) }
         }
         a.button.main href=(form.view.link(&["users", user], &[])) { "Done" }
     }))

@@ -26,7 +26,7 @@ use crate::documents::PageError;
 use crate::form::{Form, FormResult, Outcome, Stop};
 use crate::layout::Page;
 use crate::navigation;
-use crate::request::Members;
+use crate::request::Parameters;
 use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::resources::tags::Taggable;
 use crate::view::View;
@@ -46,7 +46,7 @@ pub(crate) async fn handle(view: &View<'_>, path: &[&str]) -> Option<Result<Resp
         [list, name] => (list, Some(name)),
         _ => return None,
     };
-    let input = view.request.form.as_deref().map(Members::parse);
+    let input = view.request.form.as_deref().map(Parameters::parse);
     let action = input
         .as_ref()
         .and_then(|input| input.get("do"))

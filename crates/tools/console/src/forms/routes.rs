@@ -17,7 +17,7 @@ use crate::api::{self, DYNAMODB, EVENTS};
 use crate::documents::PageError;
 use crate::form::{Form, FormResult, Outcome};
 use crate::notice::Notice;
-use crate::pages::troubles::said_with_code;
+use crate::pages::findings::render_code_spans;
 use crate::view::View;
 use crate::{inventory, words};
 
@@ -63,7 +63,7 @@ async fn load<T: DeserializeOwned>(
 fn explain(form: &Form<'_>, path: [&str; 2], done: Option<&str>, notes: &[String]) -> FormResult {
     Ok(Outcome::Final(html! {
         @if let Some(done) = done { p.done role="status" { (done) } }
-        @for note in notes { p.callout { (said_with_code(note)) } }
+        @for note in notes { p.callout { (render_code_spans(note)) } }
         p { a.button href=(form.view.link(&path, &[])) { "Back to " bdi { (path[1]) } } }
     }))
 }

@@ -6,7 +6,7 @@ use crate::api::{Attributes, Params, SNS};
 use crate::documents::PageError;
 use crate::form::{Field, Form, FormResult};
 use crate::notice::Notice;
-use crate::request::Members;
+use crate::request::Parameters;
 use crate::resources::sqs::{self, DEAD_LETTER_QUEUE};
 use crate::resources::{DELIVERY_STREAM, FUNCTION, QUEUE, ResourceType, TOPIC, sns};
 use crate::view::View;
@@ -122,7 +122,7 @@ pub(super) async fn confirm(form: &mut Form<'_>, topic: &str) -> FormResult {
             .hint("Copy it from the confirmation message that the endpoint received."),
     );
     form.submit()?;
-    let query = Members::parse(link.split_once('?').unwrap_or_default().1.as_bytes());
+    let query = Parameters::parse(link.split_once('?').unwrap_or_default().1.as_bytes());
     let params = sns::topic(form.view, topic).with("Token", query.get("Token").unwrap_or(&link));
     SNS.run(form.view, "ConfirmSubscription", params).await?;
     form.redirect(&["topics", topic], Notice::CONFIRMED)

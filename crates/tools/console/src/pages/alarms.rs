@@ -4,7 +4,7 @@ use levada_admin_model::alarms::{Alarm, AlarmDetails, AlarmList};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::topics::later;
+use super::topics::next_page_link;
 use crate::documents::PageError;
 use crate::layout::{Page, empty, time};
 use crate::view::View;
@@ -19,7 +19,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let body = html! {
         h1 { "Alarms" }
         @if found.is_empty() {
-            (empty("There are no alarms in this account and region. To see how to create the recommended queue alarms, run:", &[view.command_of(&["alarms", "--help"])]))
+            (empty("There are no alarms in this account and region. To see how to create the recommended queue alarms, run:", &[view.scoped_command(&["alarms", "--help"])]))
         } @else {
             div.table { table {
                 thead { tr { th { "Alarm" } th { "State" } th.number { "Time in state" } th { "Metric" } } }
@@ -33,13 +33,13 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     }
                 } }
             } }
-            (later(view, &["alarms"], alarms.after.as_deref()))
+            (next_page_link(view, &["alarms"], alarms.after.as_deref()))
         }
     };
     Ok(Page {
         title: "Alarms".to_owned(),
         section: "alarms",
-        commands: vec![view.command_of(&["alarms", "list"])],
+        commands: vec![view.scoped_command(&["alarms", "list"])],
         is_live: true,
         body,
     })
@@ -65,14 +65,14 @@ fn state(alarm: &Alarm) -> Markup {
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details = view
-        .or_before(
+        .or_cached(
             name,
             view.fetch::<AlarmDetails>("alarms/show", json!({ "name": name })),
         )
         .await?;
     let alarm = &details.alarm;
     let chart = crate::chart::alarm::section(view, name).await;
-    let tells = &alarm.actions;
+    let alarm_actions = &alarm.actions;
     let body = html! {
         (crate::navigation::breadcrumbs(view, "alarms", None))
         h1 { bdi { (name) } " " small { "alarm, state " (state(alarm)) } }
@@ -80,8 +80,8 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         dl.facts {
             dt { "Metric" } dd { bdi { (alarm.metric) } @if let Some(condition) = alarm.condition() { ", " (condition) } }
             dt { "Actions" } dd {
-                @if tells.is_empty() { span.refused { "No actions" } }
-                @for arn in tells { @let topic = arn.rsplit(':').next().unwrap_or_default(); a href=(view.link(&["topics", topic], &[])) { (topic) } " " }
+                @if alarm_actions.is_empty() { span.refused { "No actions" } }
+                @for arn in alarm_actions { @let topic = arn.rsplit(':').next().unwrap_or_default(); a href=(view.link(&["topics", topic], &[])) { (topic) } " " }
                 @if !alarm.actions_enabled { "(disabled)" }
             }
         }
@@ -97,7 +97,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     Ok(Page {
         title: name.to_owned(),
         section: "alarms",
-        commands: vec![view.command_of(&["alarms", "show", name])],
+        commands: vec![view.scoped_command(&["alarms", "show", name])],
         is_live: true,
         body,
     })

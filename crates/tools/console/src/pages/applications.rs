@@ -5,8 +5,8 @@ use maud::html;
 use serde_json::json;
 
 use super::components::{age, count_or_unknown, tile};
-use super::result;
-use super::topics::later;
+use super::query_result;
+use super::topics::next_page_link;
 use crate::documents::PageError;
 use crate::layout::{Page, empty};
 use crate::view::View;
@@ -20,7 +20,7 @@ const OPERATIONS_MAX: usize = 8;
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let after = view.query.get("after");
     let pending = view.fetch::<ApplicationList>("applications/list", json!({ "after": after }));
-    let found = view.or_before("applications", pending).await?;
+    let found = view.or_cached("applications", pending).await?;
     let body = html! {
         h1 { "Applications" }
         @if found.applications.is_empty() {
@@ -36,11 +36,11 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                         td data-label="State" { (state(one)) }
                         td.number data-label="Lag" { (age(one.lag_ms)) }
                         td.number data-label="Time in state" { (since(view, one)) }
-                        td data-label="Last error" { @if let Some(error) = &one.last_error { span.refused { (words::beginning(&error.message, 200)) } } }
+                        td data-label="Last error" { @if let Some(error) = &one.last_error { span.refused { (words::truncate_line(&error.message, 200)) } } }
                     }
                 } }
             } }
-            (later(view, &["applications"], found.after.as_deref()))
+            (next_page_link(view, &["applications"], found.after.as_deref()))
         }
     };
     Ok(Page {
@@ -64,12 +64,12 @@ fn since(view: &View<'_>, one: &Application) -> maud::Markup {
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let pending = view.fetch::<ApplicationDetails>("applications/show", json!({ "name": name }));
     let found = view
-        .or_before(&format!("application {name}"), pending)
+        .or_cached(&format!("application {name}"), pending)
         .await?;
     let outputs = &found.outputs;
     let mut results = Vec::new();
     for stream in outputs.iter().take(OUTPUTS_MAX) {
-        results.push(result::section(view, stream).await);
+        results.push(query_result::section(view, stream).await);
     }
     let snapshots = found.snapshots.len() as u64;
     let body = html! {
@@ -95,7 +95,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
                         td.name { (operation.name) }
                         td.number data-label="Age" { (age(Some(view.now_ms.saturating_sub(operation.at_ms)))) }
                         td data-label="Status" {
-                            @if let Some(error) = &operation.error { span.refused { (words::beginning(error, 300)) } }
+                            @if let Some(error) = &operation.error { span.refused { (words::truncate_line(error, 300)) } }
                             @else if operation.is_finished { "succeeded" } @else { "in progress" }
                         }
                     }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::header;
 use crate::api::{self, Params, decode_xml};
 use crate::documents::PageError;
-use crate::layout::{Page, copied, empty};
+use crate::layout::{Page, copyable_command, empty};
 use crate::navigation::breadcrumbs;
 use crate::request::PageResponse;
 use crate::resources::PAGE_SIZE;
@@ -223,7 +223,7 @@ pub(crate) async fn object(view: &View<'_>, bucket: &str) -> Result<Page, PageEr
             }
         }
         dl.facts.card {
-            dt { "URI" } dd { (copied(&uri)) }
+            dt { "URI" } dd { (copyable_command(&uri)) }
             dt { "Folder" } dd { (folder_links(view, bucket, key)) }
             dt { "Size" } dd { (words::bytes(size)) @if size > TRANSFER_BYTES_MAX { " " span.soft { "(use the command below to download this object)" } } }
             @for (label, name) in [("Content type", CONTENT_TYPE), ("Last modified", LAST_MODIFIED), ("ETag", ETAG)] {
@@ -339,7 +339,7 @@ pub(crate) async fn settings(view: &View<'_>, bucket: &str) -> Result<Page, Page
     });
     let body = html! {
         (header::resource(view, "buckets", bucket, &html! { "bucket" }))
-        dl.facts.card { dt { "ARN" } dd { (copied(&format!("arn:{}:s3:::{bucket}", view.scope.region.partition()))) } }
+        dl.facts.card { dt { "ARN" } dd { (copyable_command(&format!("arn:{}:s3:::{bucket}", view.scope.region.partition()))) } }
         h2 { "Event notifications" }
         (notification_table(view, &notifications))
         (section("Bucket policy", &button(view, &["buckets", bucket], "edit", "Edit policy"), policy))

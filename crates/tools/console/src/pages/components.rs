@@ -56,7 +56,7 @@ pub(crate) fn pager(
 }
 
 /// The header of a sortable column.
-pub(crate) fn sorted_by(name: &str, link: &str, is_it: bool) -> Markup {
+pub(crate) fn sort_header(name: &str, link: &str, is_it: bool) -> Markup {
     html! {
         th.number aria-sort=[is_it.then_some("descending")] {
             a href=(link) { (name) @if is_it { span aria-hidden="true" { " ↓" } } }

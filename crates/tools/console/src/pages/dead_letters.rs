@@ -14,7 +14,7 @@ use super::find;
 use super::queue::{position_segment, times};
 use super::queues::growth;
 use crate::documents::PageError;
-use crate::layout::{Page, copied, empty, token};
+use crate::layout::{Page, copyable_command, empty, token};
 use crate::reason::{self, Reason};
 use crate::redrive::{self, Submission};
 use crate::topology::links;
@@ -24,7 +24,7 @@ use crate::{inventory, words};
 /// The number of messages that are grouped, which is the broker's limit per request.
 const PEEK_COUNT: u64 = 100;
 /// Messages of a group that are shown initially.
-const OF_GROUP: usize = 5;
+const GROUP_PREVIEW_COUNT: usize = 5;
 /// Characters of a body in the list.
 const BODY_CHARS_MAX: usize = 160;
 
@@ -63,7 +63,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     Ok(Page {
         title: "Dead-letter queues".to_owned(),
         section: "dead-letters",
-        commands: vec![view.command_of(&["queues", "list"])],
+        commands: vec![view.scoped_command(&["queues", "list"])],
         is_live: true,
         body,
     })
@@ -151,7 +151,7 @@ pub(crate) async fn page(
         title: format!("Dead letters in {name}"),
         section: "dead-letters",
         commands: vec![
-            view.command_of(&["queues", "peek", name, "--count", "100"]),
+            view.scoped_command(&["queues", "peek", name, "--count", "100"]),
             view.aws(&[
                 "sqs",
                 "start-message-move-task",
@@ -201,7 +201,7 @@ fn send_all(view: &View<'_>, name: &str, input: &Submission<'_>) -> Markup {
         } @else {
             div.actions {
                 p { "The console is read-only. To redrive all messages to their source queues, run:" }
-                (copied(&view.aws(&["sqs", "start-message-move-task", "--source-arn", &view.queue_arn(name)])))
+                (copyable_command(&view.aws(&["sqs", "start-message-move-task", "--source-arn", &view.queue_arn(name)])))
             }
         }
     }
@@ -277,11 +277,11 @@ fn grouped(
                     }
                     " " small { (words::count(group.messages.len() as u64)) @if !group.source.is_empty() { " from " (group.source) } }
                 }
-                (letters(view, name, &input.selected, &group.messages[..group.messages.len().min(OF_GROUP)]))
-                @if group.messages.len() > OF_GROUP {
+                (message_table(view, name, &input.selected, &group.messages[..group.messages.len().min(GROUP_PREVIEW_COUNT)]))
+                @if group.messages.len() > GROUP_PREVIEW_COUNT {
                     details id=(format!("more-{n}")) {
-                        summary { (words::of((group.messages.len() - OF_GROUP) as u64, "more in this group", "more in this group")) }
-                        (letters(view, name, &input.selected, &group.messages[OF_GROUP..]))
+                        summary { (words::of((group.messages.len() - GROUP_PREVIEW_COUNT) as u64, "more in this group", "more in this group")) }
+                        (message_table(view, name, &input.selected, &group.messages[GROUP_PREVIEW_COUNT..]))
                     }
                 }
             }
@@ -311,7 +311,12 @@ fn grouped(
     }
 }
 
-fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Message]) -> Markup {
+fn message_table(
+    view: &View<'_>,
+    queue: &str,
+    selected: &[String],
+    messages: &[&Message],
+) -> Markup {
     html! {
         div.table { table.messages {
             thead { tr {
@@ -324,7 +329,7 @@ fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Messa
                 @let selector = redrive::selector(message);
                 @let sent = message.sent_at_ms;
                 tr data-row id=(format!("m-{id}")) {
-                    @if view.may_change { td.choose { input type="checkbox" name="id" value=(selector) checked[selected.contains(&selector)] aria-label=(format!("Select {}", words::beginning(body, 40))); } }
+                    @if view.may_change { td.choose { input type="checkbox" name="id" value=(selector) checked[selected.contains(&selector)] aria-label=(format!("Select {}", words::truncate_line(body, 40))); } }
                     td.name { a.body href=(view.link(&["queues", queue, "messages", &position_segment(message)], &[])) {
                         (crate::widgets::payload::preview(body, BODY_CHARS_MAX))
                     } }

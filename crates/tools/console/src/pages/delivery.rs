@@ -6,11 +6,11 @@ use maud::html;
 use serde_json::json;
 
 use super::components::{age, count_or_unknown, tile};
-use super::topics::later;
+use super::topics::next_page_link;
 use crate::chart;
 use crate::documents::PageError;
-use crate::layout::{Page, copied, empty, token};
-use crate::request::Members;
+use crate::layout::{Page, copyable_command, empty, token};
+use crate::request::Parameters;
 use crate::view::View;
 use crate::words;
 
@@ -21,7 +21,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let body = html! {
         h1 { "Delivery streams" }
         @if streams.streams.is_empty() {
-            (empty("There are no delivery streams in this account and region.", &[view.command_of(&["firehose", "--help"])]))
+            (empty("There are no delivery streams in this account and region.", &[view.scoped_command(&["firehose", "--help"])]))
         } @else {
             div.table { table {
                 thead { tr { th { "Delivery stream" } th { "Destination" } th.number { "Pending records" } th.number { "Oldest record" } th { "State" } } }
@@ -36,13 +36,13 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     }
                 } }
             } }
-            (later(view, &["delivery"], streams.after.as_deref()))
+            (next_page_link(view, &["delivery"], streams.after.as_deref()))
         }
     };
     Ok(Page {
         title: "Delivery streams".to_owned(),
         section: "delivery",
-        commands: vec![view.command_of(&["firehose", "list"])],
+        commands: vec![view.scoped_command(&["firehose", "list"])],
         is_live: true,
         body,
     })
@@ -50,7 +50,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details = view
-        .or_before(
+        .or_cached(
             name,
             view.fetch::<DeliveryStreamDetails>("firehose/show", json!({ "name": name })),
         )
@@ -87,12 +87,12 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         }
         @if view.may_change {
             form.actions method="post" { (token(view)) button name="do" value="flush" { "Flush now" } span.soft { "Delivers pending records immediately, ignoring the buffering hints." } }
-        } @else { (copied(&view.command_of(&["firehose", "flush", name]))) }
+        } @else { (copyable_command(&view.scoped_command(&["firehose", "flush", name]))) }
     };
     Ok(Page {
         title: name.to_owned(),
         section: "delivery",
-        commands: vec![view.command_of(&["firehose", "show", name])],
+        commands: vec![view.scoped_command(&["firehose", "show", name])],
         is_live: true,
         body,
     })
@@ -101,7 +101,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
 pub(crate) async fn change(
     view: &View<'_>,
     name: &str,
-    form: &Members,
+    form: &Parameters,
 ) -> Result<String, PageError> {
     if form.get("do") == Some("flush") {
         view.fetch::<DeliveryStreamDetails>("firehose/flush", json!({ "name": name }))

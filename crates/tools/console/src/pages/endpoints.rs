@@ -4,10 +4,10 @@ use levada_admin_model::endpoints::{ApiDestination, ApiDestinationList, Remote, 
 use maud::html;
 
 use super::components::tile;
+use super::findings::render_code_spans;
 use super::routes;
-use super::troubles::said_with_code;
 use crate::documents::PageError;
-use crate::layout::{Page, copied, time};
+use crate::layout::{Page, copyable_command, time};
 use crate::view::View;
 use crate::widgets::{link, table, text};
 use crate::words;
@@ -24,7 +24,7 @@ pub(crate) async fn destinations(view: &View<'_>) -> Result<Page, PageError> {
         [
             link(&view.link(&[DESTINATIONS, name], &[]), name),
             routes::badge(destination.state()),
-            html! { span.soft { (destination.method) } " " (text(&words::beginning(&destination.endpoint, URL_CHARS_MAX))) },
+            html! { span.soft { (destination.method) } " " (text(&words::truncate_line(&destination.endpoint, URL_CHARS_MAX))) },
             html! { (usage.total) },
             routes::backlog(usage.backlog),
         ]
@@ -45,7 +45,7 @@ pub(crate) async fn destination(view: &View<'_>, name: &str) -> Result<Page, Pag
     let summary = html! { "API destination " (routes::badge(destination.state())) };
     let body = html! {
         (routes::heading(view, [DESTINATIONS, name], &summary, usage))
-        @if !destination.is_active { p.callout.error { b { "This destination is inactive. " } (said_with_code(ApiDestination::INACTIVE)) } }
+        @if !destination.is_active { p.callout.error { b { "This destination is inactive. " } (render_code_spans(ApiDestination::INACTIVE)) } }
         (routes::last_error(view, usage))
         dl.tiles {
             (routes::tiles("Routes", usage))
@@ -58,12 +58,12 @@ pub(crate) async fn destination(view: &View<'_>, name: &str) -> Result<Page, Pag
                 @if let Some(kind) = &destination.authorization_type { " " span.badge { (kind) } }
             }
             @if let Some(description) = &destination.description { dt { "Description" } dd { (text(description)) } }
-            dt { "ARN" } dd { (copied(&destination.arn)) }
+            dt { "ARN" } dd { (copyable_command(&destination.arn)) }
             dt { "Created" } dd { (time(destination.created_at_ms)) }
         }
         (routes::list(view, "Used by", usage, "No rule or pipe delivers to this destination."))
     };
-    let command = view.command_of(&[DESTINATIONS, "show", name]);
+    let command = view.scoped_command(&[DESTINATIONS, "show", name]);
     Ok(Page::new(name, DESTINATIONS, command, body).live())
 }
 
@@ -97,11 +97,11 @@ pub(crate) async fn remote(view: &View<'_>, name: &str) -> Result<Page, PageErro
         dl.tiles { (routes::tiles("Routes", usage)) }
         dl.facts.card {
             dt { "Endpoint" } dd { (text(&remote.endpoint)) }
-            dt { "ARN prefix" } dd { (copied(&format!("{}{name}:", Remote::ARN_PREFIX))) }
+            dt { "ARN prefix" } dd { (copyable_command(&format!("{}{name}:", Remote::ARN_PREFIX))) }
             dt { "Defined in" } dd { code { "[[remotes]]" } " in this node's configuration file" }
         }
         (routes::list(view, "Used by", usage, "No pipe of this account uses this remote, in any region."))
     };
-    let command = view.command_of(&[REMOTES, "show", name]);
+    let command = view.scoped_command(&[REMOTES, "show", name]);
     Ok(Page::new(name, REMOTES, command, body).live())
 }

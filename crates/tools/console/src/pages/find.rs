@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::assets::FIND;
 use crate::documents::PageError;
-use crate::layout::{Page, scope_members, time};
+use crate::layout::{Page, scope_inputs, time};
 use crate::view::View;
 use crate::words;
 
@@ -87,7 +87,7 @@ pub(crate) async fn page(view: &View<'_>, source: Source, name: &str) -> Result<
     Ok(Page {
         title: format!("Search {name}"),
         section: source.section,
-        commands: vec![view.command_of(&[source.section, "peek", name])],
+        commands: vec![view.scoped_command(&[source.section, "peek", name])],
         is_live: false,
         body,
     })
@@ -99,7 +99,7 @@ pub(crate) fn form(view: &View<'_>, source: Source, name: &str) -> Markup {
     limits.insert(limit(view));
     html! {
         form.query action=(view.link(&[source.section, name, "search"], &[])) {
-            (scope_members(view))
+            (scope_inputs(view))
             label.wide { span { "Text or value" } input type="search" name="q" value=[view.query.get("q")] spellcheck="false"; }
             label { span { "JSON field (optional)" } input name="field" value=[view.query.get("field")] placeholder="order.id" spellcheck="false" autocapitalize="off"; }
             label { span { "Scan limit" } select name="limit" {

@@ -9,10 +9,10 @@ use serde_json::json;
 
 use super::components::{count_or_unknown, section_error, tile};
 use super::header;
-use super::topics::later;
+use super::topics::next_page_link;
 use crate::documents::PageError;
-use crate::layout::{Page, copied, empty, token};
-use crate::request::Members;
+use crate::layout::{Page, copyable_command, empty, token};
+use crate::request::Parameters;
 use crate::view::View;
 use crate::{chart, words};
 
@@ -47,13 +47,13 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     }
                 } }
             } }
-            (later(view, &["functions"], functions.after.as_deref()))
+            (next_page_link(view, &["functions"], functions.after.as_deref()))
         }
     };
     Ok(Page {
         title: "Functions".to_owned(),
         section: "functions",
-        commands: vec![view.command_of(&["functions", "list"])],
+        commands: vec![view.scoped_command(&["functions", "list"])],
         is_live: true,
         body,
     })
@@ -70,7 +70,7 @@ fn state(function: &Function) -> Markup {
 }
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
-    let show = view.or_before(
+    let show = view.or_cached(
         name,
         view.fetch::<FunctionDetails>("functions/show", json!({ "name": name })),
     );
@@ -93,14 +93,14 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
             (tile("Errors", &count_or_unknown(function.errors), &html! { "since this node started" }))
         }
         @if function.workers() == Some(0) {
-            p { "No process is running this function. To start one, run:" } (copied(&(view.command(&["functions", "run", "--region", view.scope.region.as_str(), name]) + " -- COMMAND")))
+            p { "No process is running this function. To start one, run:" } (copyable_command(&(view.command(&["functions", "run", "--region", view.scope.region.as_str(), name]) + " -- COMMAND")))
         }
         (charts)
         section aria-labelledby="sources" {
             div.head { h2 id="sources" { "Event sources" } a.button href=(view.link(&["test-pattern"], &[("function", name)])) { "Test filters" } }
             (callers)
             @if function.sources.is_empty() { p.soft { "This function has no event source mappings." } }
-            @for source in &function.sources { (given(view, source)) }
+            @for source in &function.sources { (event_source_row(view, source)) }
         }
         section aria-labelledby="logs" {
             h2 id="logs" { "Latest logs " small { a href=(view.link(&["logs"], &[("q", &format!("/aws/lambda/{name}"))])) { "View log groups" } } }
@@ -120,15 +120,15 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         title: name.to_owned(),
         section: "functions",
         commands: vec![
-            view.command_of(&["functions", "show", name]),
-            view.command_of(&["functions", "logs", name]),
+            view.scoped_command(&["functions", "show", name]),
+            view.scoped_command(&["functions", "logs", name]),
         ],
         is_live: true,
         body,
     })
 }
 
-fn given(view: &View<'_>, source: &EventSource) -> Markup {
+fn event_source_row(view: &View<'_>, source: &EventSource) -> Markup {
     let arn = &source.arn;
     let name = arn.rsplit([':', '/']).next().unwrap_or_default();
     let section = if arn.contains(":sqs:") {
@@ -162,7 +162,7 @@ fn given(view: &View<'_>, source: &EventSource) -> Markup {
 pub(crate) async fn change(
     view: &View<'_>,
     name: &str,
-    form: &Members,
+    form: &Parameters,
 ) -> Result<String, PageError> {
     let operation = match form.get("do") {
         Some("pause") => "functions/pause",

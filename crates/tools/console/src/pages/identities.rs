@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::header;
 use crate::api::{IAM, Params};
 use crate::documents::PageError;
-use crate::layout::{Page, copied, scope_members};
+use crate::layout::{Page, copyable_command, scope_inputs};
 use crate::navigation::breadcrumbs;
 use crate::resources::iam::{self, Entities, Entity, GROUP, ITEMS_MAX, IdentityType, USER};
 use crate::view::View;
@@ -102,7 +102,7 @@ pub(crate) async fn one(
     let body = html! {
         (header::resource(view, kind.list, name, &html! { (kind.noun) }))
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&entity.arn)) }
+            dt { "ARN" } dd { (copyable_command(&entity.arn)) }
             dt { "Created" } dd { (timestamp(&entity.create_date)) }
             @if let Some(boundary) = &entity.permissions_boundary { dt { "Permissions boundary" } dd { (text(&boundary.permissions_boundary_arn)) } }
         }
@@ -268,7 +268,7 @@ async fn simulator(view: &View<'_>, path: &[&str], arn: &str) -> Markup {
     html! {
         h2 id="check" { "Check a permission " small { "resource policies are not evaluated" } }
         form.actions action={ (view.link(path, &[])) "#check" } {
-            (scope_members(view))
+            (scope_inputs(view))
             label { span { "Action" } input name="permission" value=[action] placeholder="sqs:SendMessage" spellcheck="false" required; }
             label { span { "Resource ARN" } input name="resource" value=[resource] placeholder="*" size="44" spellcheck="false"; }
             button { "Check" }
@@ -325,7 +325,7 @@ pub(crate) async fn policy(view: &View<'_>, name: &str) -> Result<Page, PageErro
             @if !is_built_in { div.toolbar { (button(view, &path, "edit", "Edit")) (button(view, &path, "delete", "Delete")) } }
         }
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&policy.arn)) }
+            dt { "ARN" } dd { (copyable_command(&policy.arn)) }
             dt { "Attachments" } dd { (policy.attachment_count) }
             dt { "Version" } dd { (policy.default_version_id) }
         }

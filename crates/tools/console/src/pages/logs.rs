@@ -7,7 +7,7 @@ use serde_json::json;
 use super::header;
 use crate::api::LOGS;
 use crate::documents::PageError;
-use crate::layout::{Page, copied, time};
+use crate::layout::{Page, copyable_command, time};
 use crate::resources::logs::{self, Group};
 use crate::resources::{LOG_GROUP, PAGE_SIZE};
 use crate::view::View;
@@ -115,7 +115,7 @@ pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, PageErr
     let rows = found.events.iter().map(|event| [
         time(event.timestamp),
         html! { code.log-event dir="auto" { (crate::widgets::payload::verbatim(event.message.trim_end(), MESSAGE_CHARS_MAX)) } },
-        link(&view.link(&path, &[("stream", &event.log_stream_name)]), &words::beginning(&event.log_stream_name, 28)),
+        link(&view.link(&path, &[("stream", &event.log_stream_name)]), &words::truncate_line(&event.log_stream_name, 28)),
     ]);
     let placeholder = if found.next_token.is_some() {
         "No matches so far. Choose Next to search older events."
@@ -224,7 +224,7 @@ pub(crate) async fn settings(view: &View<'_>, name: &str) -> Result<Page, PageEr
     let body = html! {
         (header::resource(view, "logs", name, &html! { "log group" }))
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&LOG_GROUP.arn(view, name))) }
+            dt { "ARN" } dd { (copyable_command(&LOG_GROUP.arn(view, name))) }
             dt { "Retention period" } dd { (retention(&group)) }
             dt { "Created" } dd { (time(group.creation_time)) }
         }

@@ -10,7 +10,7 @@ use super::queue::{position_segment, state, times};
 use super::trace;
 use crate::documents::PageError;
 use crate::indent::{indented, is_json};
-use crate::layout::{Page, copied, time, token};
+use crate::layout::{Page, copyable_command, time, token};
 use crate::reason::{self, Reason};
 use crate::redrive::{self, Submission};
 use crate::view::View;
@@ -26,20 +26,20 @@ const EDITED_MAX: usize = 64 * 1_024;
 
 /// Finds the message at a position in a queue.
 async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, PageError> {
-    let gone = || PageError {
+    let not_found = || PageError {
         status: 404,
         why: format!("This message is no longer available in {queue}: it was deleted or moved"),
     };
-    let (partition, _) = at.split_once(':').ok_or_else(gone)?;
-    let partition: u64 = partition.parse().map_err(|_| gone())?;
+    let (partition, _) = at.split_once(':').ok_or_else(not_found)?;
+    let partition: u64 = partition.parse().map_err(|_| not_found())?;
     let question =
         json!({ "name": queue, "after": at, "count": 1, "partition": partition, "state": "all" });
     let peeked = view.fetch::<Peek>("queues/peek", question).await?;
-    let message = peeked.messages.into_iter().next().ok_or_else(gone)?;
+    let message = peeked.messages.into_iter().next().ok_or_else(not_found)?;
     if position_segment(&message) == at {
         Ok(message)
     } else {
-        Err(gone())
+        Err(not_found())
     }
 }
 
@@ -78,7 +78,7 @@ pub(crate) async fn page(
         @if message.state.is_some() { p { (state(view, queue, &message)) } }
         @if let Some(error) = message.error.as_deref() { p.refused { (error) } }
         @if let Some(source) = source { (why(view, &message, source, handler_error)) }
-        (shown(view, queue, at, body))
+        (render_body(view, queue, at, body))
         @if view.may_change && message.message_id.is_some() && message.visible_at_ms.is_none() { (actions(view, &message, &Submission::new(view, error))) }
         dl.facts {
             dt { "Sent" } dd { @if let Some(at) = message.sent_at_ms { (time(at)) ", " (words::age(view.now_ms.saturating_sub(at))) " ago" } }
@@ -90,13 +90,13 @@ pub(crate) async fn page(
         }
         (attributes(&message))
         @if body.len() <= EDITED_MAX {
-            details id="again" { summary { "Resend with the AWS CLI" } (copied(&command(view, source.unwrap_or(queue), &message))) }
+            details id="again" { summary { "Resend with the AWS CLI" } (copyable_command(&command(view, source.unwrap_or(queue), &message))) }
         }
     };
     Ok(Page {
         title: format!("Message in {queue}"),
         section,
-        commands: vec![view.command_of(&[
+        commands: vec![view.scoped_command(&[
             "queues",
             "peek",
             queue,
@@ -203,7 +203,7 @@ fn attributes(message: &Message) -> Markup {
 }
 
 /// Renders the body in the selected format.
-fn shown(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
+fn render_body(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
     let (envelope, json) = (Envelope::parse(body), indented(body));
     let forms = [
         ("payload", "SNS payload", envelope.is_some()),

@@ -9,7 +9,7 @@ use crate::chart::Chart;
 use crate::chart::query::{Dimension, Metric, Query, fetch};
 use crate::chart::range::{Window, choices, heading};
 use crate::documents::PageError;
-use crate::layout::{Page, empty, scope_members};
+use crate::layout::{Page, empty, scope_inputs};
 use crate::view::View;
 use crate::words;
 
@@ -57,7 +57,7 @@ async fn list(view: &View<'_>) -> Result<Markup, PageError> {
     Ok(html! {
         h1 { "Metrics " small { (words::count(list.total as u64)) } }
         form.query action=(view.link(&["metrics"], &[])) {
-            (scope_members(view))
+            (scope_inputs(view))
             label.wide { span { "Metric or resource name" } input type="search" name="q" value=(text) placeholder="orders age"; }
             label { span { "Namespace" } select name="namespace" {
                 option value="" { "All namespaces" }

@@ -9,17 +9,17 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 
 use super::components::section_error;
-use super::troubles::said_with_code;
+use super::findings::render_code_spans;
 use crate::documents::PageError;
-use crate::layout::{Page, copied};
+use crate::layout::{Page, copyable_command};
 use crate::view::View;
 use crate::words;
 
 pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let (status, report, doctor) = futures::join!(
         view.fetch_global::<Status>("status", Value::Null),
-        view.or_before("report", view.fetch_global::<Report>("report", json!({}))),
-        view.or_before(
+        view.or_cached("report", view.fetch_global::<Report>("report", json!({}))),
+        view.or_cached(
             "doctor",
             view.fetch_global::<Diagnosis>("doctor", json!({}))
         ),
@@ -39,11 +39,11 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
         @if let Some(change) = &status.change {
             p.stale { strong { "A membership change is in progress: " } (change.kind) " " (change.address) " " (names.name(change.node.as_deref().unwrap_or_default()))
                 ", running for " (words::age(view.now_ms.saturating_sub(change.since_ms))) "." }
-            (copied(&view.command(&["cluster", "wait"])))
+            (copyable_command(&view.command(&["cluster", "wait"])))
         }
         @if let Err(error) = &report { (section_error("Node health", error)) }
         @for finding in doctor.iter().flat_map(|doctor| doctor.findings.iter()).filter(|finding| finding.area == "cluster" && finding.resource.is_none() && matches!(finding.severity.as_str(), "problem" | "warning")) {
-            p.refused[finding.severity == "problem"] { (said_with_code(&finding.text)) "." }
+            p.refused[finding.severity == "problem"] { (render_code_spans(&finding.text)) "." }
         }
         (members(&status, &reports))
         (partitions(&status))

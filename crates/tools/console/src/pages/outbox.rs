@@ -43,8 +43,8 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     @let subject = if subject.is_empty() { &entry.preview } else { subject };
                     @let at = entry.at_ms;
                     tr data-row {
-                        td data-label="To" { span.badge { (entry.protocol) } " " bdi { (words::beginning(&entry.to, 60)) } }
-                        td.name { a href=(view.link(&["outbox", &entry.id], &[])) { bdi dir="auto" { (words::beginning(subject, 120)) } } }
+                        td data-label="To" { span.badge { (entry.protocol) } " " bdi { (words::truncate_line(&entry.to, 60)) } }
+                        td.name { a href=(view.link(&["outbox", &entry.id], &[])) { bdi dir="auto" { (words::truncate_line(subject, 120)) } } }
                         td data-label="Sent" { @if entry.unsent_reason.is_none() { "yes" } @else { span.refused title=(entry.unsent_reason.as_deref().unwrap_or_default()) { "no" } } }
                         td.number data-label="Created" { (words::age(view.now_ms.saturating_sub(at))) " ago" }
                     }
@@ -72,7 +72,7 @@ pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, PageError> {
         .and_then(|arn| TOPIC.name(view, arn));
     let body = html! {
         p.soft { a href=(view.link(&["outbox"], &[])) { "Outbox" } }
-        h1 { bdi dir="auto" { (words::beginning(entry.subject.as_deref().unwrap_or_default(), 200)) } @if entry.subject.is_none() { (entry.protocol) " to " bdi { (words::beginning(&entry.to, 100)) } } }
+        h1 { bdi dir="auto" { (words::truncate_line(entry.subject.as_deref().unwrap_or_default(), 200)) } @if entry.subject.is_none() { (entry.protocol) " to " bdi { (words::truncate_line(&entry.to, 100)) } } }
         dl.facts {
             dt { "To" } dd { bdi { (entry.to) } }
             dt { "From" } dd { bdi { (entry.from.as_deref().unwrap_or_default()) } }

@@ -4,7 +4,7 @@ use levada_admin_model::patterns::PatternTest;
 use maud::html;
 use serde_json::json;
 
-use crate::layout::{Page, scope_members};
+use crate::layout::{Page, scope_inputs};
 use crate::navigation::breadcrumbs;
 use crate::resources::rule::bus;
 use crate::view::View;
@@ -45,7 +45,7 @@ pub(crate) async fn page(view: &View<'_>) -> Page {
         (breadcrumbs(view, section, function))
         h1 { (title) " " small { bdi { (name) } "; nothing is sent" } }
         form action=(view.link(&["test-pattern"], &[])) {
-            (scope_members(view))
+            (scope_inputs(view))
             input type="hidden" name=(if function.is_some() { "function" } else { "bus" }) value=(name);
             p { label for="event" { (label) } textarea id="event" name="event" rows="6" placeholder=(example) spellcheck="false" required { (event.unwrap_or_default()) } }
             p { label for="pattern" { "Draft pattern (optional)" } textarea id="pattern" name="pattern" rows="3" spellcheck="false" { (pattern.unwrap_or_default()) } }
@@ -66,8 +66,8 @@ pub(crate) async fn page(view: &View<'_>) -> Page {
     };
     let event = event.unwrap_or(example);
     let command = match function {
-        Some(_) => view.command_of(&["functions", "test-filter", name, event]),
-        None => view.command_of(&["rules", "test", event, "--bus", name]),
+        Some(_) => view.scoped_command(&["functions", "test-filter", name, event]),
+        None => view.scoped_command(&["rules", "test", event, "--bus", name]),
     };
     Page::new(title, section, command, body)
 }

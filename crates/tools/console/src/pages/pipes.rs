@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{header, schedule_pipe_shared};
 use crate::documents::PageError;
-use crate::layout::{Page, copied, time};
+use crate::layout::{Page, copyable_command, time};
 use crate::resources::PAGE_SIZE;
 use crate::view::View;
 use crate::widgets::{arn_link, document, filter, link, pagination, table, text};
@@ -27,7 +27,7 @@ fn row(view: &View<'_>, pipe: &Pipe) -> [Markup; 6] {
         arn_link(view, &pipe.target),
         html! { @match pipe.backlog { Some(count) => (words::count(count)), None => span.soft { "unknown" } } },
         html! { @match &pipe.last_error {
-            Some(error) => bdi.refused { (words::beginning(&error.message, ERROR_CHARS_MAX)) },
+            Some(error) => bdi.refused { (words::truncate_line(&error.message, ERROR_CHARS_MAX)) },
             None => (text("")),
         } },
     ]
@@ -51,7 +51,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     };
     let mut command = Vec::from_iter(["pipes", "list"].into_iter().chain(search));
     command.extend(state.map(|_| "--failing"));
-    Ok(Page::new("Pipes", "pipes", view.command_of(&command), body).live())
+    Ok(Page::new("Pipes", "pipes", view.scoped_command(&command), body).live())
 }
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
@@ -84,13 +84,13 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         p.toolbar { (schedule_pipe_shared::related(view, &pipe.arn, &pipe.arn)) }
         h2 { "Settings" }
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&pipe.arn)) }
+            dt { "ARN" } dd { (copyable_command(&pipe.arn)) }
             @if let Some(description) = &details.description { dt { "Description" } dd { (text(description)) } }
             dt { "Role" } dd { (text(&details.role)) }
             dt { "Last modified" } dd { (time(details.modified_ms)) }
         }
     };
-    let command = view.command_of(&["pipes", "show", name]);
+    let command = view.scoped_command(&["pipes", "show", name]);
     Ok(Page::new(name, "pipes", command, body).live())
 }
 

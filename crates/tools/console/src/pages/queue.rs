@@ -14,16 +14,15 @@ use crate::widgets::{item_action, payload};
 use crate::{chart, redrive, words};
 
 /// Messages on a page.
-const PEEKED: u64 = 25;
+const PEEK_COUNT: u64 = 25;
 /// Characters of a body in the list.
 const BODY_CHARS_MAX: usize = 200;
 
 pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let after = view.query.get("after");
-    let count = PEEKED.to_string();
-    let question =
-        json!({ "name": name, "count": PEEKED, "after": after, "state": view.query.get("state") });
-    let show = view.or_before(
+    let count = PEEK_COUNT.to_string();
+    let question = json!({ "name": name, "count": PEEK_COUNT, "after": after, "state": view.query.get("state") });
+    let show = view.or_cached(
         name,
         view.fetch::<QueueDetails>("queues/show", json!({ "name": name })),
     );
@@ -85,8 +84,8 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError>
         title: name.to_owned(),
         section: "queues",
         commands: vec![
-            view.command_of(&["queues", "show", name]),
-            view.command_of(&["queues", "peek", name, "--count", &count]),
+            view.scoped_command(&["queues", "show", name]),
+            view.scoped_command(&["queues", "peek", name, "--count", &count]),
         ],
         is_live: after.is_none(),
         body,
@@ -131,7 +130,7 @@ pub(crate) fn table<'m>(
                                     @else { (payload::preview(message.body.as_deref().unwrap_or_default(), BODY_CHARS_MAX)) }
                                 }
                                 " " (state(view, queue, message))
-                                @if let Some(group) = message.group.as_deref() { " " span.badge { "group " bdi { (words::beginning(group, 40)) } } }
+                                @if let Some(group) = message.group.as_deref() { " " span.badge { "group " bdi { (words::truncate_line(group, 40)) } } }
                             }
                             td.number data-label="Sent" { @match sent { Some(ms) => { (words::age(ms)) " ago" } None => { "?" } } }
                             td.number data-label="Received" { (times(message.receive_count)) }

@@ -3,7 +3,7 @@
 use levada_admin_model::topology::Node;
 use maud::{Markup, html};
 
-use super::components::{age, count_or_unknown, freshness, pager, sorted_by};
+use super::components::{age, count_or_unknown, freshness, pager, sort_header};
 use crate::documents::PageError;
 use crate::inventory::{self, QueueRow};
 use crate::layout::{Page, empty};
@@ -37,7 +37,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     Ok(Page {
         title: "Queues".to_owned(),
         section: "queues",
-        commands: vec![view.command_of(&["queues", "list"])],
+        commands: vec![view.scoped_command(&["queues", "list"])],
         is_live: true,
         body,
     })
@@ -45,7 +45,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
 
 fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> Markup {
     let by = |name: &str, key: &str| {
-        sorted_by(
+        sort_header(
             name,
             &view.link(&["queues"], &[("q", name_filter), ("sort", key)]),
             sort == key,
@@ -76,7 +76,7 @@ fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> M
                             td.number data-label="Messages available" { (count_or_unknown(queue.backlog)) }
                             td.number data-label="Growth rate" { (growth(queue)) }
                             td.number data-label="In flight" { (count_or_unknown(queue.in_flight)) }
-                            td.number data-label="Dead letters" { (dead_letters(view, row)) }
+                            td.number data-label="Dead letters" { (dead_letter_cell(view, row)) }
                         }
                     }
                 }
@@ -97,7 +97,7 @@ pub(crate) fn growth(queue: &Node) -> Markup {
     }
 }
 
-fn dead_letters(view: &View<'_>, row: &QueueRow) -> Markup {
+fn dead_letter_cell(view: &View<'_>, row: &QueueRow) -> Markup {
     html! {
         @match &row.dead_letters {
             None => span.soft { "–" },

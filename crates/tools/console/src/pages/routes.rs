@@ -61,7 +61,7 @@ pub(super) fn list_page(
         (rows)
         (pagination(view, &[list], &query, next))
     };
-    Page::new(title, list, view.command_of(&[list, "list"]), body).live()
+    Page::new(title, list, view.scoped_command(&[list, "list"]), body).live()
 }
 
 pub(super) fn badge(state: &str) -> Markup {
@@ -107,7 +107,7 @@ pub(super) fn last_error(view: &View<'_>, usage: &Usage) -> Markup {
         @if let Some((route, error)) = errors.max_by_key(|(_, error)| error.at_ms) {
             p.callout.error[route.is_failing] {
                 b { "Last error of " (route.label()) ", " (words::age(view.now_ms.saturating_sub(error.at_ms))) " ago: " }
-                bdi { (words::beginning(&error.message, ERROR_CHARS_MAX)) }
+                bdi { (words::truncate_line(&error.message, ERROR_CHARS_MAX)) }
             }
         }
     }
@@ -132,7 +132,7 @@ pub(super) fn list(view: &View<'_>, title: &str, usage: &Usage, placeholder: &st
             name(view, route),
             badge(route.state()),
             backlog(route.backlog),
-            text(&words::beginning(error, ERROR_CHARS_MAX)),
+            text(&words::truncate_line(error, ERROR_CHARS_MAX)),
         ]
     });
     let content = html! {

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::header;
 use crate::api::EVENTS;
 use crate::documents::PageError;
-use crate::layout::{Page, copied};
+use crate::layout::{Page, copyable_command};
 use crate::navigation::qualifiers;
 use crate::resources::PAGE_SIZE;
 use crate::resources::rule::{self, Rule, bus};
@@ -79,7 +79,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                 &rule.name,
             ),
             state(rule),
-            html! { code { (text(&words::beginning(trigger, 120))) } },
+            html! { code { (text(&words::truncate_line(trigger, 120))) } },
         ]
     });
     let body = html! {
@@ -120,7 +120,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     let body = html! {
         (header::resource(view, "rules", name, &html! { "rule " (state(&rule)) }))
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&rule.arn)) }
+            dt { "ARN" } dd { (copyable_command(&rule.arn)) }
             dt { "Event bus" } dd { (text(bus(view))) }
             @if let Some(description) = &rule.description { dt { "Description" } dd { (text(description)) } }
             @if let Some(schedule) = &rule.schedule_expression { dt { "Schedule" } dd { code { (schedule) } } }

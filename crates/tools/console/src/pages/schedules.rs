@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{header, schedule_pipe_shared};
 use crate::documents::PageError;
-use crate::layout::{Page, copied, time};
+use crate::layout::{Page, copyable_command, time};
 use crate::resources::PAGE_SIZE;
 use crate::view::View;
 use crate::widgets::{arn_link, document, filter, link, pagination, table, text};
@@ -45,7 +45,7 @@ fn row(view: &View<'_>, schedule: &Schedule) -> [Markup; 5] {
             None => (text("")),
             Some(last) => {
                 (words::capital(last.outcome.label())) " " (schedule_pipe_shared::relative(last.at_ms.min(now_ms), now_ms + 1))
-                @if let Some(error) = &last.error { div.refused { bdi { (words::beginning(error, ERROR_CHARS_MAX)) } } }
+                @if let Some(error) = &last.error { div.refused { bdi { (words::truncate_line(error, ERROR_CHARS_MAX)) } } }
             }
         } },
     ]
@@ -80,7 +80,12 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     Ok(Page {
         // A search can scan all names, which a refresh must not repeat.
         is_live: search.is_none(),
-        ..Page::new("Schedules", "schedules", view.command_of(&command), body)
+        ..Page::new(
+            "Schedules",
+            "schedules",
+            view.scoped_command(&command),
+            body,
+        )
     })
 }
 
@@ -117,7 +122,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         h2 { "Settings" }
         (settings(view, &details))
     };
-    let command = view.command_of(&["schedules", "show", name, "--group", &schedule.group]);
+    let command = view.scoped_command(&["schedules", "show", name, "--group", &schedule.group]);
     Ok(Page::new(name, "schedules", command, body).live())
 }
 
@@ -141,7 +146,7 @@ fn settings(view: &View<'_>, details: &ScheduleDetails) -> Markup {
     let schedule = &details.schedule;
     html! {
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&schedule.arn)) }
+            dt { "ARN" } dd { (copyable_command(&schedule.arn)) }
             dt { "Group" } dd { (link(&view.link(&["schedules"], &[("group", &schedule.group)]), &schedule.group)) }
             @if let Some(description) = &details.description { dt { "Description" } dd { (text(description)) } }
             @if let Some(at_ms) = details.start_ms { dt { "Start" } dd { (time(at_ms)) } }

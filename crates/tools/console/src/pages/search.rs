@@ -69,8 +69,8 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
         title: format!("Search for {text}"),
         section: "search",
         commands: vec![
-            view.command_of(&["queues", "list"]),
-            view.command_of(&["topics", "list"]),
+            view.scoped_command(&["queues", "list"]),
+            view.scoped_command(&["topics", "list"]),
         ],
         is_live: false,
         body,
@@ -83,7 +83,7 @@ fn with_schedules(
     schedules: Result<ScheduleList, PageError>,
     text: &str,
 ) -> Neighborhood {
-    found.is_incomplete |= schedules.as_ref().is_err_and(PageError::is_silence);
+    found.is_incomplete |= schedules.as_ref().is_err_and(PageError::is_unavailable);
     let nodes = &mut found.graph.nodes;
     for schedule in schedules.unwrap_or_default().schedules {
         if nodes.iter().all(|node| node.id != schedule.arn) {

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::header;
 use crate::documents::PageError;
-use crate::layout::{Page, copied};
+use crate::layout::{Page, copyable_command};
 use crate::resources::tags::Taggable;
 use crate::resources::{self, FUNCTION, QUEUE, STREAM, TOPIC, lambda, sns, sqs};
 use crate::view::View;
@@ -33,8 +33,8 @@ pub(crate) async fn queue(view: &View<'_>, name: &str) -> Result<Page, PageError
     let body = html! {
         (header::resource(view, "queues", name, &html! { @if is_fifo { "FIFO " } "queue" }))
         dl.facts.card {
-            dt { "URL" } dd { (copied(&url)) }
-            dt { "ARN" } dd { (copied(&QUEUE.arn(view, name))) }
+            dt { "URL" } dd { (copyable_command(&url)) }
+            dt { "ARN" } dd { (copyable_command(&QUEUE.arn(view, name))) }
             (settings(&sqs::BASIC, &stored))
             (settings(&[sqs::DEAD_LETTER_QUEUE, sqs::MAX_RECEIVES], &stored))
             @if is_fifo { (settings(&sqs::FIFO, &stored)) }
@@ -64,7 +64,7 @@ pub(crate) async fn topic(view: &View<'_>, name: &str) -> Result<Page, PageError
     let body = html! {
         (header::resource(view, "topics", name, &html! { @if is_fifo { "FIFO " } "topic" }))
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&arn)) }
+            dt { "ARN" } dd { (copyable_command(&arn)) }
             (settings(&sns::BASIC, &stored))
             @if is_fifo { (settings(&sns::FIFO, &stored)) }
             (settings(&sns::ADVANCED, &stored))
@@ -86,7 +86,7 @@ pub(crate) async fn stream(view: &View<'_>, name: &str) -> Result<Page, PageErro
     let body = html! {
         (header::resource(view, "streams", name, &html! { "stream" }))
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&STREAM.arn(view, name))) }
+            dt { "ARN" } dd { (copyable_command(&STREAM.arn(view, name))) }
             (settings(&[RETENTION, MODE, SHARDS], &stored))
         }
         (tags)
@@ -105,7 +105,7 @@ pub(crate) async fn function(view: &View<'_>, name: &str) -> Result<Page, PageEr
     let body = html! {
         (header::resource(view, "functions", name, &html! { "function" }))
         dl.facts.card {
-            dt { "ARN" } dd { (copied(&FUNCTION.arn(view, name))) }
+            dt { "ARN" } dd { (copyable_command(&FUNCTION.arn(view, name))) }
             (settings(&lambda::TEXTS, &stored))
             (settings(&lambda::NUMBERS, &stored))
             (settings(&[lambda::ENVIRONMENT], &stored))

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::header;
 use crate::api::{CLOUDFORMATION, Params};
 use crate::documents::PageError;
-use crate::layout::{Page, copied, empty};
+use crate::layout::{Page, copyable_command, empty};
 use crate::view::View;
 use crate::widgets::{arn_link, document, link, pagination, section, table, text, timestamp};
 
@@ -181,7 +181,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     let outputs = stack.outputs.iter().map(|output| {
         [
             text(&output.key),
-            copied(&output.value),
+            copyable_command(&output.value),
             text(&output.export_name),
         ]
     });
@@ -191,7 +191,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         .map(|parameter| [text(&parameter.key), text(&parameter.value)]);
     let content = html! {
         dl.facts.card {
-            dt { "Stack ID" } dd { (copied(&stack.stack_id)) }
+            dt { "Stack ID" } dd { (copyable_command(&stack.stack_id)) }
             @if !stack.stack_status_reason.is_empty() { dt { "Status reason" } dd { (text(&stack.stack_status_reason)) } }
             dt { "Description" } dd { (text(&stack.description)) }
             dt { "Created" } dd { (timestamp(&stack.creation_time)) }

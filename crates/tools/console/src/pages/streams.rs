@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::components::{age, count_or_unknown, section_error};
 use super::header;
-use super::topics::later;
+use super::topics::next_page_link;
 use crate::documents::PageError;
-use crate::layout::{Page, empty, scope_members};
+use crate::layout::{Page, empty, scope_inputs};
 use crate::view::{View, parse};
 use crate::widgets::payload;
 use crate::{chart, words};
@@ -47,20 +47,20 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     }
                 } }
             } }
-            (later(view, &["streams"], streams.after.as_deref()))
+            (next_page_link(view, &["streams"], streams.after.as_deref()))
         }
     };
     Ok(Page {
         title: "Streams".to_owned(),
         section: "streams",
-        commands: vec![view.command_of(&["streams", "list"])],
+        commands: vec![view.scoped_command(&["streams", "list"])],
         is_live: true,
         body,
     })
 }
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
-    let show = view.or_before(
+    let show = view.or_cached(
         name,
         view.fetch::<StreamDetails>("streams/show", json!({ "name": name })),
     );
@@ -112,7 +112,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
             p { a href=(view.link(&["streams", name, "result"], &[])) { "Live view (table and chart)" } }
             (super::find::form(view, super::find::STREAM, name))
             form.actions action=(view.link(&["streams", name], &[])) {
-                (scope_members(view))
+                (scope_inputs(view))
                 label { span { "Shard" } select name="shard" { @for one in &shards { option selected[*one == shard] { (one) } } } }
                 label { span { "Starting position: start, 15m ago, or a sequence number" } input name="from" value=(view.query.get("from").unwrap_or("15m")) size="34" spellcheck="false"; }
                 button { "Get records" }
@@ -128,8 +128,8 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         title: name.to_owned(),
         section: "streams",
         commands: vec![
-            view.command_of(&["streams", "show", name]),
-            view.command_of(&["streams", "peek", name]),
+            view.scoped_command(&["streams", "show", name]),
+            view.scoped_command(&["streams", "peek", name]),
         ],
         is_live: !is_looking,
         body,

@@ -7,7 +7,7 @@ use super::components::{count_or_unknown, tile};
 use super::routes;
 use crate::api::DYNAMODB;
 use crate::documents::PageError;
-use crate::layout::{Page, copied, time};
+use crate::layout::{Page, copyable_command, time};
 use crate::view::View;
 use crate::widgets::{document, filter, link, pagination, payload, section, table, text};
 use crate::words;
@@ -78,15 +78,15 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
                 dt { (label) } dd { (text(&key.name)) " (" (key.data_type) ")" }
             }
             dt { "Stream" } dd { (schema.stream_view_type.as_deref().unwrap_or("Disabled")) }
-            @if let Some(arn) = &details.stream_arn { dt { "Stream ARN" } dd { (copied(arn)) } }
-            dt { "ARN" } dd { (copied(&details.arn)) }
+            @if let Some(arn) = &details.stream_arn { dt { "Stream ARN" } dd { (copyable_command(arn)) } }
+            dt { "ARN" } dd { (copyable_command(&details.arn)) }
             dt { "Deletion protection" } dd { @if details.has_deletion_protection { "Enabled" } @else { "Disabled" } }
             dt { "Created" } dd { (time(details.created_at_ms)) }
         }
         (routes::list(view, "Consumers", usage, "No pipe, function or Kinesis stream receives this table's changes, so there is nothing to pause."))
         (section("Indexes", &html! {}, Ok(indexes)))
     };
-    let command = view.command_of(&[TABLES, "show", name]);
+    let command = view.scoped_command(&[TABLES, "show", name]);
     Ok(Page::new(name, TABLES, command, body).live())
 }
 
@@ -119,7 +119,7 @@ pub(crate) async fn items(view: &View<'_>, name: &str) -> Result<Page, PageError
     let mut command = vec![TABLES, "items", name];
     let option = key.map(|key| format!("--key={key}"));
     command.extend(option.as_deref());
-    Ok(Page::new(name, TABLES, view.command_of(&command), body))
+    Ok(Page::new(name, TABLES, view.scoped_command(&command), body))
 }
 
 fn item_table(details: &TableDetails, page: ItemPage) -> Markup {
@@ -130,7 +130,7 @@ fn item_table(details: &TableDetails, page: ItemPage) -> Markup {
         [
             html! { @for (n, value) in values.iter().enumerate() {
                 @if n > 0 { span.soft { " / " } }
-                (text(&words::beginning(value.key_text(), PREVIEW_CHARS_MAX)))
+                (text(&words::truncate_line(value.key_text(), PREVIEW_CHARS_MAX)))
             } },
             html! { details.item {
                 summary.body { (payload::preview(&plain_json(&item), PREVIEW_CHARS_MAX)) }

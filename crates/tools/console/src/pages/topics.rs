@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::components::{age, count_or_unknown, section_error};
 use super::header;
 use crate::documents::PageError;
-use crate::layout::{Page, empty, scope_members};
+use crate::layout::{Page, empty, scope_inputs};
 use crate::view::View;
 use crate::{chart, words};
 
@@ -54,20 +54,20 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     }
                 } }
             } }
-            (later(view, &["topics"], topics.after.as_deref()))
+            (next_page_link(view, &["topics"], topics.after.as_deref()))
         }
     };
     Ok(Page {
         title: "Topics".to_owned(),
         section: "topics",
-        commands: vec![view.command_of(&["topics", "list"])],
+        commands: vec![view.scoped_command(&["topics", "list"])],
         is_live: true,
         body,
     })
 }
 
 /// The link to the next page of a list that is sorted by name.
-pub(crate) fn later(view: &View<'_>, path: &[&str], after: Option<&str>) -> Markup {
+pub(crate) fn next_page_link(view: &View<'_>, path: &[&str], after: Option<&str>) -> Markup {
     html! {
         @if let Some(after) = after {
             nav.pager aria-label="Pagination" { a rel="next" href=(view.link(path, &[("after", after)])) { "Next →" } }
@@ -78,11 +78,11 @@ pub(crate) fn later(view: &View<'_>, path: &[&str], after: Option<&str>) -> Mark
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let question = json!({ "name": name, "after": view.query.get("after") });
     let topic = view
-        .or_before(name, view.fetch::<TopicDetails>("topics/show", question))
+        .or_cached(name, view.fetch::<TopicDetails>("topics/show", question))
         .await?;
     let sample = view.query.get("message").is_some() || view.query.get("attributes").is_some();
     let tried = if sample {
-        Some(tried(view, name).await)
+        Some(test_filters(view, name).await)
     } else {
         None
     };
@@ -106,21 +106,25 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
             }
         }
         @if found.is_empty() { (empty("This topic has no subscriptions, so published messages are not delivered.", &[])) }
-        @for subscription in found { (shown(view, subscription, tried.as_ref().and_then(|tried| tried.as_ref().ok()))) }
-        (later(view, &["topics", name], topic.after.as_deref()))
+        @for subscription in found { (render_subscription(view, subscription, tried.as_ref().and_then(|tried| tried.as_ref().ok()))) }
+        (next_page_link(view, &["topics", name], topic.after.as_deref()))
         (charts)
         (sample_form(view, name, tried.as_ref()))
     };
     Ok(Page {
         title: name.to_owned(),
         section: "topics",
-        commands: vec![view.command_of(&["topics", "show", name])],
+        commands: vec![view.scoped_command(&["topics", "show", name])],
         is_live: !sample,
         body,
     })
 }
 
-fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest>) -> Markup {
+fn render_subscription(
+    view: &View<'_>,
+    subscription: &Subscription,
+    tried: Option<&FilterTest>,
+) -> Markup {
     let is_failing = subscription.is_failing();
     let endpoint = &subscription.endpoint;
     let queue =
@@ -165,7 +169,7 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
 }
 
 /// Tests which subscriptions would receive the sample message in the URL.
-async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, PageError> {
+async fn test_filters(view: &View<'_>, name: &str) -> Result<FilterTest, PageError> {
     let attributes = view.query.get("attributes").unwrap_or("{}");
     let attributes: Value = serde_json::from_str(attributes).map_err(|error| PageError {
         status: 400,
@@ -210,7 +214,7 @@ fn sample_form(
                 None => {}
             }
             form action=(view.link(&["topics", name], &[])) {
-                (scope_members(view))
+                (scope_inputs(view))
                 p { label for="attributes" { "Message attributes (JSON object)" } textarea id="attributes" name="attributes" rows="2" placeholder="{\"kind\": \"order\", \"price\": 12}" spellcheck="false" { (said("attributes")) } }
                 p { label for="message" { "Message" } textarea id="message" name="message" rows="3" spellcheck="false" { (said("message")) } }
                 details id="policy" open[!said("policy").is_empty()] {

@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use crate::documents::PageError;
-use crate::layout::{Page, scope_members, time};
+use crate::layout::{Page, scope_inputs, time};
 use crate::resources::PAGE_SIZE;
 use crate::topology::links;
 use crate::view::View;
@@ -79,7 +79,7 @@ pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, P
     let body = html! {
         h1 { "Traces" }
         form.query action=(view.link(&["traces"], &[])) {
-            (scope_members(view))
+            (scope_inputs(view))
             label.wide { span { "Message ID, request ID, trace ID, resource name or ARN" } input type="search" name="id" value=[input] spellcheck="false"; }
             button { "Trace" }
         }
@@ -91,7 +91,7 @@ pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, P
         @if let Some(content) = content { (content) }
     };
     let words = [Some("trace"), input, failed_only.then_some("--failed")];
-    let command = view.command_of(&Vec::from_iter(words.into_iter().flatten()));
+    let command = view.scoped_command(&Vec::from_iter(words.into_iter().flatten()));
     Ok(Page::new("Traces", "traces", command, body))
 }
 
@@ -171,7 +171,7 @@ fn failure(view: &View<'_>, trace: &TraceSummary) -> Markup {
     };
     html! {
         @if step.span_id != trace.last.span_id { (summary(view, step)) }
-        div.trace-summary { (text(&words::beginning(&step.detail, DETAIL_CHARS_MAX))) }
+        div.trace-summary { (text(&words::truncate_line(&step.detail, DETAIL_CHARS_MAX))) }
     }
 }
 

@@ -7,10 +7,10 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::components::section_error;
-use super::topics::later;
+use super::topics::next_page_link;
 use crate::assets::PLAYER;
 use crate::documents::PageError;
-use crate::layout::{Page, empty, scope_members, time};
+use crate::layout::{Page, empty, scope_inputs, time};
 use crate::view::{View, parse};
 use crate::words;
 
@@ -40,19 +40,19 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     tr data-row {
                         td.name { a href=(view.link(&["video", name], &[])) { (name) } }
                         td data-label="Status" { (now(stream, at_ms)) }
-                        td.number data-label="Recorded" { (has(stream)) }
+                        td.number data-label="Recorded" { (recorded_range(stream)) }
                         td.number data-label="Retention" { (stream.retention_hours) " h" }
                         td.number data-label="Bitrate" { (rate(stream)) }
                     }
                 } }
             } }
-            (later(view, &["video"], streams.after.as_deref()))
+            (next_page_link(view, &["video"], streams.after.as_deref()))
         }
     };
     Ok(Page {
         title: "Video".to_owned(),
         section: "video",
-        commands: vec![view.command_of(&["video", "list"])],
+        commands: vec![view.scoped_command(&["video", "list"])],
         is_live: true,
         body,
     })
@@ -63,7 +63,7 @@ fn now(stream: &VideoStream, at_ms: u64) -> Markup {
         .recording
         .as_ref()
         .and_then(|recording| recording.last_received_ms)
-        .map(|heard_ms| at_ms.saturating_sub(heard_ms));
+        .map(|last_received_ms| at_ms.saturating_sub(last_received_ms));
     html! {
         @match silent_ms {
             _ if stream.is_live() => { span.good { "live" } }
@@ -73,7 +73,7 @@ fn now(stream: &VideoStream, at_ms: u64) -> Markup {
     }
 }
 
-fn has(stream: &VideoStream) -> Markup {
+fn recorded_range(stream: &VideoStream) -> Markup {
     let span = stream.span_ms();
     html! { @match span { Some((from_ms, to_ms)) => { (words::age(to_ms.saturating_sub(from_ms))) } None => { span.soft { "–" } } } }
 }
@@ -199,13 +199,13 @@ fn time_line(
     let path = view.link(&["video", name], &[]);
     html! {
         form.timeline action=(path) {
-            (scope_members(view))
+            (scope_inputs(view))
             label { span.unseen { "Playback position" }
                 input type="range" data-timeline min=(from_ms) max=(to_ms) value=(at_ms) step="1000"; }
             p.soft { (time(from_ms)) span { (time(to_ms)) } }
         }
         form.actions action=(path) {
-            (scope_members(view))
+            (scope_inputs(view))
             label { span { "Go to time (UTC)" } input type="datetime-local" name="at" step="1" value=(field(at_ms)) required; }
             button { "Go" }
             @if requested.is_some() { a.button href=(path) { "Live" } }

@@ -13,7 +13,7 @@ use serde_json::json;
 use self::drawing::Connection;
 use crate::chart::resource::add_rates;
 use crate::documents::PageError;
-use crate::layout::{Page, empty, scope_members};
+use crate::layout::{Page, empty, scope_inputs};
 use crate::pages::components::freshness;
 use crate::view::View;
 use crate::words;
@@ -24,7 +24,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
         "topology/graph",
         json!({ "focus": focus, "allow_stale": true }),
     );
-    let response = view.or_before(focus, request).await?;
+    let response = view.or_cached(focus, request).await?;
     let mut graph = response.graph.clone();
     // A fixed order prevents resources from moving between refreshes.
     graph
@@ -37,7 +37,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let body = html! {
         h1 { "Topology" }
         form.query action=(view.link(&["topology"], &[])) {
-            (scope_members(view))
+            (scope_inputs(view))
             label.wide { span { "Focus on a resource" } input type="search" name="focus" value=(focus) placeholder="Name or ARN" spellcheck="false"; }
             button { "Show" }
             @if !focus.is_empty() { a.button href=(view.link(&["topology"], &[])) { "Clear" } }
@@ -135,7 +135,7 @@ fn table(view: &View<'_>, connections: &[Connection<'_>]) -> Markup {
                     td.name data-label="From" { (name(row.from)) }
                     td.name data-label="To" { (name(row.to)) }
                     td.wrap data-label="Status" {
-                        @if let Some(error) = row.error() { bdi.refused { (words::beginning(error, 300)) } }
+                        @if let Some(error) = row.error() { bdi.refused { (words::truncate_line(error, 300)) } }
                         @else if row.edge.is_disabled { "Disabled or unconfirmed" }
                         @else if row.edge.is_dead_letter { "On failure" }
                         @else { span.good { "OK" } @if let Some(note) = &row.edge.note { span.soft { ", but " (note) } } }

@@ -39,8 +39,8 @@ impl Envelope {
         html! {
             p.soft.wrap {
                 "Payload of an SNS notification"
-                @if let Some(arn) = &self.topic_arn { " from " bdi { (words::beginning(arn, CHARS_MAX)) } }
-                @if let Some(subject) = &self.subject { ", with the subject “" bdi { (words::beginning(subject, CHARS_MAX)) } "”" }
+                @if let Some(arn) = &self.topic_arn { " from " bdi { (words::truncate_line(arn, CHARS_MAX)) } }
+                @if let Some(subject) = &self.subject { ", with the subject “" bdi { (words::truncate_line(subject, CHARS_MAX)) } "”" }
             }
         }
     }
@@ -103,7 +103,7 @@ pub(crate) fn formatted(text: &str, chars_max: usize) -> Markup {
 pub(crate) fn preview(body: &str, chars_max: usize) -> Markup {
     let envelope = Envelope::parse(body);
     let text = envelope.as_ref().map_or(body, |envelope| &envelope.message);
-    let line = words::beginning(text, chars_max);
+    let line = words::truncate_line(text, chars_max);
     html! {
         @if text.is_empty() { span.soft { "(empty)" } }
         @else { bdi dir="auto" { @if is_json(text) { (highlighted(&line)) } @else { (line) } } }

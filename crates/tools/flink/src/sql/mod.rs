@@ -16,7 +16,7 @@ pub use self::script::{Statement, statements};
 use crate::address::Address;
 use crate::error::FlinkError;
 use crate::http::{Body, Http};
-use crate::limits::{CALL_MAX, POLL_BACKOFF};
+use crate::limits::{POLL_BACKOFF, REQUEST_TIMEOUT};
 
 /// The oldest version that writes rows as JSON, which Flink has since 1.17.
 const VERSION: &str = "v2";
@@ -171,7 +171,7 @@ impl Session {
         let url = self.http.address.join(&path, &[]);
         let closed = self
             .http
-            .request(Method::DELETE, url, Body::None, CALL_MAX)
+            .request(Method::DELETE, url, Body::None, REQUEST_TIMEOUT)
             .await;
         closed.map(drop)
     }
@@ -234,7 +234,7 @@ impl Operation {
             .join(&self.path(&path), &[("rowFormat", "JSON")]);
         let response = self
             .http
-            .read(Method::GET, url, Body::None, CALL_MAX)
+            .read(Method::GET, url, Body::None, REQUEST_TIMEOUT)
             .await?;
         Ok(results::page(response))
     }
@@ -248,7 +248,7 @@ impl Operation {
         let url = self.http.address.join(&self.path(&["close"]), &[]);
         let closed = self
             .http
-            .request(Method::DELETE, url, Body::None, CALL_MAX)
+            .request(Method::DELETE, url, Body::None, REQUEST_TIMEOUT)
             .await;
         closed.map(drop)
     }

@@ -24,13 +24,13 @@ use super::workspace::TempDir;
 use crate::function::Function;
 use crate::limits::DEPLOYMENTS_MAX;
 use crate::log_shipper::LogBuffer;
-use crate::node::requests::{Known, Served};
-use crate::node::{Line, Nodes};
+use crate::node::requests::{FunctionSettings, ServedFunction};
+use crate::node::{NodeClient, Nodes};
 
 /// The response of `GetHostedFunction`. Packages are identified by their hashes.
 #[derive(Deserialize)]
 struct Specification {
-    settings: Known,
+    settings: FunctionSettings,
     runtime: String,
     code: String,
     layers: Vec<String>,
@@ -94,7 +94,7 @@ impl Deployment {
 pub(super) struct Deployments {
     pub(super) machine: Arc<Machine>,
     pub(super) nodes: Arc<Nodes>,
-    pub(super) served: Arc<Served>,
+    pub(super) served: Arc<ServedFunction>,
     pub(super) logs: Arc<LogBuffer>,
     /// At most one for each version, oldest first.
     current: Mutex<Vec<Arc<Deployment>>>,
@@ -111,7 +111,7 @@ impl Deployments {
         Self {
             machine: Arc::clone(machine),
             nodes: Arc::new(Nodes::new(&clients, machine.output.clone())),
-            served: Arc::new(Served {
+            served: Arc::new(ServedFunction {
                 name: name.to_owned(),
                 version: None,
                 is_hosted: true,
@@ -122,8 +122,8 @@ impl Deployments {
         }
     }
 
-    pub(super) fn line(&self) -> Line {
-        Line::new(Arc::clone(&self.nodes), self.machine.node_index())
+    pub(super) fn line(&self) -> NodeClient {
+        NodeClient::new(Arc::clone(&self.nodes), self.machine.node_index())
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Deployment>>> {
@@ -161,7 +161,7 @@ impl Deployments {
             return Ok(deployment);
         }
         let request = self.served.host_request("", &json!({"version": version}));
-        let specification: Specification = self.line().persist(&request).await?.json()?;
+        let specification: Specification = self.line().send_with_retries(&request).await?.json()?;
         if let Some(deployment) = self.cached(&specification.settings.digest) {
             return Ok(deployment);
         }
@@ -335,7 +335,7 @@ impl Deployments {
             let request = self
                 .served
                 .host_request("/package", &json!({"version": version, "sha256": sha256}));
-            zips.push(self.line().persist(&request).await?.body);
+            zips.push(self.line().send_with_retries(&request).await?.body);
         }
         let directory = self.machine.workspace.temporary()?;
         let hot_reloads = self.machine.config.hot_reloads;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::{Map, Value};
 
 use crate::child::Ending;
-use crate::process::exit_words;
+use crate::process::describe_exit;
 
 #[derive(Debug)]
 pub(super) struct StartError {
@@ -67,7 +67,7 @@ impl From<Ending> for StartError {
                 reported: payload,
                 ..Self::new(&kind, message)
             },
-            Ending::Early(status) => Self::new("Runtime.ExitError", exit_words(status)),
+            Ending::Early(status) => Self::new("Runtime.ExitError", describe_exit(status)),
             other => Self::new("Runtime.ExitError", other.to_string()),
         }
     }

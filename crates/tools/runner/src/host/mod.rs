@@ -34,7 +34,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use self::machine::Machine;
 use self::pool::Pool;
 use self::worker::{Listed, Worker};
-use crate::limits::{CALL_PAUSE_MAX, CALL_PAUSE_MIN, CONNECT_MAX, HOSTED_FUNCTIONS_MAX};
+use crate::limits::{CONNECT_TIMEOUT, HOSTED_FUNCTIONS_MAX, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
 use crate::node::Nodes;
 use crate::output::Output;
 use crate::run::RunError;
@@ -69,7 +69,7 @@ pub async fn host(config: HostConfig) -> Result<(), RunError> {
             error = host.follow() => return Err(RunError::Call(error)),
             () = signals.end() => {}
         }
-        output.say("shutting down after the running invocations finish; send a second signal to stop immediately");
+        output.print("shutting down after the running invocations finish; send a second signal to stop immediately");
         tokio::select! {
             () = host.drain() => Ok(()),
             () = signals.end() => Err(RunError::Forced),
@@ -108,14 +108,14 @@ struct Host {
 impl Host {
     /// Starts and stops workers as functions are created and deleted. Returns only if a node rejects the host.
     async fn follow(&mut self) -> Error {
-        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         let (mut digest, mut is_first) = (String::new(), true);
         loop {
             match self.list(&digest, false).await {
                 Ok(listing) => {
                     if digest.is_empty() {
                         let (account, endpoint) = (&listing.account, self.machine.endpoint());
-                        self.machine.output.say(&format!(
+                        self.machine.output.print(&format!(
                             "hosting the functions of account {account} at {endpoint}"
                         ));
                     }
@@ -124,7 +124,7 @@ impl Host {
                     backoff.reset();
                 }
                 Err(error) if error.is_retryable() => {
-                    self.machine.output.say_failure(&error.with_node_hint());
+                    self.machine.output.print_failure(&error.with_node_hint());
                     self.machine.fail_over();
                     digest.clear();
                     sleep(backoff.next_jittered(rand::random())).await;
@@ -159,7 +159,7 @@ impl Host {
                     "not serving {}: a host serves at most {HOSTED_FUNCTIONS_MAX} functions",
                     function.name
                 );
-                self.machine.output.say_failure(&message);
+                self.machine.output.print_failure(&message);
                 continue;
             }
             let stop = CancellationToken::new();
@@ -173,7 +173,7 @@ impl Host {
         self.machine.is_stopping.store(true, Ordering::Relaxed);
         self.workers.clear();
         // If this fails, the host's lease expires instead.
-        let _ = timeout(CONNECT_MAX, self.list("", true)).await;
+        let _ = timeout(CONNECT_TIMEOUT, self.list("", true)).await;
         while self.tasks.join_next().await.is_some() {}
     }
 }

@@ -134,7 +134,7 @@ impl Pool {
         };
         let log = child.log();
         log.catch_up();
-        log.tell(&format!(
+        log.write_line(&format!(
             "INIT_REPORT Phase: init\tStatus: error\tError Type: {}",
             error.kind
         ));

@@ -233,7 +233,7 @@ impl Sandboxes {
                 let result = timeout(PROBE_MAX, self.probe(interpreter)).await?;
                 if let (Err(reason), SandboxMode::Auto) = (&result, self.mode) {
                     let language = interpreter.map_or("all", |found| found.language.name());
-                    self.output.say(&format!("running {language} functions without a sandbox, so they can access this user's files: {reason}"));
+                    self.output.print(&format!("running {language} functions without a sandbox, so they can access this user's files: {reason}"));
                 }
                 probed.entry(key).or_insert(result).clone()
             }

@@ -180,7 +180,7 @@ impl Sdks {
             _ => {}
         }
         let language = interpreter.language.name();
-        self.output.say(&format!(
+        self.output.print(&format!(
             "downloading the AWS SDK for {language} to {}; this happens once",
             directory.display()
         ));
@@ -193,7 +193,7 @@ impl Sdks {
             }
             _ => {
                 self.output
-                    .say(&format!("installed the AWS SDK for {language}"));
+                    .print(&format!("installed the AWS SDK for {language}"));
                 Ok(())
             }
         }

@@ -22,13 +22,13 @@ use super::pool::{Instance, Pool};
 use crate::child::Invoked;
 use crate::function::log_stream_name;
 use crate::limits::{
-    CALL_MAX, CALL_PAUSE_MAX, CALL_PAUSE_MIN, EMPTY_WAIT_MIN, LEAVE_MAX, LOG_FLUSH_MAX,
-    LOG_TAIL_BYTES,
+    EMPTY_WAIT_MIN, LEAVE_MAX, LOG_FLUSH_MAX, LOG_TAIL_BYTES, REQUEST_TIMEOUT, RETRY_DELAY_MAX,
+    RETRY_DELAY_MIN,
 };
 use crate::log_shipper::{LogShipper, LogStream};
+use crate::node::channel::NodeChannel;
 use crate::node::exchange::Exchange;
 use crate::node::requests::{self, Done, Event};
-use crate::node::way::Way;
 
 /// A function in the response of `ListHostedFunctions`.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -90,7 +90,7 @@ impl Worker {
 
         let mut slots = JoinSet::new();
         for slot in (1..).take(machine.config.concurrency) {
-            slots.spawn(Arc::clone(&self).poll(Way {
+            slots.spawn(Arc::clone(&self).poll(NodeChannel {
                 slot,
                 exchange: Arc::clone(&exchange),
                 line: self.deployments.line(),
@@ -106,7 +106,11 @@ impl Worker {
         // A deleted function's logs get more time, because they delay no shutdown.
         let is_stopping = machine.is_stopping.load(Ordering::Relaxed);
         shipper
-            .finish(if is_stopping { LOG_FLUSH_MAX } else { CALL_MAX })
+            .finish(if is_stopping {
+                LOG_FLUSH_MAX
+            } else {
+                REQUEST_TIMEOUT
+            })
             .await;
     }
 
@@ -126,21 +130,25 @@ impl Worker {
     }
 
     /// Runs one invocation at a time. Each request carries the previous result.
-    async fn poll(self: Arc<Self>, mut way: Way) {
-        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+    async fn poll(self: Arc<Self>, mut channel: NodeChannel) {
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         let mut done = None;
         loop {
             let since = Instant::now();
-            let Some(polled) = self.stop.run_until_cancelled(way.next(done.as_ref())).await else {
+            let Some(polled) = self
+                .stop
+                .run_until_cancelled(channel.next(done.as_ref()))
+                .await
+            else {
                 break;
             };
             done = match polled {
-                Ok(Some(event)) => Some(self.invoke(event, &way.exchange).await),
+                Ok(Some(event)) => Some(self.invoke(event, &channel.exchange).await),
                 Err(error) if error.status() != Some(404) => {
                     self.deployments
                         .machine
                         .output
-                        .say_failure(&error.to_string());
+                        .print_failure(&error.to_string());
                     None
                 }
                 // The worker of a deleted function is about to be stopped.
@@ -155,7 +163,7 @@ impl Worker {
             }
         }
         // If the result is lost, the invocation fails and its event is retried.
-        let _ = timeout(LEAVE_MAX, way.leave(done.as_ref())).await;
+        let _ = timeout(LEAVE_MAX, channel.leave(done.as_ref())).await;
     }
 
     async fn invoke(&self, mut event: Event, exchange: &Arc<Exchange>) -> Done {
@@ -181,7 +189,7 @@ impl Worker {
                     return done;
                 }
                 // A process that exited while it was idle is replaced.
-                Invoked::Unseen(unseen, ending) => {
+                Invoked::NotDelivered(unseen, ending) => {
                     event = unseen;
                     if instance.idle_since.is_none() {
                         break ending.into();
@@ -227,7 +235,7 @@ impl Worker {
             self.deployments
                 .machine
                 .output
-                .say_failure(&format!("{}: {message}", self.deployments.served.name));
+                .print_failure(&format!("{}: {message}", self.deployments.served.name));
             self.error_log.push(line.as_bytes(), false);
             line.bytes()
                 .take(LOG_TAIL_BYTES - 1)

@@ -15,14 +15,15 @@ use http::StatusCode;
 use hyper::body::{Body, Frame};
 use levada_client::{Client, Request, StreamingResponse};
 use levada_types::Backoff;
-use levada_wire::lambda::exchange::{Given, Reader, Said, write};
+use levada_wire::lambda::exchange::{Assignment, ProcessReport, Reader, write};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, interval, sleep, timeout};
 
 use super::Nodes;
 use super::requests::{Done, Event};
 use crate::limits::{
-    BEAT_EVERY, CALL_PAUSE_MAX, CALL_PAUSE_MIN, CONNECT_MAX, OPENING_MAX, SILENCE_MAX,
+    CONNECT_TIMEOUT, HEARTBEAT_INTERVAL, HEARTBEAT_TIMEOUT, OPENING_MAX, RETRY_DELAY_MAX,
+    RETRY_DELAY_MIN,
 };
 
 /// Whether slots can use the connection.
@@ -114,14 +115,14 @@ impl Drop for CountedProcess {
 impl State {
     fn send_heartbeat(&mut self) {
         if self.is_open {
-            self.say(&Said {
+            self.enqueue(&ProcessReport {
                 hosted_processes: self.hosted_processes,
-                ..Said::default()
+                ..ProcessReport::default()
             });
         }
     }
 
-    fn say(&mut self, said: &Said) {
+    fn enqueue(&mut self, said: &ProcessReport) {
         write(said, &mut self.out);
         if let Some(sender) = self.sender.take() {
             sender.wake();
@@ -129,15 +130,15 @@ impl State {
     }
 }
 
-fn said(slot: u32, done: Option<&Done>) -> Said {
-    let free = Said {
+fn to_message(slot: u32, done: Option<&Done>) -> ProcessReport {
+    let free = ProcessReport {
         process: slot,
-        ..Said::default()
+        ..ProcessReport::default()
     };
     let Some(done) = done else {
         return free;
     };
-    Said {
+    ProcessReport {
         // Nodes generate alphanumeric IDs.
         id: done.id.to_str().unwrap_or_default().to_owned(),
         is_error: done.is_error,
@@ -149,8 +150,8 @@ fn said(slot: u32, done: Option<&Done>) -> Said {
 
 impl Exchange {
     /// Creates an unopened exchange, which will open if the node supports it.
-    pub(crate) fn new(is_there: bool) -> Arc<Self> {
-        let connection_state = if is_there {
+    pub(crate) fn new(is_supported: bool) -> Arc<Self> {
+        let connection_state = if is_supported {
             ConnectionState::Opening
         } else {
             ConnectionState::Closed
@@ -175,17 +176,17 @@ impl Exchange {
     /// Submits a result, if any, and waits for the next event. `None` means that the connection closed, and the node
     /// may not have the result.
     pub(crate) async fn next(&self, slot: u32, done: Option<&Done>) -> Option<Event> {
-        self.speak(slot, &said(slot, done)).await?
+        self.send_and_wait(slot, &to_message(slot, done)).await?
     }
 
     /// Submits a result, if any, without requesting an event. False means that the connection closed, and the node may
     /// not have it.
     pub(crate) async fn leave(&self, slot: u32, done: Option<&Done>) -> bool {
-        let said = Said {
+        let said = ProcessReport {
             is_leaving: true,
-            ..said(slot, done)
+            ..to_message(slot, done)
         };
-        self.speak(slot, &said).await.is_some()
+        self.send_and_wait(slot, &said).await.is_some()
     }
 
     /// Reports a new process to the node.
@@ -201,7 +202,7 @@ impl Exchange {
         self.lock().slots.insert(slot, SlotState::Busy);
     }
 
-    async fn speak(&self, slot: u32, said: &Said) -> Option<Option<Event>> {
+    async fn send_and_wait(&self, slot: u32, said: &ProcessReport) -> Option<Option<Event>> {
         let is_open = self.lock().is_open;
         if !is_open {
             let mut connection_state = self.connection_state.subscribe();
@@ -210,33 +211,33 @@ impl Exchange {
             // After this timeout, an individual request is faster.
             let _ = timeout(OPENING_MAX, settled).await;
         }
-        let heard = {
+        let receiver = {
             let mut state = self.lock();
             if !state.is_open {
                 state.slots.remove(&slot);
                 return None;
             }
-            let (hand, heard) = oneshot::channel();
+            let (hand, receiver) = oneshot::channel();
             state.slots.insert(slot, SlotState::Waiting(hand));
-            state.say(said);
-            heard
+            state.enqueue(said);
+            receiver
         };
-        heard.await.ok()
+        receiver.await.ok()
     }
 
     /// Maintains the connection, failing over between nodes, until dropped.
     pub(crate) async fn run(self: Arc<Self>, nodes: Arc<Nodes>, call: Request) {
-        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         let mut at = 1;
         loop {
-            let opening = timeout(CONNECT_MAX, self.open(nodes.client(at), &call));
+            let opening = timeout(CONNECT_TIMEOUT, self.open(nodes.client(at), &call));
             if let Ok(Some((open, responses))) = opening.await {
                 let started = Instant::now();
                 self.mark_open();
                 self.listen(responses).await;
                 self.end();
                 drop(open);
-                if started.elapsed() > CALL_PAUSE_MAX {
+                if started.elapsed() > RETRY_DELAY_MAX {
                     backoff.reset();
                     continue;
                 }
@@ -272,10 +273,10 @@ impl Exchange {
         state.is_open = true;
         let at_work: Vec<u32> = state.slots.keys().copied().collect();
         for process in at_work {
-            state.say(&Said {
+            state.enqueue(&ProcessReport {
                 process,
-                is_at_work: true,
-                ..Said::default()
+                is_busy: true,
+                ..ProcessReport::default()
             });
         }
         drop(state);
@@ -293,26 +294,26 @@ impl Exchange {
     }
 
     async fn listen(&self, mut responses: StreamingResponse) {
-        let (mut reader, mut heard) = (Reader::default(), Instant::now());
-        let mut beats = interval(BEAT_EVERY);
+        let (mut reader, mut receiver) = (Reader::default(), Instant::now());
+        let mut beats = interval(HEARTBEAT_INTERVAL);
         loop {
             tokio::select! {
                 chunk = responses.chunk() => {
                     let Ok(Some(data)) = chunk else {
                         return;
                     };
-                    heard = Instant::now();
+                    receiver = Instant::now();
                     reader.push(&data);
                     loop {
-                        match reader.message::<Given>() {
-                            Ok(Some(given)) => self.hear(given),
+                        match reader.message::<Assignment>() {
+                            Ok(Some(given)) => self.handle_event(given),
                             Ok(None) => break,
                             Err(_) => return,
                         }
                     }
                 }
                 _ = beats.tick() => {
-                    if heard.elapsed() > SILENCE_MAX {
+                    if receiver.elapsed() > HEARTBEAT_TIMEOUT {
                         return;
                     }
                     self.lock().send_heartbeat();
@@ -321,7 +322,7 @@ impl Exchange {
         }
     }
 
-    fn hear(&self, given: Given) {
+    fn handle_event(&self, given: Assignment) {
         let slot = given.process;
         if slot == 0 {
             return;

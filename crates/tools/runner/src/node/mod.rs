@@ -1,10 +1,10 @@
 //! The supervisor's requests to the nodes.
 //!
-//! A [`Line`] belongs to one slot. It retries a failed request at the next endpoint, so every request here must be idempotent.
+//! A [`NodeClient`] belongs to one slot. It retries a failed request at the next endpoint, so every request here must be idempotent.
 
+pub(crate) mod channel;
 pub(crate) mod exchange;
 pub(crate) mod requests;
-pub(crate) mod way;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ use levada_client::{Client, Error, Request, Response};
 use levada_types::Backoff;
 use tokio::time::sleep;
 
-use crate::limits::{CALL_MAX, CALL_PAUSE_MAX, CALL_PAUSE_MIN};
+use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
 use crate::output::Output;
 
 /// Whether every other request would fail too: the function is gone, or the caller lacks permission.
@@ -31,8 +31,12 @@ pub(crate) struct Nodes {
 impl Nodes {
     pub(crate) fn new(clients: &[Client], output: Output) -> Self {
         // A proxy may buffer the exchange's endless request body.
-        let configure =
-            |client: &Client| client.clone().without_proxy().with_read_timeout(CALL_MAX);
+        let configure = |client: &Client| {
+            client
+                .clone()
+                .without_proxy()
+                .with_read_timeout(REQUEST_TIMEOUT)
+        };
         Self {
             clients: clients.iter().map(configure).collect(),
             output,
@@ -47,19 +51,19 @@ impl Nodes {
 }
 
 /// Sends one request at a time, and stays with the endpoint that last responded.
-pub(crate) struct Line {
+pub(crate) struct NodeClient {
     nodes: Arc<Nodes>,
     index: usize,
 }
 
-impl Line {
+impl NodeClient {
     pub(crate) const fn new(nodes: Arc<Nodes>, index: usize) -> Self {
         Self { nodes, index }
     }
 
     /// Retries a request until it succeeds or fails permanently, and logs an outage.
-    pub(crate) async fn persist(&mut self, request: &Request) -> Result<Response, Error> {
-        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+    pub(crate) async fn send_with_retries(&mut self, request: &Request) -> Result<Response, Error> {
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         loop {
             let client = self.nodes.client(self.index);
             match client.send(request).await {
@@ -67,7 +71,7 @@ impl Line {
                     if self.nodes.has_failed.swap(false, Ordering::Relaxed) {
                         self.nodes
                             .output
-                            .say(&format!("reconnected to {}", client.endpoint()));
+                            .print(&format!("reconnected to {}", client.endpoint()));
                     }
                     return Ok(response);
                 }
@@ -75,7 +79,7 @@ impl Line {
                     // A single failure, as when a node restarts, is not worth a line.
                     if backoff.has_failed() {
                         self.nodes.has_failed.store(true, Ordering::Relaxed);
-                        self.nodes.output.say_failure(&error.with_node_hint());
+                        self.nodes.output.print_failure(&error.with_node_hint());
                     }
                     self.index += 1;
                     sleep(backoff.next_jittered(rand::random())).await;

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use levada_client::{Error, QueryService, Request, Response};
-use levada_wire::lambda::exchange::Given;
+use levada_wire::lambda::exchange::Assignment;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use thiserror::Error;
 use tokio::time::Instant;
 
-use super::Line;
+use super::NodeClient;
 
 const LAMBDA: &str = "lambda";
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -35,7 +35,7 @@ const VERSION: HeaderName = HeaderName::from_static("levada-version");
 
 /// The function that a supervisor serves.
 #[derive(Clone, Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServedFunction {
     /// The function's name.
     pub(crate) name: String,
     /// The version or the alias, if it is run by itself.
@@ -44,7 +44,7 @@ pub(crate) struct Served {
     pub(crate) is_hosted: bool,
 }
 
-impl Served {
+impl ServedFunction {
     /// A request about the function to the API of function hosts.
     pub(crate) fn host_request(&self, suffix: &str, input: &impl Serialize) -> Request {
         let path = format!("/_function-host/functions/{}{suffix}", self.name);
@@ -77,7 +77,7 @@ impl Served {
 
 /// A function's settings, as a node returns them.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Known {
+pub(crate) struct FunctionSettings {
     pub(crate) arn: String,
     pub(crate) timeout_secs: u32,
     pub(crate) memory_mb: u64,
@@ -164,14 +164,14 @@ pub(crate) struct Done {
     pub(crate) log: Vec<u8>,
 }
 
-impl Line {
+impl NodeClient {
     /// Registers a function and returns its settings. Omitted settings are unchanged.
     pub(crate) async fn register(
         &mut self,
-        served: &Served,
+        served: &ServedFunction,
         timeout_secs: Option<u32>,
         memory_mb: Option<u32>,
-    ) -> Result<Known, Error> {
+    ) -> Result<FunctionSettings, Error> {
         let mut settings = serde_json::Map::new();
         settings.extend(timeout_secs.map(|secs| ("timeout_secs".to_owned(), secs.into())));
         settings.extend(memory_mb.map(|mb| ("memory_mb".to_owned(), mb.into())));
@@ -181,17 +181,21 @@ impl Line {
     /// Fetches the current settings of a version.
     pub(crate) async fn config_of(
         &mut self,
-        served: &Served,
+        served: &ServedFunction,
         version: &str,
-    ) -> Result<Known, Error> {
+    ) -> Result<FunctionSettings, Error> {
         self.put(served, json!({ "config_of": version })).await
     }
 
-    async fn put(&mut self, served: &Served, settings: serde_json::Value) -> Result<Known, Error> {
+    async fn put(
+        &mut self,
+        served: &ServedFunction,
+        settings: serde_json::Value,
+    ) -> Result<FunctionSettings, Error> {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, JSON)]);
         let settings = settings.to_string();
         let call = served.call(Method::PUT, "", headers, settings.into());
-        self.persist(&call).await?.json()
+        self.send_with_retries(&call).await?.json()
     }
 
     /// Connects an event source to a function, unless it is already connected.
@@ -209,7 +213,7 @@ impl Line {
             })),
             Source::Topic(arn) => subscription(arn, function),
         };
-        match self.persist(&call).await {
+        match self.send_with_retries(&call).await {
             Err(error) if error.code() == "ResourceConflictException" => Ok(()),
             completed => completed.map(|_| ()),
         }
@@ -217,7 +221,7 @@ impl Line {
 
     /// Submits a result, if any, and polls for the next invocation. Returns `None` if the poll times out.
     pub(crate) async fn next(&mut self, call: &Request) -> Result<Option<Event>, Error> {
-        let response = self.persist(call).await?;
+        let response = self.send_with_retries(call).await?;
         if response.status == StatusCode::NO_CONTENT {
             return Ok(None);
         }
@@ -227,18 +231,18 @@ impl Line {
 }
 
 /// Makes a [`next`] request submit its result without polling for another invocation.
-pub(crate) fn make_last(call: &mut Request) {
+pub(crate) fn mark_last(call: &mut Request) {
     call.headers.insert(LAST, HeaderValue::from_static("true"));
 }
 
 /// The request that opens the shared connection.
-pub(crate) fn exchange(served: &Served, supervisor: &HeaderValue) -> Request {
+pub(crate) fn exchange(served: &ServedFunction, supervisor: &HeaderValue) -> Request {
     let headers = HeaderMap::from_iter([(WORKER, supervisor.clone())]);
     served.call(Method::POST, "/exchange", headers, Bytes::new())
 }
 
 /// The request that submits a worker's result and polls for the next invocation.
-pub(crate) fn next(served: &Served, worker: &HeaderValue, done: Option<Done>) -> Request {
+pub(crate) fn next(served: &ServedFunction, worker: &HeaderValue, done: Option<Done>) -> Request {
     let mut headers = HeaderMap::with_capacity(8);
     headers.insert(WORKER, worker.clone());
     let mut body = Bytes::new();
@@ -263,7 +267,7 @@ fn context(encoded: &[u8]) -> Option<HeaderValue> {
 
 impl Event {
     /// Converts an event from the shared connection. Returns `None` if it is invalid.
-    pub(crate) fn of(given: Given) -> Option<Self> {
+    pub(crate) fn of(given: Assignment) -> Option<Self> {
         let timeout = Duration::from_millis(given.timeout_ms);
         let context = given.client_context.as_deref().map(str::as_bytes);
         Some(Self {
@@ -359,13 +363,13 @@ mod tests {
             body: Bytes::from_static(b"{}"),
             log: b"line\n".to_vec(),
         };
-        let served = Served {
+        let served = ServedFunction {
             name: "f".to_owned(),
             version: Some(HeaderValue::from_static("prod")),
             is_hosted: false,
         };
         let mut call = next(&served, &worker, Some(done));
-        make_last(&mut call);
+        mark_last(&mut call);
         let header = |name: &str| call.headers.get(name).and_then(|value| value.to_str().ok());
         assert_eq!(header("levada-worker"), Some("w"));
         assert_eq!(header("levada-invocation"), Some("1"));

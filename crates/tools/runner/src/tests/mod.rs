@@ -26,13 +26,13 @@ const MEMORY_MB: u64 = 1_000;
 struct Supervisor {
     stop: mpsc::Sender<()>,
     ended: JoinHandle<Result<(), RunError>>,
-    said: Said,
+    said: CapturedOutput,
 }
 
 #[derive(Clone, Default)]
-struct Said(Arc<Mutex<Vec<u8>>>);
+struct CapturedOutput(Arc<Mutex<Vec<u8>>>);
 
-impl io::Write for Said {
+impl io::Write for CapturedOutput {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.lock().unwrap().extend_from_slice(bytes);
         Ok(bytes.len())
@@ -67,7 +67,7 @@ impl Supervisor {
             ],
         };
         let (stop, stops) = mpsc::channel(1);
-        let said = Said::default();
+        let said = CapturedOutput::default();
         let output = Output::to(said.clone());
         let ended = tokio::spawn(async move {
             let ended = supervise(config, &output, stops).await;
@@ -89,7 +89,7 @@ impl Supervisor {
 }
 
 /// Waits until the file exists.
-async fn there(file: &Path) {
+async fn wait_for_file(file: &Path) {
     while !file.exists() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -222,7 +222,7 @@ async fn supervisor_survives_node_restart() {
     let supervisor = Supervisor::at(&node);
     assert!(!node.invoke(json!({})).await.is_error);
     node.send(json!({"do": "wait", "text": file}));
-    there(&file.with_extension("begun")).await;
+    wait_for_file(&file.with_extension("begun")).await;
     node.close().await;
     std::fs::write(&file, "").unwrap();
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -235,11 +235,11 @@ async fn supervisor_survives_node_restart() {
 #[tokio::test]
 async fn supervisor_fails_over_to_another_node() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
-    let gone = Node::start("work", ENOUGH_MS, MEMORY_MB)
+    let stopped_node = Node::start("work", ENOUGH_MS, MEMORY_MB)
         .await
         .address
         .to_string();
-    let supervisor = Supervisor::start(&[&gone, &node.address.to_string()], 3);
+    let supervisor = Supervisor::start(&[&stopped_node, &node.address.to_string()], 3);
     for _ in 0..10 {
         assert!(!node.invoke(json!({})).await.is_error);
     }
@@ -253,7 +253,7 @@ async fn running_invocation_finishes_on_shutdown() {
     let file = directory.path().join("go on");
     let supervisor = Supervisor::at(&node);
     node.send(json!({"do": "wait", "text": file}));
-    there(&file.with_extension("begun")).await;
+    wait_for_file(&file.with_extension("begun")).await;
     supervisor.stop.send(()).await.unwrap();
     node.send(json!({}));
     std::fs::write(&file, "").unwrap();

@@ -17,11 +17,11 @@ use levada_flink::Statement;
 use self::declaration::Declaration;
 pub(crate) use self::files::built_in_bucket_settings;
 use crate::csv_table::{self, Table};
-use crate::error::{SqlError, Wrong};
+use crate::error::{QueryProblem, SqlError};
 use crate::limits::REFERENCE_CLUSTER_BYTES_MAX;
 use crate::names::{Named, Use, names};
+use crate::print_status::{print_status, with_progress};
 use crate::query::{Engine, Query};
-use crate::say::{say, saying};
 use crate::tokens::{Kind, quote, text, tokens, unquote};
 
 /// The target size of a string literal. Java limits a constant to 64 KiB.
@@ -112,7 +112,7 @@ async fn read(
         return Ok(None);
     }
     let invalid = |file, message| {
-        Err(SqlError::Wrong(Wrong {
+        Err(SqlError::QueryProblem(QueryProblem {
             file,
             at: None,
             message,
@@ -122,13 +122,13 @@ async fn read(
         if !is_declared {
             return invalid(path.clone(), message);
         }
-        say(&format!(
+        print_status(&format!(
             "{path}: {message}; passing the path to Flink, which expects UTF-8 without a header"
         ));
         Ok(None)
     };
     let store = query.store.as_ref().unwrap_or(broker);
-    let bytes = match saying("reading reference data", files::read(store, path)).await {
+    let bytes = match with_progress("reading reference data", files::read(store, path)).await {
         Ok(bytes) => bytes,
         Err(error) => return unreadable(error.to_string()),
     };
@@ -144,13 +144,13 @@ async fn read(
             "at most {REFERENCE_CLUSTER_BYTES_MAX} bytes of rows can be sent to a Flink cluster; put the file where Flink can read it, and declare its columns"
         ));
     }
-    say(&format!(
+    print_status(&format!(
         "{path}: read {} rows with {} columns",
         table.row_count,
         table.columns.len()
     ));
     for warning in &table.warnings {
-        say(&format!("warning: {path}:{warning}"));
+        print_status(&format!("warning: {path}:{warning}"));
     }
     Ok(Some(table))
 }

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use levada_flink::{Change, Column, Row};
 use levada_types::calendar::utc;
 
-use super::{Size, words};
+use super::{Size, value_text};
 use crate::limits::{POINTS_MAX, SERIES_MAX};
 use crate::time::Form;
 
@@ -79,7 +79,7 @@ impl Chart {
                 .names
                 .iter()
                 .filter_map(|at| row.fields.get(*at))
-                .map(words)
+                .map(value_text)
                 .collect();
             let name = names.join(" ");
             if self.series.len() >= SERIES_MAX && !self.series.contains_key(&name) {

@@ -14,7 +14,7 @@ use self::chart::Chart;
 use self::table::Table;
 
 /// The minimum time between two frames.
-const DRAW_EVERY: Duration = Duration::from_millis(100);
+const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How results are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,7 +120,9 @@ impl<W: Write> Show<W> {
 
     /// Draws a frame if there are new rows and the draw interval has passed, or if this is the last frame.
     pub(crate) fn draw(&mut self, is_last: bool) -> io::Result<()> {
-        let is_fresh = self.drawn.is_some_and(|drawn| drawn.elapsed() < DRAW_EVERY);
+        let is_fresh = self
+            .drawn
+            .is_some_and(|drawn| drawn.elapsed() < DRAW_INTERVAL);
         if !self.is_new || (is_fresh && !is_last) {
             return Ok(());
         }
@@ -151,7 +153,7 @@ fn json_line(columns: &[Column], row: &Row) -> Option<String> {
 }
 
 /// Formats a value on one line, without characters that could control the terminal.
-fn words(value: &Value) -> String {
+fn value_text(value: &Value) -> String {
     let text = match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -213,6 +215,6 @@ pub(crate) mod tests {
 
     #[test]
     fn control_characters_are_not_printed() {
-        assert_eq!(words(&json!("a\u{1b}[2J\né")), "a\\u{1b}[2J\\né");
+        assert_eq!(value_text(&json!("a\u{1b}[2J\né")), "a\\u{1b}[2J\\né");
     }
 }

@@ -61,8 +61,8 @@ impl Rows {
 
     fn shorten(&mut self) {
         while self.rows.len() > ROWS_MAX || self.rows.front().is_some_and(Option::is_none) {
-            let gone = self.rows.pop_front().flatten();
-            if let Some(fields) = gone {
+            let evicted = self.rows.pop_front().flatten();
+            if let Some(fields) = evicted {
                 let key = Value::from(fields).to_string();
                 if let Some(positions) = self.positions.get_mut(&key) {
                     positions.retain(|position| *position != self.dropped);

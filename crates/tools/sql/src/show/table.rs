@@ -6,7 +6,7 @@ use levada_flink::{Change, Column, Row};
 use serde_json::Value;
 
 use super::rows::Rows;
-use super::{Size, words};
+use super::{Size, value_text};
 
 /// Between two columns.
 const GAP: &str = "  ";
@@ -86,7 +86,7 @@ impl Table {
         }
         for row in rows {
             for (at, value) in row.iter().enumerate() {
-                widen(at, &words(value));
+                widen(at, &value_text(value));
             }
         }
     }
@@ -128,7 +128,7 @@ fn line(out: &mut String, columns: &[Column], widths: &[usize], row: &[Value]) {
         if at > 0 {
             out.push_str(GAP);
         }
-        let mut text = words(value);
+        let mut text = value_text(value);
         if text.chars().count() > *width {
             text = text
                 .chars()

@@ -85,7 +85,7 @@ impl Failures {
     }
 
     /// The last failure of a queue partition.
-    pub(crate) fn of(&self, queue: QueueId, partition: PartitionId) -> Option<DeliveryFailure> {
+    pub(crate) fn get(&self, queue: QueueId, partition: PartitionId) -> Option<DeliveryFailure> {
         let inner = self.lock();
         let (_, failure) = inner.by_partition.get(&(queue, partition))?;
         Some(failure.clone())
@@ -94,8 +94,10 @@ impl Failures {
     /// Removes the failures of a partition. They are outdated once another node has been its leader.
     pub(crate) fn clear_partition(&self, partition: PartitionId) {
         let mut inner = self.lock();
-        inner.by_partition.retain(|(_, of), _| *of != partition);
-        inner.by_number.retain(|_, (_, of)| *of != partition);
+        inner
+            .by_partition
+            .retain(|(_, other), _| *other != partition);
+        inner.by_number.retain(|_, (_, other)| *other != partition);
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
@@ -126,17 +128,17 @@ mod tests {
         let (queue, partition) = key(7, 1);
         // A delivery is not recorded unless the queue partition has a failure.
         failures.delivered((queue, partition), Timestamp::from_millis(5));
-        assert_eq!(failures.of(queue, partition), None);
+        assert_eq!(failures.get(queue, partition), None);
         failures.record((queue, partition), failure(10));
         failures.record((queue, partition), failure(20));
-        assert_eq!(failures.of(queue, partition), Some(failure(20)));
-        assert_eq!(failures.of(queue, PartitionId(2)), None);
+        assert_eq!(failures.get(queue, partition), Some(failure(20)));
+        assert_eq!(failures.get(queue, PartitionId(2)), None);
         failures.delivered((queue, partition), Timestamp::from_millis(30));
-        let found = failures.of(queue, partition).unwrap();
+        let found = failures.get(queue, partition).unwrap();
         assert_eq!(found.delivered_at, Some(Timestamp::from_millis(30)));
         assert_eq!(DeliveryFailure::from_reply(&found.to_reply()), found);
         failures.record((queue, partition), failure(40));
-        assert_eq!(failures.of(queue, partition), Some(failure(40)));
+        assert_eq!(failures.get(queue, partition), Some(failure(40)));
     }
 
     #[test]
@@ -149,9 +151,9 @@ mod tests {
         // The first queue fails again, which makes the second one the oldest.
         failures.record(key(0, 1), failure(max));
         failures.record(key(max, 2), failure(max + 1));
-        assert_eq!(failures.of(QueueId(0), PartitionId(1)), Some(failure(max)));
-        assert_eq!(failures.of(QueueId(1), PartitionId(1)), None);
-        assert_eq!(failures.of(QueueId(2), PartitionId(1)), Some(failure(2)));
+        assert_eq!(failures.get(QueueId(0), PartitionId(1)), Some(failure(max)));
+        assert_eq!(failures.get(QueueId(1), PartitionId(1)), None);
+        assert_eq!(failures.get(QueueId(2), PartitionId(1)), Some(failure(2)));
         failures.clear_partition(PartitionId(1));
         let inner = failures.lock();
         assert_eq!((inner.by_partition.len(), inner.by_number.len()), (1, 1));

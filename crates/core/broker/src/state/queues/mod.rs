@@ -13,14 +13,14 @@ use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region};
 use self::delivery_failures::Failures;
 use self::partition_sets::{ReadyPartitions, RemotePolls};
 use self::receive_order::ReceiveOrder;
-use super::row_cache::Cached;
+use super::row_cache::RowCache;
 use crate::model::Queue;
 
 /// The caches and wait lists of queues.
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) by_name: Cached<(AccountId, Region, QueueName), Queue>,
-    pub(crate) by_number: Cached<QueueId, Queue>,
+    pub(crate) by_name: RowCache<(AccountId, Region, QueueName), Queue>,
+    pub(crate) by_id: RowCache<QueueId, Queue>,
     /// The partitions of delivery queues that have messages to push.
     pub(crate) ready: ReadyPartitions,
     /// The last failed delivery in each partition of a delivery queue.
@@ -32,8 +32,12 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn numbered(&self, catalog: &LocalCatalog, number: QueueId) -> Option<Arc<Queue>> {
-        self.by_number.get(catalog, &number, |catalog| {
+    pub(crate) fn queue_by_id(
+        &self,
+        catalog: &LocalCatalog,
+        number: QueueId,
+    ) -> Option<Arc<Queue>> {
+        self.by_id.get(catalog, &number, |catalog| {
             catalog
                 .any_queue(number)
                 .as_deref()
@@ -51,10 +55,10 @@ impl State {
     ) -> bool {
         // A queue that the local catalog lacks may be a new delivery queue. The worker catches up with the catalog to
         // find out.
-        let known = self.numbered(catalog, queue);
+        let known = self.queue_by_id(catalog, queue);
         let is_pushed = match &known {
             Some(queue) => queue.subscription.is_some(),
-            None => catalog.is_unheard_of(queue),
+            None => catalog.is_not_yet_known(queue),
         };
         if is_pushed {
             self.ready.insert(queue, partition);
@@ -63,7 +67,7 @@ impl State {
     }
 
     /// Marks the queues that already have claimable messages in a partition that this node has started to lead.
-    pub(crate) fn take_over(&self, catalog: &LocalCatalog, group: &Group) {
+    pub(crate) fn on_became_leader(&self, catalog: &LocalCatalog, group: &Group) {
         self.failures.clear_partition(group.id());
         let claimable: Vec<QueueId> = group.read(|p| {
             let is_claimable = |id: &QueueId| p.queue(*id).is_some_and(|v| v.claimable_now());

@@ -212,11 +212,13 @@ impl Progress {
             for (at, finding) in self.findings.iter().enumerate() {
                 by_log.entry(finding.item.log()).or_default().push(at);
             }
-            let most = by_log.values().max_by_key(|indexes| indexes.len())?;
-            if most.len() == 1 || by_log.contains_key(&item.log()) {
+            let largest = by_log.values().max_by_key(|indexes| indexes.len())?;
+            if largest.len() == 1 || by_log.contains_key(&item.log()) {
                 return None;
             }
-            let least_severe = most.iter().min_by_key(|at| self.findings[**at].condition);
+            let least_severe = largest
+                .iter()
+                .min_by_key(|at| self.findings[**at].condition);
             self.findings.remove(*least_severe?);
         }
         self.findings.push(Finding {

@@ -4,13 +4,13 @@ pub(crate) mod read_budgets;
 pub(crate) mod subscriptions;
 pub(crate) mod watches;
 
-use super::row_cache::{Cached, OwnedName};
+use super::row_cache::{RowCache, ScopedName};
 use crate::model::Stream;
 
 /// The caches, rate limits and subscriptions of streams.
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) by_name: Cached<OwnedName, Stream>,
+    pub(crate) by_name: RowCache<ScopedName, Stream>,
     /// The usage of AWS's per-shard read limits.
     pub(crate) read_budgets: read_budgets::ReadBudgets,
     /// The shard subscriptions that this node serves.

@@ -13,13 +13,13 @@ const SHARDS_MAX: usize = 16_384;
 /// The recent reads of one shard. A response can exceed the byte limit; later reads are then throttled until the excess
 /// is paid off.
 #[derive(Clone, Copy, Debug, Default)]
-struct Spent {
+struct ReadUsage {
     second: u64,
     calls: u32,
     bytes: u64,
 }
 
-impl Spent {
+impl ReadUsage {
     fn advance_to(&mut self, second: u64) {
         let passed = second.saturating_sub(self.second);
         if passed > 0 {
@@ -36,12 +36,12 @@ impl Spent {
 /// The read usage of the shards that this node leads.
 #[derive(Debug, Default)]
 pub(crate) struct ReadBudgets {
-    spent: Mutex<HashMap<LogId, Spent>>,
+    spent: Mutex<HashMap<LogId, ReadUsage>>,
 }
 
 impl ReadBudgets {
     /// Counts a call. Returns false if it is over the limits.
-    pub(crate) fn takes_call(&self, log: LogId, at: Timestamp) -> bool {
+    pub(crate) fn admit_call(&self, log: LogId, at: Timestamp) -> bool {
         let second = at.as_millis() / 1_000;
         let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
         if all.len() >= SHARDS_MAX && !all.contains_key(&log) {
@@ -78,18 +78,18 @@ mod tests {
     #[test]
     fn five_calls_per_second_are_admitted_and_large_response_throttles_later_calls() {
         let budgets = ReadBudgets::default();
-        let takes = |log, ms| budgets.takes_call(QueueId(log), Timestamp::from_millis(ms));
-        let five: Vec<bool> = (0..7).map(|_| takes(1, 1_000)).collect();
+        let admits = |log, ms| budgets.admit_call(QueueId(log), Timestamp::from_millis(ms));
+        let five: Vec<bool> = (0..7).map(|_| admits(1, 1_000)).collect();
         assert_eq!(five, [true, true, true, true, true, false, false]);
-        assert!(takes(2, 1_000), "each shard has a separate budget");
-        assert!(takes(1, 2_000));
+        assert!(admits(2, 1_000), "each shard has a separate budget");
+        assert!(admits(1, 2_000));
         // As at AWS, a 10 MiB response blocks reads for five seconds.
         budgets.count_bytes(QueueId(1), 5 * SHARD_READ_BYTES_PER_S);
-        assert!(!takes(1, 2_100));
-        assert!(!takes(1, 6_999));
-        assert!(takes(1, 7_000));
+        assert!(!admits(1, 2_100));
+        assert!(!admits(1, 6_999));
+        assert!(admits(1, 7_000));
         assert!(
-            takes(1, 1_000),
+            admits(1, 1_000),
             "a clock that moves backwards does not reduce the budget"
         );
     }

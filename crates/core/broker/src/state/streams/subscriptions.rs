@@ -74,12 +74,12 @@ impl Subscriptions {
     pub(crate) fn register(&self, key: SubscriptionKey) -> Result<Registration, SubscribeError> {
         let mut table = self.lock();
         let now = Instant::now();
-        if table.entries.get(&key).is_some_and(|e| e.is_young(now)) {
+        if table.entries.get(&key).is_some_and(|e| e.is_recent(now)) {
             return Err(SubscribeError::TooSoon);
         }
         table
             .entries
-            .retain(|_, entry| !entry.ending.is_closed() || entry.is_young(now));
+            .retain(|_, entry| !entry.ending.is_closed() || entry.is_recent(now));
         if table.entries.len() >= SUBSCRIPTIONS_MAX && !table.entries.contains_key(&key) {
             return Err(SubscribeError::TooMany);
         }
@@ -97,7 +97,7 @@ impl Subscriptions {
 
     /// Called when all members have responded. Returns false if the entry has since been replaced or has yielded to
     /// another node's.
-    pub(crate) fn stays(&self, key: &SubscriptionKey, number: u64) -> bool {
+    pub(crate) fn confirm(&self, key: &SubscriptionKey, number: u64) -> bool {
         let mut table = self.lock();
         let entry = table.entries.get_mut(key);
         let entry = entry.filter(|entry| entry.number == number);
@@ -114,13 +114,13 @@ impl Subscriptions {
 
     /// Handles a new subscription on the node `from`. Returns true if this node, `local`, has a recent one. An older
     /// one is ended.
-    pub(crate) fn rejects(&self, key: &SubscriptionKey, own: NodeId, from: NodeId) -> bool {
+    pub(crate) fn rejects(&self, key: &SubscriptionKey, local: NodeId, from: NodeId) -> bool {
         let mut table = self.lock();
         let Some(entry) = table.entries.get(key) else {
             return false;
         };
-        let yields = entry.is_unconfirmed && from < own;
-        if entry.is_young(Instant::now()) && !yields {
+        let yields = entry.is_unconfirmed && from < local;
+        if entry.is_recent(Instant::now()) && !yields {
             return true;
         }
         table.entries.remove(key);
@@ -133,7 +133,7 @@ impl Subscriptions {
 }
 
 impl Entry {
-    fn is_young(&self, now: Instant) -> bool {
+    fn is_recent(&self, now: Instant) -> bool {
         now.duration_since(self.started_at) < RESUBSCRIBE_INTERVAL_MIN
     }
 }
@@ -142,7 +142,7 @@ impl Entry {
 mod tests {
     use super::*;
 
-    const OWN: NodeId = NodeId(2);
+    const LOCAL: NodeId = NodeId(2);
     const LOWER: NodeId = NodeId(1);
     const HIGHER: NodeId = NodeId(3);
 
@@ -172,12 +172,12 @@ mod tests {
     async fn remote_subscription_replaces_local_one_only_after_interval() {
         let subscriptions = Subscriptions::default();
         let mut registration = subscriptions.register(key(0)).unwrap();
-        assert!(subscriptions.stays(&key(0), registration.number));
-        assert!(subscriptions.rejects(&key(0), OWN, LOWER));
-        assert!(!subscriptions.rejects(&key(1), OWN, LOWER));
+        assert!(subscriptions.confirm(&key(0), registration.number));
+        assert!(subscriptions.rejects(&key(0), LOCAL, LOWER));
+        assert!(!subscriptions.rejects(&key(1), LOCAL, LOWER));
         assert!(registration.ended.has_changed().is_ok());
         tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
-        assert!(!subscriptions.rejects(&key(0), OWN, LOWER));
+        assert!(!subscriptions.rejects(&key(0), LOCAL, LOWER));
         assert!(registration.ended.changed().await.is_err());
     }
 
@@ -185,9 +185,9 @@ mod tests {
     async fn concurrent_subscriptions_are_won_by_lower_node_id() {
         let subscriptions = Subscriptions::default();
         let registration = subscriptions.register(key(0)).unwrap();
-        assert!(subscriptions.rejects(&key(0), OWN, HIGHER));
-        assert!(!subscriptions.rejects(&key(0), OWN, LOWER), "it yields");
-        assert!(!subscriptions.stays(&key(0), registration.number));
+        assert!(subscriptions.rejects(&key(0), LOCAL, HIGHER));
+        assert!(!subscriptions.rejects(&key(0), LOCAL, LOWER), "it yields");
+        assert!(!subscriptions.confirm(&key(0), registration.number));
         // A rejected subscription does not block the next one.
         let registration = subscriptions.register(key(0)).unwrap();
         subscriptions.withdraw(&key(0), registration.number);

@@ -53,8 +53,8 @@ impl Subscription {
 
     /// A value that the caller derives from the row, computed once for each version of it; `None` if it was first
     /// derived as another type.
-    pub fn derived<T: Send + Sync + 'static>(&self, make: impl FnOnce(&Row) -> T) -> Option<&T> {
-        let derived = self.derived.get_or_init(|| Box::new(make(&self.row)));
+    pub fn derived<T: Send + Sync + 'static>(&self, derive: impl FnOnce(&Row) -> T) -> Option<&T> {
+        let derived = self.derived.get_or_init(|| Box::new(derive(&self.row)));
         derived.downcast_ref()
     }
 }
@@ -72,10 +72,10 @@ pub struct Subscribers {
 
 impl Subscribers {
     /// Creates a snapshot that is not cached.
-    pub(crate) fn of(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
+    pub(crate) fn uncached(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
         Self {
             topic,
-            subscriptions: renewed(None, rows),
+            subscriptions: wrap_rows(None, rows),
             attribute_weight: 0,
             extension: Arc::default(),
         }
@@ -148,8 +148,8 @@ impl SubscriberCache {
         {
             return Some(subscribers.clone());
         }
-        let (row, rows) = rows_of(catalog, topic)?;
-        let subscriptions = renewed(before.as_deref(), rows);
+        let (row, rows) = read_subscriptions(catalog, topic)?;
+        let subscriptions = wrap_rows(before.as_deref(), rows);
         let subscribers = Arc::new(Subscribers {
             attribute_weight: subscriptions.iter().map(|one| one.attribute_weight).sum(),
             subscriptions,
@@ -162,14 +162,17 @@ impl SubscriberCache {
 }
 
 /// Reads a topic and its confirmed subscriptions as of one version.
-fn rows_of(local_catalog: &LocalCatalog, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> {
+fn read_subscriptions(
+    local_catalog: &LocalCatalog,
+    topic: u64,
+) -> Option<(TopicRow, Vec<Arc<Row>>)> {
     for attempt in 0..=PAGED_TRIES_MAX {
         let max = if attempt < PAGED_TRIES_MAX {
             READ_MAX
         } else {
             usize::MAX
         };
-        if let Some(found) = pages_of(local_catalog, topic, max)? {
+        if let Some(found) = try_read_subscriptions(local_catalog, topic, max)? {
             return Some(found);
         }
     }
@@ -177,7 +180,7 @@ fn rows_of(local_catalog: &LocalCatalog, topic: u64) -> Option<(TopicRow, Vec<Ar
 }
 
 /// Returns `None` if the topic does not exist, and `Some(None)` if it changed between two pages.
-fn pages_of(
+fn try_read_subscriptions(
     local_catalog: &LocalCatalog,
     topic: u64,
     max: usize,
@@ -192,8 +195,8 @@ fn pages_of(
             let page: Vec<Arc<Row>> = page.into_iter().cloned().collect();
             Some((row, page))
         })?;
-        let of = first.get_or_insert(row.clone());
-        if of.version != row.version {
+        let first_row = first.get_or_insert(row.clone());
+        if first_row.version != row.version {
             return Some(None);
         }
         let is_last = page.len() < max;
@@ -206,7 +209,7 @@ fn pages_of(
 }
 
 /// Wraps rows that are ordered by ID. An unchanged row reuses its [`Subscription`], with the values derived from it.
-fn renewed(before: Option<&Subscribers>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subscription>> {
+fn wrap_rows(before: Option<&Subscribers>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subscription>> {
     let before = before.map_or(&[][..], |subscribers| &subscribers.subscriptions);
     let mut before = before.iter().peekable();
     let renew = |row: Arc<Row>| {

@@ -82,7 +82,7 @@ impl LocalUsage {
         let mut caches = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = std::mem::take(&mut *caches);
         let mut measured = ByPartition::new();
-        for group in router.hosted() {
+        for group in router.local_groups() {
             if group.is_caught_up_leader() {
                 let mut cache = previous.remove(&group.id()).unwrap_or_default();
                 measured.insert(group.id().0, cache.measure(router, &group));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use levada_replica::proto::SnapshotChunk;
-use levada_replica::{Frozen, Group};
+use levada_replica::{FrozenState, Group};
 use levada_router::{PeerRequest, Router, method};
 use levada_rpc::{Class, RemoteError};
 
@@ -283,13 +283,17 @@ async fn open(
         node: router.node().0,
         applied_index: capture.index(),
         partition_count: cut::partition_count(cluster),
-        seen: capture.seen,
+        watermarks: capture.watermarks,
         has_cut: fetch.has_cut,
         image,
     })
 }
 
-fn encode(partition: PartitionId, frozen: &Frozen, payloads: Payloads) -> (Snapshot, ImageInfo) {
+fn encode(
+    partition: PartitionId,
+    frozen: &FrozenState,
+    payloads: Payloads,
+) -> (Snapshot, ImageInfo) {
     let mut bytes = Image::new(frozen.rows.clone(), payloads.ids.clone()).encode_to_vec();
     let chunk_list: Vec<u8> = chunks(&bytes).flat_map(|(id, _)| id).collect();
     let info = ImageInfo {

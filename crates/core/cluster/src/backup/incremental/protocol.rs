@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use levada_storage::WrappedKey;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::Seen;
+use crate::backup::TransferWatermarks;
 
 /// The bytes of ranges in one request. A response with payloads ends once it exceeds this.
 pub(super) const READ_BYTES_MAX: usize = 4 << 20;
@@ -16,7 +16,7 @@ pub struct Started {
     pub(super) cluster: u64,
     /// A random ID that this node requires in each `backup/fetch`.
     pub(super) run: u64,
-    pub(super) partitions: BTreeMap<u32, Seen>,
+    pub(super) partitions: BTreeMap<u32, TransferWatermarks>,
     /// The data key in hexadecimal, and wrapped by the master key.
     pub encryption: Option<(String, WrappedKey)>,
 }
@@ -66,7 +66,7 @@ pub(super) struct Opened {
     pub(super) applied_index: u64,
     pub(super) partition_count: usize,
     #[serde(rename = "seen")]
-    pub(super) seen: Seen,
+    pub(super) watermarks: TransferWatermarks,
     #[serde(default)]
     pub(super) has_cut: bool,
     /// Absent if the partition is unchanged.

@@ -350,14 +350,14 @@ impl Writer {
                     let Some(opened) = self.capture(cx, started.run, number)? else {
                         return Ok(None);
                     };
-                    captures.take(number, opened.seen);
+                    captures.record(number, opened.watermarks);
                 }
             }
             let catalog = self.capture(cx, started.run, PartitionId::CATALOG.0)?;
             let Some(catalog) = catalog.filter(|opened| opened.partition_count == count) else {
                 return Ok(None);
             };
-            if captures.take_catalog(catalog.seen.clone(), cx.warn) {
+            if captures.record_catalog(catalog.watermarks.clone(), cx.warn) {
                 if !catalog.has_cut {
                     (cx.warn)(NO_CUT_WARNING);
                 }

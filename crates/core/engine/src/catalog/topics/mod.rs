@@ -130,10 +130,10 @@ impl Catalog {
         protocol: &str,
         endpoint: &str,
     ) -> Option<&Arc<Subscription>> {
-        let mut alike = self.topics.index.alike(topic, protocol, endpoint);
-        alike.find_map(|number| {
+        let mut candidates = self.topics.index.candidates(topic, protocol, endpoint);
+        candidates.find_map(|number| {
             let found = self.topics.subscriptions.get(&number)?;
-            found.is_of(topic, protocol, endpoint).then_some(found)
+            found.matches(topic, protocol, endpoint).then_some(found)
         })
     }
 
@@ -150,7 +150,7 @@ impl Catalog {
         max: usize,
     ) -> Vec<&Arc<Subscription>> {
         let topic = self.topics.rows.get(&topic);
-        let numbers = topic.map(|topic| behind(&topic.subscriptions, after));
+        let numbers = topic.map(|topic| ids_after(&topic.subscriptions, after));
         self.rows_of(numbers.into_iter().flatten(), max)
     }
 
@@ -163,17 +163,17 @@ impl Catalog {
         max: usize,
     ) -> Vec<&Arc<Subscription>> {
         let owned = self.topics.index.of_owner(&owner_of(account, region));
-        let numbers = owned.map(|owned| behind(owned, after));
+        let numbers = owned.map(|owned| ids_after(owned, after));
         self.rows_of(numbers.into_iter().flatten(), max)
     }
 
     /// Up to `max` unconfirmed subscriptions that were created before `before`, oldest first.
-    pub fn subscriptions_pending_since(
+    pub fn subscriptions_pending_before(
         &self,
         before: Timestamp,
         max: usize,
     ) -> Vec<&Arc<Subscription>> {
-        self.rows_of(self.topics.index.pending_since(before.as_millis()), max)
+        self.rows_of(self.topics.index.pending_before(before.as_millis()), max)
     }
 
     /// The subscriptions that ever had a replay, in ID order. The topic partition tracks the replay's progress.
@@ -190,7 +190,7 @@ impl Catalog {
     }
 }
 
-fn behind(numbers: &BTreeSet<u64>, after: u64) -> impl Iterator<Item = u64> + '_ {
+fn ids_after(numbers: &BTreeSet<u64>, after: u64) -> impl Iterator<Item = u64> + '_ {
     let from = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
     numbers.range::<u64, _>(from).copied()
 }
@@ -438,14 +438,12 @@ impl Topics {
             topic.pending = topic
                 .pending
                 .saturating_sub(usize::from(!old.is_confirmed()));
-            topic.unfiltered = topic
-                .unfiltered
-                .saturating_sub(old.gets_everything().into());
+            topic.unfiltered = topic.unfiltered.saturating_sub(old.is_unfiltered().into());
             self.index.remove(old, &topic.row.region);
         }
         topic.subscriptions.insert(row.number);
         topic.pending += usize::from(!row.is_confirmed());
-        topic.unfiltered += usize::from(row.gets_everything());
+        topic.unfiltered += usize::from(row.is_unfiltered());
         self.index.insert(&row, &topic.row.region);
         self.subscriptions.insert(row.number, Arc::new(row));
         Ok(())
@@ -458,9 +456,7 @@ impl Topics {
             topic.pending = topic
                 .pending
                 .saturating_sub(usize::from(!row.is_confirmed()));
-            topic.unfiltered = topic
-                .unfiltered
-                .saturating_sub(row.gets_everything().into());
+            topic.unfiltered = topic.unfiltered.saturating_sub(row.is_unfiltered().into());
             topic.row.subscriptions_deleted += 1;
             self.index.remove(&row, &topic.row.region);
         }

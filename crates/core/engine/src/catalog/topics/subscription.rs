@@ -110,11 +110,11 @@ impl Subscription {
         self.token.is_none()
     }
 
-    pub(super) fn gets_everything(&self) -> bool {
+    pub(super) fn is_unfiltered(&self) -> bool {
         self.is_confirmed() && self.attribute("FilterPolicy").is_none()
     }
 
-    pub(super) fn is_of(&self, topic: u64, protocol: &str, endpoint: &str) -> bool {
+    pub(super) fn matches(&self, topic: u64, protocol: &str, endpoint: &str) -> bool {
         self.topic == topic && *self.protocol == *protocol && *self.endpoint == *endpoint
     }
 
@@ -183,20 +183,20 @@ impl Index {
     }
 
     /// Unconfirmed subscriptions that were created before `before_ms`, oldest first.
-    pub(super) fn pending_since(&self, before_ms: u64) -> impl Iterator<Item = u64> + '_ {
+    pub(super) fn pending_before(&self, before_ms: u64) -> impl Iterator<Item = u64> + '_ {
         let old = self.by_age.range(..(before_ms, 0));
         old.map(|(_, number)| *number)
     }
 
-    pub(super) fn alike(
+    pub(super) fn candidates(
         &self,
         topic: u64,
         protocol: &str,
         endpoint: &str,
     ) -> impl Iterator<Item = u64> + '_ {
         let hash = hash(topic, protocol, endpoint);
-        let alike = self.by_endpoint.range((hash, 0)..=(hash, u64::MAX));
-        alike.map(|(_, number)| *number)
+        let candidates = self.by_endpoint.range((hash, 0)..=(hash, u64::MAX));
+        candidates.map(|(_, number)| *number)
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Changed, Claim, DeliveryRank, Got, Message, RankAllocator, ReceiveRequest, Settings, change,
-    counts, ended, expiry, next_change,
+    Changed, Claim, DeliveryRank, Message, RankAllocator, ReceiveRequest, ReceiveResult, Settings,
+    change, counts, ended, expiry, next_change,
 };
 
 /// Five minutes.
@@ -140,14 +140,14 @@ impl Fifo {
 
     /// Ends a claim, and either removes or returns its message. If that frees the group, the other groups are served
     /// first.
-    fn end_claim(&mut self, position: u64, is_gone: bool) {
+    fn end_claim(&mut self, position: u64, is_removed: bool) {
         let Some(index) = self.messages.iter().position(|m| m.position == position) else {
             return;
         };
         let group = self.messages[index].group.clone();
         let was_free = self.is_free(&group);
-        let is_used_up = !is_gone && self.settings.is_used_up(&self.messages[index]);
-        if is_gone {
+        let is_used_up = !is_removed && self.settings.is_at_receive_limit(&self.messages[index]);
+        if is_removed {
             self.messages.remove(index);
         } else {
             self.messages[index].claim = None;
@@ -182,12 +182,12 @@ impl Fifo {
         Some(candidates.min_by_key(|(_, m)| rank(m))?.0)
     }
 
-    pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> Got {
+    pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> ReceiveResult {
         if let Some(got) = self.repeat(at, request) {
             return got;
         }
         let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
-        let mut got = Got::default();
+        let mut got = ReceiveResult::default();
         let in_flight = self.messages.iter().filter(|m| m.claim.is_some()).count();
         let max = request
             .max
@@ -242,7 +242,7 @@ impl Fifo {
     }
 
     /// Retries an attempt, if it is less than five minutes old and all its claims are unchanged.
-    fn repeat(&mut self, at: u64, request: ReceiveRequest) -> Option<Got> {
+    fn repeat(&mut self, at: u64, request: ReceiveRequest) -> Option<ReceiveResult> {
         let same = |a: &&Attempt| a.id == request.attempt && at < a.first_at + WINDOW_MS;
         let attempt = self
             .attempts
@@ -250,7 +250,7 @@ impl Fifo {
             .filter(|_| request.attempt != 0)
             .find(same)?;
         let what = attempt.got.clone();
-        let own = |&(position, generation): &(u64, u32)| {
+        let is_unchanged = |&(position, generation): &(u64, u32)| {
             self.messages.iter().any(|m| {
                 m.position == position
                     && m.receive_count == generation
@@ -258,12 +258,12 @@ impl Fifo {
                         .is_some_and(|claim| claim.attempt == request.attempt)
             })
         };
-        if !what.iter().all(own) {
+        if !what.iter().all(is_unchanged) {
             return None;
         }
         let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
         let visible_at = at + visibility_ms;
-        let mut got = Got::default();
+        let mut got = ReceiveResult::default();
         for (position, _) in what {
             let m = self.messages.iter_mut().find(|m| m.position == position)?;
             m.claim = Some(Claim {
@@ -278,7 +278,7 @@ impl Fifo {
     }
 
     /// Immediately ends claims with a visibility timeout of 0.
-    fn end_at_once(&mut self, got: &Got, visibility_ms: u64) {
+    fn end_at_once(&mut self, got: &ReceiveResult, visibility_ms: u64) {
         if visibility_ms == 0 {
             for m in &got.claimed {
                 self.end_claim(m.position, false);
@@ -317,7 +317,7 @@ impl Fifo {
                 }
                 changed
             }
-            None => Changed::Gone,
+            None => Changed::NotFound,
         }
     }
 

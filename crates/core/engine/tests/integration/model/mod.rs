@@ -25,7 +25,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Whether another receive of the message would exceed the receive limit.
-    fn is_used_up(&self, message: &Message) -> bool {
+    fn is_at_receive_limit(&self, message: &Message) -> bool {
         let max = self.receive_count_max;
         max.is_some_and(|max| message.receive_count >= max)
     }
@@ -85,7 +85,7 @@ pub(crate) struct ReceiveRequest {
 
 /// The result of a receive.
 #[derive(Debug, Default)]
-pub(crate) struct Got {
+pub(crate) struct ReceiveResult {
     pub(crate) claimed: Vec<Message>,
     pub(crate) over_limit: bool,
     pub(crate) dead: Vec<Message>,
@@ -96,7 +96,7 @@ pub(crate) struct Got {
 pub(crate) enum Changed {
     Done,
     NotInFlight,
-    Gone,
+    NotFound,
     TooLong,
 }
 

@@ -1,8 +1,8 @@
 //! A standard queue as a list of messages.
 
 use super::{
-    Changed, Claim, Got, Message, RankAllocator, ReceiveRequest, Settings, change, counts, ended,
-    expiry, next_change,
+    Changed, Claim, Message, RankAllocator, ReceiveRequest, ReceiveResult, Settings, change,
+    counts, ended, expiry, next_change,
 };
 
 /// A standard queue.
@@ -83,7 +83,7 @@ impl Standard {
         for m in self.messages.iter_mut().filter(|m| m.position == position) {
             m.claim = None;
             // The next receive dead-letters it, regardless of the backlog.
-            m.rank = if self.settings.is_used_up(m) {
+            m.rank = if self.settings.is_at_receive_limit(m) {
                 (0, 0)
             } else {
                 rank
@@ -123,18 +123,18 @@ impl Standard {
         self.messages.iter().position(|m| m.position == position)
     }
 
-    pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> Got {
-        let mut got = Got::default();
+    pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> ReceiveResult {
+        let mut got = ReceiveResult::default();
         let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
         // With a timeout of 0 a message is visible again, but not to this same receive.
-        let mut at_once = Vec::new();
+        let mut zero_timeout = Vec::new();
         while got.claimed.len() < request.max {
             let in_flight = self.messages.iter().filter(|m| m.claim.is_some()).count();
-            if in_flight + at_once.len() >= self.settings.in_flight_max {
+            if in_flight + zero_timeout.len() >= self.settings.in_flight_max {
                 got.over_limit = got.claimed.is_empty();
                 break;
             }
-            let Some(index) = self.next(at, &at_once) else {
+            let Some(index) = self.next(at, &zero_timeout) else {
                 break;
             };
             let m = &mut self.messages[index];
@@ -151,7 +151,7 @@ impl Standard {
                 m.first_received_at = at;
             }
             if visibility_ms == 0 {
-                at_once.push(m.position);
+                zero_timeout.push(m.position);
             } else {
                 m.claim = Some(Claim {
                     received_at: at,
@@ -161,7 +161,7 @@ impl Standard {
             }
             got.claimed.push(m.clone());
         }
-        for position in at_once {
+        for position in zero_timeout {
             self.return_message(position);
         }
         got
@@ -180,7 +180,7 @@ impl Standard {
         timeout_ms: u64,
     ) -> Changed {
         let Some(m) = self.messages.iter_mut().find(|m| m.position == position) else {
-            return Changed::Gone;
+            return Changed::NotFound;
         };
         let was_claimed = m.claim.is_some();
         let changed = change(m, timeout_ms, at);

@@ -526,7 +526,7 @@ fn read(partition: &Partition) {
         let _ = (partition.archive(topic), partition.replay_of(topic, 1));
         for position in [0, 1, 2, u64::MAX] {
             let _ = partition.shard_slice(topic, position, 10, 1_000);
-            let _ = partition.shard_since(topic, Timestamp::from_millis(position));
+            let _ = partition.position_bounds_at(topic, Timestamp::from_millis(position));
         }
     }
     if let Some(catalog) = partition.catalog() {

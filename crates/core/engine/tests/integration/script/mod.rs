@@ -340,7 +340,7 @@ impl Script {
 
     fn counts(&mut self, p: u32, queue: u64) -> String {
         let partition = &self.node(p).partition;
-        let Some(view) = partition.claims_of(QueueId(queue)) else {
+        let Some(view) = partition.view_any_queue(QueueId(queue)) else {
             return "no such queue".into();
         };
         let counts = view.counts;

@@ -46,7 +46,7 @@ impl Script {
 
     pub(super) fn since(&mut self, p: u32, log: u64, words: &Words<'_>) -> String {
         let at = Timestamp::from_millis(parse_ms(words.plain[3]));
-        match self.node(p).partition.shard_since(QueueId(log), at) {
+        match self.node(p).partition.position_bounds_at(QueueId(log), at) {
             None => "no such shard".into(),
             Some((first, last)) => format!("from {first} to {last}"),
         }

@@ -64,7 +64,7 @@ impl Script {
             bytes_max: 1 << 20,
             ..proto::QueryTable::default()
         });
-        if page.misread.is_some() {
+        if page.unavailable.is_some() {
             return vec!["no such table".into()];
         }
         page.items.iter().map(|item| show_item(item)).collect()

@@ -39,8 +39,8 @@ pub(crate) async fn create_topic(
             .collect(),
         ..TopicRow::default()
     };
-    let made = broker.create_topic(row).await.expect("a leader");
-    made.expect("a new name")
+    let created = broker.create_topic(row).await.expect("a leader");
+    created.expect("a new name")
 }
 
 pub(crate) async fn create_queue(broker: &Broker, name: &str) -> Arc<Queue> {
@@ -54,8 +54,8 @@ pub(crate) async fn create_queue(broker: &Broker, name: &str) -> Arc<Queue> {
         attributes: fifo.into_iter().collect(),
         ..CreateQueue::default()
     };
-    let made = broker.create_queue(command).await.expect("a leader");
-    made.expect("a new name")
+    let created = broker.create_queue(command).await.expect("a leader");
+    created.expect("a new name")
 }
 
 pub(crate) fn to_queue(topic: &Topic, queue: &Queue) -> SubscriptionRow {
@@ -71,7 +71,7 @@ pub(crate) fn to_queue(topic: &Topic, queue: &Queue) -> SubscriptionRow {
 pub(crate) async fn subscribe(broker: &Broker, topic: &Topic, queue: &Queue) -> SubscriptionRow {
     loop {
         match broker.subscribe(to_queue(topic, queue), None).await {
-            Ok(made) => return made.expect("the topic exists").row,
+            Ok(created) => return created.expect("the topic exists").row,
             Err(RouteError::Unavailable) => {}
             Err(error) => panic!("{error}"),
         }
@@ -161,7 +161,7 @@ fn has_shipped_all(nodes: &[Node], partition: PartitionId) -> bool {
 }
 
 /// Waits until all outboxes are empty, and asserts that the queues are empty.
-pub(crate) async fn assert_at_rest(nodes: &[Node], queues: &[Arc<Queue>]) {
+pub(crate) async fn assert_drained(nodes: &[Node], queues: &[Arc<Queue>]) {
     let started = tokio::time::Instant::now();
     // Partition 0 is the catalog.
     for partition in (1..=PARTITIONS).map(PartitionId) {

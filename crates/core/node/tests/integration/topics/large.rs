@@ -37,7 +37,7 @@ async fn an_oversized_publish_is_split_or_rejected() {
             assert_eq!(ids, [1, 2, 3]);
             DESTINATIONS as u64 + 1
         };
-        assert_at_rest(&nodes, &[]).await;
+        assert_drained(&nodes, &[]).await;
         assert_eq!(
             broker.counts(&queue).await.expect("counts").ready,
             delivered

@@ -28,12 +28,12 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     let mut queues = Vec::new();
     for n in 0..count {
         let queue = create_queue(&brokers[n % 3], &format!("reader-{n}")).await;
-        let made = subscribe(&brokers[n % 3], &topic, &queue).await;
+        let created = subscribe(&brokers[n % 3], &topic, &queue).await;
         queues.push(queue);
         publish(&brokers[(n + 1) % 3], &topic, n as u64, "").await;
         let again = brokers[(n + 2) % 3].subscribe(to_queue(&topic, &queues[n]), None);
         let again = again.await.expect("a leader").expect("the resource exists");
-        assert_eq!((again.row, again.existed), (made, true));
+        assert_eq!((again.row, again.existed), (created, true));
     }
     for (n, queue) in queues.iter().enumerate() {
         let expected_bodies = expected(queue, n as u64..count as u64);
@@ -43,7 +43,7 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         sorted.sort();
         assert_eq!(got, sorted, "{}", queue.name);
     }
-    assert_at_rest(&nodes, &queues).await;
+    assert_drained(&nodes, &queues).await;
     // A deleted subscription gets no more messages, and a deleted topic accepts no more.
     let subscribers = brokers[0].subscribers(topic.row.topic).expect("the topic");
     let first = &subscribers.subscriptions[0].row;
@@ -73,8 +73,8 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     let rejected = brokers[0].publish(&subscribers.topic, &[message]).await;
     assert_eq!(rejected, Err(PublishError::Route(RouteError::NoSuchTopic)));
     let region = Region::us_east_1();
-    let gone = brokers[0].find_topic(AccountId::DEFAULT, &region, "news");
-    assert!(gone.await.expect("a leader").is_none());
+    let lookup = brokers[0].find_topic(AccountId::DEFAULT, &region, "news");
+    assert!(lookup.await.expect("a leader").is_none());
     for node in nodes {
         node.shutdown().await;
     }
@@ -119,7 +119,7 @@ async fn messages_arrive_exactly_once_despite_leader_crash() {
             assert_in_order(&got);
         }
     }
-    assert_at_rest(&nodes, &queues).await;
+    assert_drained(&nodes, &queues).await;
     for node in nodes {
         node.shutdown().await;
     }
@@ -141,8 +141,8 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
         token: Bytes::copy_from_slice(&token),
         ..row
     };
-    let made = broker.subscribe(pending, None).await.expect("a leader");
-    let mut row = made.expect("the topic exists").row;
+    let created = broker.subscribe(pending, None).await.expect("a leader");
+    let mut row = created.expect("the topic exists").row;
     assert_eq!(row.queue, 0);
     let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
     assert!(subscribers.subscriptions.is_empty(), "it is not confirmed");
@@ -170,9 +170,9 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
     let all = broker.queues(delivery.account, &delivery.region, "", None, 9);
     let names: BTreeSet<String> = all.iter().map(|queue| queue.name.to_string()).collect();
     assert_eq!(names, BTreeSet::from(["gone".to_owned()]));
-    let gone = all[0].clone();
+    let deleted_queue = all[0].clone();
     broker
-        .delete_queue(&gone)
+        .delete_queue(&deleted_queue)
         .await
         .expect("a leader")
         .expect("the resource exists");
@@ -191,13 +191,13 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
             group: String::new(),
             deduplication: None,
             variants: vec![vec![b'0' + n].into()],
-            destinations: vec![to(&gone), to(&delivery)],
+            destinations: vec![to(&deleted_queue), to(&delivery)],
             span: None,
         };
         let published = broker.publish(&subscribers.topic, &[message]).await;
         assert_eq!(published.expect("a leader").len(), 1);
     }
-    let letters = create_queue(&broker, "letters").await;
+    let dead_letter_queue = create_queue(&broker, "letters").await;
     let mut got = Vec::new();
     while got.len() < 3 {
         for (queue, partition) in broker.next_deliveries().await {
@@ -213,20 +213,21 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
                 .await;
             for message in received.expect("a leader").messages {
                 let id = [got.len() as u8; 16];
-                let moved = broker.move_claimed(&queue, message.receipt, "", &letters, id);
+                let moved =
+                    broker.move_claimed(&queue, message.receipt, "", &dead_letter_queue, id);
                 assert!(moved.await.expect("a leader"), "it was claimed here");
                 got.push(message.record.payload);
             }
         }
     }
-    let mut moved = receive_all(&broker, &letters, 3).await;
+    let mut moved = receive_all(&broker, &dead_letter_queue, 3).await;
     got.sort();
     moved.sort();
     assert_eq!(
         (&got, moved),
         (&vec!["0".into(), "1".into(), "2".into()], got.clone())
     );
-    assert_at_rest(&nodes, &[delivery]).await;
+    assert_drained(&nodes, &[delivery]).await;
     for node in nodes {
         node.shutdown().await;
     }
@@ -258,7 +259,7 @@ async fn publish_once_from_every_node_delivers_one_message() {
     let mut got = receive_all(&brokers[0], &queue, 2).await;
     got.sort();
     assert_eq!(got, expected(&queue, 1..3));
-    assert_at_rest(&nodes, &[queue]).await;
+    assert_drained(&nodes, &[queue]).await;
     for node in nodes {
         node.shutdown().await;
     }

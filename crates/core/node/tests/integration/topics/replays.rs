@@ -69,7 +69,7 @@ async fn archive_is_read_and_replayed_to_a_subscription() {
     publish(&broker, &topic, 11, "g").await;
     let got = receive_all(&broker, &queue, 7).await;
     assert_eq!(got, expected(&queue, 5..12));
-    assert_at_rest(&nodes, &[queue]).await;
+    assert_drained(&nodes, &[queue]).await;
     for node in nodes {
         node.shutdown().await;
     }
@@ -129,8 +129,8 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
         replay: 1,
         ..to_queue(&topic, &queue)
     };
-    let made = nodes[1].broker().subscribe(row, None).await;
-    let row = made.expect("a leader").expect("the topic exists").row;
+    let created = nodes[1].broker().subscribe(row, None).await;
+    let row = created.expect("a leader").expect("the topic exists").row;
     assert_eq!(row.replay, row.version, "the catalog assigns the replay ID");
     // The replay already covers what is published before its first step.
     publish(&nodes[2].broker(), &topic, 60, &group(60)).await;
@@ -184,7 +184,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
         expected(&queue, 0..90).into_iter().collect(),
     );
     assert_eq!(got, all);
-    assert_at_rest(&nodes, &[queue]).await;
+    assert_drained(&nodes, &[queue]).await;
     let progress = nodes[1]
         .broker()
         .replay_progress(&topic, number, row.replay)

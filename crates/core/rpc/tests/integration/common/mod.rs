@@ -31,7 +31,7 @@ pub(crate) const PANIC: u32 = 5;
 /// Returns a body whose size is the `partition` argument.
 pub(crate) const GROW: u32 = 6;
 /// Returns the [`Caller`] as text.
-pub(crate) const WHO: u32 = 8;
+pub(crate) const CALLER: u32 = 8;
 /// Panics after the task was spawned.
 pub(crate) const PANIC_LATER: u32 = 9;
 /// Stream method: echoes each item.
@@ -127,7 +127,7 @@ impl PeerHandler for Handler {
             }
             .boxed(),
             GROW => std::future::ready(Ok(Bytes::from(vec![7; partition as usize]))).boxed(),
-            WHO => std::future::ready(Ok(Bytes::from(format!("{from:?}")))).boxed(),
+            CALLER => std::future::ready(Ok(Bytes::from(format!("{from:?}")))).boxed(),
             other => panic!("no method {other}"),
         }
     }

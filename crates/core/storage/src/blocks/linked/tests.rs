@@ -11,7 +11,7 @@ use levada_types::PartitionId;
 use crate::fault::{Fault, FaultDisk, flip_bit, seeds};
 use crate::space::{Headroom, Pressure};
 use crate::{
-    BlockError, BlockId, BlockOptions, BlockStore, Cipher, LogEntry, LogOptions, LogStore, Work,
+    BlockError, BlockId, BlockOptions, BlockStore, Cipher, LogEntry, LogOptions, LogStore, WorkMode,
 };
 
 const PARTITION: PartitionId = PartitionId(1);
@@ -69,7 +69,7 @@ impl Stores {
             purge_threshold_bytes: 200_000,
             prefill_bytes: 0,
             disk: disk.clone(),
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             fatal: Arc::new(|_| {}),
             ..LogOptions::with_cipher(cipher.clone())
         };
@@ -78,7 +78,7 @@ impl Stores {
             segment_bytes: 16 << 10,
             compaction_delay,
             disk: disk.clone(),
-            work: Work::OnCall,
+            work: WorkMode::Manual,
             fatal: Arc::new(|_| {}),
             ..BlockOptions::with_cipher(cipher)
         };

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Writer;
 use super::links::StoredForm;
-use crate::blocks::index::ToWrite;
+use crate::blocks::index::PendingWrite;
 use crate::blocks::segment::BlockLocation;
 use crate::blocks::{BlockError, scan};
 
@@ -25,7 +25,7 @@ impl Writer {
         for (put, location) in step.blocks {
             match self.read_for_move(segment, &location) {
                 Ok(form) => {
-                    let block = ToWrite {
+                    let block = PendingWrite {
                         id: location.header.id,
                         put,
                         records: form.records.clone(),

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Writer;
-use crate::Work;
+use crate::WorkMode;
 use crate::blocks::format::Link;
-use crate::blocks::index::ToWrite;
+use crate::blocks::index::PendingWrite;
 use crate::blocks::linked::LinkedBlock;
 use crate::blocks::segment::{Segment, SegmentFile};
 use crate::blocks::{BlockRecords, scan};
@@ -25,11 +25,11 @@ pub(super) struct StoredForm {
 }
 
 impl Writer {
-    pub(super) fn stored_form(&mut self, block: &ToWrite) -> io::Result<StoredForm> {
+    pub(super) fn stored_form(&mut self, block: &PendingWrite) -> io::Result<StoredForm> {
         let options = &self.shared.options;
         let timeout = match options.work {
-            Work::OnThreads => SYNC_TIMEOUT,
-            Work::OnCall => Duration::ZERO,
+            WorkMode::OnThreads => SYNC_TIMEOUT,
+            WorkMode::Manual => Duration::ZERO,
         };
         if self.can_link
             && let Some(form) = LinkedBlock::new(

@@ -11,13 +11,13 @@ use crate::disk::RealDisk;
 const STALE: u8 = 0xEE;
 
 /// A file that rejects unaligned writes, like direct I/O, and records the lengths of the others.
-struct Strict {
+struct StrictFile {
     file: Arc<dyn DiskFile>,
     sector: usize,
     taken: Mutex<Vec<usize>>,
 }
 
-impl DiskFile for Strict {
+impl DiskFile for StrictFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let is_aligned = [bytes.len(), offset as usize].map(|n| n % self.sector) == [0, 0];
         if !is_aligned || !bytes.as_ptr().addr().is_multiple_of(PAGE_BYTES) {
@@ -73,8 +73,8 @@ impl Harness {
         Appender::new(&RealDisk, &path, RealDisk.open(&path, true).unwrap())
     }
 
-    fn with_sectors(&mut self, sector: usize) -> Arc<Strict> {
-        let strict = Arc::new(Strict {
+    fn with_sectors(&mut self, sector: usize) -> Arc<StrictFile> {
+        let strict = Arc::new(StrictFile {
             file: self.appender.file.clone(),
             sector,
             taken: Mutex::default(),
@@ -173,11 +173,11 @@ fn direct_writes_are_page_aligned_and_bounded() {
 fn small_writes_zero_ahead_up_to_the_end_of_the_file() {
     let mut harness = Harness::new(0);
     let disk = harness.with_sectors(PAGE_BYTES);
-    harness.allocate(AHEAD_BYTES + 5 * PAGE_BYTES + 10);
-    for len in [PAGE_BYTES, PAGE_BYTES, AHEAD_BYTES, PAGE_BYTES, 1] {
+    harness.allocate(ZERO_AHEAD_BYTES + 5 * PAGE_BYTES + 10);
+    for len in [PAGE_BYTES, PAGE_BYTES, ZERO_AHEAD_BYTES, PAGE_BYTES, 1] {
         harness.append(len);
     }
-    let ahead = AHEAD_BYTES / PAGE_BYTES;
+    let ahead = ZERO_AHEAD_BYTES / PAGE_BYTES;
     let pages = [1 + ahead, 1, ahead, 3, 1];
     assert_eq!(*disk.taken.lock().unwrap(), pages.map(|n| n * PAGE_BYTES));
 }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::super::ebml::{Elements, id};
-use super::super::made::{block, content, element, header, unsized_element};
+use super::super::test_support::{block, content, element, header, unsized_element};
 use super::super::{FRAGMENT_NUMBER, tags};
 use super::*;
 
@@ -57,7 +57,7 @@ fn fragment(timecode_ms: u64, data: Vec<u8>) -> [Piece; 3] {
 
 #[test]
 fn output_is_independent_of_chunk_size() {
-    let own = tags(&[("WEATHER", "rain")]);
+    let producer_tags = tags(&[("WEATHER", "rain")]);
     let end = tags(&[("AWS_KINESISVIDEO_END_OF_FRAGMENT", "")]);
     let first = element(id::CLUSTER, &content(0));
     let second = [unsized_element(id::CLUSTER), content(1000)].concat();
@@ -66,7 +66,7 @@ fn output_is_independent_of_chunk_size() {
         &header()[..],
         &element(0xEC, &[0; 40]),
         &first,
-        &own,
+        &producer_tags,
         &second,
         &element(id::CUES, &[0; 9]),
         &third,
@@ -78,7 +78,7 @@ fn output_is_independent_of_chunk_size() {
     let expected: Vec<Piece> = [Piece::Header(header().into())]
         .into_iter()
         .chain(fragment(0, first))
-        .chain(fragment(1000, [&own[..], &second].concat()))
+        .chain(fragment(1000, [&producer_tags[..], &second].concat()))
         .chain(fragment(2000, third))
         .collect();
     for chunk_len in [1, 2, 7, 64, 1000, body.len()] {

@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::super::scalar::Numbers;
+use super::super::scalar::NumberFormat;
 use super::postings::{Candidates, LOOKUP_COST, Posting, Postings, add_posting, remove_posting};
 
 /// The levels of the tree. Numbers have 48 bits when offset from the minimum.
 const LEVELS: usize = 49;
 /// The greatest number of a policy.
-const UNITS_MAX: i64 = Numbers::OF_POLICIES.units_max();
+const UNITS_MAX: i64 = NumberFormat::FILTER_POLICY.units_max();
 const _: () = assert!((2 * UNITS_MAX as u64) < 1 << (LEVELS - 1));
 
 /// Ranges of numbers, each with its postings.

@@ -142,7 +142,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
             return Vec::new();
         }
         let message =
-            Message::of_attributes(attributes, &|path| self.attributes.known(path), budget);
+            Message::from_attributes(attributes, &|path| self.attributes.known(path), budget);
         self.matching(&self.attributes, &message)
     }
 
@@ -151,7 +151,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
         if self.body.is_empty() {
             return Vec::new();
         }
-        match Message::of_body(body, &|path| self.body.known(path), budget) {
+        match Message::from_body(body, &|path| self.body.known(path), budget) {
             Some(message) => self.matching(&self.body, &message),
             None => Vec::new(),
         }
@@ -165,7 +165,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
 
     /// The patterns that the JSON text of an event matches, in order.
     pub(crate) fn matching_event(&self, event: &str, budget: &Budget) -> Vec<&Id> {
-        let message = Message::of_event_text(event, &|path| self.body.known(path), budget);
+        let message = Message::from_event_text(event, &|path| self.body.known(path), budget);
         message.map_or_else(Vec::new, |message| self.matching(&self.body, &message))
     }
 

@@ -9,7 +9,7 @@ use levada_types::limits::{
 
 use super::super::condition::{Condition, Excluded};
 use super::super::error::FilterError;
-use super::super::tree::{Expansion, Node, each_key, multiplied};
+use super::super::tree::{Expansion, Node, each_key, expand_alternatives};
 use super::super::wildcard::Wildcard;
 
 /// Whether any key with conditions is nested in another key.
@@ -76,7 +76,7 @@ fn wildcards(condition: &Condition) -> &[Wildcard] {
 /// alternative as the product of its keys, and the policy as the sum of its alternatives. AWS was recorded to accept
 /// 150 and to reject 152 and 160.
 pub(super) fn check_combinations(nodes: &[Node]) -> Result<(), FilterError> {
-    let alternatives = multiplied(nodes, FILTER_COMBINATIONS_MAX as usize)?;
+    let alternatives = expand_alternatives(nodes, FILTER_COMBINATIONS_MAX as usize)?;
     let mut sum = 0_u64;
     for keys in &alternatives {
         if keys.len() > FILTER_TERMS_MAX {
@@ -97,7 +97,7 @@ pub(super) fn check_combinations(nodes: &[Node]) -> Result<(), FilterError> {
 
 /// Checks the limits on an event pattern's alternatives. The number of values per key does not count.
 pub(super) fn check_pattern(nodes: &[Node]) -> Result<(), FilterError> {
-    let expansion = Expansion::of(nodes);
+    let expansion = Expansion::measure(nodes);
     if expansion.alternatives > PATTERN_ALTERNATIVES_MAX || expansion.keys_max > PATTERN_KEYS_MAX {
         return Err(FilterError::TooComplex);
     }

@@ -20,7 +20,7 @@ impl<'a> Parser<'a> {
     /// Parses the rest of an expression after its opening brace.
     pub(super) fn expression(&mut self) -> Result<Condition, FilterError> {
         let Token::Field(name) = self.next()? else {
-            return Err(self.broken("Match expression name not found"));
+            return Err(self.rule_error("Match expression name not found"));
         };
         match &*name {
             "numeric" => return self.numeric(),
@@ -32,7 +32,9 @@ impl<'a> Parser<'a> {
                 Token::True => Condition::Exists,
                 Token::False => Condition::Absent,
                 _ => {
-                    return Err(self.broken("exists match pattern must be either true or false."));
+                    return Err(
+                        self.rule_error("exists match pattern must be either true or false.")
+                    );
                 }
             },
             "prefix" => match self.text_or_ignoring_case(&name)? {
@@ -48,11 +50,11 @@ impl<'a> Parser<'a> {
             "cidr" => {
                 let Token::Text(text) = self.next()? else {
                     // The library uses this message here too, although the operator is not `prefix`.
-                    return Err(self.broken("prefix match pattern must be a string"));
+                    return Err(self.rule_error("prefix match pattern must be a string"));
                 };
                 Condition::Cidr(Arc::new(Cidr::parse(&text).map_err(FilterError::Rule)?))
             }
-            _ => return Err(self.broken(&format!("Unrecognized match type {name}"))),
+            _ => return Err(self.rule_error(&format!("Unrecognized match type {name}"))),
         };
         self.close()?;
         Ok(condition)
@@ -61,7 +63,7 @@ impl<'a> Parser<'a> {
     fn close(&mut self) -> Result<(), FilterError> {
         match self.next()? {
             Token::ObjectEnd => Ok(()),
-            _ => Err(self.broken(ONE_KEY)),
+            _ => Err(self.rule_error(ONE_KEY)),
         }
     }
 
@@ -80,7 +82,7 @@ impl<'a> Parser<'a> {
             }
             token => {
                 let message = format!("Unsupported {operator} pattern: {}", token.text());
-                Err(self.broken(&message))
+                Err(self.rule_error(&message))
             }
         }
     }
@@ -94,7 +96,7 @@ impl<'a> Parser<'a> {
     fn text_of(&self, token: &Token<'_>, operator: &str) -> Result<Arc<str>, FilterError> {
         match token {
             Token::Text(text) => Ok((&**text).into()),
-            _ => Err(self.broken(&format!("{operator} match pattern must be a string"))),
+            _ => Err(self.rule_error(&format!("{operator} match pattern must be a string"))),
         }
     }
 
@@ -111,25 +113,25 @@ impl<'a> Parser<'a> {
             Token::Number(text) => {
                 Excluded::Values([Scalar::number(text, self.language.numbers())].into())
             }
-            _ => return Err(self.broken(INVALID_EXCLUSION)),
+            _ => return Err(self.rule_error(INVALID_EXCLUSION)),
         };
         match self.next()? {
             Token::ObjectEnd => Ok(Condition::AnythingBut(Arc::new(excluded))),
-            _ => Err(self.broken("Too many elements in numeric expression")),
+            _ => Err(self.rule_error("Too many elements in numeric expression")),
         }
     }
 
     /// Parses an expression inside `anything-but`, such as `{"prefix": "a"}`.
     fn excluded_pattern(&mut self) -> Result<Excluded, FilterError> {
         let Token::Field(name) = self.next()? else {
-            return Err(self.broken("Anything-But expression name not found"));
+            return Err(self.rule_error("Anything-But expression name not found"));
         };
         if !self.language.excludable().contains(&&*name) {
-            return Err(self.broken(&format!("Unsupported anything-but pattern: {name}")));
+            return Err(self.rule_error(&format!("Unsupported anything-but pattern: {name}")));
         }
         let texts = self.excluded_texts(&name)?;
         if name.ends_with("fix") && texts.iter().any(|text| text.is_empty()) {
-            return Err(self.broken("Null prefix/suffix not allowed"));
+            return Err(self.rule_error("Null prefix/suffix not allowed"));
         }
         let boxed = |texts: &[Arc<str>]| texts.iter().map(|text| (&**text).into()).collect();
         let excluded = match &*name {
@@ -178,7 +180,7 @@ impl<'a> Parser<'a> {
             }
             _ => "prefix/suffix match pattern must be a string",
         };
-        Err(self.broken(message))
+        Err(self.rule_error(message))
     }
 
     /// Parses the rest of an `anything-but` array of strings or numbers.
@@ -199,13 +201,13 @@ impl<'a> Parser<'a> {
                 }
                 _ => {
                     let message = "Inside anything but list, start|null|boolean is not supported.";
-                    return Err(self.broken(message));
+                    return Err(self.rule_error(message));
                 }
             }
         }
         if texts == numbers {
             let message = "Inside anything but list, either all values are number or string, mixed type is not supported";
-            return Err(self.broken(message));
+            return Err(self.rule_error(message));
         }
         values.sort();
         values.dedup();

@@ -63,7 +63,7 @@ pub(crate) fn pattern(text: &str) -> Result<Arc<[Node]>, FilterError> {
 /// AWS's error for invalid JSON, which ends with its parser's message. Recordings exist for only some of those
 /// messages.
 fn not_json(error: &JsonError, text: &str) -> FilterError {
-    FilterError::Json(error.described(text))
+    FilterError::Json(error.message_with_location(text))
 }
 
 /// Nodes that must all match.
@@ -118,7 +118,7 @@ impl<'a> Parser<'a> {
 
     fn object_of_text(mut self) -> Result<Vec<Node>, FilterError> {
         if self.next()? != Token::ObjectStart {
-            return Err(self.broken("Filter is not an object"));
+            return Err(self.rule_error("Filter is not an object"));
         }
         let mut all = All::default();
         self.object(&mut all, 1)?;
@@ -132,7 +132,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The error for a rule that is broken at the last token.
-    fn broken(&self, message: &str) -> FilterError {
+    fn rule_error(&self, message: &str) -> FilterError {
         let location = located(self.text, self.reader.location());
         FilterError::Rule(format!("{message}\n at {location}"))
     }
@@ -144,7 +144,7 @@ impl<'a> Parser<'a> {
             Language::Policies if self.depth > DEPTH_MAX => return Err(FilterError::TooComplex),
             Language::Patterns if self.depth > PATTERN_DEPTH_MAX => {
                 let message = format!("More than {PATTERN_DEPTH_MAX} levels of objects");
-                return Err(self.broken(&message));
+                return Err(self.rule_error(&message));
             }
             _ => {}
         }
@@ -176,12 +176,16 @@ impl<'a> Parser<'a> {
                     self.paths.insert(Arc::clone(&path));
                     all.put(path, level, conditions);
                 }
-                _ => return Err(self.broken(&format!("\"{name}\" must be an object or an array"))),
+                _ => {
+                    return Err(
+                        self.rule_error(&format!("\"{name}\" must be an object or an array"))
+                    );
+                }
             }
             self.path.truncate(length);
         }
         if !any {
-            return Err(self.broken("Empty objects are not allowed"));
+            return Err(self.rule_error("Empty objects are not allowed"));
         }
         self.depth -= 1;
         Ok(())
@@ -204,13 +208,13 @@ impl<'a> Parser<'a> {
                 Token::Null => Scalar::Null,
                 _ => {
                     let message = "Match value must be String, number, true, false, or null";
-                    return Err(self.broken(message));
+                    return Err(self.rule_error(message));
                 }
             };
             conditions.push(Condition::Equals(scalar));
         }
         if conditions.is_empty() {
-            return Err(self.broken("Empty arrays are not allowed"));
+            return Err(self.rule_error("Empty arrays are not allowed"));
         }
         Ok(conditions)
     }

@@ -9,7 +9,7 @@ impl Parser<'_> {
     /// Parses the rest of the expression after the name `numeric`.
     pub(super) fn numeric(&mut self) -> Result<Condition, FilterError> {
         if self.next()? != Token::ArrayStart {
-            return Err(self.broken("Value of numeric must be an array."));
+            return Err(self.rule_error("Value of numeric must be an array."));
         }
         let condition = match self.operator()?.as_str() {
             "=" => {
@@ -24,12 +24,14 @@ impl Parser<'_> {
             other => {
                 // AWS reads one more token before it validates the operator.
                 self.next()?;
-                return Err(self.broken(&format!("Unrecognized numeric range operator: {other}")));
+                return Err(
+                    self.rule_error(&format!("Unrecognized numeric range operator: {other}"))
+                );
             }
         };
         match self.next()? {
             Token::ObjectEnd => Ok(condition),
-            _ => Err(self.broken("Too many elements in numeric expression")),
+            _ => Err(self.rule_error("Too many elements in numeric expression")),
         }
     }
 
@@ -38,7 +40,7 @@ impl Parser<'_> {
             Token::Text(operator) => Ok(operator.into_owned()),
             token => {
                 let message = format!("Invalid member in numeric match: {}", token.text());
-                Err(self.broken(&message))
+                Err(self.rule_error(&message))
             }
         }
     }
@@ -46,10 +48,10 @@ impl Parser<'_> {
     /// Parses a number into fixed-point units.
     fn number(&mut self, operator: &str) -> Result<i64, FilterError> {
         let Token::Number(text) = self.next()? else {
-            return Err(self.broken(&format!("Value of {operator} must be numeric")));
+            return Err(self.rule_error(&format!("Value of {operator} must be numeric")));
         };
         units(text, self.language.numbers()).ok_or_else(|| {
-            self.broken(match self.language {
+            self.rule_error(match self.language {
                 Language::Policies => "Value must be between -1.0E9 and 1.0E9, inclusive",
                 Language::Patterns => "Value must be between -5.0E9 and 5.0E9, inclusive",
             })
@@ -59,7 +61,7 @@ impl Parser<'_> {
     fn end_of_list(&mut self, else_message: &str) -> Result<(), FilterError> {
         match self.next()? {
             Token::ArrayEnd => Ok(()),
-            _ => Err(self.broken(else_message)),
+            _ => Err(self.rule_error(else_message)),
         }
     }
 
@@ -79,7 +81,7 @@ impl Parser<'_> {
             Token::Text(upper) => upper,
             token => {
                 let message = format!("Bad value in numeric range: {}", token.text());
-                return Err(self.broken(&message));
+                return Err(self.rule_error(&message));
             }
         };
         let less = match &*upper {
@@ -87,13 +89,13 @@ impl Parser<'_> {
             "<=" => 0,
             other => {
                 self.reader.read_text();
-                return Err(self.broken(&format!("Bad numeric range operator: {other}")));
+                return Err(self.rule_error(&format!("Bad numeric range operator: {other}")));
             }
         };
         let top = self.number(&upper)?;
         self.end_of_list("Too many terms in numeric range expression")?;
         if bottom >= top {
-            return Err(self.broken("Bottom must be less than top"));
+            return Err(self.rule_error("Bottom must be less than top"));
         }
         Ok(Condition::Range(bottom + more, top - less))
     }

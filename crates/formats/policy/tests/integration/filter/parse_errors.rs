@@ -329,10 +329,10 @@ fn invalid_json_error_does_not_quote_the_policy() {
         "{\"a\":[1],}",
         "nonsense",
     ] {
-        let told = rejection_message(policy, FilterScope::MessageBody);
+        let actual = rejection_message(policy, FilterScope::MessageBody);
         assert!(
-            told.starts_with("FilterPolicy: failed to parse JSON. "),
-            "{told}"
+            actual.starts_with("FilterPolicy: failed to parse JSON. "),
+            "{actual}"
         );
     }
 }
@@ -457,11 +457,11 @@ fn wildcards_over_the_complexity_limit_are_rejected() {
 /// Recorded.
 #[test]
 fn unknown_scope_is_rejected() {
-    let told = "RandomValue"
+    let actual = "RandomValue"
         .parse::<FilterScope>()
         .map_err(|error| error.to_string());
     let expected = "FilterPolicyScope: Invalid value [RandomValue]. Please use either MessageBody or MessageAttributes";
-    assert_eq!(told, Err(expected.to_owned()));
+    assert_eq!(actual, Err(expected.to_owned()));
     for scope in [FilterScope::MessageAttributes, FilterScope::MessageBody] {
         assert_eq!(scope.as_str().parse(), Ok(scope));
     }

@@ -9,32 +9,32 @@ const QUEUE: &str = "arn:aws:sqs:us-east-1:111111111111:orders";
 
 /// One policy's outcome for the request.
 #[derive(Clone, Copy, PartialEq)]
-enum Says {
+enum Verdict {
     Allow,
     Deny,
     Nothing,
 }
 
-const EACH: [Says; 3] = [Says::Allow, Says::Deny, Says::Nothing];
+const EACH: [Verdict; 3] = [Verdict::Allow, Verdict::Deny, Verdict::Nothing];
 
-fn statement(says: Says, principal: &str) -> String {
-    let (effect, action) = match says {
-        Says::Allow => ("Allow", "sqs:SendMessage"),
-        Says::Deny => ("Deny", "sqs:SendMessage"),
-        Says::Nothing => ("Allow", "sqs:PurgeQueue"),
+fn statement(verdict: Verdict, principal: &str) -> String {
+    let (effect, action) = match verdict {
+        Verdict::Allow => ("Allow", "sqs:SendMessage"),
+        Verdict::Deny => ("Deny", "sqs:SendMessage"),
+        Verdict::Nothing => ("Allow", "sqs:PurgeQueue"),
     };
     format!(
         r#"{{"Version": "2012-10-17", "Statement": {{"Effect": "{effect}", {principal} "Action": "{action}", "Resource": "*"}}}}"#
     )
 }
 
-fn of_identity(says: Says) -> Arc<Policy> {
-    Arc::new(Policy::parse_identity(&statement(says, "")).unwrap())
+fn identity_policy(verdict: Verdict) -> Arc<Policy> {
+    Arc::new(Policy::parse_identity(&statement(verdict, "")).unwrap())
 }
 
-fn of_resource(says: Says, principal: &str) -> Policy {
+fn resource_policy(verdict: Verdict, principal: &str) -> Policy {
     let principal = format!(r#""Principal": {{"AWS": "{principal}"}},"#);
-    Policy::parse(&statement(says, &principal)).unwrap()
+    Policy::parse(&statement(verdict, &principal)).unwrap()
 }
 
 fn decide(policies: Policies<'_>) -> Result<(), Denial> {
@@ -56,23 +56,23 @@ fn same_account_decision_combines_all_four_policy_types() {
         for boundary in EACH {
             for session in EACH {
                 for resource in EACH {
-                    let sessions = [of_identity(session)];
+                    let sessions = [identity_policy(session)];
                     let decided = decide(Policies {
-                        identity: &[of_identity(identity)],
-                        boundary: Some(&of_identity(boundary)),
+                        identity: &[identity_policy(identity)],
+                        boundary: Some(&identity_policy(boundary)),
                         session: Some(&sessions),
-                        resource: Some(&of_resource(resource, USER)),
+                        resource: Some(&resource_policy(resource, USER)),
                         ..Policies::default()
                     });
                     let all = [identity, boundary, session, resource];
-                    let allows = resource == Says::Allow
+                    let allows = resource == Verdict::Allow
                         || [identity, boundary, session]
                             .iter()
-                            .all(|s| *s == Says::Allow);
-                    let expected = !all.contains(&Says::Deny) && allows;
+                            .all(|s| *s == Verdict::Allow);
+                    let expected = !all.contains(&Verdict::Deny) && allows;
                     assert_eq!(decided.is_ok(), expected, "{decided:?}");
                     if let Err(denial) = decided {
-                        assert_eq!(denial.is_explicit, all.contains(&Says::Deny));
+                        assert_eq!(denial.is_explicit, all.contains(&Verdict::Deny));
                     }
                 }
             }
@@ -82,19 +82,19 @@ fn same_account_decision_combines_all_four_policy_types() {
 
 #[test]
 fn account_principal_delegates_to_identity_policies() {
-    let account = of_resource(Says::Allow, "111111111111");
+    let account = resource_policy(Verdict::Allow, "111111111111");
     let by_account = |identity| {
         decide(Policies {
-            identity: &[of_identity(identity)],
+            identity: &[identity_policy(identity)],
             resource: Some(&account),
             ..Policies::default()
         })
     };
-    assert!(by_account(Says::Allow).is_ok());
-    let denial = by_account(Says::Nothing).unwrap_err();
+    assert!(by_account(Verdict::Allow).is_ok());
+    let denial = by_account(Verdict::Nothing).unwrap_err();
     assert_eq!(denial.kind, PolicyKind::Identity);
     assert_eq!(
-        denial.words("sqs:sendmessage"),
+        denial.message_suffix("sqs:sendmessage"),
         " because no identity-based policy allows the sqs:sendmessage action"
     );
 }
@@ -105,11 +105,11 @@ fn cross_account_access_requires_identity_and_resource_policy() {
         for resource in EACH {
             let decided = decide(Policies {
                 is_foreign: true,
-                identity: &[of_identity(identity)],
-                resource: Some(&of_resource(resource, USER)),
+                identity: &[identity_policy(identity)],
+                resource: Some(&resource_policy(resource, USER)),
                 ..Policies::default()
             });
-            let both = identity == Says::Allow && resource == Says::Allow;
+            let both = identity == Verdict::Allow && resource == Verdict::Allow;
             assert_eq!(decided.is_ok(), both);
         }
     }
@@ -132,25 +132,25 @@ fn root_user_is_denied_only_by_the_resource_policy() {
         ..Policies::default()
     };
     assert!(decide(root).is_ok());
-    let denies = of_resource(Says::Deny, "*");
+    let denies = resource_policy(Verdict::Deny, "*");
     let denial = decide(Policies {
         resource: Some(&denies),
         ..root
     });
     assert_eq!(
-        denial.unwrap_err().words("sqs:sendmessage"),
+        denial.unwrap_err().message_suffix("sqs:sendmessage"),
         " with an explicit deny in a resource-based policy"
     );
 }
 
 #[test]
 fn identity_policy_requires_resource_and_rejects_principal() {
-    let with = statement(Says::Allow, r#""Principal": "*","#);
-    let said = Policy::parse_identity(&with).unwrap_err().to_string();
-    assert!(said.contains("principal"), "{said}");
+    let with = statement(Verdict::Allow, r#""Principal": "*","#);
+    let actual = Policy::parse_identity(&with).unwrap_err().to_string();
+    assert!(actual.contains("principal"), "{actual}");
     let without_resource = r#"{"Statement": {"Effect": "Allow", "Action": "sqs:*"}}"#;
-    let said = Policy::parse_identity(without_resource)
+    let actual = Policy::parse_identity(without_resource)
         .unwrap_err()
         .to_string();
-    assert!(said.contains("Resource"), "{said}");
+    assert!(actual.contains("Resource"), "{actual}");
 }

@@ -291,8 +291,8 @@ fn condition_with_empty_value_list_grants_nothing() {
     ] {
         for request in [&json!({}), &key] {
             let statement = json!({"Condition": {operator: {"k": []}}});
-            let said = outcome(&statement, request);
-            assert_eq!(said, Outcome::NoMatch, "{operator} {request}");
+            let actual = outcome(&statement, request);
+            assert_eq!(actual, Outcome::NoMatch, "{operator} {request}");
         }
     }
     // A Deny with an empty list of exceptions applies to every caller.

@@ -181,23 +181,23 @@ fn explicit_deny_wins_and_decision_explains_why() {
         ]}"#;
     let parsed = Policy::parse(policy).expect("a policy");
     assert_eq!((parsed.id(), parsed.statement_count()), (Some("mine"), 3));
-    let told = |request| decided(policy, &request).to_string();
+    let explain = |request| decided(policy, &request).to_string();
     let secure = json!({"aws:SecureTransport": "true"});
     assert_eq!(
-        told(json!({"caller": "444455556666", "context": secure})),
+        explain(json!({"caller": "444455556666", "context": secure})),
         "allowed by statement 1 (senders)"
     );
     assert_eq!(
-        told(json!({"caller": "444455556666", "context": {"aws:SecureTransport": "false"}})),
+        explain(json!({"caller": "444455556666", "context": {"aws:SecureTransport": "false"}})),
         "denied by statement 3 (plain)"
     );
     assert_eq!(
-        told(json!({"context": secure})),
+        explain(json!({"context": secure})),
         "no statement applies: statement 1 (senders) does not match the principal; statement 2 does not match the action; \
          statement 3 (plain) has a condition that is not met: Bool on aws:securetransport"
     );
     assert_eq!(
-        told(json!({"action": "sqs:GetQueueUrl", "context": {"aws:SecureTransport": "true"}})),
+        explain(json!({"action": "sqs:GetQueueUrl", "context": {"aws:SecureTransport": "true"}})),
         "allowed by statement 2"
     );
 }

@@ -2,8 +2,8 @@
 
 mod authorize;
 mod conditions;
+mod doc_examples;
 mod language;
-mod page;
 mod parse_errors;
 mod properties;
 mod support;

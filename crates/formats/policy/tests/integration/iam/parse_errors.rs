@@ -152,10 +152,10 @@ fn invalid_statements_are_rejected() {
         ),
     ];
     for (statement, reason) in cases {
-        let told = rejection_message(&policy_of(&statement));
+        let actual = rejection_message(&policy_of(&statement));
         assert!(
-            told.starts_with("statement 1 of the policy: ") && told.contains(reason),
-            "{statement}: {told}"
+            actual.starts_with("statement 1 of the policy: ") && actual.contains(reason),
+            "{statement}: {actual}"
         );
     }
     let second = r#"{"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "*"}, {"Effect": "Allow", "Principal": "*"}]}"#;

@@ -46,7 +46,7 @@ struct Padded<'a> {
 }
 
 impl<'a> Padded<'a> {
-    fn of(text: &'a [u8]) -> Self {
+    fn new(text: &'a [u8]) -> Self {
         let (whole, rest) = text.as_chunks();
         let mut end = [[0; BLOCK_BYTES]; 2];
         let end_blocks = (rest.len() + 1 + LENGTH_BYTES).div_ceil(BLOCK_BYTES);
@@ -69,14 +69,14 @@ impl<'a> Padded<'a> {
 }
 
 /// Whether hashing these inputs in parallel is faster than in sequence. There must be at most [`SIMD_WIDTH`].
-pub(super) fn are_quicker(texts: &[&[u8]]) -> bool {
+pub(super) fn is_faster(texts: &[&[u8]]) -> bool {
     let lengths = texts.iter().map(|text| text.len() + BLOCK_BYTES);
     lengths.clone().sum::<usize>() >= COST * lengths.max().unwrap_or(1)
 }
 
 /// Returns the digest of each input. The longest input determines the running time.
 pub(super) fn digests(texts: [&[u8]; SIMD_WIDTH]) -> [[u8; 16]; SIMD_WIDTH] {
-    let texts = texts.map(Padded::of);
+    let texts = texts.map(Padded::new);
     let mut state = START.map(|word| [u32x4::splat(word); VECTORS]);
     let mut digests = [[0; 16]; SIMD_WIDTH];
     let longest = texts.iter().map(|text| text.blocks).max();
@@ -169,14 +169,14 @@ mod tests {
         let lengths = 3 * BLOCK_BYTES + 2;
         for first in 0..lengths {
             let texts = from_fn(|slot| &bytes[slot..][..(first + 17 * slot) % lengths]);
-            assert_eq!(digests(texts), texts.map(|text| Md5::of(text).0));
+            assert_eq!(digests(texts), texts.map(|text| Md5::compute(text).0));
         }
     }
 
     #[test]
     fn simd_is_not_chosen_when_one_input_dominates() {
         let (long, short) = (&[0; 10_000][..], &[0; 10][..]);
-        assert!(are_quicker(&[long; 3]) && are_quicker(&[short; 10]));
-        assert!(!are_quicker(&[long, short, short, short]) && !are_quicker(&[long; 2]));
+        assert!(is_faster(&[long; 3]) && is_faster(&[short; 10]));
+        assert!(!is_faster(&[long, short, short, short]) && !is_faster(&[long; 2]));
     }
 }

@@ -59,7 +59,7 @@ impl QueueSource {
         let is_lost = |result| {
             matches!(
                 result,
-                VisibilityResult::NotInFlight | VisibilityResult::Gone
+                VisibilityResult::NotInFlight | VisibilityResult::NotFound
             )
         };
         Ok(results.await?.into_iter().map(is_lost).collect())
@@ -89,7 +89,7 @@ impl QueueSource {
         let (Self::Remote(queue), false) = (self, handles.is_empty()) else {
             return Ok(());
         };
-        remote::Resource::of(host, &queue.route())?
+        remote::Resource::from_route(host, &queue.route())?
             .hide_or_delete(&handles, timeout)
             .await
     }

@@ -181,7 +181,7 @@ impl Receiver {
                 } else {
                     max.clamp(1, RECEIVE_MAX)
                 };
-                let queue = remote::Resource::of(&self.host, &queue.route())?;
+                let queue = remote::Resource::from_route(&self.host, &queue.route())?;
                 self.slot = Some(queue.receive_slot(max).await);
             }
         }
@@ -291,7 +291,7 @@ impl Receiver {
             let (mut max, mut slot) = (left.min(step), first_slot.take());
             if let QueueSource::Remote(queue) = source {
                 // A receive that waited would let the leases of the others expire.
-                let queue = || remote::Resource::of(&self.host, &queue.route()).ok();
+                let queue = || remote::Resource::from_route(&self.host, &queue.route()).ok();
                 slot = slot.or_else(|| queue()?.receive_slot(max).now_or_never());
                 let Some(slot) = &slot else { break };
                 max = slot.max();
@@ -413,7 +413,7 @@ async fn receive(
             received.await?.into_iter().map(convert).collect()
         }
         QueueSource::Remote(queue) => {
-            let queue = remote::Resource::of(host, &queue.route())?;
+            let queue = remote::Resource::from_route(host, &queue.route())?;
             let convert = |received: remote::Message| {
                 let message = Message {
                     body: serde_json::to_vec(&received).unwrap_or_default().into(),
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn messages_beyond_the_available_memory_are_not_retained() {
-        let owner = RouteKind::QueuePipe.of(AccountId::from_number(1).unwrap());
+        let owner = RouteKind::QueuePipe.for_account(AccountId::from_number(1).unwrap());
         let fit = |total_bytes, costs: &[usize]| {
             let estimate = Estimate {
                 owner,

@@ -83,7 +83,7 @@ impl LagMeter {
 
     /// The stream with this ID.
     pub fn stream(&self, id: u64) -> Option<Arc<Stream>> {
-        let load = || self.broker.numbered_stream(id);
+        let load = || self.broker.stream_by_id(id);
         self.cache().streams.entry(id).or_insert_with(load).clone()
     }
 

@@ -145,7 +145,10 @@ fn json_1_1_request_gets_a_json_1_1_response() {
 }
 
 /// The protocol and action that are detected for a request with these headers and this body.
-fn taken(headers: &[(&'static str, &'static str)], body: &'static str) -> (Protocol, &'static str) {
+fn detect(
+    headers: &[(&'static str, &'static str)],
+    body: &'static str,
+) -> (Protocol, &'static str) {
     let headers = headers.iter().map(|(name, value)| {
         let name = http::HeaderName::from_static(name);
         (name, http::HeaderValue::from_static(value))
@@ -164,13 +167,13 @@ fn content_type_distinguishes_a_form_from_json() {
     ] {
         let headers = [target, ("content-type", form)];
         let body = "Action=GetQueueUrl&QueueName=q";
-        assert_eq!(taken(&headers, body), (Protocol::Query, "GetQueueUrl"));
+        assert_eq!(detect(&headers, body), (Protocol::Query, "GetQueueUrl"));
     }
     for json in ["application/x-amz-json-1.0", "application/json", "form"] {
         let headers = [target, ("content-type", json)];
-        assert_eq!(taken(&headers, "{}"), (Protocol::Json10, "ListQueues"));
+        assert_eq!(detect(&headers, "{}"), (Protocol::Json10, "ListQueues"));
     }
-    assert_eq!(taken(&[target], "{}"), (Protocol::Json10, "ListQueues"));
+    assert_eq!(detect(&[target], "{}"), (Protocol::Json10, "ListQueues"));
 }
 
 #[test]
@@ -186,10 +189,14 @@ fn accept_header_selects_a_json_response() {
         ("application/x-amz-json-1.0", Query),
     ] {
         let headers = [("accept", accept)];
-        assert_eq!(taken(&headers, "Action=ListQueues").0, expected, "{accept}");
-        assert_eq!(taken(&headers, "Action=Nothing").0, expected, "{accept}");
+        assert_eq!(
+            detect(&headers, "Action=ListQueues").0,
+            expected,
+            "{accept}"
+        );
+        assert_eq!(detect(&headers, "Action=Nothing").0, expected, "{accept}");
         let xml = "Action=ListQueues&ContentType=XML";
-        assert_eq!(taken(&headers, xml).0, Query, "{accept}");
+        assert_eq!(detect(&headers, xml).0, Query, "{accept}");
     }
     for requested in ["JSON", "json"] {
         let body = format!("Action=ListTopics&ContentType={requested}&Version=2010-03-31");

@@ -60,9 +60,9 @@ fn receive(system: &[&str], user: &[&str]) -> ReceiveMessageRequest {
 
 fn sent() -> SendMessageResponse {
     SendMessageResponse {
-        md5_of_message_body: Md5::of(b"hello"),
-        md5_of_message_attributes: Some(Md5::of(b"attributes")),
-        md5_of_message_system_attributes: Some(Md5::of(b"system")),
+        md5_of_message_body: Md5::compute(b"hello"),
+        md5_of_message_attributes: Some(Md5::compute(b"attributes")),
+        md5_of_message_system_attributes: Some(Md5::compute(b"system")),
         message_id: "0b1e7f0c-1111-4222-8333-444455556666".into(),
         sequence_number: Some("18000000000000000077".into()),
     }
@@ -96,7 +96,7 @@ fn task() -> MessageMoveTask {
 
 type Responses = Vec<(&'static str, sqs::Response)>;
 
-fn of_messages() -> Responses {
+fn message_responses() -> Responses {
     use sqs::Response as R;
     let simple_send = SendMessageResponse {
         md5_of_message_attributes: None,
@@ -157,7 +157,7 @@ fn of_messages() -> Responses {
     ]
 }
 
-fn of_queues() -> Responses {
+fn queue_responses() -> Responses {
     use sqs::Response as R;
     let attributes = vec![
         (
@@ -227,7 +227,7 @@ fn of_queues() -> Responses {
     ]
 }
 
-fn of_tasks() -> Responses {
+fn task_responses() -> Responses {
     use sqs::Response as R;
     let done = MessageMoveTask {
         task_handle: None,
@@ -262,7 +262,7 @@ fn of_tasks() -> Responses {
 
 /// Sorted by name, like the transcript.
 fn responses() -> Responses {
-    let mut all = [of_messages(), of_queues(), of_tasks()].concat();
+    let mut all = [message_responses(), queue_responses(), task_responses()].concat();
     all.sort_by_key(|(action, _)| *action);
     all
 }
@@ -328,7 +328,7 @@ fn query_responses_can_be_encoded_as_json() {
         (
             sqs::Response::SendMessage(sent),
             json!({"SendMessageResponse": {
-                "SendMessageResult": {"MD5OfMessageAttributes": null, "MD5OfMessageBody": Md5::of(b"hello"),
+                "SendMessageResult": {"MD5OfMessageAttributes": null, "MD5OfMessageBody": Md5::compute(b"hello"),
                     "MD5OfMessageSystemAttributes": null, "MessageId": "m", "SequenceNumber": null},
                 "ResponseMetadata": {"RequestId": REQUEST_ID}}}),
         ),
@@ -555,7 +555,7 @@ fn unsupported_service_error_uses_the_protocol_of_that_service() {
 
 #[test]
 fn unsupported_service_error_explains_how_to_set_the_endpoint() {
-    let said = |method: Method, uri: &'static str, header: &'static str, value: &'static str| {
+    let message = |method: Method, uri: &'static str, header: &'static str, value: &'static str| {
         let header = (
             HeaderName::from_static(header),
             HeaderValue::from_static(value),
@@ -567,7 +567,7 @@ fn unsupported_service_error_explains_how_to_set_the_endpoint() {
         let encoded = encode_error(&error, incoming.protocol, incoming.service, REQUEST_ID);
         (error.status, text(&encoded.body).to_owned())
     };
-    let (status, body) = said(
+    let (status, body) = message(
         Method::POST,
         "/",
         "x-amz-target",

@@ -70,7 +70,7 @@ async fn invalid_requests_are_rejected_in_the_callers_protocol() {
 
 #[tokio::test]
 async fn calls_return_503_until_the_node_has_started() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let response = front.connect().await.call("ListQueues", "{}").await;
     assert_eq!(response.status, 503);
     assert_eq!(
@@ -85,7 +85,7 @@ async fn calls_return_503_until_the_node_has_started() {
 
 #[tokio::test]
 async fn oversized_request_head_returns_431() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut bombs = vec![
         format!(
             "GET / HTTP/1.1\r\nHost: h\r\nX: {}\r\n\r\n",
@@ -115,7 +115,7 @@ async fn oversized_request_head_returns_431() {
 
 #[tokio::test]
 async fn malformed_http_gets_an_error_response_before_the_connection_closes() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let too_many = format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(150));
     for (what, bytes, status) in [
         ("no HTTP", "\0\x01\r\n\r\n", 400),
@@ -138,7 +138,7 @@ async fn malformed_http_gets_an_error_response_before_the_connection_closes() {
 
 #[tokio::test]
 async fn response_does_not_wait_for_an_incomplete_next_request() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let request = json_call("ListQueues", "{}");
     // Some clients send a stray line break after the body.
     for rest in ["\r\n", &request[..20]] {
@@ -151,7 +151,7 @@ async fn response_does_not_wait_for_an_incomplete_next_request() {
 
 #[tokio::test]
 async fn body_with_an_oversized_content_length_is_not_read() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut client = front.connect().await;
     let length = 100 * 1024 * 1024;
     let head = format!(
@@ -169,7 +169,7 @@ async fn body_with_an_oversized_content_length_is_not_read() {
 
 #[tokio::test]
 async fn chunked_body_is_rejected_at_the_size_limit() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut client = front.connect().await;
     client
         .send("POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -186,7 +186,7 @@ async fn chunked_body_is_rejected_at_the_size_limit() {
 
 #[tokio::test]
 async fn truncated_body_does_not_affect_other_clients() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     for _ in 0..3 {
         let mut client = front.connect().await;
         client
@@ -208,7 +208,7 @@ async fn truncated_body_does_not_affect_other_clients() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_body_times_out() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut client = front.connect().await;
     client
         .send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 50\r\n\r\nAction=")
@@ -227,7 +227,7 @@ async fn slow_body_times_out() {
 
 #[tokio::test]
 async fn body_of_several_mebibytes_is_read_completely() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut client = front.connect().await;
     let body = format!(
         r#"{{"QueueUrl":"http://h/000000000000/q","MessageBody":"{}"}}"#,
@@ -242,7 +242,7 @@ async fn body_of_several_mebibytes_is_read_completely() {
 
 #[tokio::test]
 async fn non_http_traffic_is_rejected() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     for bytes in [
         &b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc"[..],
         b"\0\0\0\0\r\n\r\n",
@@ -262,7 +262,7 @@ async fn non_http_traffic_is_rejected() {
 
 #[tokio::test]
 async fn admin_pages_are_served_on_the_api_port() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut client: Client = front.connect().await;
     for (path, status, words) in [
         ("/health/live", 200, "live"),

@@ -20,7 +20,7 @@ async fn send_request(
 
 #[tokio::test]
 async fn foreign_origin_is_rejected_and_configured_origin_gets_cors_headers() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let evil = "Origin: https://evil.example\r\nSec-Fetch-Site: cross-site\r\n";
     let rejected = send_request(&front, "POST", "/", evil, CALL).await;
     assert_eq!(rejected.status, 403);
@@ -46,11 +46,11 @@ async fn foreign_origin_is_rejected_and_configured_origin_gets_cors_headers() {
 
 #[tokio::test]
 async fn cors_preflight_gets_a_response() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let request_headers = "Access-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: authorization,x-amz-target\r\n";
     let named = format!("Origin: https://app.example\r\n{request_headers}");
-    let told = send_request(&front, "OPTIONS", "/000000000000/q", &named, "").await;
-    assert_eq!(told.status, 204);
+    let preflight = send_request(&front, "OPTIONS", "/000000000000/q", &named, "").await;
+    assert_eq!(preflight.status, 204);
     for (name, value) in [
         ("access-control-allow-origin", "https://app.example"),
         ("access-control-allow-headers", "authorization,x-amz-target"),
@@ -59,7 +59,7 @@ async fn cors_preflight_gets_a_response() {
             "GET, HEAD, POST, PUT, DELETE",
         ),
     ] {
-        assert_eq!(told.header(name), Some(value));
+        assert_eq!(preflight.header(name), Some(value));
     }
     let evil = format!("Origin: https://evil.example\r\n{request_headers}");
     let rejected = send_request(&front, "OPTIONS", "/", &evil, "").await;
@@ -74,7 +74,7 @@ async fn cors_preflight_gets_a_response() {
 
 #[tokio::test]
 async fn browser_at_the_root_path_gets_the_welcome_page() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let page = send_request(&front, "GET", "/", "Accept: text/html,*/*;q=0.8\r\n", "").await;
     assert_eq!(
         page.header("content-type"),

@@ -38,7 +38,7 @@ async fn shutdown_ends_long_polls_with_an_empty_response() {
 
 #[tokio::test]
 async fn shutdown_closes_a_connection_with_an_incomplete_request() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut client = front.connect().await;
     client
         .send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 50\r\n\r\nAction=")

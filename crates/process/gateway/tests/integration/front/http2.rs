@@ -26,7 +26,7 @@ async fn connect(front: &Front) -> SendRequest<Full<Bytes>> {
 
 #[tokio::test(start_paused = true)]
 async fn unread_response_is_reset_and_the_connection_stays_usable() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut sender = connect(&front).await;
     let get = |path: &str| {
         http::Request::get(format!("http://here:1{path}"))
@@ -49,7 +49,7 @@ async fn unread_response_is_reset_and_the_connection_stays_usable() {
 
 #[tokio::test]
 async fn http2_with_prior_knowledge_is_accepted() {
-    let front = Front::alone().await;
+    let front = Front::without_node().await;
     let mut sender = connect(&front).await;
     let request = |path: &str, body: &'static str| {
         http::Request::post(format!("http://queues:1{path}"))

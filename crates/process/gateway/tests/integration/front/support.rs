@@ -51,7 +51,7 @@ pub(crate) struct Front {
 
 impl Front {
     /// Starts a gateway without a node. Calls that need one return 503.
-    pub(crate) async fn alone() -> Self {
+    pub(crate) async fn without_node() -> Self {
         let (listening, metrics, _) = open();
         Self {
             listening,
@@ -66,7 +66,7 @@ impl Front {
         let dir = tempfile::tempdir().unwrap();
         let options = NodeOptions {
             http_address: listening.local_address().to_string(),
-            ..NodeOptions::alone(dir.path(), 2)
+            ..NodeOptions::single_node(dir.path(), 2)
         };
         let node = Node::start(options).await.unwrap();
         node.wait_ready().await;

@@ -33,7 +33,7 @@ impl Secured {
         std::fs::write(&certificate, made.cert.pem()).unwrap();
         std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
         let tls = Arc::new(Tls::load(&certificate, &key).unwrap());
-        let mut front = Front::alone().await;
+        let mut front = Front::without_node().await;
         let address = "127.0.0.1:0".parse().unwrap();
         let address = front.listening.listen_tls(address, tls).unwrap();
         Self {
@@ -93,8 +93,8 @@ async fn http_version_is_negotiated_by_alpn_or_detected() {
         assert_eq!(stream.get_ref().1.alpn_protocol(), agreed);
         // Older clients use HTTP/2 over TLS without ALPN.
         if agreed != Some(b"http/1.1") {
-            let said = request_over_http2(stream).await;
-            assert!(said.contains("UnknownOperationException"), "{said}");
+            let message = request_over_http2(stream).await;
+            assert!(message.contains("UnknownOperationException"), "{message}");
         }
     }
     assert!(secured.connect(&[b"spdy/1"]).await.is_err());
@@ -124,8 +124,8 @@ async fn silent_clients_time_out_without_blocking_others() {
         silent.push(TcpStream::connect(secured.address).await.unwrap());
     }
     let pending = async { request_over_http2(secured.connect(&[b"h2"]).await.unwrap()).await };
-    let said = tokio::time::timeout(Duration::from_secs(5), pending).await;
-    assert!(said.unwrap().contains("UnknownOperationException"));
+    let message = tokio::time::timeout(Duration::from_secs(5), pending).await;
+    assert!(message.unwrap().contains("UnknownOperationException"));
     // They are closed within the handshake timeout.
     for mut stream in silent {
         assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);

@@ -88,7 +88,7 @@ impl Exporter {
             origin: Origin::Operator,
             health: EndpointHealth::Healthy,
             version: Version::Http1,
-            party: None,
+            identity_key: None,
             method: Method::POST,
             headers: self.collector.headers.clone(),
             body,
@@ -114,7 +114,8 @@ fn failure(report: Report) -> DeliveryError {
 /// Source: "Retryable Response Codes" in the OTLP specification.
 fn is_retryable(error: &DeliveryError) -> bool {
     error.report.as_ref().is_none_or(|report| {
-        report.verdict != Verdict::Never && matches!(report.status, None | Some(429 | 502..=504))
+        report.verdict != Verdict::PermanentFailure
+            && matches!(report.status, None | Some(429 | 502..=504))
     })
 }
 

@@ -26,7 +26,7 @@ fn reads_use_the_finest_resolution_of_each_day() {
 fn rollups_include_implicit_zeros() {
     let mut day = DayRollup::default();
     for minute in 0..4 {
-        day.add(DAY, DAY + minute, &Point::of(2.0, 1.0));
+        day.add(DAY, DAY + minute, &Point::from_samples(2.0, 1.0));
     }
     day.add_zeros(DAY, &[0b11_1111, 0b1]);
     let of = |packed: &PackedSeries| -> Vec<(u64, f64, f64)> {

@@ -100,7 +100,7 @@ impl Parser<'_, '_> {
         let right = self.operand()?;
         if !matches!(comparator, Comparator::Eq | Comparator::Ne) {
             for operand in [&operand, &right] {
-                self.must_be(sign, operand, &["S", "N", "B"])?;
+                self.check_operand_type(sign, operand, &["S", "N", "B"])?;
             }
         }
         if operand == right && matches!(operand, Operand::Path(_)) {
@@ -119,7 +119,7 @@ impl Parser<'_, '_> {
         high: Operand,
     ) -> Result<ConditionStep, DynamoDbError> {
         for bound in [&low, &high] {
-            self.must_be("BETWEEN", bound, &["S", "N", "B"])?;
+            self.check_operand_type("BETWEEN", bound, &["S", "N", "B"])?;
         }
         if let (Operand::Value(low), Operand::Value(high)) = (&low, &high) {
             self.must_be_in_order(low, high)?;
@@ -153,7 +153,7 @@ impl Parser<'_, '_> {
     }
 
     /// Rejects a value whose type the operator does not support.
-    fn must_be(
+    fn check_operand_type(
         &self,
         operator: &str,
         operand: &Operand,
@@ -202,7 +202,7 @@ impl Parser<'_, '_> {
                 let right = self.operand()?;
                 if name == "begins_with" {
                     for operand in [&left, &right] {
-                        self.must_be(name, operand, &["S", "B"])?;
+                        self.check_operand_type(name, operand, &["S", "B"])?;
                     }
                     ConditionStep::BeginsWith(left, right)
                 } else {

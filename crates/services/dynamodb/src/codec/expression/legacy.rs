@@ -78,7 +78,11 @@ pub fn expected(
                     "Value or AttributeValueList must be used with ComparisonOperator: {comparison}"
                 )));
             }
-            tests.push(compared(path, comparison, list.unwrap_or_default())?);
+            tests.push(comparison_steps(
+                path,
+                comparison,
+                list.unwrap_or_default(),
+            )?);
             continue;
         }
         if expected.attribute_value_list.is_some() {
@@ -104,7 +108,7 @@ pub fn expected(
             }
         });
     }
-    Ok(joined(tests, operator))
+    Ok(combine(tests, operator))
 }
 
 /// `QueryFilter` and `ScanFilter`.
@@ -118,9 +122,9 @@ pub fn filter(
             .as_deref()
             .unwrap_or_default();
         let comparison = condition.comparison_operator.as_deref().unwrap_or("EQ");
-        compared(Path::attribute(name), comparison, list)
+        comparison_steps(Path::attribute(name), comparison, list)
     });
-    Ok(joined(tests.collect::<Result<_, _>>()?, operator))
+    Ok(combine(tests.collect::<Result<_, _>>()?, operator))
 }
 
 /// `KeyConditions`.
@@ -140,7 +144,7 @@ pub fn key_conditions(
             .unwrap_or_default();
         let comparison = condition.comparison_operator.as_deref().unwrap_or("EQ");
         let and = !steps.is_empty();
-        steps.extend(compared(Path::attribute(name), comparison, list)?);
+        steps.extend(comparison_steps(Path::attribute(name), comparison, list)?);
         if and {
             steps.push(ConditionStep::And);
         }
@@ -154,7 +158,7 @@ pub fn projection_of_names(names: Option<&[String]>) -> Vec<Path> {
 }
 
 /// Combines conditions with `AND` or `OR`.
-fn joined(tests: Vec<Steps>, operator: Option<&str>) -> Steps {
+fn combine(tests: Vec<Steps>, operator: Option<&str>) -> Steps {
     let mut steps = Vec::new();
     for test in tests {
         let is_first = steps.is_empty();
@@ -170,8 +174,12 @@ fn joined(tests: Vec<Steps>, operator: Option<&str>) -> Steps {
     steps
 }
 
-fn compared(path: Path, how: &str, list: &[AttributeValue]) -> Result<Steps, DynamoDbError> {
-    let count_fits = match how {
+fn comparison_steps(
+    path: Path,
+    operator_name: &str,
+    list: &[AttributeValue],
+) -> Result<Steps, DynamoDbError> {
+    let count_fits = match operator_name {
         "NULL" | "NOT_NULL" => list.is_empty(),
         "BETWEEN" => list.len() == 2,
         "IN" => !list.is_empty(),
@@ -179,13 +187,13 @@ fn compared(path: Path, how: &str, list: &[AttributeValue]) -> Result<Steps, Dyn
     };
     if !count_fits {
         return Err(DynamoDbError::invalid(format_args!(
-            "Invalid number of argument(s) for the {how} ComparisonOperator"
+            "Invalid number of argument(s) for the {operator_name} ComparisonOperator"
         )));
     }
     let value = |n: usize| Operand::Value(list.get(n).cloned().unwrap_or(AttributeValue::Null));
     let compare =
         |comparator| ConditionStep::Compare(comparator, Operand::Path(path.clone()), value(0));
-    Ok(vec![match how {
+    Ok(vec![match operator_name {
         "EQ" => compare(Comparator::Eq),
         "NE" => compare(Comparator::Ne),
         "LT" => compare(Comparator::Lt),

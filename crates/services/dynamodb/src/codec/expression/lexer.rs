@@ -26,7 +26,7 @@ pub(super) enum Kind {
 }
 
 /// Returns the tokens, ending with [`Kind::End`], or the offset and text of an invalid token.
-pub(super) fn words(text: &str) -> Result<Vec<Token<'_>>, (usize, &str)> {
+pub(super) fn tokenize(text: &str) -> Result<Vec<Token<'_>>, (usize, &str)> {
     let mut tokens = Vec::new();
     let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
@@ -90,7 +90,7 @@ impl Token<'_> {
 }
 
 /// The text around a token, as AWS quotes it in syntax errors.
-pub(super) fn near<'a>(text: &'a str, tokens: &[Token<'_>], index: usize) -> &'a str {
+pub(super) fn context_around<'a>(text: &'a str, tokens: &[Token<'_>], index: usize) -> &'a str {
     let from = tokens.get(index.saturating_sub(1)).map_or(0, |t| t.at);
     let to = tokens
         .get(index + 1)
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn expression_is_split_into_tokens() {
-        let tokens = words("#a.b[10]<>:v AND size(c)>=:w").unwrap();
+        let tokens = tokenize("#a.b[10]<>:v AND size(c)>=:w").unwrap();
         let texts: Vec<&str> = tokens.iter().map(|t| t.text).collect();
         assert_eq!(
             texts,
@@ -121,9 +121,12 @@ mod tests {
             ]
         );
         assert!(tokens[8].is_keyword("and"));
-        assert_eq!(near("a = = :v", &words("a = = :v").unwrap(), 2), "= = :v");
+        assert_eq!(
+            context_around("a = = :v", &tokenize("a = = :v").unwrap(), 2),
+            "= = :v"
+        );
         for bad in ["a ! b", "# = :a", "a = :", "é"] {
-            assert!(words(bad).is_err(), "{bad}");
+            assert!(tokenize(bad).is_err(), "{bad}");
         }
     }
 }

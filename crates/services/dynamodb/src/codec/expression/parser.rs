@@ -4,7 +4,7 @@ use levada_types::AttributeValue;
 use levada_types::limits::EXPRESSION_OPERATORS_MAX;
 
 use super::expansion::memory_of;
-use super::lexer::{Kind, Token, near, words};
+use super::lexer::{Kind, Token, context_around, tokenize};
 use super::{Path, PathStep, Variables};
 use crate::codec::DynamoDbError;
 
@@ -28,7 +28,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         text: &'v str,
         variables: &'v mut Variables<'a>,
     ) -> Result<Self, DynamoDbError> {
-        let tokens = words(text).map_err(|(at, token)| {
+        let tokens = tokenize(text).map_err(|(at, token)| {
             let from = text[..at].char_indices().rev().nth(3).map_or(0, |(i, _)| i);
             let to = text[at..]
                 .char_indices()
@@ -57,7 +57,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Builds the syntax error for an unexpected next token.
     pub(super) fn unexpected(&self) -> DynamoDbError {
-        let near = near(self.text, &self.tokens, self.position);
+        let near = context_around(self.text, &self.tokens, self.position);
         self.invalid(format_args!(
             "Syntax error; token: \"{}\", near: \"{near}\"",
             self.peek().text

@@ -85,7 +85,7 @@ fn lock_client_expressions_are_parsed() {
 
 #[test]
 fn invalid_conditions_return_aws_error_messages() {
-    for (text, told) in [
+    for (text, expected) in [
         (
             "a = = :s",
             "Invalid ConditionExpression: Syntax error; token: \"=\", near: \"= = :s\"",
@@ -119,9 +119,9 @@ fn invalid_conditions_return_aws_error_messages() {
             "Invalid ConditionExpression: The BETWEEN operator requires upper bound to be greater than or equal to lower bound",
         ),
     ] {
-        assert_eq!(condition(text).unwrap_err(), told, "{text}");
+        assert_eq!(condition(text).unwrap_err(), expected, "{text}");
     }
-    for (text, told) in [
+    for (text, expected) in [
         (
             "SET a = :s SET b = :s",
             "Invalid UpdateExpression: The \"SET\" section can only be used once in an update expression;",
@@ -139,7 +139,7 @@ fn invalid_conditions_return_aws_error_messages() {
             "Invalid UpdateExpression: Incorrect operand type for operator or function; operator: ADD, operand type: STRING, typeSet: ALLOWED_FOR_ADD_OPERAND",
         ),
     ] {
-        assert_eq!(update(text).unwrap_err(), told, "{text}");
+        assert_eq!(update(text).unwrap_err(), expected, "{text}");
     }
 }
 

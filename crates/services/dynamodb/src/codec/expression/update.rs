@@ -70,7 +70,7 @@ impl Parser<'_, '_> {
         if !types.contains(&value.type_name()) {
             return Err(self.invalid(format_args!(
                 "Incorrect operand type for operator or function; operator: {operator}, operand type: {}, typeSet: ALLOWED_FOR_{operator}_OPERAND",
-                told(&value)
+                type_label(&value)
             )));
         }
         Ok((path, value))
@@ -181,7 +181,7 @@ fn copies_into_lists(update: &Update) -> usize {
 }
 
 /// The name of a value's type in operand type errors.
-fn told(value: &AttributeValue) -> &'static str {
+fn type_label(value: &AttributeValue) -> &'static str {
     match value {
         AttributeValue::S(_) => "STRING",
         AttributeValue::N(_) => "NUMBER",

@@ -109,7 +109,7 @@ impl Groups {
     }
 
     /// Whether a host is connected, or a supervisor was recently.
-    pub(super) fn is_attended(&self) -> bool {
+    pub(super) fn can_run_jobs(&self) -> bool {
         self.0
             .iter()
             .any(|(name, group)| group.workers > 0 || (name != HOSTED && group.exists()))

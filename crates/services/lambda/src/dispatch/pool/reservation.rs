@@ -122,7 +122,7 @@ impl Reservation {
             return Some((name, deadline, outcome));
         }
         state.busy -= 1;
-        state.remove_if_gone(&name);
+        state.remove_if_disconnected(&name);
         self.pool.wake(&state);
         None
     }
@@ -140,7 +140,7 @@ impl Drop for Reservation {
                     worker.is_idle = true;
                     current.groups.push_idle(&worker.group, &name, true);
                 } else {
-                    current.remove_if_gone(&name);
+                    current.remove_if_disconnected(&name);
                 }
             }
         } else if self.is_external {
@@ -189,7 +189,7 @@ impl Drop for AssignmentGuard<'_> {
             state.busy -= 1;
             state.errors += 1;
             state.invocations += 1;
-            state.remove_if_gone(self.worker);
+            state.remove_if_disconnected(self.worker);
             self.pool.wake(&state);
         }
     }

@@ -96,10 +96,10 @@ async fn polling_without_a_completion_redelivers_the_job() {
 async fn a_disconnected_worker_releases_its_concurrency_to_a_waiting_job() {
     let pool = Arc::new(Pool::default());
     pool.limit(Some(1));
-    let gone = spawn_worker(&pool, "gone");
+    let aborted = spawn_worker(&pool, "gone");
     let reservation = pool.reserve(&[]).await;
-    gone.abort();
-    assert!(gone.await.is_err());
+    aborted.abort();
+    assert!(aborted.await.is_err());
     let _other = spawn_worker(&pool, "other");
     tokio::task::yield_now().await;
     let mut waiting = std::pin::pin!(pool.reserve(&[]));
@@ -168,7 +168,7 @@ async fn a_worker_can_reconnect_within_the_grace_period() {
         connection,
         ..poll("w", None, intent)
     };
-    for comes_back in [true, false] {
+    for reconnects in [true, false] {
         let worker = {
             let (pool, poll) = (Arc::clone(&pool), by(1, Intent::Work));
             tokio::spawn(async move { pool.poll(poll).await })
@@ -178,7 +178,7 @@ async fn a_worker_can_reconnect_within_the_grace_period() {
         worker.await.unwrap().unwrap();
         let started = Instant::now();
         let lost = pool.poll(by(1, Intent::Disconnect));
-        if comes_back {
+        if reconnects {
             let (lost, is_retained) = tokio::join!(lost, pool.poll(by(2, Intent::Resume)));
             assert_eq!((lost, is_retained), (Ok(None), Ok(None)));
             assert!(!run.is_finished());

@@ -4,7 +4,7 @@ use levada_worker::RetryPolicy;
 use tokio::time::Instant;
 
 use crate::limits::{
-    FAILING_PAUSE_MAX, FAILING_PAUSE_MIN, FAILURES_TO_FAILING, IN_FLIGHT_FAILING_MAX, IN_FLIGHT_MAX,
+    FAILING_DELAY_MAX, FAILING_DELAY_MIN, FAILURE_THRESHOLD, IN_FLIGHT_FAILING_MAX, IN_FLIGHT_MAX,
 };
 use levada_outbound::EndpointHealth;
 use levada_outbound::Verdict;
@@ -31,7 +31,7 @@ impl FlowControl {
     }
 
     pub(super) fn health(&self) -> EndpointHealth {
-        if self.failures_in_a_row >= FAILURES_TO_FAILING {
+        if self.failures_in_a_row >= FAILURE_THRESHOLD {
             EndpointHealth::Failing
         } else {
             EndpointHealth::Healthy
@@ -58,22 +58,22 @@ impl FlowControl {
     pub(super) fn record(&mut self, verdict: Verdict, now: Instant) {
         match verdict {
             // A rejection of one message also shows that the endpoint is alive.
-            Verdict::Delivered | Verdict::Never => {
+            Verdict::Delivered | Verdict::PermanentFailure => {
                 self.failures_in_a_row = 0;
                 self.window = (self.window + 1).min(self.window_max);
                 self.not_before = now;
             }
-            Verdict::Retry | Verdict::Unsure => {
+            Verdict::Retry | Verdict::InDoubt => {
                 self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
                 self.window = (self.window / 2).max(1);
-                if let Some(beyond) = self.failures_in_a_row.checked_sub(FAILURES_TO_FAILING) {
+                if let Some(beyond) = self.failures_in_a_row.checked_sub(FAILURE_THRESHOLD) {
                     let backoff =
-                        RetryPolicy::new(FAILING_PAUSE_MIN, FAILING_PAUSE_MAX).without_jitter();
+                        RetryPolicy::new(FAILING_DELAY_MIN, FAILING_DELAY_MAX).without_jitter();
                     self.pause(now + backoff.delay(beyond + 1));
                 }
             }
             // This node is overloaded, which does not affect the endpoint's health.
-            Verdict::NotTried => self.pause(now + FAILING_PAUSE_MAX),
+            Verdict::NotTried => self.pause(now + FAILING_DELAY_MAX),
         }
     }
 }
@@ -90,21 +90,21 @@ mod tests {
         flow_control.record(Verdict::Retry, now);
         assert_eq!(flow_control.window(), IN_FLIGHT_MAX / 2);
         assert_eq!(flow_control.paused_until(now), None);
-        for _ in 1..FAILURES_TO_FAILING {
+        for _ in 1..FAILURE_THRESHOLD {
             flow_control.record(Verdict::Retry, now);
         }
         assert_eq!(flow_control.health(), EndpointHealth::Failing);
         assert_eq!(flow_control.window(), IN_FLIGHT_FAILING_MAX);
         assert_eq!(
             flow_control.paused_until(now),
-            Some(now + FAILING_PAUSE_MIN)
+            Some(now + FAILING_DELAY_MIN)
         );
         for _ in 0..100 {
             flow_control.record(Verdict::Retry, now);
         }
         assert_eq!(
             flow_control.paused_until(now),
-            Some(now + FAILING_PAUSE_MAX)
+            Some(now + FAILING_DELAY_MAX)
         );
         flow_control.record(Verdict::Delivered, now);
         assert_eq!(flow_control.health(), EndpointHealth::Healthy);
@@ -123,7 +123,7 @@ mod tests {
         let now = Instant::now();
         let mut flow_control = FlowControl::new(4, now);
         for _ in 0..10 {
-            flow_control.record(Verdict::Never, now);
+            flow_control.record(Verdict::PermanentFailure, now);
             flow_control.record(Verdict::NotTried, now);
         }
         assert_eq!(
@@ -132,7 +132,7 @@ mod tests {
         );
         assert_eq!(
             flow_control.paused_until(now),
-            Some(now + FAILING_PAUSE_MAX)
+            Some(now + FAILING_DELAY_MAX)
         );
     }
 }

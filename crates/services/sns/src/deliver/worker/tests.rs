@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use levada_outbound::handover;
+use levada_outbound::in_doubt;
 use tokio::sync::Notify;
 
 use super::*;
 use crate::codec::{RetryPolicy, SubscriptionProtocol};
 use crate::deliver::schedule::{fixed_policy, schedule};
-use crate::limits::{CLAIM_TIME_MIN, FAILING_PAUSE_MAX, REPEAT_WAIT_MIN};
+use crate::limits::{CLAIM_TIME_MIN, FAILING_DELAY_MAX, REPEAT_WAIT_MIN};
 
 /// An inbox whose messages are numbers. It records the outcome of each.
 #[derive(Default)]
@@ -137,7 +137,7 @@ impl Inbox for MemoryInbox {
         Ok(())
     }
 
-    fn uncount(&self, claim: &u64) {
+    fn revert_attempt(&self, claim: &u64) {
         *self.state().attempts.entry(*claim).or_insert(1) -= 1;
     }
 
@@ -145,7 +145,12 @@ impl Inbox for MemoryInbox {
         self.settle(|state| state.done.push(*claim))
     }
 
-    async fn later(&self, claim: &u64, delay: Duration, _: &Report) -> Result<(), InboxError> {
+    async fn retry_later(
+        &self,
+        claim: &u64,
+        delay: Duration,
+        _: &Report,
+    ) -> Result<(), InboxError> {
         self.settle(|state| {
             state.put_back.push((*claim, delay));
             state.waiting.push((Instant::now() + delay, *claim));
@@ -191,7 +196,7 @@ impl<F> Endpoint<F> {
 
 struct Running {
     stop: CancellationToken,
-    status: Arc<Status>,
+    status: Arc<DeliveryStats>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -201,7 +206,7 @@ impl Running {
         transport: &Arc<C>,
         settings: WorkerSettings,
     ) -> Self {
-        let (stop, status) = (CancellationToken::new(), Arc::new(Status::default()));
+        let (stop, status) = (CancellationToken::new(), Arc::new(DeliveryStats::default()));
         let task = tokio::spawn(run(
             Arc::clone(inbox),
             Arc::clone(transport),
@@ -213,7 +218,7 @@ impl Running {
         Self { stop, status, task }
     }
 
-    async fn stop(self) -> crate::deliver::status::StatusSnapshot {
+    async fn stop(self) -> crate::deliver::stats::StatsSnapshot {
         self.stop.cancel();
         self.task.await.unwrap();
         self.status.snapshot()
@@ -258,7 +263,7 @@ async fn message_is_retried_by_policy_then_abandoned() {
     let inbox = MemoryInbox::with(2);
     let transport = endpoint(QUICK, |message, _| match message {
         0 => Report::retry(Some(500), "down"),
-        _ => Report::never(Some(403), "no"),
+        _ => Report::permanent_failure(Some(403), "no"),
     });
     let running = Running::start(&inbox, &transport, settings());
     inbox.until(|state| state.given_up.len() == 2).await;
@@ -293,7 +298,7 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     let running = Running::start(&inbox, &transport, settings());
     tokio::time::sleep(dead_for).await;
     let tried = transport.tried();
-    let pauses = dead_for.as_secs() as usize / FAILING_PAUSE_MAX.as_secs() as usize;
+    let pauses = dead_for.as_secs() as usize / FAILING_DELAY_MAX.as_secs() as usize;
     assert!(tried < pauses + IN_FLIGHT_MAX + CLAIM_MAX, "{tried}");
     assert!(tried > pauses / 2, "{tried}");
     {
@@ -444,7 +449,7 @@ impl Transport for Silent {
             // This attempt is still connecting, so it is not in doubt.
             return std::future::pending().await;
         }
-        handover::mark_sending();
+        in_doubt::mark_sending();
         std::future::pending().await
     }
 }

@@ -120,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    fn made(from_name: Option<&str>, subject: &str, text: &str) -> (String, String) {
+    fn encode_mail(from_name: Option<&str>, subject: &str, text: &str) -> (String, String) {
         let mail = Mail {
             to: "ann@example.org".to_owned(),
             from_name: from_name.map(str::to_owned),
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn ascii_text_is_sent_unencoded() {
-        let (headers, text) = made(None, "A subject", "one\ntwo\r\n\tthree\n");
+        let (headers, text) = encode_mail(None, "A subject", "one\ntwo\r\n\tthree\n");
         assert_eq!(text, "one\r\ntwo\r\n\tthree");
         for (name, value) in [
             ("From", "no-reply@example.com"),
@@ -185,7 +185,7 @@ mod tests {
             "x".repeat(2000),
             "bell\u{7}".to_owned(),
         ] {
-            let (headers, sent) = made(None, "s", &text);
+            let (headers, sent) = encode_mail(None, "s", &text);
             assert_eq!(header(&headers, "Content-Transfer-Encoding"), "base64");
             assert!(sent.lines().all(|line| line.len() <= BASE64_LINE_BYTES));
             let back = BASE64_STANDARD.decode(sent.replace("\r\n", "")).unwrap();
@@ -197,7 +197,7 @@ mod tests {
     fn names_and_subjects_cannot_inject_headers() {
         let long = "ü€😀".repeat(33);
         for chosen in [&*long, "a\r\nBcc: eve@example.net", "=?utf-8?B?eA==?=ü"] {
-            let (headers, _) = made(Some(chosen), chosen, "x");
+            let (headers, _) = encode_mail(Some(chosen), chosen, "x");
             let expected = chosen.replace(char::is_control, " ");
             assert_eq!(decoded(&header(&headers, "Subject")), expected);
             let from = header(&headers, "From");
@@ -206,7 +206,7 @@ mod tests {
             let lines = headers.split("\r\n").filter(|line| !line.starts_with(' '));
             assert_eq!(lines.count(), 8);
         }
-        let (headers, _) = made(Some("a \"b\" \\ <x@y>, c"), "=?utf-8?B?eA==?=", "x");
+        let (headers, _) = encode_mail(Some("a \"b\" \\ <x@y>, c"), "=?utf-8?B?eA==?=", "x");
         assert_eq!(
             header(&headers, "From"),
             "\"a \\\"b\\\" \\\\ <x@y>, c\" <no-reply@example.com>"

@@ -10,10 +10,10 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
-use crate::limits::MAIL_END_MAX;
-use crate::mock_server::{Identity, Speaks};
+use crate::limits::MAIL_END_OF_DATA_TIMEOUT;
+use crate::mock_server::{HttpVersion, Identity};
 use levada_outbound::Verdict;
-use levada_outbound::handover::Handover;
+use levada_outbound::in_doubt::InDoubtFlag;
 
 /// The server's behaviour.
 #[derive(Clone, Default)]
@@ -24,14 +24,14 @@ struct Behaviour {
     /// The error reply to RCPT TO, if the recipient is rejected.
     recipient_error: Option<&'static str>,
     /// The required login.
-    wants: Option<&'static str>,
+    required_login: Option<&'static str>,
     hangs: bool,
     /// Overrides the normal greeting.
-    greets: Option<&'static str>,
+    greeting: Option<&'static str>,
     /// The delay before the server confirms an email.
-    thinks: Duration,
+    confirm_delay: Duration,
     /// Whether the server ignores QUIT and leaves the connection open.
-    stays: bool,
+    ignores_quit: bool,
 }
 
 /// Received mails: the recipient, and the text after DATA.
@@ -44,7 +44,7 @@ struct MailServer {
 }
 
 impl MailServer {
-    async fn start(manner: Behaviour) -> Self {
+    async fn start(behaviour: Behaviour) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let mails = Mails::default();
@@ -52,9 +52,9 @@ impl MailServer {
         let task = tokio::spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                let (manner, mails) = (manner.clone(), Arc::clone(&received));
+                let (behaviour, mails) = (behaviour.clone(), Arc::clone(&received));
                 tokio::spawn(async move {
-                    let _ = serve(stream, manner, mails).await;
+                    let _ = serve(stream, behaviour, mails).await;
                 });
             }
         });
@@ -72,24 +72,29 @@ impl MailServer {
 
 async fn serve(
     stream: tokio::net::TcpStream,
-    manner: Behaviour,
+    behaviour: Behaviour,
     mails: Mails,
 ) -> std::io::Result<()> {
-    match &manner.tls {
-        Some(tls) if manner.is_wrapped => {
+    match &behaviour.tls {
+        Some(tls) if behaviour.is_wrapped => {
             let stream = tls.accept(stream).await?;
-            talk(stream, true, false, &manner, &mails).await.map(drop)
+            talk(stream, true, false, &behaviour, &mails)
+                .await
+                .map(drop)
         }
         _ => {
-            let Some(stream) = talk(stream, true, manner.tls.is_some(), &manner, &mails).await?
+            let Some(stream) =
+                talk(stream, true, behaviour.tls.is_some(), &behaviour, &mails).await?
             else {
                 return Ok(());
             };
-            let Some(tls) = &manner.tls else {
+            let Some(tls) = &behaviour.tls else {
                 return Ok(());
             };
             let stream = tls.accept(stream).await?;
-            talk(stream, false, false, &manner, &mails).await.map(drop)
+            talk(stream, false, false, &behaviour, &mails)
+                .await
+                .map(drop)
         }
     }
 }
@@ -99,15 +104,15 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     greets: bool,
     offers_tls: bool,
-    manner: &Behaviour,
+    behaviour: &Behaviour,
     mails: &Mails,
 ) -> std::io::Result<Option<S>> {
     let mut stream = BufReader::new(stream);
-    if manner.hangs {
+    if behaviour.hangs {
         std::future::pending::<()>().await;
     }
     if greets {
-        let greeting = manner.greets.unwrap_or("220 stand-in");
+        let greeting = behaviour.greeting.unwrap_or("220 stand-in");
         stream
             .write_all(format!("{greeting}\r\n").as_bytes())
             .await?;
@@ -129,8 +134,8 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
             "AUTH" => {
                 let proof = line.rsplit(' ').next().unwrap_or("");
                 let proof = BASE64_STANDARD.decode(proof).unwrap();
-                match manner
-                    .wants
+                match behaviour
+                    .required_login
                     .is_some_and(|expected| expected.as_bytes() == proof)
                 {
                     true => "235 welcome".to_owned(),
@@ -139,7 +144,7 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
             }
             "RCPT" => {
                 recipient = line.to_owned();
-                manner.recipient_error.unwrap_or("250 ok").to_owned()
+                behaviour.recipient_error.unwrap_or("250 ok").to_owned()
             }
             "DATA" => {
                 stream.write_all(b"354 go on\r\n").await?;
@@ -148,10 +153,10 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
                     stream.read_line(&mut text).await?;
                 }
                 mails.lock().unwrap().push((recipient.clone(), text));
-                tokio::time::sleep(manner.thinks).await;
+                tokio::time::sleep(behaviour.confirm_delay).await;
                 "250 queued as 7".to_owned()
             }
-            "QUIT" if manner.stays => std::future::pending().await,
+            "QUIT" if behaviour.ignores_quit => std::future::pending().await,
             "QUIT" => {
                 stream.write_all(b"221 bye\r\n").await?;
                 return Ok(None);
@@ -233,13 +238,13 @@ fn confirmation_has_link_and_json_is_unchanged() {
 async fn tls_mode_is_enforced_and_certificates_are_verified() {
     let (ours, theirs) = (Identity::new(), Identity::new());
     for (security, is_wrapped) in [(MailSecurity::StartTls, false), (MailSecurity::Tls, true)] {
-        let manner = Behaviour {
-            tls: Some(ours.acceptor(Speaks::Http1, None)),
+        let behaviour = Behaviour {
+            tls: Some(ours.acceptor(HttpVersion::Http1, None)),
             is_wrapped,
-            wants: Some("\0ann\0secret"),
+            required_login: Some("\0ann\0secret"),
             ..Behaviour::default()
         };
-        let server = MailServer::start(manner).await;
+        let server = MailServer::start(behaviour).await;
         let trusting = |identity: &Identity| MailSettings {
             security,
             credentials: Some(("ann".to_owned(), "secret".to_owned())),
@@ -273,8 +278,8 @@ async fn tls_mode_is_enforced_and_certificates_are_verified() {
 #[tokio::test]
 async fn recipient_errors_are_classified_as_permanent_or_retryable() {
     for (recipient_error, verdict) in [
-        ("550 no such user", Verdict::Never),
-        ("552 too much", Verdict::Never),
+        ("550 no such user", Verdict::PermanentFailure),
+        ("552 too much", Verdict::PermanentFailure),
         ("450 busy", Verdict::Retry),
         ("421 shutting down", Verdict::Retry),
     ] {
@@ -293,7 +298,7 @@ async fn recipient_errors_are_classified_as_permanent_or_retryable() {
     };
     assert_eq!(
         send(&settings(1), &no_address).await.verdict,
-        Verdict::Never
+        Verdict::PermanentFailure
     );
 }
 
@@ -301,7 +306,7 @@ async fn recipient_errors_are_classified_as_permanent_or_retryable() {
 #[tokio::test]
 async fn error_greeting_is_retried() {
     let server = MailServer::start(Behaviour {
-        greets: Some("554 5.7.1 not now"),
+        greeting: Some("554 5.7.1 not now"),
         ..Behaviour::default()
     })
     .await;
@@ -312,13 +317,16 @@ async fn error_greeting_is_retried() {
 /// Tokio's paused clock skips the server's ten-minute delay.
 #[tokio::test]
 async fn slow_server_gets_the_rfc_timeout() {
-    for (thinks, verdict) in [
-        (MAIL_END_MAX - Duration::from_secs(1), Verdict::Delivered),
-        (2 * MAIL_END_MAX, Verdict::Unsure),
+    for (confirm_delay, verdict) in [
+        (
+            MAIL_END_OF_DATA_TIMEOUT - Duration::from_secs(1),
+            Verdict::Delivered,
+        ),
+        (2 * MAIL_END_OF_DATA_TIMEOUT, Verdict::InDoubt),
     ] {
         let server = MailServer::start(Behaviour {
-            thinks,
-            stays: true,
+            confirm_delay,
+            ignores_quit: true,
             ..Behaviour::default()
         })
         .await;
@@ -327,9 +335,9 @@ async fn slow_server_gets_the_rfc_timeout() {
             ..settings(server.port)
         };
         let mailer = Mailer::new(&patient, Sockets::default()).unwrap();
-        let handover = Handover::default();
+        let in_doubt = InDoubtFlag::default();
         let mail = mail();
-        let mut sending = std::pin::pin!(handover.during(mailer.send(
+        let mut sending = std::pin::pin!(in_doubt.scope(mailer.send(
             &mail,
             EndpointHealth::Healthy,
             SystemTime::now()
@@ -341,7 +349,7 @@ async fn slow_server_gets_the_rfc_timeout() {
             assert!(early.is_err(), "{early:?}");
         }
         tokio::time::pause();
-        let report = handover.judge(sending.await);
+        let report = in_doubt.adjust_report(sending.await);
         tokio::time::resume();
         assert_eq!(report.verdict, verdict, "{report:?}");
         assert_eq!(server.mails().len(), 1);

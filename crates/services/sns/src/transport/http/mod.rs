@@ -93,7 +93,7 @@ impl Post {
     /// The request without its body, or the report if it cannot be sent.
     pub(crate) fn request(&self, health: EndpointHealth) -> Result<HttpPost, Report> {
         let endpoint = Endpoint::parse(&self.url)
-            .map_err(|_| Report::never(None, "the endpoint is not a valid URL"))?;
+            .map_err(|_| Report::permanent_failure(None, "the endpoint is not a valid URL"))?;
         Ok(HttpPost {
             endpoint,
             headers: self.headers().map_err(CallError::from)?,

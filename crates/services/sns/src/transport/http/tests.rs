@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use http::Method;
-use levada_outbound::limits::{CROSSING_TIME_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX};
+use levada_outbound::limits::{RESPONSE_BYTES_MAX, RETRY_AFTER_MAX, STALE_CONNECTION_WINDOW};
 use levada_outbound::{Call, Client, GuardSettings, Origin, Verdict, Version};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::mock_server::{Identity, Reply, Speaks, StandIn, client, guarded, hasty_client};
+use crate::mock_server::{
+    HttpVersion, Identity, MockServer, Reply, client, guarded, short_timeout_client,
+};
 
 impl Post {
     async fn send(&self, client: &Client, health: EndpointHealth) -> Report {
@@ -39,7 +41,7 @@ async fn send(client: &Client, url: String) -> Report {
 
 #[tokio::test]
 async fn headers_match_aws_and_connections_are_reused() {
-    let server = StandIn::plain(|_| Reply::text(200, "thanks")).await;
+    let server = MockServer::plain(|_| Reply::text(200, "thanks")).await;
     let client = client(&[]);
     let delivered = send(&client, server.url("/hook?a=b")).await;
     assert_eq!(delivered, Report::delivered(Some(200), "thanks"));
@@ -54,7 +56,7 @@ async fn headers_match_aws_and_connections_are_reused() {
     assert_eq!(confirmed.verdict, Verdict::Delivered);
     assert_eq!(server.connections(), 1);
 
-    let seen = server.seen();
+    let seen = server.requests();
     assert_eq!((&*seen[0].method, &*seen[0].uri), ("POST", "/hook?a=b"));
     let host = server.address.to_string();
     for (name, value) in [
@@ -95,20 +97,20 @@ async fn headers_match_aws_and_connections_are_reused() {
 
 #[tokio::test]
 async fn status_codes_are_classified_as_on_aws() {
-    let server = StandIn::plain(|seen| Reply::status(seen.uri[1..].parse().unwrap())).await;
+    let server = MockServer::plain(|seen| Reply::status(seen.uri[1..].parse().unwrap())).await;
     let client = client(&[]);
     for (status, verdict) in [
         (200, Verdict::Delivered),
         (204, Verdict::Delivered),
         (299, Verdict::Delivered),
-        (301, Verdict::Never),
-        (304, Verdict::Never),
-        (400, Verdict::Never),
-        (401, Verdict::Never),
-        (403, Verdict::Never),
-        (404, Verdict::Never),
-        (408, Verdict::Never),
-        (410, Verdict::Never),
+        (301, Verdict::PermanentFailure),
+        (304, Verdict::PermanentFailure),
+        (400, Verdict::PermanentFailure),
+        (401, Verdict::PermanentFailure),
+        (403, Verdict::PermanentFailure),
+        (404, Verdict::PermanentFailure),
+        (408, Verdict::PermanentFailure),
+        (410, Verdict::PermanentFailure),
         (429, Verdict::Retry),
         (500, Verdict::Retry),
         (502, Verdict::Retry),
@@ -123,7 +125,7 @@ async fn status_codes_are_classified_as_on_aws() {
 
 #[tokio::test]
 async fn retry_after_is_reported_and_capped() {
-    let server = StandIn::plain(|seen| {
+    let server = MockServer::plain(|seen| {
         let (status, after) = seen.uri[1..].split_once('/').unwrap();
         let after = after.replace("%20", " ");
         Reply::Whole(
@@ -166,7 +168,7 @@ async fn request_is_not_resent_if_connection_closes_late() {
         let response = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
         stream.write_all(response).await.unwrap();
         assert!(stream.read(&mut read).await.unwrap() > 0);
-        tokio::time::sleep(CROSSING_TIME_MAX + Duration::from_millis(100)).await;
+        tokio::time::sleep(STALE_CONNECTION_WINDOW + Duration::from_millis(100)).await;
         drop(stream);
         // The client does not connect again.
         let again = tokio::time::timeout(Duration::from_millis(300), listener.accept());
@@ -180,12 +182,12 @@ async fn request_is_not_resent_if_connection_closes_late() {
 
 #[tokio::test]
 async fn hanging_or_stalled_endpoint_times_out_as_retryable() {
-    let server = StandIn::plain(|seen| match &*seen.uri {
+    let server = MockServer::plain(|seen| match &*seen.uri {
         "/hang" => Reply::Hang,
         _ => Reply::Stalled,
     })
     .await;
-    let client = hasty_client();
+    let client = short_timeout_client();
     for path in ["/hang", "/stall"] {
         let report = send(&client, server.url(path)).await;
         assert_eq!(
@@ -205,7 +207,7 @@ async fn hanging_or_stalled_endpoint_times_out_as_retryable() {
 
 #[tokio::test]
 async fn endless_response_is_truncated_at_limit() {
-    let server = StandIn::plain(|_| Reply::Endless).await;
+    let server = MockServer::plain(|_| Reply::Endless).await;
     let client = client(&[]);
     let endpoint = Endpoint::parse(&server.url("/")).unwrap();
     let call = Call {
@@ -213,7 +215,7 @@ async fn endless_response_is_truncated_at_limit() {
         origin: Origin::User,
         health: EndpointHealth::Healthy,
         version: Version::Http1,
-        party: None,
+        identity_key: None,
         method: Method::POST,
         headers: HeaderMap::new(),
         body: Bytes::new(),
@@ -227,20 +229,24 @@ async fn endless_response_is_truncated_at_limit() {
 
 #[tokio::test]
 async fn redirects_are_not_followed() {
-    let elsewhere = StandIn::plain(|_| Reply::status(200)).await;
+    let elsewhere = MockServer::plain(|_| Reply::status(200)).await;
     let to = elsewhere.url("/");
-    let server =
-        StandIn::plain(move |_| Reply::Whole(307, vec![("location", to.clone())], String::new()))
-            .await;
+    let server = MockServer::plain(move |_| {
+        Reply::Whole(307, vec![("location", to.clone())], String::new())
+    })
+    .await;
     let report = send(&client(&[]), server.url("/")).await;
-    assert_eq!((report.verdict, report.status), (Verdict::Never, Some(307)));
+    assert_eq!(
+        (report.verdict, report.status),
+        (Verdict::PermanentFailure, Some(307))
+    );
     assert_eq!(elsewhere.connections(), 0);
 }
 
 #[tokio::test]
 async fn server_certificates_are_verified() {
     let (ours, theirs) = (Identity::new(), Identity::new());
-    let server = StandIn::tls(Speaks::Http1, &ours, None, |_| Reply::status(200)).await;
+    let server = MockServer::tls(HttpVersion::Http1, &ours, None, |_| Reply::status(200)).await;
     let rejected = send(&client(&[&theirs]), server.tls_url("/")).await;
     assert_eq!(rejected.verdict, Verdict::Retry);
     assert!(
@@ -249,7 +255,7 @@ async fn server_certificates_are_verified() {
             .contains("TLS handshake with localhost failed"),
         "{rejected:?}"
     );
-    assert!(server.seen().is_empty());
+    assert!(server.requests().is_empty());
     let trusted = client(&[&theirs, &ours]);
     let delivered = send(&trusted, server.tls_url("/")).await;
     assert_eq!(delivered.verdict, Verdict::Delivered, "{delivered:?}");
@@ -257,12 +263,12 @@ async fn server_certificates_are_verified() {
     let by_address = format!("https://{}/", server.address);
     let rejected = send(&trusted, by_address).await;
     assert_eq!(rejected.verdict, Verdict::Retry);
-    assert_eq!(server.seen().len(), 1);
+    assert_eq!(server.requests().len(), 1);
 }
 
 #[tokio::test]
 async fn guard_checks_every_connection() {
-    let server = StandIn::plain(|_| Reply::status(200)).await;
+    let server = MockServer::plain(|_| Reply::status(200)).await;
     let strict = guarded(&[], GuardSettings::default(), Duration::from_secs(10));
     for url in [
         server.url("/"),
@@ -270,7 +276,10 @@ async fn guard_checks_every_connection() {
         format!("http://[::ffff:127.0.0.1]:{}/", server.address.port()),
     ] {
         let report = send(&strict, url).await;
-        assert_eq!((report.verdict, report.status), (Verdict::Never, None));
+        assert_eq!(
+            (report.verdict, report.status),
+            (Verdict::PermanentFailure, None)
+        );
         assert!(report.detail.contains("a loopback address"), "{report:?}");
     }
     assert_eq!(server.connections(), 0);
@@ -282,15 +291,15 @@ async fn guard_checks_every_connection() {
         origin: Origin::Operator,
         health: EndpointHealth::Healthy,
         version: Version::Http1,
-        party: None,
+        identity_key: None,
         method: Method::POST,
         headers: HeaderMap::new(),
         body: Bytes::new(),
     };
     strict.call(call).await.unwrap();
     let report = send(&strict, server.url("/")).await;
-    assert_eq!(report.verdict, Verdict::Never);
-    assert_eq!(server.seen().len(), 1);
+    assert_eq!(report.verdict, Verdict::PermanentFailure);
+    assert_eq!(server.requests().len(), 1);
 
     // The cluster's own port is blocked, although loopback is allowed.
     let settings = GuardSettings {
@@ -304,7 +313,7 @@ async fn guard_checks_every_connection() {
         report.detail.contains("a port of this cluster"),
         "{report:?}"
     );
-    assert_eq!(server.seen().len(), 1);
+    assert_eq!(server.requests().len(), 1);
 }
 
 #[tokio::test]
@@ -317,7 +326,7 @@ async fn unreachable_endpoint_is_retried() {
     let report = send(&client(&[]), "http://no-such-host.invalid/".to_owned()).await;
     assert_eq!(report.verdict, Verdict::Retry, "{report:?}");
     let report = send(&client(&[]), "no url".to_owned()).await;
-    assert_eq!(report.verdict, Verdict::Never);
+    assert_eq!(report.verdict, Verdict::PermanentFailure);
 }
 
 /// A server that sends these bytes to each connection's first request, and then closes the connection.
@@ -368,7 +377,7 @@ async fn invalid_http_response_is_retried() {
 
 #[tokio::test]
 async fn credentials_are_sent_only_after_challenge() {
-    let server = StandIn::plain(|seen| {
+    let server = MockServer::plain(|seen| {
         let challenge = match &*seen.uri {
             "/basic" => "Basic realm=\"x\"",
             _ => "Digest realm=\"x\", nonce=\"n\", qop=\"auth\"",
@@ -391,10 +400,16 @@ async fn credentials_are_sent_only_after_challenge() {
         assert_eq!(report.verdict, Verdict::Delivered, "{path}");
     }
     let wrong = send(&client, with("ann:wrong@", "/basic")).await;
-    assert_eq!((wrong.verdict, wrong.status), (Verdict::Never, Some(401)));
-    let nobody = send(&client, with("", "/basic")).await;
-    assert_eq!((nobody.verdict, nobody.status), (Verdict::Never, Some(401)));
-    let seen = server.seen();
+    assert_eq!(
+        (wrong.verdict, wrong.status),
+        (Verdict::PermanentFailure, Some(401))
+    );
+    let anonymous = send(&client, with("", "/basic")).await;
+    assert_eq!(
+        (anonymous.verdict, anonymous.status),
+        (Verdict::PermanentFailure, Some(401))
+    );
+    let seen = server.requests();
     assert_eq!(seen.len(), 7);
     assert_eq!(seen[0].header("authorization"), None);
     let debug = format!("{:?}", post(with("ann:secret@", "/")));

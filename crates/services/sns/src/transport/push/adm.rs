@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
-use levada_outbound::{Call, CallResponse, EndpointHealth, Fate, Origin, Report, Version};
+use levada_outbound::{
+    Call, CallResponse, EndpointAction, EndpointHealth, Origin, Report, Version,
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::access::Grant;
-use super::{Inner, PushMessage, plain_data, remembered};
+use super::access_tokens::Grant;
+use super::{Inner, PushMessage, credential_cache, plain_data};
 
 const SCOPE: &str = "messaging:push";
 
@@ -50,7 +52,7 @@ pub(super) async fn send(
         origin: Origin::Operator,
         health,
         version: Version::Http1,
-        party: None,
+        identity_key: None,
         method: Method::POST,
         headers,
         body: Bytes::from(Value::Object(document).to_string()),
@@ -67,7 +69,7 @@ pub(super) async fn send(
         endpoint: &push.amazon_tokens,
         form: &form,
     };
-    let key = remembered::key(&["ADM", id, secret]);
+    let key = credential_cache::key(&["ADM", id, secret]);
     let response = push.access.call(key, &grant, &call, &push.client).await?;
     Ok(report(&response, &message.token))
 }
@@ -84,7 +86,9 @@ fn report(response: &CallResponse, token: &str) -> Report {
     let report = response.report();
     let body: Response = serde_json::from_slice(&response.body).unwrap_or_default();
     match body.reason.as_deref() {
-        Some("Unregistered" | "InvalidRegistrationId") => return report.with_fate(Fate::Disable),
+        Some("Unregistered" | "InvalidRegistrationId") => {
+            return report.with_endpoint_action(EndpointAction::Disable);
+        }
         // Too many messages for this device, which is temporary.
         Some("MaxRateExceeded") => {
             return Report::retry(report.status, &report.detail).with_wait(report.wait);
@@ -93,7 +97,7 @@ fn report(response: &CallResponse, token: &str) -> Report {
     }
     match body.registration_id.as_deref() {
         Some(new) if response.status.is_success() && new != token && !new.is_empty() => {
-            report.with_fate(Fate::Replace(new.to_owned()))
+            report.with_endpoint_action(EndpointAction::ReplaceToken(new.to_owned()))
         }
         _ => report,
     }

@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use levada_outbound::{
-    Call, CallResponse, Client, Endpoint, EndpointHealth, Fate, Origin, Report, Version,
+    Call, CallResponse, Client, Endpoint, EndpointAction, EndpointHealth, Origin, Report, Version,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::pem::PemObject as _;
@@ -14,8 +14,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
+use super::credential_cache::{self, CredentialCache};
 use super::jwt::JwtKey;
-use super::remembered::{self, CredentialCache};
 use super::{PushCredentials, PushMessage};
 use crate::limits::APNS_TOKEN_AGE_MAX;
 
@@ -31,14 +31,17 @@ pub(super) struct Apns {
 /// How an application authenticates.
 #[derive(Debug)]
 enum Identity {
-    Token { bearer: HeaderValue, made: Instant },
+    Token {
+        bearer: HeaderValue,
+        created_at: Instant,
+    },
     Certificate(Client),
 }
 
 impl Identity {
-    fn is_good(&self) -> bool {
+    fn is_valid(&self) -> bool {
         match self {
-            Self::Token { made, .. } => made.elapsed() < APNS_TOKEN_AGE_MAX,
+            Self::Token { created_at, .. } => created_at.elapsed() < APNS_TOKEN_AGE_MAX,
             Self::Certificate(_) => true,
         }
     }
@@ -76,14 +79,14 @@ impl Apns {
             &credentials.credential,
             &credentials.team_id,
         ];
-        let key = remembered::key(&identity_of);
+        let key = credential_cache::key(&identity_of);
         // Apple ties a connection to the first team and key that it sees, and permanently rejects others
         // (InvalidProviderToken). A key that is restricted to some apps needs a connection per app.
-        let party = [&identity_of[..], &[credentials.bundle_id.as_str()]].concat();
-        let party = Some(remembered::key(&party));
+        let identity_key = [&identity_of[..], &[credentials.bundle_id.as_str()]].concat();
+        let identity_key = Some(credential_cache::key(&identity_key));
         let mut last_response = None;
         for _ in 0..2 {
-            let identity = self.identities.get(key, Identity::is_good, || {
+            let identity = self.identities.get(key, Identity::is_valid, || {
                 identity(credentials, &self.client)
             })?;
             let mut call = Call {
@@ -91,7 +94,7 @@ impl Apns {
                 origin: Origin::Operator,
                 health,
                 version: Version::Http2,
-                party,
+                identity_key,
                 method: Method::POST,
                 headers: headers.clone(),
                 body: body.clone(),
@@ -120,7 +123,7 @@ impl Apns {
 
 /// Builds the identity for credentials whose principal is a PEM certificate or a ten-character key ID.
 fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, Report> {
-    let bad = |what: &str| Report::never(None, what);
+    let bad = |what: &str| Report::permanent_failure(None, what);
     if !credentials.principal.contains("-----BEGIN") {
         let key = JwtKey::ecdsa(&credentials.credential)
             .map_err(|_| bad("the PlatformCredential is not an Apple signing key (.p8)"))?;
@@ -137,7 +140,7 @@ fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, 
         bearer.set_sensitive(true);
         return Ok(Identity::Token {
             bearer,
-            made: Instant::now(),
+            created_at: Instant::now(),
         });
     }
     let chain: Result<Vec<_>, _> =
@@ -147,7 +150,7 @@ fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, 
         .map_err(|_| bad("the PlatformCredential is not a private key"))?;
     let client = client
         .with_identity(chain, key)
-        .map_err(|error| Report::never(None, error))?;
+        .map_err(|error| Report::permanent_failure(None, error))?;
     Ok(Identity::Certificate(client))
 }
 
@@ -160,8 +163,8 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
     let is_voip = platform.contains("VOIP");
     // Attributes may name the exact platform, or `APNS` for all of Apple's.
     let reserved = |name: &str| {
-        let own = message.reserved(platform, name);
-        own.or_else(|| message.reserved("APNS", name))
+        let specific = message.reserved(platform, name);
+        specific.or_else(|| message.reserved("APNS", name))
     };
     let kind = reserved("PUSH_TYPE").unwrap_or(match is_voip {
         true => "voip",
@@ -191,7 +194,7 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
             return Ok::<(), Report>(());
         };
         let value = HeaderValue::from_str(value).map_err(|_| {
-            Report::never(
+            Report::permanent_failure(
                 None,
                 format_args!("invalid value for the APNs header {name}"),
             )
@@ -237,7 +240,7 @@ fn report(response: &CallResponse) -> Report {
     let report = response.report();
     match reason(response).as_deref() {
         Some("Unregistered" | "BadDeviceToken" | "DeviceTokenNotForTopic" | "ExpiredToken") => {
-            report.with_fate(Fate::Disable)
+            report.with_endpoint_action(EndpointAction::Disable)
         }
         _ => report,
     }

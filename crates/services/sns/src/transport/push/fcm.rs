@@ -7,14 +7,16 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
-use levada_outbound::{Call, CallResponse, EndpointHealth, Fate, Origin, Report, Version};
+use levada_outbound::{
+    Call, CallResponse, EndpointAction, EndpointHealth, Origin, Report, Version,
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::access::Grant;
+use super::access_tokens::Grant;
 use super::jwt::JwtKey;
-use super::{Inner, PushMessage, plain_data, remembered};
+use super::{Inner, PushMessage, credential_cache, plain_data};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -38,7 +40,7 @@ pub(super) async fn send(
 ) -> Result<Report, Report> {
     let credential = &message.credentials.credential;
     let account: ServiceAccount = serde_json::from_str(credential).map_err(|_| {
-        Report::never(
+        Report::permanent_failure(
             None,
             "the PlatformCredential must be the JSON key of a service account; FCM no longer supports legacy server keys",
         )
@@ -59,7 +61,7 @@ pub(super) async fn send(
         origin: Origin::Operator,
         health,
         version: Version::Http1,
-        party: None,
+        identity_key: None,
         method: Method::POST,
         headers,
         body: Bytes::from(body.to_string()),
@@ -70,7 +72,7 @@ pub(super) async fn send(
         endpoint: &push.google_tokens,
         form: &form,
     };
-    let key = remembered::key(&["GCM", credential]);
+    let key = credential_cache::key(&["GCM", credential]);
     let response = push.access.call(key, &grant, &call, &push.client).await?;
     Ok(report(&response))
 }
@@ -81,7 +83,7 @@ fn grant_form(
     audience: &str,
 ) -> Result<Vec<(&'static str, String)>, Report> {
     let bad = || {
-        Report::never(
+        Report::permanent_failure(
             None,
             "failed to sign with the service account's private key",
         )
@@ -112,14 +114,22 @@ pub(super) fn request_body(
 ) -> Result<Value, Report> {
     let mut request = match document.remove("fcmV1Message") {
         Some(Value::Object(request)) => request,
-        Some(_) => return Err(Report::never(None, "fcmV1Message is not a JSON object")),
+        Some(_) => {
+            return Err(Report::permanent_failure(
+                None,
+                "fcmV1Message is not a JSON object",
+            ));
+        }
         None => migrated(document),
     };
     let inner = request
         .entry("message")
         .or_insert_with(|| Value::Object(Map::new()));
     let Value::Object(inner) = inner else {
-        return Err(Report::never(None, "message is not a JSON object"));
+        return Err(Report::permanent_failure(
+            None,
+            "message is not a JSON object",
+        ));
     };
     for other in ["topic", "condition"] {
         inner.remove(other);
@@ -156,10 +166,10 @@ fn migrated(mut old: Map<String, Value>) -> Map<String, Value> {
         message.insert("data".to_owned(), Value::Object(texts.collect()));
     }
     if let Some(Value::Object(notification)) = old.remove("notification") {
-        let (common, of_android) = split_notification(notification);
+        let (common, android_fields) = split_notification(notification);
         message.insert("notification".to_owned(), Value::Object(common));
-        if !of_android.is_empty() {
-            android.insert("notification".to_owned(), Value::Object(of_android));
+        if !android_fields.is_empty() {
+            android.insert("notification".to_owned(), Value::Object(android_fields));
         }
     }
     for name in ["collapse_key", "restricted_package_name"] {
@@ -191,19 +201,19 @@ fn migrated(mut old: Map<String, Value>) -> Map<String, Value> {
 fn split_notification(
     notification: Map<String, Value>,
 ) -> (Map<String, Value>, Map<String, Value>) {
-    let (mut common, mut of_android) = (Map::new(), Map::new());
+    let (mut common, mut android_fields) = (Map::new(), Map::new());
     for (name, value) in notification {
         match name.as_str() {
             "title" | "body" | "image" => common.insert(name, value),
-            "android_channel_id" => of_android.insert("channel_id".to_owned(), value),
+            "android_channel_id" => android_fields.insert("channel_id".to_owned(), value),
             "icon" | "color" | "sound" | "tag" | "click_action" | "channel_id" | "body_loc_key"
             | "body_loc_args" | "title_loc_key" | "title_loc_args" => {
-                of_android.insert(name, value)
+                android_fields.insert(name, value)
             }
             _ => None,
         };
     }
-    (common, of_android)
+    (common, android_fields)
 }
 
 #[derive(Default, Deserialize)]
@@ -234,7 +244,9 @@ fn report(response: &CallResponse) -> Report {
         .iter()
         .find_map(|detail| detail.error_code.as_deref());
     match code {
-        Some("UNREGISTERED" | "SENDER_ID_MISMATCH") => report.with_fate(Fate::Disable),
+        Some("UNREGISTERED" | "SENDER_ID_MISMATCH") => {
+            report.with_endpoint_action(EndpointAction::Disable)
+        }
         _ => report,
     }
 }

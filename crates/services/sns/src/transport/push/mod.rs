@@ -4,13 +4,13 @@
 //! credentials. No address is ever taken from a credential, because any user who can create an application could then
 //! make the broker send requests anywhere.
 
-mod access;
+mod access_tokens;
 mod adm;
 mod apns;
+mod credential_cache;
+mod credential_format;
 mod fcm;
-mod issued;
 mod jwt;
-mod remembered;
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use levada_outbound::{BadUrl, Client, Endpoint, EndpointHealth, Report};
 use levada_types::{Timestamp, boxed};
 use serde_json::{Map, Value, json};
 
-use self::access::AccessTokens;
+use self::access_tokens::AccessTokens;
 use self::apns::Apns;
 use crate::codec::MessageAttributeMap;
 use crate::limits::PUSH_PAYLOAD_BYTES_MAX;
@@ -42,14 +42,14 @@ pub struct PushAddresses {
 
 impl Default for PushAddresses {
     fn default() -> Self {
-        let own = |text: &str| text.to_owned();
+        let owned = |text: &str| text.to_owned();
         Self {
-            fcm: own("https://fcm.googleapis.com"),
-            google_tokens: own("https://oauth2.googleapis.com/token"),
-            apns: own("https://api.push.apple.com"),
-            apns_sandbox: own("https://api.sandbox.push.apple.com"),
-            adm: own("https://api.amazon.com"),
-            amazon_tokens: own("https://api.amazon.com/auth/O2/token"),
+            fcm: owned("https://fcm.googleapis.com"),
+            google_tokens: owned("https://oauth2.googleapis.com/token"),
+            apns: owned("https://api.push.apple.com"),
+            apns_sandbox: owned("https://api.sandbox.push.apple.com"),
+            adm: owned("https://api.amazon.com"),
+            amazon_tokens: owned("https://api.amazon.com/auth/O2/token"),
         }
     }
 }
@@ -87,8 +87,9 @@ pub enum PushText {
 impl PushText {
     /// Returns the platform's JSON payload. `plain` builds it from a plain text.
     fn document(&self, plain: fn(&str) -> Value) -> Result<Map<String, Value>, Report> {
-        let bad =
-            |why: &str| Report::never(None, format_args!("the push notification payload {why}"));
+        let bad = |why: &str| {
+            Report::permanent_failure(None, format_args!("the push notification payload {why}"))
+        };
         let document = match self {
             Self::Plain(text) => plain(text),
             Self::Structured(text) => serde_json::from_str(text).map_err(|_| bad("is not JSON"))?,
@@ -172,7 +173,7 @@ impl Push {
     pub async fn send(&self, message: &PushMessage, health: EndpointHealth) -> Report {
         let (PushText::Plain(text) | PushText::Structured(text)) = &message.text;
         if text.len() > PUSH_PAYLOAD_BYTES_MAX {
-            return Report::never(
+            return Report::permanent_failure(
                 None,
                 format_args!(
                     "the push notification payload exceeds {PUSH_PAYLOAD_BYTES_MAX} bytes"
@@ -185,7 +186,7 @@ impl Push {
             "ADM" => adm::send(inner, message, health).await,
             "APNS" | "APNS_SANDBOX" | "APNS_VOIP" | "APNS_VOIP_SANDBOX" | "MACOS"
             | "MACOS_SANDBOX" => inner.apns.send(message, health).await,
-            other => Err(Report::never(
+            other => Err(Report::permanent_failure(
                 None,
                 format_args!("the push platform {other} is not supported"),
             )),

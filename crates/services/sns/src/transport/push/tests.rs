@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use levada_outbound::{Fate, Verdict};
+use levada_outbound::{EndpointAction, Verdict};
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_2048_8192_SHA256, RsaKeyPair,
     UnparsedPublicKey, VerificationAlgorithm,
@@ -13,7 +13,7 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::*;
 use crate::codec::MessageAttributeValue;
-use crate::mock_server::{Identity, Reply, Seen, Speaks, StandIn, client};
+use crate::mock_server::{HttpVersion, Identity, MockServer, RecordedRequest, Reply, client};
 
 fn message(platform: &str, credentials: PushCredentials, text: PushText) -> PushMessage {
     PushMessage {
@@ -68,9 +68,9 @@ fn structured(value: Value) -> PushText {
 }
 
 /// Issues a new token for each request: `t1`, `t2`.
-async fn token_server() -> StandIn {
+async fn token_server() -> MockServer {
     let count = std::sync::atomic::AtomicUsize::new(1);
-    StandIn::plain(move |_| {
+    MockServer::plain(move |_| {
         let n = count.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
         Reply::text(
             200,
@@ -80,7 +80,7 @@ async fn token_server() -> StandIn {
     .await
 }
 
-fn fcm_reply(seen: &Seen) -> Reply {
+fn fcm_reply(seen: &RecordedRequest) -> Reply {
     let coded = |status: u16, code: &str| {
         let body =
             json!({"error": {"code": status, "details": [{"@type": "x"}, {"errorCode": code}]}});
@@ -88,8 +88,8 @@ fn fcm_reply(seen: &Seen) -> Reply {
     };
     // The first token is rejected for the message "stale".
     let body = seen.json();
-    let said = body["message"]["data"]["default"].as_str().unwrap_or("");
-    match said {
+    let alert = body["message"]["data"]["default"].as_str().unwrap_or("");
+    match alert {
         "stale" if seen.header("authorization") == Some("Bearer t1") => {
             coded(401, "UNAUTHENTICATED")
         }
@@ -107,7 +107,7 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
     let pem = key.to_pkcs8_pem(rsa::pkcs8::LineEnding::LF).unwrap();
     let der = PrivatePkcs8KeyDer::from_pem_slice(pem.as_bytes()).unwrap();
     let key = RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).unwrap();
-    let (tokens, fcm) = (token_server().await, StandIn::plain(fcm_reply).await);
+    let (tokens, fcm) = (token_server().await, MockServer::plain(fcm_reply).await);
     let addresses = PushAddresses {
         fcm: fcm.url(""),
         google_tokens: tokens.url("/token"),
@@ -132,8 +132,8 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
         (Verdict::Delivered, Verdict::Delivered)
     );
     // Only one token was requested, though two messages waited for it.
-    assert_eq!(tokens.seen().len(), 1);
-    let form: Vec<(String, String)> = form_urlencoded::parse(&tokens.seen()[0].body)
+    assert_eq!(tokens.requests().len(), 1);
+    let form: Vec<(String, String)> = form_urlencoded::parse(&tokens.requests()[0].body)
         .into_owned()
         .collect();
     assert_eq!(form[0].1, "urn:ietf:params:oauth:grant-type:jwt-bearer");
@@ -149,7 +149,7 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
         claims["exp"].as_u64().unwrap() - claims["iat"].as_u64().unwrap(),
         3600
     );
-    let seen = &fcm.seen()[0];
+    let seen = &fcm.requests()[0];
     assert_eq!(seen.uri, "/v1/projects/my%2Dp/messages:send");
     assert_eq!(seen.header("authorization"), Some("Bearer t1"));
     assert_eq!(seen.json()["message"]["token"], "device/1");
@@ -161,37 +161,41 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
     newer.attributes = reserved(&[("GCM.TTL", "1"), ("FCM.TTL", "60")]);
     assert_eq!(send(&push, &newer).await.verdict, Verdict::Delivered);
     assert_eq!(
-        fcm.seen()[2].json(),
+        fcm.requests()[2].json(),
         json!({"validate_only": true, "message": {
             "token": "device/1", "notification": {"title": "t"}, "android": {"priority": "high", "ttl": "60s"},
         }})
     );
 
-    for (said, verdict, fate) in [
-        ("stale", Verdict::Delivered, Fate::Unchanged),
-        ("gone", Verdict::Never, Fate::Disable),
-        ("bad", Verdict::Never, Fate::Unchanged),
-        ("many", Verdict::Retry, Fate::Unchanged),
-        ("down", Verdict::Retry, Fate::Unchanged),
+    for (alert, verdict, endpoint_action) in [
+        ("stale", Verdict::Delivered, EndpointAction::Unchanged),
+        ("gone", Verdict::PermanentFailure, EndpointAction::Disable),
+        ("bad", Verdict::PermanentFailure, EndpointAction::Unchanged),
+        ("many", Verdict::Retry, EndpointAction::Unchanged),
+        ("down", Verdict::Retry, EndpointAction::Unchanged),
     ] {
-        let report = send(&push, &with(plain(said))).await;
-        assert_eq!((report.verdict, report.fate), (verdict, fate), "{said}");
+        let report = send(&push, &with(plain(alert))).await;
+        assert_eq!(
+            (report.verdict, report.endpoint_action),
+            (verdict, endpoint_action),
+            "{alert}"
+        );
     }
-    assert_eq!(tokens.seen().len(), 2);
+    assert_eq!(tokens.requests().len(), 2);
     assert_eq!(
-        fcm.seen().last().unwrap().header("authorization"),
+        fcm.requests().last().unwrap().header("authorization"),
         Some("Bearer t2")
     );
 
-    for (bad, told) in [
+    for (bad, expected) in [
         (PushText::Structured("{".to_owned()), "is not JSON"),
         (structured(json!([1])), "is not a JSON object"),
         (structured(json!({"fcmV1Message": 1})), "fcmV1Message"),
         (plain(&"x".repeat(PUSH_PAYLOAD_BYTES_MAX + 1)), "exceeds"),
     ] {
         let report = send(&push, &with(bad)).await;
-        assert_eq!(report.verdict, Verdict::Never);
-        assert!(report.detail.contains(told), "{report:?}");
+        assert_eq!(report.verdict, Verdict::PermanentFailure);
+        assert!(report.detail.contains(expected), "{report:?}");
     }
     let older = PushCredentials {
         credential: "AIzaSyServerKey".to_owned(),
@@ -199,18 +203,18 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
     };
     let report = send(&push, &message("GCM", older, plain("x"))).await;
     assert!(report.detail.contains("service account"), "{report:?}");
-    assert_eq!(report.verdict, Verdict::Never);
+    assert_eq!(report.verdict, Verdict::PermanentFailure);
 }
 
 #[tokio::test]
 async fn rejected_credential_is_permanent_and_token_server_error_is_retried() {
     for (status, verdict) in [
-        (401, Verdict::Never),
-        (400, Verdict::Never),
+        (401, Verdict::PermanentFailure),
+        (400, Verdict::PermanentFailure),
         (500, Verdict::Retry),
     ] {
-        let tokens = StandIn::plain(move |_| Reply::text(status, "invalid_client")).await;
-        let adm = StandIn::plain(|_| Reply::status(200)).await;
+        let tokens = MockServer::plain(move |_| Reply::text(status, "invalid_client")).await;
+        let adm = MockServer::plain(|_| Reply::status(200)).await;
         let addresses = PushAddresses {
             adm: adm.url(""),
             amazon_tokens: tokens.url("/token"),
@@ -223,14 +227,14 @@ async fn rejected_credential_is_permanent_and_token_server_error_is_retried() {
             report.detail.contains("failed to get an access token"),
             "{report:?}"
         );
-        assert!(adm.seen().is_empty());
+        assert!(adm.requests().is_empty());
     }
 }
 
 #[tokio::test]
 async fn adm_sends_required_headers_and_updates_device_token() {
     let tokens = token_server().await;
-    let adm = StandIn::plain(|seen| {
+    let adm = MockServer::plain(|seen| {
         let body = seen.json();
         match body["data"]["default"].as_str() {
             Some("gone") => Reply::text(400, "{\"reason\":\"Unregistered\"}"),
@@ -252,23 +256,31 @@ async fn adm_sends_required_headers_and_updates_device_token() {
         credential: "secret".to_owned(),
         ..PushCredentials::default()
     };
-    for (said, verdict, fate) in [
-        ("hello", Verdict::Delivered, Fate::Unchanged),
-        ("moved", Verdict::Delivered, Fate::Replace("new".to_owned())),
-        ("gone", Verdict::Never, Fate::Disable),
-        ("bad", Verdict::Never, Fate::Unchanged),
-        ("many", Verdict::Retry, Fate::Unchanged),
+    for (alert, verdict, endpoint_action) in [
+        ("hello", Verdict::Delivered, EndpointAction::Unchanged),
+        (
+            "moved",
+            Verdict::Delivered,
+            EndpointAction::ReplaceToken("new".to_owned()),
+        ),
+        ("gone", Verdict::PermanentFailure, EndpointAction::Disable),
+        ("bad", Verdict::PermanentFailure, EndpointAction::Unchanged),
+        ("many", Verdict::Retry, EndpointAction::Unchanged),
     ] {
-        let mut message = message("ADM", credentials.clone(), plain(said));
+        let mut message = message("ADM", credentials.clone(), plain(alert));
         message.attributes = reserved(&[("ADM.TTL", "60")]);
         let report = send(&push, &message).await;
-        assert_eq!((report.verdict, report.fate), (verdict, fate), "{said}");
+        assert_eq!(
+            (report.verdict, report.endpoint_action),
+            (verdict, endpoint_action),
+            "{alert}"
+        );
     }
     assert_eq!(
-        tokens.seen()[0].body,
+        tokens.requests()[0].body,
         "grant_type=client_credentials&scope=messaging%3Apush&client_id=id&client_secret=secret"
     );
-    let seen = &adm.seen()[0];
+    let seen = &adm.requests()[0];
     assert_eq!(seen.uri, "/messaging/registrations/device%2F1/messages");
     assert_eq!(seen.header("authorization"), Some("Bearer t1"));
     assert_eq!(
@@ -281,7 +293,7 @@ async fn adm_sends_required_headers_and_updates_device_token() {
     );
 }
 
-fn apns_reply(seen: &Seen) -> Reply {
+fn apns_reply(seen: &RecordedRequest) -> Reply {
     let body = seen.json();
     let reject = |status, reason: &str| Reply::text(status, json!({"reason": reason}).to_string());
     match body["aps"]["alert"].as_str() {
@@ -299,7 +311,7 @@ fn apns_reply(seen: &Seen) -> Reply {
 #[tokio::test]
 async fn apns_token_auth_uses_one_connection() {
     let server_identity = Identity::new();
-    let apns = StandIn::tls(Speaks::Http2, &server_identity, None, apns_reply).await;
+    let apns = MockServer::tls(HttpVersion::Http2, &server_identity, None, apns_reply).await;
     let addresses = PushAddresses {
         apns: apns.tls_url(""),
         apns_sandbox: "http://127.0.0.1:1".to_owned(),
@@ -321,24 +333,40 @@ async fn apns_token_auth_uses_one_connection() {
         bundle_id: "com.example.app".to_owned(),
     };
     let with = |text| message("APNS", credentials.clone(), text);
-    for (said, verdict, fate) in [
-        ("hello", Verdict::Delivered, Fate::Unchanged),
-        ("gone", Verdict::Never, Fate::Disable),
-        ("bad device", Verdict::Never, Fate::Disable),
-        ("other app", Verdict::Never, Fate::Disable),
-        ("bad", Verdict::Never, Fate::Unchanged),
-        ("many", Verdict::Retry, Fate::Unchanged),
-        ("down", Verdict::Retry, Fate::Unchanged),
-        ("stale", Verdict::Never, Fate::Unchanged),
+    for (alert, verdict, endpoint_action) in [
+        ("hello", Verdict::Delivered, EndpointAction::Unchanged),
+        ("gone", Verdict::PermanentFailure, EndpointAction::Disable),
+        (
+            "bad device",
+            Verdict::PermanentFailure,
+            EndpointAction::Disable,
+        ),
+        (
+            "other app",
+            Verdict::PermanentFailure,
+            EndpointAction::Disable,
+        ),
+        ("bad", Verdict::PermanentFailure, EndpointAction::Unchanged),
+        ("many", Verdict::Retry, EndpointAction::Unchanged),
+        ("down", Verdict::Retry, EndpointAction::Unchanged),
+        (
+            "stale",
+            Verdict::PermanentFailure,
+            EndpointAction::Unchanged,
+        ),
     ] {
-        let report = send(&push, &with(plain(said))).await;
-        assert_eq!((report.verdict, report.fate), (verdict, fate), "{said}");
+        let report = send(&push, &with(plain(alert))).await;
+        assert_eq!(
+            (report.verdict, report.endpoint_action),
+            (verdict, endpoint_action),
+            "{alert}"
+        );
     }
-    let seen = apns.seen();
+    let seen = apns.requests();
     // An expired token is renewed once.
     assert_eq!((apns.connections(), seen.len()), (1, 9));
     let first = &seen[0];
-    let told: Vec<_> = [
+    let values: Vec<_> = [
         "apns-push-type",
         "apns-priority",
         "apns-topic",
@@ -350,7 +378,7 @@ async fn apns_token_auth_uses_one_connection() {
     .collect();
     let id = Some("165545c9-2a5c-472c-8df2-7ff2be2b3b1b");
     assert_eq!(
-        told,
+        values,
         [Some("alert"), Some("10"), Some("com.example.app"), id, None]
     );
     assert!(first.uri.ends_with("/3/device/device%2F1"), "{}", first.uri);
@@ -384,7 +412,7 @@ async fn apns_token_auth_uses_one_connection() {
     send(&push, &chosen).await;
     chosen.attributes = reserved(&[("APNS.TTL", "0")]);
     send(&push, &chosen).await;
-    let seen = apns.seen();
+    let seen = apns.requests();
     let silent = &seen[9];
     assert_eq!(silent.header("apns-push-type"), Some("background"));
     assert_eq!(silent.header("apns-priority"), Some("5"));
@@ -408,7 +436,7 @@ async fn apns_token_auth_uses_one_connection() {
 async fn apns_uses_one_connection_per_team_key_and_app() {
     let holders = std::sync::Mutex::new(std::collections::HashMap::new());
     let identity = Identity::new();
-    let apns = StandIn::tls(Speaks::Http2, &identity, None, move |seen| {
+    let apns = MockServer::tls(HttpVersion::Http2, &identity, None, move |seen| {
         let who = |name| seen.header(name).unwrap().to_owned();
         let who = (who("authorization"), who("apns-topic"));
         let mut holders = holders.lock().unwrap();
@@ -449,8 +477,8 @@ async fn apns_uses_one_connection_per_team_key_and_app() {
 #[tokio::test]
 async fn apns_uses_client_certificate_if_configured() {
     let (server_identity, app) = (Identity::new(), Identity::new());
-    let apns = StandIn::tls(
-        Speaks::Http2,
+    let apns = MockServer::tls(
+        HttpVersion::Http2,
         &server_identity,
         Some(&app.certificate),
         apns_reply,
@@ -471,7 +499,7 @@ async fn apns_uses_client_certificate_if_configured() {
         let report = send(&push, &message).await;
         assert_eq!(report.verdict, Verdict::Delivered, "{report:?}");
     }
-    let seen = apns.seen();
+    let seen = apns.requests();
     assert_eq!((seen.len(), apns.connections()), (2, 1));
     assert_eq!(seen[0].header("authorization"), None);
     assert_eq!(seen[0].header("apns-push-type"), Some("voip"));
@@ -491,8 +519,8 @@ async fn apns_uses_client_certificate_if_configured() {
         ..PushCredentials::default()
     };
     let report = send(&push, &message("APNS_SANDBOX", mixed, plain("x"))).await;
-    assert_eq!(report.verdict, Verdict::Never, "{report:?}");
-    assert_eq!(apns.seen().len(), 2);
+    assert_eq!(report.verdict, Verdict::PermanentFailure, "{report:?}");
+    assert_eq!(apns.requests().len(), 2);
 }
 
 #[tokio::test]
@@ -503,7 +531,10 @@ async fn unsupported_platform_or_missing_key_fails_permanently() {
         &message("BAIDU", PushCredentials::default(), plain("x")),
     )
     .await;
-    assert_eq!(report.verdict, Verdict::Never);
+    assert_eq!(report.verdict, Verdict::PermanentFailure);
     let keyless = message("APNS", PushCredentials::default(), plain("x"));
-    assert_eq!(send(&push, &keyless).await.verdict, Verdict::Never);
+    assert_eq!(
+        send(&push, &keyless).await.verdict,
+        Verdict::PermanentFailure
+    );
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::mock_server::{Reply, StandIn, client};
+use crate::mock_server::{MockServer, Reply, client};
 use levada_outbound::Verdict;
 
 fn message() -> TextMessage {
@@ -26,7 +26,7 @@ fn settings(url: String, body: SmsBody) -> SmsSettings {
 
 #[tokio::test]
 async fn template_values_are_substituted_and_escaped() {
-    let server = StandIn::plain(|_| Reply::text(202, "queued")).await;
+    let server = MockServer::plain(|_| Reply::text(202, "queued")).await;
     let client = client(&[]);
     let bodies = [
         SmsBody::Json(
@@ -56,7 +56,7 @@ async fn template_values_are_substituted_and_escaped() {
         .await;
     assert_eq!(report.verdict, Verdict::Delivered);
 
-    let seen = server.seen();
+    let seen = server.requests();
     assert_eq!(
         seen[0].json(),
         json!({"to": ["+4915112345678"], "text": "a & b = {to} \"ü\"", "from": "LEVADA", "n": 1, "x": "{other} {"})
@@ -79,13 +79,13 @@ async fn template_values_are_substituted_and_escaped() {
 
 #[tokio::test]
 async fn oversized_message_is_not_sent() {
-    let server = StandIn::plain(|_| Reply::status(200)).await;
+    let server = MockServer::plain(|_| Reply::status(200)).await;
     let body = SmsBody::Json(json!({"to": "{to}", "text": "{message}"}));
     let gateway = SmsGateway::new(&settings(server.url("/"), body)).unwrap();
     let client = client(&[]);
     for (length, verdict) in [
         (SMS_LEN_MAX, Verdict::Delivered),
-        (SMS_LEN_MAX + 1, Verdict::Never),
+        (SMS_LEN_MAX + 1, Verdict::PermanentFailure),
     ] {
         let long = TextMessage {
             message: "ü".repeat(length),
@@ -94,12 +94,12 @@ async fn oversized_message_is_not_sent() {
         let report = gateway.send(&client, &long, EndpointHealth::Healthy).await;
         assert_eq!(report.verdict, verdict);
     }
-    assert_eq!(server.seen().len(), 1);
+    assert_eq!(server.requests().len(), 1);
 }
 
 #[tokio::test]
 async fn success_pattern_detects_rejection_in_200_response() {
-    let server = StandIn::plain(|seen| {
+    let server = MockServer::plain(|seen| {
         let status = if seen.uri == "/full" { 1 } else { 0 };
         Reply::text(
             200,
@@ -165,7 +165,7 @@ fn invalid_settings_are_rejected() {
 #[test]
 fn segment_counts_follow_gsm_and_ucs2_limits() {
     let of = |text: &str| {
-        let segments = Segments::of(text);
+        let segments = Segments::from_text(text);
         (segments.encoding, segments.count)
     };
     use SmsEncoding::{Gsm, Ucs2};

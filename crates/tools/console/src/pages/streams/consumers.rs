@@ -77,7 +77,7 @@ fn state(stream: &StreamDetails, consumer: &ConsumerLag) -> Markup {
     html! {
         @match &consumer.error {
             _ if !consumer.is_enabled => { div { "paused" } }
-            Some(error) => { div.refused { (words::beginning(error, ERROR_CHARS_MAX)) } }
+            Some(error) => { div.refused { (words::truncate_line(error, ERROR_CHARS_MAX)) } }
             None if lag.unknown_reason.is_some() => {}
             // The leases of a worker that has crashed still name it.
             None if consumer.kind == ConsumerKind::Kcl => { div { "all shards assigned" } }

@@ -42,7 +42,7 @@ fn request(incoming: Incoming) -> kinesis::Request {
 }
 
 /// The validation result of a request with this body, as text.
-fn said(action: &str, body: &Value) -> String {
+fn outcome(action: &str, body: &Value) -> String {
     request(incoming(action, JSON, body.to_string()))
         .validate()
         .err()

@@ -83,7 +83,7 @@ fn metrics() -> Vec<EnhancedMetrics> {
 
 type Responses = Vec<(&'static str, Response)>;
 
-fn of_records() -> Responses {
+fn record_responses() -> Responses {
     let throttled = KinesisError::new(
         KinesisErrorKind::ProvisionedThroughputExceeded,
         "Rate exceeded for shard shardId-000000000000 in stream orders under account 000000000001.",
@@ -140,7 +140,7 @@ fn of_records() -> Responses {
     ]
 }
 
-fn of_streams() -> Responses {
+fn stream_responses() -> Responses {
     vec![
         ("CreateStream", Response::CreateStream(Empty {})),
         (
@@ -231,7 +231,7 @@ fn of_streams() -> Responses {
     ]
 }
 
-fn of_the_rest() -> Responses {
+fn other_responses() -> Responses {
     let tags = || {
         vec![Tag {
             key: "team".into(),
@@ -378,7 +378,9 @@ fn frames(protocol: Protocol) -> String {
 fn responses_match_the_transcript_verified_with_the_sdks() {
     let mut transcript = String::new();
     for protocol in [Protocol::Json11, Protocol::Cbor11] {
-        for (action, response) in [of_records(), of_streams(), of_the_rest()].concat() {
+        for (action, response) in
+            [record_responses(), stream_responses(), other_responses()].concat()
+        {
             let encoded = response.encode(protocol);
             assert_eq!(encoded.content_type, protocol.content_type());
             transcript += &line(action, protocol, encoded.status, &encoded.body);

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::{STREAM, said};
+use super::{STREAM, outcome};
 
 fn check(action: &str, body: Value, expected: &str) {
-    assert_eq!(said(action, &body), expected, "{action} {body}");
+    assert_eq!(outcome(action, &body), expected, "{action} {body}");
 }
 
 /// The message of a `ValidationException` with these violations. A violation whose value is not quoted starts with
@@ -106,15 +106,15 @@ fn up_to_ten_violations_are_reported_together() {
         &violations(&[&shard, &kind]),
     );
     let records = vec![json!({}); 20];
-    let said = said(
+    let message = outcome(
         "PutRecords",
         &json!({"StreamName": "a", "Records": records}),
     );
     assert!(
-        said.starts_with("ValidationException: 10 validation errors detected: "),
-        "{said}"
+        message.starts_with("ValidationException: 10 validation errors detected: "),
+        "{message}"
     );
-    assert!(said.contains(&format!("Value null at 'records.1.member.data' {NULL}; ")));
+    assert!(message.contains(&format!("Value null at 'records.1.member.data' {NULL}; ")));
 }
 
 #[test]

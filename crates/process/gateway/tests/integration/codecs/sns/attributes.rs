@@ -8,7 +8,7 @@ use levada_sns::codec::{
     TopicDeliveryPolicy,
 };
 
-use super::{QUEUE, SUBSCRIPTION, TOPIC, form, post, request, said};
+use super::{QUEUE, SUBSCRIPTION, TOPIC, form, outcome, post, request};
 
 const FIFO_TOPIC: &str = "arn:aws:sns:us-east-1:000000000001:orders.fifo";
 
@@ -18,7 +18,7 @@ fn set(topic: &str, name: &str, value: &str) -> String {
         ("AttributeName", name),
         ("AttributeValue", value),
     ];
-    said("SetTopicAttributes", &members)
+    outcome("SetTopicAttributes", &members)
 }
 
 fn create(name: &str, attributes: &[(&str, &str)]) -> String {
@@ -34,7 +34,7 @@ fn create(name: &str, attributes: &[(&str, &str)]) -> String {
     for ((key, value), (attribute, text)) in keys.iter().zip(attributes) {
         members.extend([(&**key, *attribute), (&**value, *text)]);
     }
-    said("CreateTopic", &members)
+    outcome("CreateTopic", &members)
 }
 
 fn subscribe(protocol: &str, endpoint: &str, name: &str, value: &str) -> String {
@@ -45,7 +45,7 @@ fn subscribe(protocol: &str, endpoint: &str, name: &str, value: &str) -> String 
         ("Attributes.entry.1.key", name),
         ("Attributes.entry.1.value", value),
     ];
-    said("Subscribe", &members)
+    outcome("Subscribe", &members)
 }
 
 fn set_subscription(name: &str, value: &str) -> String {
@@ -54,7 +54,7 @@ fn set_subscription(name: &str, value: &str) -> String {
         ("AttributeName", name),
         ("AttributeValue", value),
     ];
-    said("SetSubscriptionAttributes", &members)
+    outcome("SetSubscriptionAttributes", &members)
 }
 
 #[test]

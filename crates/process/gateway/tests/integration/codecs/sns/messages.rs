@@ -2,7 +2,7 @@
 
 use levada_sns::codec::{Request, TopicFacts};
 
-use super::{TOPIC, form, post, request, said};
+use super::{TOPIC, form, outcome, post, request};
 use crate::codecs::support::Call;
 
 const STANDARD: TopicFacts = TopicFacts {
@@ -25,7 +25,7 @@ fn publish(members: &[(&str, &str)]) -> String {
         .iter()
         .filter(|(name, _)| !members.iter().any(|(given, _)| given == name));
     let all: Vec<(&str, &str)> = retained.chain(members).copied().collect();
-    said("Publish", &all)
+    outcome("Publish", &all)
 }
 
 /// The validation result, including the checks against `topic`.
@@ -44,7 +44,8 @@ fn against(topic: &TopicFacts, action: &str, members: &[(&str, &str)]) -> String
 
 #[test]
 fn publish_target_is_validated() {
-    let to = |members: &[(&str, &str)]| said("Publish", &[&[("Message", "m")], members].concat());
+    let to =
+        |members: &[(&str, &str)]| outcome("Publish", &[&[("Message", "m")], members].concat());
     let endpoint = "arn:aws:sns:us-east-1:000000000001:endpoint/GCM/phones/80289ba6-0fd4-4079-afb4-ce8c8260f0ca";
     for good in [
         ("TopicArn", TOPIC),
@@ -94,7 +95,7 @@ fn message_and_subject_are_validated() {
     );
     let phone = |n: usize| {
         let text = "é".repeat(n);
-        said(
+        outcome(
             "Publish",
             &[("PhoneNumber", "+15551234567"), ("Message", &text)],
         )
@@ -177,31 +178,31 @@ fn batch(entries: &[(&str, &str)]) -> Vec<(String, String)> {
     members
 }
 
-fn said_of_batch(entries: &[(&str, &str)]) -> String {
+fn batch_outcome(entries: &[(&str, &str)]) -> String {
     let members = batch(entries);
     let members: Vec<(&str, &str)> = members.iter().map(|(a, b)| (&**a, &**b)).collect();
-    said("PublishBatch", &members)
+    outcome("PublishBatch", &members)
 }
 
 #[test]
 fn publish_batch_is_validated() {
     let ids: Vec<String> = (0..11).map(|n| format!("e{n}")).collect();
     let entries: Vec<(&str, &str)> = ids.iter().map(|id| (&**id, "m")).collect();
-    assert_eq!(said_of_batch(&entries[..10]), "ok");
+    assert_eq!(batch_outcome(&entries[..10]), "ok");
     assert_eq!(
-        said_of_batch(&entries),
+        batch_outcome(&entries),
         "TooManyEntriesInBatchRequest: The batch request contains more entries than permissible."
     );
     let empty = [("TopicArn", TOPIC), ("PublishBatchRequestEntries", "")];
     assert_eq!(
-        said("PublishBatch", &empty),
+        outcome("PublishBatch", &empty),
         "EmptyBatchRequest: The batch request doesn't contain any entries."
     );
     assert_eq!(
-        said_of_batch(&[("a", "m"), ("a", "n")]),
+        batch_outcome(&[("a", "m"), ("a", "n")]),
         "BatchEntryIdsNotDistinct: Two or more batch entries in the request have the same Id."
     );
-    assert_eq!(said_of_batch(&[(&"a".repeat(80), "m")]), "ok");
+    assert_eq!(batch_outcome(&[(&"a".repeat(80), "m")]), "ok");
     let of_batch = "InvalidBatchEntryId: The Id of a batch entry in";
     for (bad, what) in [
         ("a b", "contains an impermissible character"),
@@ -209,15 +210,15 @@ fn publish_batch_is_validated() {
         (&*"a".repeat(81), "is too long"),
     ] {
         let expected = format!("{of_batch} the batch request {what}: {bad}");
-        assert_eq!(said_of_batch(&[(bad, "m")]), expected);
+        assert_eq!(batch_outcome(&[(bad, "m")]), expected);
     }
     assert_eq!(
-        said_of_batch(&[("", "m")]),
+        batch_outcome(&[("", "m")]),
         format!("{of_batch} a batch request doesn't abide by the specification.")
     );
     // One invalid message fails the whole batch.
     assert_eq!(
-        said_of_batch(&[("a", "m"), ("b", "")]),
+        batch_outcome(&[("a", "m"), ("b", "")]),
         "InvalidParameter: Invalid parameter: Empty message"
     );
 }
@@ -234,9 +235,9 @@ fn batch_size_limit_applies_to_the_sum_of_its_messages() {
         assert_eq!(against(&STANDARD, "PublishBatch", &members), expected);
     }
     let most = "a".repeat(524_288);
-    assert_eq!(said_of_batch(&[("a", &most), ("b", &most)]), "ok");
+    assert_eq!(batch_outcome(&[("a", &most), ("b", &most)]), "ok");
     assert_eq!(
-        said_of_batch(&[("a", &most), ("b", &most), ("c", "x")]),
+        batch_outcome(&[("a", &most), ("b", &most), ("c", "x")]),
         too_long
     );
 }
@@ -274,7 +275,7 @@ fn message_attributes_are_decoded_completely() {
     let rejected = post(form("Publish", &bad));
     assert!(!matches!(rejected.call, Ok(Call::Sns(_))));
     assert_eq!(
-        said("Publish", &bad),
+        outcome("Publish", &bad),
         "MalformedInput: Invalid base64 encoded data"
     );
 }

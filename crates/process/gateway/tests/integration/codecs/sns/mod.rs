@@ -74,7 +74,7 @@ fn attributes_of(request: &sns::Request) -> Result<(), sns::SnsError> {
 }
 
 /// The decoding or validation result of a request with these members, as text.
-fn said(action: &str, members: &[(&str, &str)]) -> String {
+fn outcome(action: &str, members: &[(&str, &str)]) -> String {
     let incoming = post(form(action, members));
     assert_eq!(incoming.service, &levada_sns::codec::API);
     match incoming.call {
@@ -88,9 +88,9 @@ fn said(action: &str, members: &[(&str, &str)]) -> String {
     }
 }
 
-/// Checks [`said`] against a table of members and expected results.
+/// Checks [`outcome`] against a table of members and expected results.
 fn check(action: &str, cases: &[(&[(&str, &str)], &str)]) {
     for (members, expected) in cases {
-        assert_eq!(said(action, members), *expected, "{action} {members:?}");
+        assert_eq!(outcome(action, members), *expected, "{action} {members:?}");
     }
 }

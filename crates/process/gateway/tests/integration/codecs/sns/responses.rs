@@ -58,7 +58,7 @@ fn batch() -> PublishBatchResponse {
     }
 }
 
-fn of_topics() -> Vec<Response> {
+fn topic_responses() -> Vec<Response> {
     vec![
         Response::AddPermission(NoResult {}),
         Response::ConfirmSubscription(ConfirmSubscriptionResponse {
@@ -110,7 +110,7 @@ fn of_topics() -> Vec<Response> {
     ]
 }
 
-fn of_platforms() -> Vec<Response> {
+fn platform_responses() -> Vec<Response> {
     vec![
         Response::CreatePlatformApplication(CreatePlatformApplicationResponse {
             platform_application_arn: APPLICATION.into(),
@@ -145,7 +145,7 @@ fn of_platforms() -> Vec<Response> {
     ]
 }
 
-fn of_phones() -> Vec<Response> {
+fn phone_responses() -> Vec<Response> {
     let number = || "+15551234567".to_owned();
     vec![
         Response::CheckIfPhoneNumberIsOptedOut(CheckIfPhoneNumberIsOptedOutResponse {
@@ -189,7 +189,7 @@ fn of_phones() -> Vec<Response> {
 
 #[test]
 fn responses_match_the_transcript_verified_with_botocore() {
-    let all = [of_topics(), of_platforms(), of_phones()].concat();
+    let all = [topic_responses(), platform_responses(), phone_responses()].concat();
     assert_eq!(all.len(), Action::ALL.len());
     let mut transcript = String::new();
     for response in all {
@@ -211,7 +211,7 @@ fn responses_match_the_transcript_verified_with_botocore() {
 
 #[test]
 fn json_has_lists_as_arrays_and_maps_as_objects() {
-    let all = [of_topics(), of_platforms(), of_phones()].concat();
+    let all = [topic_responses(), platform_responses(), phone_responses()].concat();
     let mut members = Map::new();
     for response in all {
         let encoded = response.encode(Protocol::QueryJson, REQUEST_ID);

@@ -1,6 +1,6 @@
 //! Validation of SNS requests, at and beyond each limit.
 
-use super::{QUEUE, SUBSCRIPTION, TOPIC, check, form, post, recorded, said};
+use super::{QUEUE, SUBSCRIPTION, TOPIC, check, form, outcome, post, recorded};
 
 fn violation(value: &str, path: &str, constraint: &str) -> String {
     let value = if value == "null" {
@@ -39,9 +39,9 @@ fn every_member_that_the_model_requires_is_required() {
                 continue;
             }
             let rejected = post(without(&case.body, member)).call.unwrap_err();
-            let mut letters = member.chars();
-            let first = letters.next().unwrap().to_ascii_lowercase();
-            let path = format!("{first}{}", letters.as_str());
+            let mut chars = member.chars();
+            let first = chars.next().unwrap().to_ascii_lowercase();
+            let path = format!("{first}{}", chars.as_str());
             let expected = violation("null", &path, "Member must not be null");
             assert_eq!(rejected.to_string(), expected, "{}", case.action);
             assert_eq!(rejected.status, 400);
@@ -67,7 +67,7 @@ fn every_member_that_the_model_requires_is_required() {
 fn missing_members_are_reported_together() {
     let none: &[(&str, &str)] = &[];
     assert_eq!(
-        said("SetTopicAttributes", none),
+        outcome("SetTopicAttributes", none),
         "ValidationError: 2 validation errors detected: Value null at 'topicArn' failed to satisfy constraint: Member must not be null; Value null at 'attributeName' failed to satisfy constraint: Member must not be null"
     );
 }
@@ -79,10 +79,10 @@ fn nested_required_members_are_checked() {
     let value = format!("{entry}MessageAttributes.entry.1.Value.StringValue");
     let (id, message) = (format!("{entry}Id"), format!("{entry}Message"));
     let mut members = vec![("TopicArn", TOPIC), (&*id, "a"), (&*message, "m")];
-    assert_eq!(said("PublishBatch", &members), "ok");
+    assert_eq!(outcome("PublishBatch", &members), "ok");
     members.extend([(&*name, "attr1"), (&*value, "v")]);
     assert_eq!(
-        said("PublishBatch", &members),
+        outcome("PublishBatch", &members),
         violation(
             "null",
             "publishBatchRequestEntries.1.member.messageAttributes.attr1.member.dataType",
@@ -114,7 +114,7 @@ fn nested_required_members_are_checked() {
         };
         let path = format!("publishBatchRequestEntries.1.member.{member}");
         let expected = violation("null", &path, "Member must not be null");
-        assert_eq!(said("PublishBatch", &retained), expected);
+        assert_eq!(outcome("PublishBatch", &retained), expected);
     }
 }
 
@@ -123,7 +123,7 @@ fn nested_required_members_are_checked() {
 #[test]
 fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
     let tag = |key: &str, value: &str| {
-        said(
+        outcome(
             "TagResource",
             &[
                 ("ResourceArn", TOPIC),
@@ -149,7 +149,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
 
     let untag = |key: &str| {
         let members = [("ResourceArn", TOPIC), ("TagKeys.member.1", key)];
-        said("UntagResource", &members)
+        outcome("UntagResource", &members)
     };
     assert_eq!(untag(&a(128)), "ok");
     assert_eq!(
@@ -161,7 +161,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
     for action in ["TagResource", "UntagResource", "ListTagsForResource"] {
         let of = |arn: &str| {
             let lists = [("Tags", ""), ("TagKeys", "")];
-            said(action, &[&[("ResourceArn", arn)], &lists[..]].concat())
+            outcome(action, &[&[("ResourceArn", arn)], &lists[..]].concat())
         };
         assert_eq!(of(TOPIC), "ok");
         assert_eq!(of(""), violation("", "resourceArn", &least(1)));
@@ -176,7 +176,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
 
     let pattern = r"Member must satisfy regular expression pattern: ^(\+[0-9]{8,}|[0-9]{0,9})$";
     for action in ["CreateSMSSandboxPhoneNumber", "DeleteSMSSandboxPhoneNumber"] {
-        let of = |number: &str| said(action, &[("PhoneNumber", number)]);
+        let of = |number: &str| outcome(action, &[("PhoneNumber", number)]);
         let digits = |n: usize| "1".repeat(n);
         for good in [
             "",
@@ -195,7 +195,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
 
     let password = |text: &str| {
         let members = [("PhoneNumber", "+15551234567"), ("OneTimePassword", text)];
-        said("VerifySMSSandboxPhoneNumber", &members)
+        outcome("VerifySMSSandboxPhoneNumber", &members)
     };
     let digits = "Member must satisfy regular expression pattern: ^[0-9]+$";
     for good in ["12345", "12345678"] {
@@ -216,7 +216,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
 
     let language = |code: &str| {
         let members = [("PhoneNumber", "+15551234567"), ("LanguageCode", code)];
-        said("CreateSMSSandboxPhoneNumber", &members)
+        outcome("CreateSMSSandboxPhoneNumber", &members)
     };
     assert_eq!(language("kr-KR"), "ok");
     let set = "Member must satisfy enum value set: [en-US, en-GB, es-419, es-ES, de-DE, fr-CA, fr-FR, it-IT, ja-JP, pt-BR, kr-KR, zh-CN, zh-TW]";
@@ -226,7 +226,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
         ("ListSMSSandboxPhoneNumbers", 100),
         ("ListOriginationNumbers", 30),
     ] {
-        let page = |size: &str| said(action, &[("MaxResults", size)]);
+        let page = |size: &str| outcome(action, &[("MaxResults", size)]);
         assert_eq!(page("1"), "ok");
         assert_eq!(page(&most.to_string()), "ok");
         let less = "Member must have value greater than or equal to 1";
@@ -320,7 +320,7 @@ fn tags_are_validated() {
         for ((key, value), name) in keys.iter().zip(&names) {
             members.extend([(&**key, &**name), (&**value, "v")]);
         }
-        said("TagResource", &members)
+        outcome("TagResource", &members)
     };
     assert_eq!(many(50), "ok");
     assert_eq!(
@@ -333,7 +333,7 @@ fn tags_are_validated() {
             ("Tags.member.1.Key", key),
             ("Tags.member.1.Value", value),
         ];
-        said("TagResource", &members)
+        outcome("TagResource", &members)
     };
     assert_eq!(tag("é _.:/=+-@", "日本"), "ok");
     assert!(tag("aws:x", "v").contains("cannot start with \"aws:\""));
@@ -345,7 +345,7 @@ fn tags_are_validated() {
 #[test]
 fn subscription_requests_are_validated() {
     let sub = |protocol: &'static str, endpoint: &'static str| {
-        said(
+        outcome(
             "Subscribe",
             &[
                 ("TopicArn", TOPIC),
@@ -379,7 +379,7 @@ fn subscription_requests_are_validated() {
         )
     };
     for action in ["Unsubscribe", "GetSubscriptionAttributes"] {
-        let of = |arn: &str| said(action, &[("SubscriptionArn", arn)]);
+        let of = |arn: &str| outcome(action, &[("SubscriptionArn", arn)]);
         assert_eq!(of(SUBSCRIPTION), "ok");
         assert_eq!(of("randomstring"), too_few(1));
         assert_eq!(of("arn:aws:sns:us-east-1:random"), too_few(5));
@@ -416,7 +416,7 @@ fn permission_requests_are_validated() {
             ("AWSAccountId.member.1", account),
             ("ActionName.member.1", action),
         ];
-        said("AddPermission", &[&base[..], &more].concat())
+        outcome("AddPermission", &[&base[..], &more].concat())
     };
     assert_eq!(add("000000000002", "Publish"), "ok");
     assert_eq!(
@@ -434,13 +434,13 @@ fn permission_requests_are_validated() {
         ];
         let other = [("AWSAccountId", ""), ("ActionName.member.1", "Publish")];
         let lists = if member == "ActionName" { lists } else { other };
-        said("AddPermission", &[&base[..], &lists].concat())
+        outcome("AddPermission", &[&base[..], &lists].concat())
     };
     for member in ["ActionName", "AWSAccountId"] {
         let expected = format!("InvalidParameter: Invalid parameter: {member}");
         assert_eq!(empty(member), expected);
     }
-    let label = |label: &str| said("RemovePermission", &[("TopicArn", TOPIC), ("Label", label)]);
+    let label = |label: &str| outcome("RemovePermission", &[("TopicArn", TOPIC), ("Label", label)]);
     assert_eq!(label(&"a".repeat(80)), "ok");
     for bad in ["", "a b", &*"a".repeat(81)] {
         assert_eq!(label(bad), "InvalidParameter: Invalid parameter: Label");
@@ -466,7 +466,7 @@ fn phone_number_requests_are_validated() {
             ("attributes.entry.1.key", name),
             ("attributes.entry.1.value", value),
         ];
-        said("SetSMSAttributes", &members)
+        outcome("SetSMSAttributes", &members)
     };
     for (name, good, bad) in [
         ("DefaultSMSType", "Promotional", "promotional"),
@@ -510,7 +510,7 @@ fn platform_application_requests_are_validated() {
                 if platform == "ADM" { "" } else { "p" },
             ),
         ];
-        said("CreatePlatformApplication", &members)
+        outcome("CreatePlatformApplication", &members)
     };
     assert_eq!(create(&"a".repeat(256), "APNS", "c"), "ok");
     let invalid = "InvalidParameter: Invalid parameter:";
@@ -544,7 +544,7 @@ fn platform_application_requests_are_validated() {
             ("Token", token),
             ("CustomUserData", data),
         ];
-        said("CreatePlatformEndpoint", &members)
+        outcome("CreatePlatformEndpoint", &members)
     };
     assert_eq!(endpoint("t", &"a".repeat(2048)), "ok");
     assert_eq!(
@@ -558,7 +558,7 @@ fn platform_application_requests_are_validated() {
             ("Attributes.entry.1.key", name),
             ("Attributes.entry.1.value", value),
         ];
-        said("SetPlatformApplicationAttributes", &members)
+        outcome("SetPlatformApplicationAttributes", &members)
     };
     for (name, good, bad) in [
         ("EventEndpointCreated", TOPIC, QUEUE),
@@ -586,12 +586,12 @@ fn page_tokens_are_validated() {
         "ListSubscriptions",
         "ListPlatformApplications",
     ] {
-        let of = |token: &str| said(action, &[("NextToken", token)]);
+        let of = |token: &str| outcome(action, &[("NextToken", token)]);
         assert_eq!(of(""), "ok");
         assert_eq!(of("!"), "InvalidParameter: Invalid parameter: NextToken");
     }
     assert_eq!(
-        said("ListPhoneNumbersOptedOut", &[("nextToken", "!")]),
+        outcome("ListPhoneNumbersOptedOut", &[("nextToken", "!")]),
         "InvalidParameter: Invalid parameter: NextToken"
     );
     // A form without members is valid.

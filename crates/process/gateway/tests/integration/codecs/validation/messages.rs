@@ -3,14 +3,14 @@
 use levada_sqs::codec::{QueueFacts, Request};
 use serde_json::{Value, json};
 
-use super::{FIFO, STANDARD, at, request, said};
+use super::{FIFO, STANDARD, at, outcome, request};
 
 fn send(body: Value, queue: &QueueFacts, expected: &str) {
     let Request::SendMessage(send) = request("SendMessage", &at(body.clone())) else {
         panic!("wrong action")
     };
     assert_eq!(
-        said(send.validate().and_then(|()| send.check_against(queue))),
+        outcome(send.validate().and_then(|()| send.check_against(queue))),
         expected,
         "{body}"
     );

@@ -36,7 +36,7 @@ fn request(action: &str, body: &Value) -> Request {
     }
 }
 
-fn said(result: Result<(), SqsError>) -> String {
+fn outcome(result: Result<(), SqsError>) -> String {
     result
         .err()
         .map_or_else(|| "ok".to_owned(), |e| e.to_string())
@@ -44,7 +44,7 @@ fn said(result: Result<(), SqsError>) -> String {
 
 fn check(action: &str, body: Value, expected: &str) {
     assert_eq!(
-        said(request(action, &body).validate()),
+        outcome(request(action, &body).validate()),
         expected,
         "{action} {body}"
     );

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{at, check, request, said};
+use super::{at, check, outcome, request};
 
 #[test]
 fn queue_url_is_required() {
@@ -11,7 +11,7 @@ fn queue_url_is_required() {
         if request.queue_url().is_some() {
             let expected =
                 "AWS.SimpleQueueService.NonExistentQueue: The specified queue does not exist.";
-            assert_eq!(said(request.validate()), expected, "{action:?}");
+            assert_eq!(outcome(request.validate()), expected, "{action:?}");
         }
     }
 }
@@ -77,7 +77,7 @@ fn tags_are_validated() {
         ("a*", "v"),
         ("a", "{}"),
     ] {
-        let error = said(request("TagQueue", &tag(key, value)).validate());
+        let error = outcome(request("TagQueue", &tag(key, value)).validate());
         assert!(
             error.starts_with("InvalidParameterValue: Tag "),
             "{key} {value}: {error}"

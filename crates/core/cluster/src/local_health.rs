@@ -1,0 +1,136 @@
+//! What this node reports about itself: its readiness, its stuck replicas, its connections and diverged data.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use levada_router::{Router, proto};
+use levada_rpc::Peer;
+use levada_types::{NodeId, PartitionId};
+use tokio::time::Instant;
+
+/// A replica is stuck if it is behind another one and applies nothing for this long.
+const STUCK_AFTER: Duration = Duration::from_secs(10);
+/// Unreadiness is reported to the other members after this time. Elections take less.
+const UNREADY_AFTER: Duration = Duration::from_secs(5);
+/// It is logged after this time, and then at this interval.
+const UNREADY_LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// A relay is reported after this time. A short one only bridges the moment in which a peer reconnects.
+const RELAYED_AFTER: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(crate) struct LocalHealth {
+    /// The replicas that are behind, each with its applied index and the time since which it has not changed.
+    behind: BTreeMap<PartitionId, (u64, Instant)>,
+    /// The applied indexes at the last probe cycle.
+    pub(crate) applied: BTreeMap<u32, u64>,
+    unready: Option<Unready>,
+    pub(crate) diverged: Vec<proto::DivergedData>,
+}
+
+struct Unready {
+    reason: String,
+    since: Instant,
+    warnings: u32,
+}
+
+/// The applied indexes of the replicas that should be current. Replicas that are moving to or from this node are
+/// excluded.
+pub(crate) fn voting_indexes(router: &Router) -> BTreeMap<PartitionId, u64> {
+    let routes = router.routes();
+    let groups = routes.iter().filter_map(|route| route.serving_group());
+    groups
+        .filter(|group| router.is_assigned(group.id()) != Some(false))
+        .map(|group| (group.id(), group.status().applied_index))
+        .collect()
+}
+
+impl LocalHealth {
+    /// Compares this node's applied indexes with those of its peers.
+    pub(crate) fn record_probes(
+        &mut self,
+        local_indexes: BTreeMap<PartitionId, u64>,
+        responses: &BTreeMap<NodeId, proto::HealthGossip>,
+    ) {
+        self.applied = local_indexes
+            .iter()
+            .map(|(id, index)| (id.0, *index))
+            .collect();
+        let before = std::mem::take(&mut self.behind);
+        for (partition, applied) in local_indexes {
+            let mut others = responses.values().map(|g| g.applied.get(&partition.0));
+            if others.any(|other| other > Some(&applied)) {
+                let unchanged = before.get(&partition).filter(|(at, _)| *at == applied);
+                let entry = unchanged.copied().unwrap_or((applied, Instant::now()));
+                self.behind.insert(partition, entry);
+            }
+        }
+    }
+
+    pub(crate) fn stuck(&self) -> Vec<PartitionId> {
+        let stuck = self.behind.iter();
+        let stuck = stuck.filter(|(_, (_, since))| since.elapsed() >= STUCK_AFTER);
+        stuck.map(|(partition, _)| *partition).collect()
+    }
+
+    /// Records the result of a readiness check, and logs a lasting failure.
+    pub(crate) fn record_readiness(&mut self, result: Result<(), String>) {
+        let before = self.unready.take();
+        let (since, mut warnings) = before.map_or((Instant::now(), 0), |u| (u.since, u.warnings));
+        let Err(reason) = result else {
+            if warnings > 0 {
+                tracing::info!("this node is ready again");
+            }
+            return;
+        };
+        if since.elapsed() >= UNREADY_LOG_INTERVAL * (warnings + 1) {
+            warnings += 1;
+            let secs = since.elapsed().as_secs();
+            tracing::warn!(secs, reason, "this node is not ready");
+        }
+        self.unready = Some(Unready {
+            reason,
+            since,
+            warnings,
+        });
+    }
+
+    pub(crate) fn report(&self, router: &Router) -> proto::MemberHealth {
+        let members = router.members().peers().members();
+        let select = |test: fn(&Peer) -> bool| {
+            let selected = members.iter().filter(|(_, peer)| test(peer));
+            selected.map(|(node, _)| node.0).collect()
+        };
+        let unready = self.unready.as_ref();
+        let unready = unready.filter(|unready| unready.since.elapsed() >= UNREADY_AFTER);
+        proto::MemberHealth {
+            unready_reason: unready.map(|u| u.reason.clone()).unwrap_or_default(),
+            stuck: self.stuck().iter().map(|partition| partition.0).collect(),
+            relayed: select(|peer| peer.relayed_for() >= Some(RELAYED_AFTER)),
+            reverted: select(Peer::is_reverted),
+            diverged: self.diverged.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replica_is_stuck_only_while_it_is_behind_and_applies_nothing() {
+        let peer = proto::HealthGossip {
+            applied: (1..=3).map(|partition| (partition, 50)).collect(),
+            ..proto::HealthGossip::default()
+        };
+        let responses = BTreeMap::from([(NodeId(2), peer)]);
+        let local_indexes = |indexes: [u64; 3]| (1..).map(PartitionId).zip(indexes).collect();
+        let mut health = LocalHealth::default();
+        health.record_probes(local_indexes([50, 10, 10]), &responses);
+        assert!(health.stuck().is_empty());
+        tokio::time::advance(STUCK_AFTER).await;
+        health.record_probes(local_indexes([50, 11, 10]), &responses);
+        assert_eq!(health.stuck(), [PartitionId(3)]);
+        health.record_probes(local_indexes([50, 11, 50]), &responses);
+        assert!(health.stuck().is_empty());
+    }
+}

@@ -1,0 +1,258 @@
+//! An established connection to a peer: reads incoming frames, sends pings, and publishes whether the peer is silent.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+use tonic::Streaming;
+
+use crate::identity::Class;
+use crate::limits::{LOCAL_STALL_THRESHOLD, SILENCE_MAX};
+use crate::link::{Link, frame};
+use crate::proto::{FrameKind, Frames, Verdict};
+use crate::roster::{Remote, Roster};
+
+/// The state of a peer, judged by its connection alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerState {
+    /// The first dial, or the immediate redial after a disconnect, is in progress.
+    Connecting,
+    /// All links are open and the peer is not known to be silent.
+    Up,
+    /// Dialling returns "connection refused", so the peer's process is not running. Dialling continues.
+    Refused,
+    /// The links are open, but no frame has arrived for [`PeerOptions::silence`] despite a ping. The process is paused
+    /// or starved of CPU, or the network is dropping its packets.
+    Silent,
+    /// Dialling failed for another reason: no route, a timeout, or a server that is not a peer.
+    Unreachable,
+}
+
+/// The connection that new calls use.
+#[derive(Clone, Debug)]
+pub(crate) struct CurrentConnection {
+    pub(crate) links: [Arc<Link>; 3],
+    /// The peer's run, unless it is an older version.
+    pub(crate) remote: Option<Remote>,
+    pub(crate) relayed_since: Option<Instant>,
+}
+
+/// The state that a peer's connection manager publishes to callers.
+#[derive(Debug)]
+pub(crate) struct PeerStatus {
+    pub(crate) address: String,
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) state: watch::Sender<PeerState>,
+    /// Whether the first dial has finished, successfully or not. Until then, callers wait for it.
+    pub(crate) dialled: AtomicBool,
+    /// The run that the last dial found and rejected.
+    pub(crate) rejection: watch::Sender<Option<(Remote, Verdict)>>,
+    current: RwLock<Option<CurrentConnection>>,
+}
+
+impl PeerStatus {
+    pub(crate) fn new(address: &str, roster: Arc<Roster>) -> Self {
+        Self {
+            address: address.to_owned(),
+            roster,
+            state: watch::Sender::new(PeerState::Connecting),
+            dialled: AtomicBool::new(false),
+            rejection: watch::Sender::new(None),
+            current: RwLock::new(None),
+        }
+    }
+
+    /// Reads from the current connection, if there is one.
+    pub(crate) fn current<T>(&self, read: impl FnOnce(&CurrentConnection) -> T) -> Option<T> {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        current.as_ref().map(read)
+    }
+
+    pub(crate) fn set_current(&self, current: Option<CurrentConnection>) {
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = current;
+    }
+
+    pub(crate) fn is(&self, state: PeerState) -> bool {
+        *self.state.borrow() == state
+    }
+
+    /// Publishes the result of a dial, or a later change.
+    pub(crate) fn publish(&self, state: PeerState) {
+        self.dialled.store(true, Ordering::Release);
+        let changed = self
+            .state
+            .send_if_modified(|now| std::mem::replace(now, state) != state);
+        if changed {
+            tracing::debug!(peer = %self.address, ?state, "peer");
+        }
+    }
+}
+
+/// When a frame last arrived, on any link of one connection.
+#[derive(Debug)]
+struct LastReceived {
+    since: Instant,
+    at_us: AtomicU64,
+    /// Whether the peer is published as silent, in which case the next frame must publish it as up.
+    silent: AtomicBool,
+}
+
+impl LastReceived {
+    fn new() -> Self {
+        Self {
+            since: Instant::now(),
+            at_us: AtomicU64::new(0),
+            silent: AtomicBool::new(false),
+        }
+    }
+
+    fn record(&self) {
+        let at = u64::try_from(self.since.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.at_us.store(at, Ordering::Relaxed);
+    }
+
+    fn last(&self) -> Instant {
+        self.since + Duration::from_micros(self.at_us.load(Ordering::Relaxed))
+    }
+}
+
+/// An established connection. Dropping it closes its links.
+pub(crate) struct ActiveConnection {
+    status: Arc<PeerStatus>,
+    links: [Arc<Link>; 3],
+    last_received: Arc<LastReceived>,
+}
+
+/// The tasks that read the links of a connection. Each returns why its link ended.
+pub(crate) type Readers = JoinSet<String>;
+
+impl ActiveConnection {
+    /// Makes the connection the current one, and starts to read from it.
+    pub(crate) fn start(
+        status: &Arc<PeerStatus>,
+        links: [(Arc<Link>, Streaming<Frames>); 3],
+        remote: Option<Remote>,
+        is_relayed: bool,
+    ) -> (Self, Readers) {
+        let (last_received, mut readers) = (Arc::new(LastReceived::new()), JoinSet::new());
+        let links = links.map(|(link, inbound)| {
+            let (status, last_received) = (Arc::clone(status), Arc::clone(&last_received));
+            readers.spawn(read(
+                status,
+                last_received,
+                remote,
+                Arc::clone(&link),
+                inbound,
+            ));
+            link
+        });
+        status.set_current(Some(CurrentConnection {
+            links: links.clone(),
+            remote,
+            relayed_since: is_relayed.then(Instant::now),
+        }));
+        status.rejection.send_replace(None);
+        status.publish(PeerState::Up);
+        let live = Self {
+            status: Arc::clone(status),
+            links,
+            last_received,
+        };
+        (live, readers)
+    }
+
+    /// Pings while nothing arrives. Returns when the peer was silent for too long.
+    pub(crate) async fn watch(&self, ping_interval: Duration, silence: Duration) {
+        let mut pinged: Option<Instant> = None;
+        // Silence before this instant does not count, because this process was itself paused.
+        let mut counted_from = self.last_received.last();
+        loop {
+            let last_received = self.last_received.last().max(counted_from);
+            // A ping is outstanding only until any frame arrives after it.
+            pinged = pinged.filter(|&ping| ping > last_received);
+            let silent = self.last_received.silent.load(Ordering::Relaxed);
+            let started = Instant::now();
+            let due = match pinged {
+                None => last_received + ping_interval,
+                Some(_) if !silent => last_received + silence,
+                // Polls for new frames, so that a second period of silence is not missed.
+                Some(_) => started + ping_interval,
+            };
+            let due = due.max(started);
+            sleep_until(due).await;
+            let now = Instant::now();
+            if now.duration_since(due) > LOCAL_STALL_THRESHOLD {
+                counted_from = now;
+                pinged = None;
+                continue;
+            }
+            if self.last_received.last().max(counted_from) != last_received {
+                continue;
+            }
+            match pinged {
+                None => {
+                    let ping = frame(0, FrameKind::Ping);
+                    let _ = self.links[Class::Raft.index()].outbox.push_small(ping);
+                    pinged = Some(now);
+                }
+                Some(_) if !silent => self.publish_silent(last_received),
+                Some(_) if now.duration_since(last_received) < SILENCE_MAX => {}
+                Some(_) => return,
+            }
+        }
+    }
+
+    fn publish_silent(&self, last_received: Instant) {
+        self.last_received.silent.store(true, Ordering::SeqCst);
+        self.status.publish(PeerState::Silent);
+        // A frame may have arrived just before its reader could see the flag.
+        if self.last_received.last() > last_received {
+            end_silence(&self.status, &self.last_received);
+        }
+    }
+}
+
+impl Drop for ActiveConnection {
+    fn drop(&mut self) {
+        for link in &self.links {
+            link.end();
+        }
+    }
+}
+
+fn end_silence(status: &PeerStatus, last_received: &LastReceived) {
+    if last_received.silent.swap(false, Ordering::SeqCst) {
+        status.publish(PeerState::Up);
+    }
+}
+
+/// Reads one link until it ends. Returns the reason.
+async fn read(
+    status: Arc<PeerStatus>,
+    last_received: Arc<LastReceived>,
+    remote: Option<Remote>,
+    link: Arc<Link>,
+    mut inbound: Streaming<Frames>,
+) -> String {
+    loop {
+        match inbound.message().await {
+            Ok(Some(frames)) if !status.roster.observe(remote, frames.writes) => {
+                return "the peer or this node is no longer accepted as a member".to_owned();
+            }
+            Ok(Some(frames)) => {
+                last_received.record();
+                if last_received.silent.load(Ordering::SeqCst) {
+                    end_silence(&status, &last_received);
+                }
+                for frame in frames.frames {
+                    link.handle_frame(frame.kind(), frame);
+                }
+            }
+            Ok(None) => return "the peer closed the connection".to_owned(),
+            Err(error) => return error.to_string(),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The SMS account actions. Settings are stored in the shared store. Opt-outs are tracked by the SMS gateway, so the
+//! opt-out list here is always empty. There is no sandbox.
+
+use levada_broker::Precondition;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+
+use super::context::Context;
+use crate::codec::{
+    CheckIfPhoneNumberIsOptedOutRequest, CheckIfPhoneNumberIsOptedOutResponse,
+    CreateSMSSandboxPhoneNumberRequest, DeleteSMSSandboxPhoneNumberRequest, Empty,
+    GetSMSAttributesRequest, GetSMSAttributesResponse, GetSMSSandboxAccountStatusRequest,
+    GetSMSSandboxAccountStatusResponse, ListOriginationNumbersRequest,
+    ListOriginationNumbersResponse, ListPhoneNumbersOptedOutRequest,
+    ListPhoneNumbersOptedOutResponse, ListSMSSandboxPhoneNumbersRequest,
+    ListSMSSandboxPhoneNumbersResponse, OptInPhoneNumberRequest, SetSMSAttributesRequest, SnsError,
+    VerifySMSSandboxPhoneNumberRequest,
+};
+use crate::platform_store::{self, Attributes, Changed};
+use crate::sms::{KIND, name_of, settings};
+
+fn no_sandbox() -> Failure {
+    // This message is specific to Levada, because AWS always has a sandbox.
+    SnsError::invalid_parameter("the SMS sandbox is not supported").into()
+}
+
+pub(super) async fn check_opted_out(
+    _: &Context<'_>,
+    _: CheckIfPhoneNumberIsOptedOutRequest,
+) -> Result<CheckIfPhoneNumberIsOptedOutResponse, Failure> {
+    Ok(CheckIfPhoneNumberIsOptedOutResponse {
+        is_opted_out: false,
+    })
+}
+
+pub(super) async fn list_opted_out(
+    _: &Context<'_>,
+    _: ListPhoneNumbersOptedOutRequest,
+) -> Result<ListPhoneNumbersOptedOutResponse, Failure> {
+    Ok(ListPhoneNumbersOptedOutResponse::default())
+}
+
+/// No phone number has opted out, so there is nothing to change.
+pub(super) async fn opt_in(_: &Context<'_>, _: OptInPhoneNumberRequest) -> Result<Empty, Failure> {
+    Ok(Empty {})
+}
+
+pub(super) async fn get_attributes(
+    cx: &Context<'_>,
+    request: GetSMSAttributesRequest,
+) -> Result<GetSMSAttributesResponse, Failure> {
+    let found = settings(cx.broker, cx.caller.account, &cx.caller.region).await?;
+    Ok(request.to_response(found))
+}
+
+pub(super) async fn set_attributes(
+    cx: &Context<'_>,
+    request: SetSMSAttributesRequest,
+) -> Result<Empty, Failure> {
+    let name = name_of(cx.caller.account, &cx.caller.region);
+    let edit = |settings: &mut Attributes| {
+        for (name, value) in &request.attributes {
+            settings.insert(name.clone(), value.clone());
+        }
+        settings.retain(|_, value| !value.is_empty());
+    };
+    for _ in 0..CHANGE_ATTEMPTS_MAX {
+        match platform_store::change(cx.broker, KIND, &name, edit).await? {
+            Changed::Done | Changed::Same => return Ok(Empty {}),
+            Changed::Full => break,
+            Changed::NotFound => {
+                let none = platform_store::encode(&Attributes::new());
+                cx.broker
+                    .put_shared(KIND, &name, none, &Precondition::Absent)
+                    .await?;
+            }
+        }
+    }
+    Err(SnsError::throttled().into())
+}
+
+pub(super) async fn sandbox_status(
+    _: &Context<'_>,
+    _: GetSMSSandboxAccountStatusRequest,
+) -> Result<GetSMSSandboxAccountStatusResponse, Failure> {
+    Ok(GetSMSSandboxAccountStatusResponse {
+        is_in_sandbox: false,
+    })
+}
+
+pub(super) async fn list_sandbox(
+    _: &Context<'_>,
+    _: ListSMSSandboxPhoneNumbersRequest,
+) -> Result<ListSMSSandboxPhoneNumbersResponse, Failure> {
+    Ok(ListSMSSandboxPhoneNumbersResponse::default())
+}
+
+pub(super) async fn create_in_sandbox(
+    _: &Context<'_>,
+    _: CreateSMSSandboxPhoneNumberRequest,
+) -> Result<Empty, Failure> {
+    Err(no_sandbox())
+}
+
+pub(super) async fn verify_in_sandbox(
+    _: &Context<'_>,
+    _: VerifySMSSandboxPhoneNumberRequest,
+) -> Result<Empty, Failure> {
+    Err(SnsError::resource_does_not_exist().into())
+}
+
+pub(super) async fn delete_in_sandbox(
+    _: &Context<'_>,
+    _: DeleteSMSSandboxPhoneNumberRequest,
+) -> Result<Empty, Failure> {
+    Err(SnsError::resource_does_not_exist().into())
+}
+
+pub(super) async fn list_origination_numbers(
+    _: &Context<'_>,
+    _: ListOriginationNumbersRequest,
+) -> Result<ListOriginationNumbersResponse, Failure> {
+    Ok(ListOriginationNumbersResponse::default())
+}

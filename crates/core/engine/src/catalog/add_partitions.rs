@@ -5,7 +5,7 @@ use levada_types::QueueId;
 
 use super::{Catalog, Name, is_fifo};
 use crate::effects::Effects;
-use crate::proto::{AddPartitions, CatalogError as CommandError};
+use crate::proto::{AddPartitions, CatalogError};
 
 impl Catalog {
     /// The partitions of a queue or topic, if it can gain more. A FIFO resource cannot, because its message groups
@@ -24,13 +24,13 @@ impl Catalog {
         &mut self,
         command: AddPartitions,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         let id = QueueId(command.id);
         let current = self
             .growable_partitions(id)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         if current.len() != command.if_partition_count as usize {
-            return Err(CommandError::Changed);
+            return Err(CatalogError::Changed);
         }
         let mut added = command.partitions;
         added.sort_unstable();

@@ -13,7 +13,7 @@ use super::Catalog;
 use super::placement::Placement;
 use crate::effects::Effects;
 use crate::proto::{
-    self, CatalogError as CommandError, CatalogHead, FormerMember, MemberRow, MembersChange,
+    self, CatalogError, CatalogHead, FormerMember, MemberRow, MembersChange,
     MembersChangeKind as Kind, PartitionRow, change_members,
 };
 
@@ -124,11 +124,11 @@ impl Members {
         &mut self,
         command: proto::SetMember,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
-        let mut member = command.member.ok_or(CommandError::Unspecified)?;
+    ) -> Result<(), CatalogError> {
+        let mut member = command.member.ok_or(CatalogError::Unspecified)?;
         // A node's update can arrive after its removal. The node stays removed, because node IDs are never reused.
         if self.former.iter().any(|former| former.node == member.node) {
-            return Err(CommandError::NoSuchMember);
+            return Err(CatalogError::NoSuchMember);
         }
         let old = self.rows.get(&member.node);
         member.draining = old.is_some_and(|old| old.draining);
@@ -177,16 +177,16 @@ impl Members {
         at: Timestamp,
         command: proto::ChangeMembers,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         use change_members::Kind as Step;
         if command.if_version != self.version {
-            return Err(CommandError::Changed);
+            return Err(CatalogError::Changed);
         }
-        match command.kind.ok_or(CommandError::Unspecified)? {
+        match command.kind.ok_or(CatalogError::Unspecified)? {
             Step::SetDraining(c) => self.row(c.node)?.draining = c.draining,
             Step::Expect(address) => {
                 if self.rows.values().any(|row| row.peer_address == address) {
-                    return Err(CommandError::AlreadyMember);
+                    return Err(CatalogError::AlreadyMember);
                 }
                 self.start_change(at, Kind::Add, address, 0)?;
             }
@@ -200,9 +200,9 @@ impl Members {
                 self.row(node)?.leaving = true;
             }
             Step::Removed(node) => {
-                let change = self.change.as_mut().ok_or(CommandError::NoSuchChange)?;
+                let change = self.change.as_mut().ok_or(CatalogError::NoSuchChange)?;
                 if change.kind() != Kind::Remove || change.node != node {
-                    return Err(CommandError::NoSuchChange);
+                    return Err(CatalogError::NoSuchChange);
                 }
                 change.removed = true;
                 self.remove(at, node, effects);
@@ -212,7 +212,7 @@ impl Members {
                 self.start_change(at, Kind::Replace, address, node)?;
             }
             Step::Finish(_) => {
-                self.change.take().ok_or(CommandError::NoSuchChange)?;
+                self.change.take().ok_or(CatalogError::NoSuchChange)?;
             }
             Step::Cancel(_) => self.cancel()?,
             Step::SetLeader(c) => {
@@ -227,7 +227,7 @@ impl Members {
                 if c.if_version
                     .is_some_and(|version| version != self.placement.version())
                 {
-                    return Err(CommandError::Changed);
+                    return Err(CatalogError::Changed);
                 }
                 let is_member = |node: &u64| self.rows.contains_key(node);
                 return self.placement.set(c.rows, is_member, effects);
@@ -243,9 +243,9 @@ impl Members {
         kind: Kind,
         address: String,
         node: u64,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         if self.change.is_some() {
-            return Err(CommandError::ChangeUnderWay);
+            return Err(CatalogError::ChangeUnderWay);
         }
         self.change = Some(MembersChange {
             kind: kind as i32,
@@ -258,8 +258,8 @@ impl Members {
     }
 
     /// Cancels the change in progress, unless its node has already joined or left.
-    fn cancel(&mut self) -> Result<(), CommandError> {
-        let change = self.change.as_ref().ok_or(CommandError::NoSuchChange)?;
+    fn cancel(&mut self) -> Result<(), CatalogError> {
+        let change = self.change.as_ref().ok_or(CatalogError::NoSuchChange)?;
         let too_late = match change.kind() {
             Kind::Add => change.node != 0,
             Kind::Remove => change.removed,
@@ -267,7 +267,7 @@ impl Members {
             Kind::Unspecified => false,
         };
         if too_late {
-            return Err(CommandError::NoSuchChange);
+            return Err(CatalogError::NoSuchChange);
         }
         if let Some(row) = self.rows.get_mut(&change.node) {
             row.leaving = false;
@@ -276,8 +276,8 @@ impl Members {
         Ok(())
     }
 
-    fn row(&mut self, node: u64) -> Result<&mut MemberRow, CommandError> {
-        self.rows.get_mut(&node).ok_or(CommandError::NoSuchMember)
+    fn row(&mut self, node: u64) -> Result<&mut MemberRow, CatalogError> {
+        self.rows.get_mut(&node).ok_or(CatalogError::NoSuchMember)
     }
 
     fn changed(&mut self, effects: &mut Effects) {
@@ -313,7 +313,7 @@ mod tests {
         members
     }
 
-    fn change(members: &mut Members, kind: Step) -> Result<(), CommandError> {
+    fn change(members: &mut Members, kind: Step) -> Result<(), CatalogError> {
         let command = proto::ChangeMembers {
             if_version: members.version,
             kind: Some(kind),
@@ -336,7 +336,7 @@ mod tests {
             .unwrap();
         assert!(effects.catalog_other);
         let second = members.change(at, command(Step::StartRemoval(2)), &mut effects);
-        assert_eq!(second, Err(CommandError::Changed));
+        assert_eq!(second, Err(CatalogError::Changed));
         assert!(members.rows[&1].leaving && !members.rows[&2].leaving);
     }
 
@@ -351,14 +351,14 @@ mod tests {
         ] {
             assert_eq!(
                 change(&mut members, kind),
-                Err(CommandError::ChangeUnderWay)
+                Err(CatalogError::ChangeUnderWay)
             );
         }
         change(&mut members, Step::Cancel(proto::Done {})).unwrap();
         let taken = Step::Expect("host-1:7100".into());
         assert_eq!(
             change(&mut members, taken),
-            Err(CommandError::AlreadyMember)
+            Err(CatalogError::AlreadyMember)
         );
         change(&mut members, Step::StartRemoval(1)).unwrap();
     }
@@ -370,10 +370,10 @@ mod tests {
         set(&mut members, row(4));
         assert_eq!(members.change.as_ref().map(|c| c.node), Some(4));
         let late = change(&mut members, Step::Cancel(proto::Done {}));
-        assert_eq!(late, Err(CommandError::NoSuchChange));
+        assert_eq!(late, Err(CatalogError::NoSuchChange));
         assert_eq!(
             change(&mut members, Step::StartRemoval(1)),
-            Err(CommandError::ChangeUnderWay)
+            Err(CatalogError::ChangeUnderWay)
         );
         change(&mut members, Step::StartRemoval(4)).unwrap();
         assert_eq!(
@@ -396,7 +396,7 @@ mod tests {
         change(&mut members, Step::StartRemoval(2)).unwrap();
         assert_eq!(
             change(&mut members, Step::Removed(3)),
-            Err(CommandError::NoSuchChange)
+            Err(CatalogError::NoSuchChange)
         );
         change(&mut members, Step::Removed(2)).unwrap();
         assert!(!members.rows.contains_key(&2) && members.leaders.is_empty());
@@ -405,7 +405,7 @@ mod tests {
             (2, 9)
         );
         let late = change(&mut members, Step::Cancel(proto::Done {}));
-        assert_eq!(late, Err(CommandError::NoSuchChange));
+        assert_eq!(late, Err(CatalogError::NoSuchChange));
     }
 
     #[test]
@@ -417,7 +417,7 @@ mod tests {
             member: Some(row(2)),
         };
         let rejected = members.set(late, &mut Effects::default());
-        assert_eq!(rejected, Err(CommandError::NoSuchMember));
+        assert_eq!(rejected, Err(CatalogError::NoSuchMember));
         assert!(!members.rows.contains_key(&2) && members.former.len() == 1);
     }
 
@@ -440,7 +440,7 @@ mod tests {
         let read = Some(members.placement.version());
         place(&mut members, vec![1, 2], read).unwrap();
         let late = place(&mut members, vec![2, 3], read);
-        assert_eq!(late, Err(CommandError::Changed));
+        assert_eq!(late, Err(CatalogError::Changed));
         let row = members.placement.row(PartitionId(1)).unwrap();
         assert_eq!(row.nodes, [1, 2]);
         // Earlier releases send no placement version.

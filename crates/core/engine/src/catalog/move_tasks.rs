@@ -8,7 +8,7 @@ use levada_types::Timestamp;
 
 use super::Catalog;
 use crate::effects::Effects;
-use crate::proto::{self, CatalogError as CommandError, MoveTaskStatus as Status};
+use crate::proto::{self, CatalogError, MoveTaskStatus as Status};
 
 /// Maximum number of tasks retained per source queue. The API lists at most ten.
 pub(super) const TASKS_RETAINED_MAX: usize = 10;
@@ -27,10 +27,10 @@ impl Catalog {
         at: Timestamp,
         command: proto::StartMoveTask,
         effects: &mut Effects,
-    ) -> Result<proto::MoveTaskRow, CommandError> {
+    ) -> Result<proto::MoveTaskRow, CatalogError> {
         let known = |queue| self.queues.contains_key(&queue);
         if !known(command.source) || (command.destination != 0 && !known(command.destination)) {
-            return Err(CommandError::NoSuchQueue);
+            return Err(CatalogError::NoSuchQueue);
         }
         let tasks = self.move_tasks_by_source.entry(command.source).or_default();
         if tasks
@@ -38,7 +38,7 @@ impl Catalog {
             .filter_map(|task| self.move_tasks.get(task))
             .any(is_active)
         {
-            return Err(CommandError::TaskActive);
+            return Err(CatalogError::TaskActive);
         }
         let row = proto::MoveTaskRow {
             task: self.next_move_task,
@@ -67,11 +67,11 @@ impl Catalog {
         &mut self,
         command: proto::UpdateMoveTask,
         effects: &mut Effects,
-    ) -> Result<proto::MoveTaskRow, CommandError> {
+    ) -> Result<proto::MoveTaskRow, CatalogError> {
         let task = self
             .move_tasks
             .get_mut(&command.task)
-            .ok_or(CommandError::NoSuchTask)?;
+            .ok_or(CatalogError::NoSuchTask)?;
         let partitions = self
             .queues
             .get(&task.source)
@@ -79,7 +79,7 @@ impl Catalog {
         let before = task.clone();
         if command.cancel {
             if task.status() != Status::Running {
-                return Err(CommandError::TaskNotRunning);
+                return Err(CatalogError::TaskNotRunning);
             }
             task.set_status(Status::Cancelling);
         } else if partitions.contains(&command.partition) {

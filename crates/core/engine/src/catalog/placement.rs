@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use levada_types::PartitionId;
 
 use crate::effects::Effects;
-use crate::proto::{CatalogError as CommandError, PartitionRow};
+use crate::proto::{CatalogError, PartitionRow};
 
 /// Maximum number of partitions in a cluster, including the catalog.
 pub const PARTITIONS_MAX: u32 = 1_025;
@@ -50,15 +50,15 @@ impl Placement {
         rows: Vec<PartitionRow>,
         is_member: impl Fn(&u64) -> bool,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         let is_valid = |row: &PartitionRow| {
             row.partition < PARTITIONS_MAX && (1..=NODES_MAX).contains(&row.nodes.len())
         };
         if !rows.iter().all(is_valid) {
-            return Err(CommandError::Unspecified);
+            return Err(CatalogError::Unspecified);
         }
         if !rows.iter().all(|row| row.nodes.iter().all(&is_member)) {
-            return Err(CommandError::NoSuchMember);
+            return Err(CatalogError::NoSuchMember);
         }
         for mut row in rows {
             row.nodes.sort_unstable();

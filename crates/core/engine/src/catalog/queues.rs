@@ -5,7 +5,7 @@ use levada_types::{QueueId, Timestamp, limits};
 use super::attributes::{has_effective_value, redrive_policy};
 use super::{Catalog, Name, move_tasks};
 use crate::effects::Effects;
-use crate::proto::{self, CatalogError as CommandError};
+use crate::proto::{self, CatalogError};
 
 impl Catalog {
     /// Creates a queue, or returns the existing one if its attributes match.
@@ -14,7 +14,7 @@ impl Catalog {
         at: Timestamp,
         command: proto::CreateQueue,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         Name::check([&command.account, &command.region, &command.name])?;
         let name = Name::new(&command.account, &command.region, &command.name);
         if let Some(row) = self.by_name.get(&name).and_then(|id| self.queues.get(id)) {
@@ -25,18 +25,18 @@ impl Catalog {
             return if same {
                 Ok(row.clone())
             } else {
-                Err(CommandError::ExistsWithOtherAttributes)
+                Err(CatalogError::ExistsWithOtherAttributes)
             };
         }
         if command.tags.len() > limits::TAGS_MAX {
-            return Err(CommandError::TooManyTags);
+            return Err(CatalogError::TooManyTags);
         }
         if let Some(deleted_at) = self.deleted.get(&name).copied() {
             let reuse_ms = command
                 .reuse_after_ms
                 .unwrap_or(limits::DELETED_NAME_REUSE_MS);
             if at.millis_since(deleted_at) < reuse_ms {
-                return Err(CommandError::DeletedRecently);
+                return Err(CatalogError::DeletedRecently);
             }
             self.deleted.remove(&name);
             self.deleted_by_time.remove(&(deleted_at, name.clone()));
@@ -72,15 +72,15 @@ impl Catalog {
         at: Timestamp,
         queue: u64,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         let row = self.queues.get(&queue);
         // A delivery queue is only removed together with its subscription.
         row.filter(|row| row.subscription == 0)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         let row = self
             .queues
             .remove(&queue)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         let name = Name::from_row(&row);
         self.by_name.remove(&name);
         self.unindex_redrive(&row);
@@ -99,13 +99,13 @@ impl Catalog {
         at: Timestamp,
         command: proto::SetQueueAttributes,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         let old = self
             .queues
             .get(&command.queue)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         if command.if_version != 0 && command.if_version != old.version {
-            return Err(CommandError::Changed);
+            return Err(CatalogError::Changed);
         }
         let mut row = old.clone();
         for (name, value) in command.attributes {
@@ -135,18 +135,18 @@ impl Catalog {
         &mut self,
         command: proto::TagQueue,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         let row = self
             .queues
             .get_mut(&command.queue)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         let added = command
             .tags
             .keys()
             .filter(|key| !row.tags.contains_key(*key))
             .count();
         if row.tags.len() + added > limits::TAGS_MAX {
-            return Err(CommandError::TooManyTags);
+            return Err(CatalogError::TooManyTags);
         }
         row.tags.extend(command.tags);
         effects.catalog_queues.push(QueueId(row.queue));
@@ -158,11 +158,11 @@ impl Catalog {
         &mut self,
         command: proto::UntagQueue,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         let row = self
             .queues
             .get_mut(&command.queue)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         for key in &command.keys {
             row.tags.remove(key);
         }
@@ -176,14 +176,14 @@ impl Catalog {
         at: Timestamp,
         queue: u64,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         let row = self
             .queues
             .get_mut(&queue)
-            .ok_or(CommandError::NoSuchQueue)?;
+            .ok_or(CatalogError::NoSuchQueue)?;
         let last = Timestamp::from_millis(row.purged_at);
         if row.purged_at != 0 && at.millis_since(last) < limits::PURGE_INTERVAL_MS {
-            return Err(CommandError::PurgeInProgress);
+            return Err(CatalogError::PurgeInProgress);
         }
         row.purged_at = at.as_millis();
         effects.catalog_queues.push(QueueId(queue));

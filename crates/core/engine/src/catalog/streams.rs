@@ -10,7 +10,7 @@ use levada_types::{LogId, QueueId, Timestamp};
 
 use super::{Catalog, Name, after_name};
 use crate::effects::Effects;
-use crate::proto::{self, CatalogError as CommandError, StreamQueueRow, StreamRow};
+use crate::proto::{self, CatalogError, StreamQueueRow, StreamRow};
 
 /// Streams by ID and by name, and indexes of their shards and queues.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -134,14 +134,14 @@ impl Catalog {
         at: Timestamp,
         command: proto::SetStream,
         effects: &mut Effects,
-    ) -> Result<StreamRow, CommandError> {
-        let mut row = command.row.ok_or(CommandError::Unspecified)?;
+    ) -> Result<StreamRow, CatalogError> {
+        let mut row = command.row.ok_or(CatalogError::Unspecified)?;
         if command.if_version == 0 {
             self.init_stream(at, &mut row)?;
         } else {
-            let old = self.stream(row.stream).ok_or(CommandError::NoSuchStream)?;
+            let old = self.stream(row.stream).ok_or(CatalogError::NoSuchStream)?;
             if old.version != command.if_version {
-                return Err(CommandError::Changed);
+                return Err(CatalogError::Changed);
             }
             row.account.clone_from(&old.account);
             row.region.clone_from(&old.region);
@@ -198,13 +198,13 @@ impl Catalog {
         }
     }
 
-    fn init_stream(&mut self, at: Timestamp, row: &mut StreamRow) -> Result<(), CommandError> {
+    fn init_stream(&mut self, at: Timestamp, row: &mut StreamRow) -> Result<(), CatalogError> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self
             .stream_by_name(&row.account, &row.region, &row.name)
             .is_some()
         {
-            return Err(CommandError::StreamExists);
+            return Err(CatalogError::StreamExists);
         }
         row.stream = self.next_queue;
         self.next_queue += 1;
@@ -215,16 +215,16 @@ impl Catalog {
     }
 
     /// Checks that the names of new queues are unique among all stream queues of the account and region.
-    fn check_queue_names(&self, row: &StreamRow) -> Result<(), CommandError> {
+    fn check_queue_names(&self, row: &StreamRow) -> Result<(), CatalogError> {
         for queue in row.queues.iter().filter(|queue| queue.queue == 0) {
             let name = Name::new(&row.account, &row.region, &queue.name);
             if queue.name.contains('/')
                 || row.queues.iter().filter(|q| q.name == queue.name).count() > 1
             {
-                return Err(CommandError::Unspecified); // gateways already reject such names
+                return Err(CatalogError::Unspecified); // gateways already reject such names
             }
             if self.streams.queues_by_name.contains_key(&name) {
-                return Err(CommandError::StreamQueueExists);
+                return Err(CatalogError::StreamQueueExists);
             }
         }
         Ok(())
@@ -275,13 +275,13 @@ impl Catalog {
         &mut self,
         stream: u64,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         self.mark_logs_changed(stream, effects);
         self.mark_queues_changed(stream, effects);
         self.count_shards(stream, false);
         self.streams
             .remove(stream)
-            .ok_or(CommandError::NoSuchStream)?;
+            .ok_or(CatalogError::NoSuchStream)?;
         effects.catalog_queues.push(QueueId(stream));
         Ok(())
     }
@@ -355,7 +355,7 @@ mod tests {
         at_ms: u64,
         row: StreamRow,
         if_version: u64,
-    ) -> Result<StreamRow, CommandError> {
+    ) -> Result<StreamRow, CatalogError> {
         let command = proto::SetStream {
             row: Some(row),
             if_version,
@@ -394,7 +394,7 @@ mod tests {
         };
         assert_eq!(
             set(&mut catalog, 6_000, again, 0),
-            Err(CommandError::StreamExists)
+            Err(CatalogError::StreamExists)
         );
         assert_eq!(catalog.next_queue_id(), QueueId(4));
         catalog.drop_stream(1, &mut Effects::default()).unwrap();
@@ -419,12 +419,12 @@ mod tests {
         );
         assert_eq!(
             set(&mut catalog, 7_000, row.clone(), row.version),
-            Err(CommandError::Changed)
+            Err(CatalogError::Changed)
         );
         let deleted = StreamRow { stream: 99, ..row };
         assert_eq!(
             set(&mut catalog, 7_000, deleted, 1),
-            Err(CommandError::NoSuchStream)
+            Err(CatalogError::NoSuchStream)
         );
     }
 
@@ -491,7 +491,7 @@ mod tests {
             ..row.clone()
         };
         let taken = set(&mut catalog, 7_000, other, 0);
-        assert_eq!(taken, Err(CommandError::StreamQueueExists));
+        assert_eq!(taken, Err(CatalogError::StreamQueueExists));
         catalog
             .drop_stream(row.stream, &mut Effects::default())
             .unwrap();

@@ -10,7 +10,7 @@ use levada_types::{QueueId, Timestamp};
 
 use super::{Catalog, Name, after_name};
 use crate::effects::Effects;
-use crate::proto::{self, CatalogError as CommandError, TableRow};
+use crate::proto::{self, CatalogError, TableRow};
 
 /// Tables by ID and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -75,14 +75,14 @@ impl Catalog {
         at: Timestamp,
         command: proto::SetTable,
         effects: &mut Effects,
-    ) -> Result<TableRow, CommandError> {
-        let mut row = command.row.ok_or(CommandError::Unspecified)?;
+    ) -> Result<TableRow, CatalogError> {
+        let mut row = command.row.ok_or(CatalogError::Unspecified)?;
         if command.if_version == 0 {
             self.init_table(at, &mut row)?;
         } else {
-            let old = self.table(row.table).ok_or(CommandError::NoSuchTable)?;
+            let old = self.table(row.table).ok_or(CatalogError::NoSuchTable)?;
             if old.version != command.if_version {
-                return Err(CommandError::Changed);
+                return Err(CatalogError::Changed);
             }
             row.account.clone_from(&old.account);
             row.region.clone_from(&old.region);
@@ -105,13 +105,13 @@ impl Catalog {
         Ok(row)
     }
 
-    fn init_table(&mut self, at: Timestamp, row: &mut TableRow) -> Result<(), CommandError> {
+    fn init_table(&mut self, at: Timestamp, row: &mut TableRow) -> Result<(), CatalogError> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self
             .table_by_name(&row.account, &row.region, &row.name)
             .is_some()
         {
-            return Err(CommandError::TableExists);
+            return Err(CatalogError::TableExists);
         }
         let siblings = self.tables_after(&row.account, &row.region, None, 1);
         if let Some(other) = siblings.first().filter(|_| row.blob_owner.is_empty()) {
@@ -141,10 +141,10 @@ impl Catalog {
         at: Timestamp,
         command: &proto::DropTable,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
-        let row = self.table(command.table).ok_or(CommandError::NoSuchTable)?;
+    ) -> Result<(), CatalogError> {
+        let row = self.table(command.table).ok_or(CatalogError::NoSuchTable)?;
         if command.if_version != 0 && row.version != command.if_version {
-            return Err(CommandError::Changed);
+            return Err(CatalogError::Changed);
         }
         let partition = row.partition;
         self.update_feeds(at, &row.feeds.clone(), &[], effects);
@@ -164,7 +164,7 @@ mod tests {
         catalog: &mut Catalog,
         row: TableRow,
         if_version: u64,
-    ) -> Result<TableRow, CommandError> {
+    ) -> Result<TableRow, CatalogError> {
         let command = proto::SetTable {
             row: Some(row),
             if_version,
@@ -193,7 +193,7 @@ mod tests {
         assert_eq!(other.partition, 5);
         assert_eq!(catalog.resource_count_in(PartitionId(3)), 2);
         let again = set(&mut catalog, row("1", "leases", 3), 0);
-        assert_eq!(again, Err(CommandError::TableExists));
+        assert_eq!(again, Err(CatalogError::TableExists));
         let names: Vec<_> = catalog.tables_after("1", "eu-west-3", None, 9);
         assert_eq!(names.len(), 2);
         let drop = proto::DropTable {
@@ -203,7 +203,7 @@ mod tests {
         let mut effects = Effects::default();
         assert_eq!(
             catalog.drop_table(Timestamp::from_millis(0), &drop, &mut effects),
-            Err(CommandError::Changed)
+            Err(CatalogError::Changed)
         );
         let drop = proto::DropTable {
             if_version: 0,
@@ -215,7 +215,7 @@ mod tests {
         );
         assert_eq!(
             catalog.drop_table(Timestamp::from_millis(0), &drop, &mut effects),
-            Err(CommandError::NoSuchTable)
+            Err(CatalogError::NoSuchTable)
         );
         assert_eq!(catalog.resource_count_in(PartitionId(3)), 1);
     }
@@ -232,6 +232,6 @@ mod tests {
         table.partition = 9;
         let table = set(&mut catalog, table, 2).unwrap();
         assert_eq!((table.config_version, table.partition), (2, 3));
-        assert_eq!(set(&mut catalog, table, 2), Err(CommandError::Changed));
+        assert_eq!(set(&mut catalog, table, 2), Err(CatalogError::Changed));
     }
 }

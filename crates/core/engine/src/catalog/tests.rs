@@ -3,7 +3,7 @@
 use levada_types::NodeId;
 
 use super::*;
-use crate::proto::{CatalogError as CommandError, MoveTaskStatus as Status, catalog::Kind};
+use crate::proto::{CatalogError, MoveTaskStatus as Status, catalog::Kind};
 use crate::snapshot::Rows;
 
 /// A catalog, a clock, and the effects of the last command.
@@ -25,21 +25,21 @@ impl Harness {
             .unwrap()
     }
 
-    fn row(&mut self, kind: Kind) -> Result<proto::QueueRow, CommandError> {
+    fn row(&mut self, kind: Kind) -> Result<proto::QueueRow, CatalogError> {
         match self.apply(kind) {
             proto::catalog_outcome::Kind::Queue(row) => Ok(row),
             proto::catalog_outcome::Kind::CommandError(error) => {
-                Err(CommandError::try_from(error).unwrap())
+                Err(CatalogError::try_from(error).unwrap())
             }
             other => panic!("{other:?}"),
         }
     }
 
-    fn task(&mut self, kind: Kind) -> Result<proto::MoveTaskRow, CommandError> {
+    fn task(&mut self, kind: Kind) -> Result<proto::MoveTaskRow, CatalogError> {
         match self.apply(kind) {
             proto::catalog_outcome::Kind::MoveTask(row) => Ok(row),
             proto::catalog_outcome::Kind::CommandError(error) => {
-                Err(CommandError::try_from(error).unwrap())
+                Err(CatalogError::try_from(error).unwrap())
             }
             other => panic!("{other:?}"),
         }
@@ -49,7 +49,7 @@ impl Harness {
         &mut self,
         name: &str,
         attributes: &[(&str, &str)],
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         self.row(Kind::CreateQueue(proto::CreateQueue {
             account: "000000000000".into(),
             region: "us-east-1".into(),
@@ -66,7 +66,7 @@ impl Harness {
         queue: u64,
         attributes: &[(&str, &str)],
         if_version: u64,
-    ) -> Result<proto::QueueRow, CommandError> {
+    ) -> Result<proto::QueueRow, CatalogError> {
         let attributes = text(attributes);
         self.row(Kind::SetQueueAttributes(proto::SetQueueAttributes {
             queue,
@@ -80,7 +80,7 @@ impl Harness {
         assert_eq!(outcome, proto::catalog_outcome::Kind::Done(proto::Done {}));
     }
 
-    fn start(&mut self, source: u64, destination: u64) -> Result<proto::MoveTaskRow, CommandError> {
+    fn start(&mut self, source: u64, destination: u64) -> Result<proto::MoveTaskRow, CatalogError> {
         let command = proto::StartMoveTask {
             source,
             destination,
@@ -92,7 +92,7 @@ impl Harness {
     fn update(
         &mut self,
         command: proto::UpdateMoveTask,
-    ) -> Result<proto::MoveTaskRow, CommandError> {
+    ) -> Result<proto::MoveTaskRow, CatalogError> {
         self.task(Kind::UpdateMoveTask(command))
     }
 
@@ -138,7 +138,7 @@ fn create_queue_is_idempotent() {
     assert_eq!(harness.create("a", &[]), Ok(row));
     assert_eq!(
         harness.create("a", &[("DelaySeconds", "0")]),
-        Err(CommandError::ExistsWithOtherAttributes)
+        Err(CatalogError::ExistsWithOtherAttributes)
     );
     assert_eq!(harness.catalog.next_queue_id(), QueueId(2));
 }
@@ -158,7 +158,7 @@ fn deleted_name_is_reserved_for_a_minute() {
     );
     assert_eq!(harness.catalog.queue_by_name(name.0, name.1, name.2), None);
     harness.at_ms = 60_999;
-    assert_eq!(harness.create("a", &[]), Err(CommandError::DeletedRecently));
+    assert_eq!(harness.create("a", &[]), Err(CatalogError::DeletedRecently));
     assert_eq!(harness.restored(), harness.catalog);
     harness.at_ms = 61_000;
     assert_eq!(
@@ -197,7 +197,7 @@ fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
     assert_eq!((row.version, row.modified_at, row.created_at), (2, 9, 0));
     assert_eq!(
         harness.set(1, &[("DelaySeconds", "1")], 1),
-        Err(CommandError::Changed)
+        Err(CatalogError::Changed)
     );
     harness.at_ms = 10;
     assert_eq!(
@@ -205,7 +205,7 @@ fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
         Ok(row)
     );
     assert!(harness.effects.catalog_queues.is_empty(), "nothing changed");
-    assert_eq!(harness.set(7, &[], 0), Err(CommandError::NoSuchQueue));
+    assert_eq!(harness.set(7, &[], 0), Err(CatalogError::NoSuchQueue));
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn tagging_beyond_50_tags_is_rejected() {
             tags: text(&[(key, "w")]),
         })
     };
-    assert_eq!(harness.row(more("k50")), Err(CommandError::TooManyTags));
+    assert_eq!(harness.row(more("k50")), Err(CatalogError::TooManyTags));
     assert_eq!(harness.row(more("k7")).unwrap().tags["k7"], "w");
     let keys = vec!["k7".into(), "nothing".into()];
     let row = harness
@@ -246,7 +246,7 @@ fn second_purge_within_a_minute_is_rejected() {
     let purge = || Kind::RecordPurge(proto::RecordPurge { queue: 1 });
     assert_eq!(harness.row(purge()).unwrap().purged_at, 5);
     harness.at_ms = 60_004;
-    assert_eq!(harness.row(purge()), Err(CommandError::PurgeInProgress));
+    assert_eq!(harness.row(purge()), Err(CatalogError::PurgeInProgress));
     harness.at_ms = 60_005;
     assert_eq!(harness.row(purge()).unwrap().purged_at, 60_005);
 }
@@ -324,10 +324,10 @@ fn dead_letter_sources_track_policy_changes_and_target_deletion() {
 fn a_move_task_ends_when_each_partition_has_finished() {
     let mut harness = Harness::default();
     harness.create("dead", &[]).unwrap();
-    assert_eq!(harness.start(9, 0), Err(CommandError::NoSuchQueue));
-    assert_eq!(harness.start(1, 9), Err(CommandError::NoSuchQueue));
+    assert_eq!(harness.start(9, 0), Err(CatalogError::NoSuchQueue));
+    assert_eq!(harness.start(1, 9), Err(CatalogError::NoSuchQueue));
     let task = harness.start(1, 0).unwrap().task;
-    assert_eq!(harness.start(1, 0), Err(CommandError::TaskActive));
+    assert_eq!(harness.start(1, 0), Err(CatalogError::TaskActive));
     harness.update(report(task, 1, 5, false)).unwrap();
     harness.update(report(task, 2, 4, true)).unwrap();
     harness.update(report(task, 2, 4, true)).unwrap();
@@ -354,7 +354,7 @@ fn a_cancelled_task_waits_for_its_runners() {
         harness.update(cancel()).unwrap().status(),
         Status::Cancelling
     );
-    assert_eq!(harness.update(cancel()), Err(CommandError::TaskNotRunning));
+    assert_eq!(harness.update(cancel()), Err(CatalogError::TaskNotRunning));
     harness.update(report(task, 1, 1, true)).unwrap();
     let row = harness.update(report(task, 2, 1, true)).unwrap();
     assert_eq!((row.status(), row.moved), (Status::Cancelled, 2));
@@ -363,7 +363,7 @@ fn a_cancelled_task_waits_for_its_runners() {
             task: 9,
             ..cancel()
         }),
-        Err(CommandError::NoSuchTask)
+        Err(CatalogError::NoSuchTask)
     );
 }
 

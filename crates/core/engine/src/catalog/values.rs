@@ -14,7 +14,7 @@ use super::Catalog;
 use super::footprint::{CLUSTER_KINDS, Footprint};
 use crate::effects::Effects;
 use crate::format::Format;
-use crate::proto::{self, CatalogError as CommandError, ValueRow};
+use crate::proto::{self, CatalogError, ValueRow};
 
 /// Maximum size of one value.
 const VALUE_BYTES_MAX: usize = 256 * 1024;
@@ -165,9 +165,9 @@ impl Catalog {
         format: Format,
         command: proto::SetValues,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         if command.writes.len() > WRITES_MAX {
-            return Err(CommandError::ValuesFull);
+            return Err(CatalogError::ValuesFull);
         }
         let mut added = 0;
         for write in &command.writes {
@@ -175,17 +175,17 @@ impl Catalog {
                 .value(&write.kind, &write.name)
                 .map_or(0, |v| v.version);
             if write.if_version.is_some_and(|expected| expected != version) {
-                return Err(CommandError::Changed);
+                return Err(CatalogError::Changed);
             }
             if let Some(value) = &write.value {
                 if value.len() > VALUE_BYTES_MAX {
-                    return Err(CommandError::ValuesFull);
+                    return Err(CatalogError::ValuesFull);
                 }
                 added += size_of(&write.kind, &write.name, value);
             }
         }
         if !self.has_capacity(format, &command.writes, added) {
-            return Err(CommandError::ValuesFull);
+            return Err(CatalogError::ValuesFull);
         }
         self.values.version += 1;
         for write in command.writes {
@@ -223,7 +223,7 @@ mod tests {
         }
     }
 
-    fn set(catalog: &mut Catalog, writes: Vec<proto::ValueWrite>) -> Result<(), CommandError> {
+    fn set(catalog: &mut Catalog, writes: Vec<proto::ValueWrite>) -> Result<(), CatalogError> {
         catalog.set_values(
             Format::from_number(6).unwrap(),
             proto::SetValues { writes },
@@ -239,9 +239,9 @@ mod tests {
             write("b", Some("2"), Some(0)),
         ];
         assert_eq!(set(&mut catalog, both.clone()), Ok(()));
-        assert_eq!(set(&mut catalog, both), Err(CommandError::Changed));
+        assert_eq!(set(&mut catalog, both), Err(CatalogError::Changed));
         let half = vec![write("a", None, None), write("b", Some("3"), Some(7))];
-        assert_eq!(set(&mut catalog, half), Err(CommandError::Changed));
+        assert_eq!(set(&mut catalog, half), Err(CatalogError::Changed));
         assert_eq!(catalog.value("user", "a").map(|v| v.version), Some(1));
         assert_eq!(catalog.values_version(), 1);
     }
@@ -291,12 +291,12 @@ mod tests {
                 command,
                 &mut Effects::default(),
             );
-            assert_eq!(legacy, Err(CommandError::ValuesFull));
+            assert_eq!(legacy, Err(CatalogError::ValuesFull));
             assert_eq!(set(&mut catalog, writes), Ok(()));
         }
         assert_eq!(
             set(&mut catalog, vec![write("a", Some("12"), None)]),
-            Err(CommandError::ValuesFull)
+            Err(CatalogError::ValuesFull)
         );
     }
 
@@ -307,12 +307,12 @@ mod tests {
         large.value = Some(Bytes::from(vec![0; VALUE_BYTES_MAX + 1]));
         assert_eq!(
             set(&mut catalog, vec![large]),
-            Err(CommandError::ValuesFull)
+            Err(CatalogError::ValuesFull)
         );
         let many = vec![write("a", Some(""), None); WRITES_MAX + 1];
-        assert_eq!(set(&mut catalog, many), Err(CommandError::ValuesFull));
+        assert_eq!(set(&mut catalog, many), Err(CatalogError::ValuesFull));
         catalog.values.bytes = ALL_BYTES_MAX;
         let one = vec![write("a", Some("1"), None)];
-        assert_eq!(set(&mut catalog, one), Err(CommandError::ValuesFull));
+        assert_eq!(set(&mut catalog, one), Err(CatalogError::ValuesFull));
     }
 }

@@ -3,8 +3,7 @@
 use crate::support::Node;
 use levada_engine::Catalog;
 use levada_engine::proto::{
-    self, CatalogError as CommandError, SubscriptionRow, TopicRow, catalog, catalog_outcome,
-    command, outcome,
+    self, CatalogError, SubscriptionRow, TopicRow, catalog, catalog_outcome, command, outcome,
 };
 use levada_types::{PartitionId, Timestamp};
 use proptest::prelude::*;
@@ -70,7 +69,7 @@ struct World {
     tokens: u64,
 }
 
-type CatalogResult = Result<catalog_outcome::Kind, CommandError>;
+type CatalogResult = Result<catalog_outcome::Kind, CatalogError>;
 
 impl World {
     fn new() -> Self {
@@ -93,7 +92,7 @@ impl World {
         };
         match outcome.kind.expect("an outcome") {
             catalog_outcome::Kind::CommandError(why) => {
-                Err(CommandError::try_from(why).expect("an error"))
+                Err(CatalogError::try_from(why).expect("an error"))
             }
             kind => Ok(kind),
         }
@@ -151,7 +150,7 @@ impl World {
         };
         let result = self.apply(catalog::Kind::SetTopic(set));
         if is_taken {
-            assert_eq!(result, Err(CommandError::TopicExists));
+            assert_eq!(result, Err(CatalogError::TopicExists));
             return;
         }
         let row = TopicRow {
@@ -191,7 +190,7 @@ impl World {
         };
         let result = self.apply(catalog::Kind::SetTopic(set));
         if is_stale {
-            assert_eq!(result, Err(CommandError::Changed));
+            assert_eq!(result, Err(CatalogError::Changed));
             return;
         }
         row.name = old.name;
@@ -244,7 +243,7 @@ impl World {
         };
         let result = self.apply(catalog::Kind::SetSubscription(set));
         let Some(index) = self.topics.iter().position(|row| row.topic == topic) else {
-            assert_eq!(result, Err(CommandError::NoSuchTopic));
+            assert_eq!(result, Err(CatalogError::NoSuchTopic));
             return;
         };
         let alike = |old: &&SubscriptionRow| old.topic == topic && old.endpoint == row.endpoint;
@@ -290,7 +289,7 @@ impl World {
         };
         let result = self.apply(catalog::Kind::SetSubscription(set));
         if is_stale {
-            assert_eq!(result, Err(CommandError::Changed));
+            assert_eq!(result, Err(CatalogError::Changed));
             return;
         }
         row.endpoint = old.endpoint;
@@ -313,7 +312,7 @@ impl World {
         };
         let result = self.apply(catalog::Kind::DropSubscription(drop));
         if is_stale {
-            assert_eq!(result, Err(CommandError::Changed));
+            assert_eq!(result, Err(CatalogError::Changed));
             return;
         }
         assert!(result.is_ok());

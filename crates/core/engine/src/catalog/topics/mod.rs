@@ -17,7 +17,7 @@ use levada_types::{QueueId, Timestamp};
 
 use super::{Catalog, Name, after_name};
 use crate::effects::Effects;
-use crate::proto::{self, CatalogError as CommandError, SubscriptionOutcome, TopicRow};
+use crate::proto::{self, CatalogError, SubscriptionOutcome, TopicRow};
 
 pub use subscription::Subscription;
 use subscription::{Index, owner_of};
@@ -202,14 +202,14 @@ impl Catalog {
         at: Timestamp,
         command: proto::SetTopic,
         effects: &mut Effects,
-    ) -> Result<TopicRow, CommandError> {
-        let mut row = command.row.ok_or(CommandError::Unspecified)?;
+    ) -> Result<TopicRow, CatalogError> {
+        let mut row = command.row.ok_or(CatalogError::Unspecified)?;
         if command.if_version == 0 {
             self.init_topic(at, &mut row)?;
         } else {
-            let old = self.topic(row.topic).ok_or(CommandError::NoSuchTopic)?;
+            let old = self.topic(row.topic).ok_or(CatalogError::NoSuchTopic)?;
             if old.version != command.if_version {
-                return Err(CommandError::Changed);
+                return Err(CatalogError::Changed);
             }
             row = TopicRow {
                 attributes: row.attributes,
@@ -223,13 +223,13 @@ impl Catalog {
         Ok(row)
     }
 
-    fn init_topic(&mut self, at: Timestamp, row: &mut TopicRow) -> Result<(), CommandError> {
+    fn init_topic(&mut self, at: Timestamp, row: &mut TopicRow) -> Result<(), CatalogError> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self
             .topic_by_name(&row.account, &row.region, &row.name)
             .is_some()
         {
-            return Err(CommandError::TopicExists);
+            return Err(CatalogError::TopicExists);
         }
         row.topic = self.next_queue;
         self.next_queue += 1;
@@ -247,11 +247,11 @@ impl Catalog {
         &mut self,
         command: &proto::DropTopic,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         let topic = self.topics.rows.get_mut(&command.topic);
-        let topic = topic.ok_or(CommandError::NoSuchTopic)?;
+        let topic = topic.ok_or(CatalogError::NoSuchTopic)?;
         if command.if_version != 0 && command.if_version != topic.row.version {
-            return Err(CommandError::Changed);
+            return Err(CatalogError::Changed);
         }
         if !topic.row.dropped {
             topic.row.dropped = true;
@@ -290,14 +290,14 @@ impl Catalog {
         at: Timestamp,
         command: proto::SetSubscription,
         effects: &mut Effects,
-    ) -> Result<SubscriptionOutcome, CommandError> {
-        let mut row = command.row.ok_or(CommandError::Unspecified)?;
+    ) -> Result<SubscriptionOutcome, CatalogError> {
+        let mut row = command.row.ok_or(CatalogError::Unspecified)?;
         if !matches!(row.token.len(), 0 | 16) {
-            return Err(CommandError::Unspecified); // gateways create 16-byte tokens
+            return Err(CatalogError::Unspecified); // gateways create 16-byte tokens
         }
         let replay_before;
         if command.if_version == 0 {
-            self.topic(row.topic).ok_or(CommandError::NoSuchTopic)?;
+            self.topic(row.topic).ok_or(CatalogError::NoSuchTopic)?;
             if let Some(found) = self.subscription_of(row.topic, &row.protocol, &row.endpoint) {
                 return Ok(SubscriptionOutcome {
                     row: Some(found.to_row()),
@@ -310,9 +310,9 @@ impl Catalog {
             row.queue = 0;
         } else {
             let old = self.subscription(row.subscription);
-            let old = old.ok_or(CommandError::NoSuchSubscription)?;
+            let old = old.ok_or(CatalogError::NoSuchSubscription)?;
             if old.version != command.if_version {
-                return Err(CommandError::Changed);
+                return Err(CatalogError::Changed);
             }
             replay_before = old.replay;
             row = proto::SubscriptionRow {
@@ -325,7 +325,7 @@ impl Catalog {
         }
         let with_token = self.topics.index.by_token(&row.token);
         if with_token.is_some_and(|other| other != row.subscription) {
-            return Err(CommandError::Unspecified); // random tokens don't collide
+            return Err(CatalogError::Unspecified); // random tokens don't collide
         }
         if row.subscription == 0 {
             row.subscription = self.next_queue;
@@ -351,11 +351,11 @@ impl Catalog {
         &mut self,
         command: &proto::DropSubscription,
         effects: &mut Effects,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), CatalogError> {
         let row = self.subscription(command.subscription);
-        let row = row.ok_or(CommandError::NoSuchSubscription)?;
+        let row = row.ok_or(CatalogError::NoSuchSubscription)?;
         if command.if_version != 0 && command.if_version != row.version {
-            return Err(CommandError::Changed);
+            return Err(CatalogError::Changed);
         }
         let topic = row.topic;
         self.remove_subscription(command.subscription, effects);
@@ -429,11 +429,11 @@ impl Topics {
     }
 
     /// Inserts or replaces a subscription. Its topic must exist.
-    fn insert_subscription(&mut self, row: Subscription) -> Result<(), CommandError> {
+    fn insert_subscription(&mut self, row: Subscription) -> Result<(), CatalogError> {
         let topic = self
             .rows
             .get_mut(&row.topic)
-            .ok_or(CommandError::NoSuchTopic)?;
+            .ok_or(CatalogError::NoSuchTopic)?;
         if let Some(old) = self.subscriptions.get(&row.number) {
             topic.pending = topic
                 .pending

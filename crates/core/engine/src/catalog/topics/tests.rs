@@ -9,7 +9,7 @@ fn t(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)
 }
 
-fn create(catalog: &mut Catalog, name: &str) -> Result<TopicRow, CommandError> {
+fn create(catalog: &mut Catalog, name: &str) -> Result<TopicRow, CatalogError> {
     let row = TopicRow {
         account: "1".into(),
         region: "r".into(),
@@ -50,7 +50,7 @@ fn subscription_changes_increment_the_topic_version() {
     let mut catalog = Catalog::default();
     let topic = create(&mut catalog, "a").unwrap();
     assert_eq!((topic.topic, topic.version, topic.created_at), (1, 1, 7));
-    assert_eq!(create(&mut catalog, "a"), Err(CommandError::TopicExists));
+    assert_eq!(create(&mut catalog, "a"), Err(CatalogError::TopicExists));
     let first = subscribe(&mut catalog, 1, "x");
     let row = first.row.unwrap();
     assert_eq!((row.subscription, row.version, row.created_at), (2, 2, 8));
@@ -65,7 +65,7 @@ fn subscription_changes_increment_the_topic_version() {
     let mut fx = Effects::default();
     assert_eq!(
         catalog.drop_subscription(&drop, &mut fx),
-        Err(CommandError::Changed)
+        Err(CatalogError::Changed)
     );
     let drop = proto::DropSubscription {
         if_version: 2,
@@ -94,7 +94,7 @@ fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
     let at = t(9);
     let mut fx = Effects::default();
     let rejected = catalog.delete_queue(at, row.queue, &mut fx);
-    assert_eq!(rejected, Err(CommandError::NoSuchQueue));
+    assert_eq!(rejected, Err(CatalogError::NoSuchQueue));
     let drop = proto::DropTopic {
         topic: 1,
         if_version: 0,
@@ -138,6 +138,6 @@ fn topic_with_many_subscriptions_is_dropped_in_batches() {
     assert!(left.is_empty());
     assert_eq!(
         back.drop_topic(&drop, &mut fx),
-        Err(CommandError::NoSuchTopic)
+        Err(CatalogError::NoSuchTopic)
     );
 }

@@ -79,8 +79,8 @@ pub(crate) enum Kind {
 pub(crate) enum Canary {
     /// No sync ever does anything, so that a power loss leaves any mixture.
     LyingDisks,
-    /// For some seconds all nodes answer before they sync; then the power goes, and each has lost the end of its log
-    /// and nothing else. Raft finds nothing wrong: only who remembers the answers does.
+    /// For a few seconds, all nodes respond before they sync. Then a power failure truncates the end of each log.
+    /// Raft cannot detect this; only a checker that recorded the responses can.
     EarlyAnswers,
     /// A Firehose worker takes the end of a lagging replica for the end of the shard.
     StaleRead,

@@ -11,7 +11,7 @@ use crate::display::print;
 use crate::document::parse;
 use crate::error::Error;
 
-/// What can be asked about permissions.
+/// The subcommands for permissions.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Check whether a user or role is allowed to perform an action, and show the result of each

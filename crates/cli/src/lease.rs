@@ -17,7 +17,7 @@ use crate::view::{AccountArgs, VALUE_CHARS_MAX};
 
 const NO_STREAM: &str = "The leases match no stream, or several. Specify --stream NAME.";
 
-/// What can be asked.
+/// The subcommands for leases.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List Kinesis Client Library (KCL) applications with their lease and worker counts.

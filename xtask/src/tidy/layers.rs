@@ -303,9 +303,9 @@ fn judge(arrow: &Arrow) -> Option<String> {
         ));
     }
     // What is built on the broker is tested on a real node.
-    let is_rig = *test_only && to == "levada-node";
+    let is_test_harness = *test_only && to == "levada-node";
     if let (Some(above), Some(below)) = (level(from), level(to))
-        && (above < below || (above == below && !is_rig))
+        && (above < below || (above == below && !is_test_harness))
     {
         return Some(format!(
             "{from} (level {above}) -> {to} (level {below}): a crate can depend only on lower levels"
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_that_nobody_uses_fails() {
+    fn unused_exception_is_reported() {
         let stale = check(&json!({"packages": []}));
         assert_eq!(stale.len(), EXCEPTIONS.len());
         assert!(stale[0].contains("no longer needs its exception"));

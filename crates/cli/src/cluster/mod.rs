@@ -18,7 +18,7 @@ use crate::document::parse;
 use crate::error::Error;
 pub(crate) use status::align;
 
-/// The node to ask, and the form of the answer.
+/// The node to query, and the output format.
 #[derive(Args)]
 pub(crate) struct CommonArgs {
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub(crate) struct CommonArgs {
     pub(crate) json: bool,
 }
 
-/// What can be asked of a cluster.
+/// The subcommands for a cluster.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Show the cluster's nodes, partitions, leaders and replication lag, as seen by one node.

@@ -28,7 +28,7 @@ pub(crate) struct SourceSelection {
     args: AccountArgs,
 }
 
-/// What can be asked of functions.
+/// The subcommands for functions.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List functions with their processes, invocation counts, backlog and last error.

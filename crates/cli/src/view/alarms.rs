@@ -8,7 +8,7 @@ use super::{AccountArgs, VALUE_CHARS_MAX, ago, format_document, table_of};
 use crate::display::{one_line, print};
 use crate::error::Error;
 
-/// What can be asked of alarms.
+/// The subcommands for alarms.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List alarms with their current state and the reason for it.

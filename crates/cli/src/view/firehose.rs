@@ -13,7 +13,7 @@ use crate::display::{format_bytes, format_duration, one_line, print};
 use crate::document::or_dash;
 use crate::error::Error;
 
-/// What can be asked of delivery streams.
+/// The subcommands for delivery streams.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List delivery streams with their destination, backlog and last error.

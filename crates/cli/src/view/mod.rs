@@ -40,7 +40,7 @@ const UNKNOWN: &str = "?";
 const UNKNOWN_MEANS: &str =
     "\n? = unknown, because a partition leader is not responding; see `levada cluster status`.\n";
 
-/// The node to ask, and whose things are meant.
+/// The node to query, and the account to show.
 #[derive(Args)]
 pub(crate) struct AccountArgs {
     #[command(flatten)]

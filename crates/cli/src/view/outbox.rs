@@ -29,7 +29,7 @@ To try it, subscribe an email address to a topic; the confirmation email will ap
   aws --endpoint-url http://127.0.0.1:4566 sns subscribe --protocol email --notification-endpoint ann@example.com --topic-arn ...
 ";
 
-/// What can be asked of the outbox.
+/// The subcommands for the outbox.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List the email, SMS and push messages in the outbox, oldest first.

@@ -35,7 +35,7 @@ const SHOWN_ELSEWHERE: [&str; 6] = [
     "QueueArn",
 ];
 
-/// What can be asked of queues.
+/// The subcommands for queues.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List queues with their message counts, oldest message age and dead-letter queue.

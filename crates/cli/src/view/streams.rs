@@ -30,7 +30,7 @@ const DATA_CHARS_MAX: usize = 2_000;
 /// Characters of a partition key in the output for people: as many as it may have.
 const KEY_CHARS_MAX: usize = 256;
 
-/// What can be asked of streams.
+/// The subcommands for streams.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List streams with their shard counts, consumers and retention period.

@@ -18,7 +18,7 @@ use crate::error::Error;
 /// Characters of an endpoint in the output for people.
 const ENDPOINT_CHARS_MAX: usize = 100;
 
-/// What can be asked of topics.
+/// The subcommands for topics.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List topics with their subscription counts.

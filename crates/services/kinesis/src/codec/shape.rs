@@ -74,7 +74,7 @@ macro_rules! stream_input {
 
 /// Implements [`Shape`] for a [`stream_input`], checking its own members and the stream's name and ARN.
 macro_rules! stream_shape {
-    ($name:ident, |$request:ident, $violations:ident| $own:block $(, $refusal:item)?) => {
+    ($name:ident, |$request:ident, $violations:ident| $own:block $(, $check:item)?) => {
         impl crate::codec::Shape for $name {
             fn violations(&self, $violations: &mut crate::codec::Violations) {
                 let $request = self;
@@ -84,7 +84,7 @@ macro_rules! stream_shape {
                 $violations.stream_id(&self.stream_id);
             }
 
-            $($refusal)?
+            $($check)?
 
             fn stream(
                 &self,

@@ -11,6 +11,7 @@ mod length;
 mod licences;
 mod services;
 mod source;
+mod vocabulary;
 
 use std::path::Path;
 use std::process::Command;
@@ -52,6 +53,7 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
             continue;
         };
         findings.extend(services::check_source(path, text));
+        findings.extend(vocabulary::check(path, text));
         findings.extend(files::check(
             path,
             text,

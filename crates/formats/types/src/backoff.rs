@@ -30,7 +30,8 @@ impl Backoff {
     /// Like [`Self::next_delay`], but shortened by up to half, so that clients that failed together do not retry together.
     /// `random` is between 0 and 1.
     pub fn next_jittered(&mut self, random: f64) -> Duration {
-        self.next_delay().mul_f64(0.5 + random.clamp(0.0, 1.0) / 2.0)
+        self.next_delay()
+            .mul_f64(0.5 + random.clamp(0.0, 1.0) / 2.0)
     }
 
     /// Whether a failure was counted since the last reset.

@@ -202,7 +202,7 @@ impl Mailer {
                 return Report::permanent_failure(None, why);
             }
         };
-        let text = mime::message(mail, &self.from, now);
+        let text = mime::message(mail, &self.from, &to, now);
         let _permit = match self.sockets.acquire(&self.server.host, health).await {
             Ok(permit) => permit,
             Err(busy) => return Report::not_tried(busy),

@@ -1,124 +1,86 @@
-//! Encodes an email's headers and body in ASCII (RFC 5322, 2045, 2047).
+//! Encodes an email's headers and body in ASCII (RFC 5322, 2045, 2047), with lettre.
 //!
 //! The email has a single plain text body. User-supplied values (subject, names) are encoded to prevent header
 //! injection.
 
 use std::time::SystemTime;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+use email_encoding::headers::{rfc2047, writer::EmailWriter};
 use lettre::Address;
+use lettre::message::header::{self, ContentTransferEncoding, Header as _, HeaderValue, Headers};
+use lettre::message::{Body, Mailbox, Mailboxes};
 
 use super::Mail;
 
 /// Limit of bytes in a line: the standard allows 998, but some servers need a margin.
 const LINE_BYTES_MAX: usize = 900;
-/// Length of a line in base64.
-const BASE64_LINE_BYTES: usize = 76;
-/// Limit of bytes in one encoded word. In base64 and with its delimiters it has 72 characters; 75 are allowed.
-const WORD_BYTES_MAX: usize = 45;
 
-pub(super) fn message(mail: &Mail, from: &Address, now: SystemTime) -> Vec<u8> {
-    let sender = match mail.from_name.as_deref().map(str::trim) {
-        None | Some("") => from.to_string(),
-        Some(name) => format!("{} <{from}>", phrase(name)),
-    };
-    let date = httpdate::fmt_http_date(now).replace("GMT", "+0000");
+pub(super) fn message(mail: &Mail, from: &Address, to: &Address, now: SystemTime) -> Vec<u8> {
+    let name = mail.from_name.as_deref().map(str::trim);
+    let name = name.filter(|name| !name.is_empty()).map(without_controls);
+    let mailbox = |name, address: &Address| Mailboxes::from(Mailbox::new(name, address.clone()));
     let id = mail.id.clone();
     let id = id.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
-    let (encoding, text) = match is_plain(&mail.text) {
-        true => ("7bit", lines(&mail.text)),
-        false => ("base64", folded_base64(&mail.text)),
-    };
-    let headers = [
-        format!("From: {sender}"),
-        format!("To: {}", mail.to),
-        format!("Subject: {}", unstructured(&mail.subject)),
-        format!("Date: {date}"),
-        format!("Message-ID: <{id}@{}>", from.domain()),
-        "MIME-Version: 1.0".to_owned(),
-        "Content-Type: text/plain; charset=utf-8".to_owned(),
-        format!("Content-Transfer-Encoding: {encoding}"),
-    ];
+    let body = body(&mail.text);
+
+    let mut headers = Headers::new();
+    headers.set(header::From::from(mailbox(name, from)));
+    headers.set(header::To::from(mailbox(None, to)));
+    headers.insert_raw(subject(&mail.subject));
+    headers.set(header::Date::new(now));
+    headers.set(header::MessageId::from(format!("<{id}@{}>", from.domain())));
+    headers.set(header::MIME_VERSION_1_0);
+    headers.set(header::ContentType::TEXT_PLAIN);
+    headers.set(body.encoding());
     // The last line break belongs to the end marker, which the transport writes.
-    format!("{}\r\n\r\n{text}", headers.join("\r\n")).into_bytes()
+    [format!("{headers}\r\n").as_bytes(), body.as_ref()].concat()
 }
 
-/// Encodes a name that precedes an address.
-fn phrase(name: &str) -> String {
-    if is_printable(name) && name.len() <= LINE_BYTES_MAX / 2 {
-        let escaped = name.replace('\\', "\\\\").replace('"', "\\\"");
-        return format!("\"{escaped}\"");
+/// lettre leaves text that resembles an encoded word unchanged, and the recipient would decode it. So this encodes it.
+fn subject(text: &str) -> HeaderValue {
+    let (name, text) = (header::Subject::name(), without_controls(text));
+    if text.is_ascii() && !text.contains("=?") && text.len() <= LINE_BYTES_MAX / 2 {
+        return HeaderValue::dangerous_new_pre_encoded(name, text.clone(), text);
     }
-    words(name)
+    let mut encoded = String::new();
+    rfc2047::encode(
+        &text,
+        &mut EmailWriter::new(&mut encoded, "Subject: ".len(), 0, false),
+    )
+    .expect("writing to a string cannot fail");
+    HeaderValue::dangerous_new_pre_encoded(name, text, encoded)
 }
 
-/// Encodes a subject. Text that resembles an encoded word is also encoded.
-fn unstructured(text: &str) -> String {
-    if is_printable(text) && !text.contains("=?") && text.len() <= LINE_BYTES_MAX / 2 {
-        return text.to_owned();
-    }
-    words(text)
+fn without_controls(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }
 
-fn is_printable(text: &str) -> bool {
-    text.bytes().all(|b| b == b' ' || b.is_ascii_graphic())
-}
-
-/// Encodes a text as encoded words, one on each line. No character is split, and control characters become blanks.
-fn words(text: &str) -> String {
-    let mut words = Vec::new();
-    let mut word = String::new();
-    for c in text.chars() {
-        let c = if c.is_control() { ' ' } else { c };
-        if word.len() + c.len_utf8() > WORD_BYTES_MAX {
-            words.push(std::mem::take(&mut word));
-        }
-        word.push(c);
-    }
-    words.push(word);
-    let encoded: Vec<String> = words
-        .iter()
-        .map(|word| format!("=?utf-8?B?{}?=", BASE64_STANDARD.encode(word)))
-        .collect();
-    encoded.join("\r\n ")
-}
-
-/// Whether a text can be sent without encoding.
-fn is_plain(text: &str) -> bool {
-    let is_line = |line: &str| {
+/// lettre would send control characters unencoded, and would wrap the long links of confirmation messages.
+fn body(text: &str) -> Body {
+    let is_plain = |line: &str| {
         line.len() <= LINE_BYTES_MAX
             && line
                 .bytes()
                 .all(|b| matches!(b, b' ' | b'\t') || b.is_ascii_graphic())
     };
-    text.lines().all(is_line)
-}
-
-/// The text with CRLF line breaks.
-fn lines(text: &str) -> String {
-    let lines: Vec<&str> = text.lines().collect();
-    lines.join("\r\n")
-}
-
-fn folded_base64(text: &str) -> String {
-    let encoded = BASE64_STANDARD.encode(text);
-    let mut folded = String::with_capacity(encoded.len() + encoded.len() / 32);
-    let mut rest = &*encoded;
-    while rest.len() > BASE64_LINE_BYTES {
-        let (line, after) = rest.split_at(BASE64_LINE_BYTES);
-        folded.push_str(line);
-        folded.push_str("\r\n");
-        rest = after;
+    if text.lines().all(is_plain) {
+        let lines = text.lines().collect::<Vec<_>>().join("\r\n");
+        return Body::dangerous_pre_encoded(lines.into(), ContentTransferEncoding::SevenBit);
     }
-    folded + rest
+    Body::new_with_encoding(text.as_bytes().to_vec(), ContentTransferEncoding::Base64)
+        .expect("base64 can encode any bytes")
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, UNIX_EPOCH};
 
+    use base64::Engine as _;
+    use base64::prelude::BASE64_STANDARD;
+
     use super::*;
+
+    const BASE64_LINE_BYTES: usize = 76;
 
     fn encode_mail(from_name: Option<&str>, subject: &str, text: &str) -> (String, String) {
         let mail = Mail {
@@ -129,8 +91,9 @@ mod tests {
             id: Some("message.subscription".to_owned()),
         };
         let from = "no-reply@example.com".parse().unwrap();
+        let to = mail.to.parse().unwrap();
         let now = UNIX_EPOCH + Duration::from_secs(1_764_300_000);
-        let message = String::from_utf8(message(&mail, &from, now)).unwrap();
+        let message = String::from_utf8(message(&mail, &from, &to, now)).unwrap();
         assert!(message.is_ascii());
         assert!(message.lines().all(|line| line.len() <= 998));
         let (headers, text) = message.split_once("\r\n\r\n").unwrap();
@@ -139,7 +102,7 @@ mod tests {
 
     /// The value of a header, unfolded.
     fn header(headers: &str, name: &str) -> String {
-        let unfolded = headers.replace("\r\n ", "");
+        let unfolded = headers.replace("\r\n ", " ");
         let prefix = format!("{name}: ");
         let mut found = unfolded
             .split("\r\n")
@@ -149,15 +112,19 @@ mod tests {
         value
     }
 
+    /// Decodes encoded words, or unquotes plain text.
     fn decoded(words: &str) -> String {
+        if !words.starts_with("=?") {
+            return words.trim_matches('"').to_owned();
+        }
         let word = |word: &str| {
             assert!(word.len() <= 75 - 4, "{word}");
-            let text = word.strip_prefix("utf-8?B?").unwrap();
+            let text = word.strip_prefix("utf-8?b?").unwrap();
             String::from_utf8(BASE64_STANDARD.decode(text).unwrap()).unwrap()
         };
         let words = words.strip_prefix("=?").unwrap();
         let words = words.strip_suffix("?=").unwrap();
-        words.split("?==?").map(word).collect()
+        words.split("?= =?").map(word).collect()
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! On a partition's leader: reconciles the partition's resources and its Raft membership with the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -123,7 +122,7 @@ fn preserves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &Members
 }
 
 /// One membership change of a Raft group. Every field is optional.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct MembershipStep {
     /// The voter to remove.
     remove_voter: Option<NodeId>,
@@ -133,18 +132,6 @@ struct MembershipStep {
     add_learner: Option<NodeId>,
     /// The learner to remove.
     remove_learner: Option<NodeId>,
-}
-
-/// The labels appear in the log, so they are independent of the field names.
-impl fmt::Debug for MembershipStep {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Step")
-            .field("goes", &self.remove_voter)
-            .field("comes", &self.add_voter)
-            .field("learns", &self.add_learner)
-            .field("is_forgotten", &self.remove_learner)
-            .finish()
-    }
 }
 
 /// The next step towards making every member a voter.

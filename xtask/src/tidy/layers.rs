@@ -1,13 +1,13 @@
-//! The arrows between the crates, from `cargo metadata`.
+//! Checks the dependencies between crates, as reported by `cargo metadata`.
 //!
-//! ARCHITECTURE.md explains the layers; this file is where they hold. Four rules: a dependency on one of our
-//! crates points to a lower level; some crates must not know some others even below them; a heavy
-//! dependency has one importer; what is for development is linked into nothing that ships.
+//! ARCHITECTURE.md explains the layers. There are four rules: a crate depends only on lower levels, some of those
+//! dependencies are forbidden too, each large dependency is used by one crate, and no released crate links a
+//! development crate.
 
 use serde_json::Value;
 
-/// Every crate that ships, with its level. An arrow goes from a higher number to a lower one, never
-/// sideways. `levada` is the binary of crates/cli.
+/// Every released crate, with its level. A crate may depend only on strictly lower levels. `levada` is the binary of
+/// crates/cli.
 const LEVELS: &[(&str, u8)] = &[
     ("levada-types", 0),
     ("levada-descriptors", 0),
@@ -66,7 +66,7 @@ const LEVELS: &[(&str, u8)] = &[
     ("levada", 13),
 ];
 
-/// For development only: may import anything, and is imported by tests alone.
+/// Development crates. They may import any crate, and only tests may import them.
 const DEVELOPMENT: &[&str] = &[
     "levada-testkit",
     "levada-bench",
@@ -77,8 +77,8 @@ const DEVELOPMENT: &[&str] = &[
     "xtask",
 ];
 
-/// (crate, what it must not know, why): what the levels alone would allow.
-const IGNORANT: &[(&str, &str, &str)] = &[
+/// Dependencies that the levels would allow but that are forbidden, as (crate, dependency, reason).
+const FORBIDDEN: &[(&str, &str, &str)] = &[
     (
         "levada-types",
         "tokio",
@@ -184,7 +184,7 @@ const IGNORANT: &[(&str, &str, &str)] = &[
     ("levada-camera", "levada-server", "a camera is a client"),
 ];
 
-/// One heavy dependency, one importer.
+/// Large dependencies, and the only crate that may import each.
 const IMPORTERS: &[(&str, &str)] = &[
     ("openraft", "levada-replica"),
     ("raft-engine", "levada-storage"),
@@ -198,7 +198,7 @@ const IMPORTERS: &[(&str, &str)] = &[
     ("maud", "levada-console"),
 ];
 
-/// (crate, dependency, why it may all the same). One that is no longer used is itself a finding.
+/// Allowed violations, as (crate, dependency, reason). An unused entry is reported.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("levada-host", "hyper", "it reads streaming request bodies"),
     (
@@ -253,9 +253,9 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Findings over all packages of the workspace.
+/// Checks all packages of the workspace, and returns the findings.
 pub(super) fn check(metadata: &Value) -> Vec<String> {
-    let arrows = arrows(metadata);
+    let dependencies = dependencies(metadata);
     let mut findings = Vec::new();
     for name in members(metadata) {
         if level(&name).is_none() && !DEVELOPMENT.contains(&name.as_str()) {
@@ -264,13 +264,13 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
             ));
         }
     }
-    for arrow in &arrows {
-        findings.extend(judge(arrow));
+    for edge in &dependencies {
+        findings.extend(check_dependency(edge));
     }
     for (from, to, _) in EXCEPTIONS {
-        if !arrows
+        if !dependencies
             .iter()
-            .any(|arrow| arrow.from == *from && arrow.to == *to)
+            .any(|edge| edge.from == *from && edge.to == *to)
         {
             findings.push(format!(
                 "{from} no longer needs its exception for {to}; remove it from the table"
@@ -280,19 +280,19 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
     findings
 }
 
-struct Arrow {
+struct Dependency {
     from: String,
     to: String,
     /// A `[dev-dependencies]` entry: only tests link it.
     test_only: bool,
 }
 
-fn judge(arrow: &Arrow) -> Option<String> {
-    let Arrow {
+fn check_dependency(edge: &Dependency) -> Option<String> {
+    let Dependency {
         from,
         to,
         test_only,
-    } = arrow;
+    } = edge;
     // A crate may name itself in its dev-dependencies, to switch a feature on for its own tests.
     if from == to && *test_only {
         return None;
@@ -302,7 +302,7 @@ fn judge(arrow: &Arrow) -> Option<String> {
             "{from} -> {to}: a development crate can only be a dev-dependency"
         ));
     }
-    // What is built on the broker is tested on a real node.
+    // Crates above the broker are tested on a real node.
     let is_test_harness = *test_only && to == "levada-node";
     if let (Some(above), Some(below)) = (level(from), level(to))
         && (above < below || (above == below && !is_test_harness))
@@ -311,7 +311,7 @@ fn judge(arrow: &Arrow) -> Option<String> {
             "{from} (level {above}) -> {to} (level {below}): a crate can depend only on lower levels"
         ));
     }
-    if let Some((_, _, why)) = IGNORANT
+    if let Some((_, _, why)) = FORBIDDEN
         .iter()
         .find(|(name, unknown, _)| name == from && unknown == to)
     {
@@ -338,19 +338,19 @@ fn members(metadata: &Value) -> Vec<String> {
         .collect()
 }
 
-fn arrows(metadata: &Value) -> Vec<Arrow> {
-    let mut arrows = Vec::new();
+fn dependencies(metadata: &Value) -> Vec<Dependency> {
+    let mut dependencies = Vec::new();
     for package in workspace_packages(metadata) {
         let from = package["name"].as_str().unwrap_or_default();
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            arrows.push(Arrow {
+            dependencies.push(Dependency {
                 from: from.to_owned(),
                 to: dependency["name"].as_str().unwrap_or_default().to_owned(),
                 test_only: dependency["kind"] == "dev",
             });
         }
     }
-    arrows
+    dependencies
 }
 
 /// Packages with no registry source are ours.
@@ -368,10 +368,10 @@ mod tests {
 
     use super::*;
 
-    /// A workspace with the arrows given, and the ones that the exceptions need.
-    fn findings(arrows: &[(&str, &str, Option<&str>)]) -> Vec<String> {
+    /// Checks a workspace that has the given dependencies and those of the exceptions.
+    fn findings(dependencies: &[(&str, &str, Option<&str>)]) -> Vec<String> {
         let excepted = EXCEPTIONS.iter().map(|(from, to, _)| (*from, *to, None));
-        let packages: Vec<Value> = arrows
+        let packages: Vec<Value> = dependencies
             .iter()
             .copied()
             .chain(excepted)
@@ -383,8 +383,8 @@ mod tests {
     }
 
     #[test]
-    fn arrows_down_pass() {
-        let arrows = [
+    fn dependency_on_lower_level_is_accepted() {
+        let dependencies = [
             ("levada", "levada-server", None),
             ("levada-gateway", "levada-broker", None),
             ("levada-gateway", "hyper", None),
@@ -393,11 +393,11 @@ mod tests {
             ("levada-testkit", "levada-types", None),
             ("levada-storage", "levada-storage", Some("dev")),
         ];
-        assert_eq!(findings(&arrows), Vec::<String>::new());
+        assert_eq!(findings(&dependencies), Vec::<String>::new());
     }
 
     #[test]
-    fn arrows_up_and_sideways_fail() {
+    fn dependency_on_same_or_higher_level_is_reported() {
         assert_eq!(
             findings(&[("levada-engine", "levada-storage", None)]),
             [
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn one_heavy_dependency_has_one_importer() {
+    fn second_importer_of_large_dependency_is_reported() {
         assert_eq!(
             findings(&[("levada-gateway", "openraft", None)]),
             ["levada-gateway -> openraft: only levada-replica may depend on it"]
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_that_must_not_know_another_fails_though_it_is_below() {
+    fn forbidden_dependency_on_lower_level_is_reported() {
         assert_eq!(
             findings(&[("levada-rpc", "levada-engine", None)]),
             [
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn development_crates_ship_in_nothing() {
+    fn released_crate_cannot_link_development_crate() {
         assert_eq!(
             findings(&[("levada-server", "levada-testkit", None)]).len(),
             1
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_without_a_level_fails() {
+    fn crate_without_level_is_reported() {
         assert!(
             findings(&[("levada-novelty", "bytes", None)])[0]
                 .contains("not in the table of layers")

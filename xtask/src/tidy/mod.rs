@@ -1,8 +1,7 @@
-//! The rules of this repository that neither rustfmt nor clippy know.
+//! The repository's rules that rustfmt and Clippy do not check.
 //!
-//! Each rule is a function from text to findings, so that its tests need no repository. What reads the
-//! repository stands here: the committed files (`git ls-files`, with new ones that are not ignored) and
-//! `cargo metadata`.
+//! Each rule is a function from text to findings, so that its tests need no repository. This module reads the inputs:
+//! the tracked and new files (`git ls-files`) and `cargo metadata`.
 
 mod cycles;
 mod files;
@@ -72,8 +71,8 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
     Ok(findings)
 }
 
-/// Paths under the repository, with `/`, that are committed or would be by `git add .`, and that people write: `generated/`
-/// directories are left out.
+/// The paths that are tracked or that `git add .` would add, relative to the repository. `generated/` directories are
+/// omitted.
 fn tracked(root: &Path) -> Result<Vec<String>, String> {
     let listing = [
         "ls-files",

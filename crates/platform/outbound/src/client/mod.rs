@@ -1,8 +1,12 @@
 //! The HTTP client. It connects only to addresses that the guard allows, limits sockets, time and response size, and
 //! does not follow redirects.
 //!
-//! It uses hyper's connections directly, because hyper's client would do its own DNS lookups. Connections are pooled
-//! per origin. A request to a user's endpoint never reuses a connection that was opened for an operator's address.
+//! Connections are pooled per origin. A request to a user's endpoint never reuses a connection that was opened for an
+//! operator's address.
+//!
+//! It uses hyper's connections directly instead of hyper-util's client. That client's pool limits idle connections
+//! only per host, so users' endpoints could exhaust the file descriptors. It also does not report whether a failed
+//! request was written, which decides whether a delivery is in doubt.
 
 mod connect;
 mod endpoint;

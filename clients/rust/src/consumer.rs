@@ -4,7 +4,7 @@
 //! worker.rs     scans the leases, takes its share (decide.rs), creates missing ones (lineage.rs)
 //!   runner.rs   one shard: reader, processor, checkpoints
 //!     reader.rs   poll.rs or fan_out.rs
-//!     keeper.rs   renews, checkpoints and releases the lease
+//!     renewer.rs   renews, checkpoints and releases the lease
 //! table.rs      every call to the table; item.rs its items
 //! ```
 
@@ -14,12 +14,12 @@ mod decide;
 mod decide_tests;
 mod fan_out;
 mod item;
-mod keeper;
 mod lease;
 mod lineage;
 mod poll;
 mod processor;
 mod reader;
+mod renewer;
 mod runner;
 mod table;
 mod worker;
@@ -33,8 +33,8 @@ use crate::error::CallError;
 use crate::limits::LEASE_DURATION_MIN;
 
 pub use checkpointer::{CheckpointError, Checkpointer};
-pub use keeper::LeaseLost;
 pub use processor::{Processor, ProcessorError, ProcessorFactory, Record, Records, ShardStart};
+pub use renewer::LeaseLost;
 
 /// The initial position of an application that has no leases yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

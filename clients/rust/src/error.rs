@@ -32,7 +32,9 @@ impl CallError {
     where
         E: ProvideErrorMetadata + std::error::Error + 'static,
     {
-        let status = error.raw_response().map(|answer| answer.status().as_u16());
+        let status = error
+            .raw_response()
+            .map(|response| response.status().as_u16());
         Self::with_status(action, error, status.unwrap_or(0))
     }
 
@@ -51,8 +53,8 @@ impl CallError {
         R: Debug + 'static,
     {
         let (code, may_pass) = match error {
-            SdkError::ServiceError(told) => {
-                let code = told.err().code().unwrap_or("Unknown");
+            SdkError::ServiceError(service_error) => {
+                let code = service_error.err().code().unwrap_or("Unknown");
                 (code, may_pass(code, status))
             }
             SdkError::ConstructionFailure(_) => ("NotSent", false),
@@ -60,8 +62,8 @@ impl CallError {
             _ => ("NoAnswer", true),
         };
         let message = match error {
-            SdkError::ServiceError(told) if told.err().message().is_some() => {
-                told.err().message().unwrap_or_default().to_owned()
+            SdkError::ServiceError(service_error) if service_error.err().message().is_some() => {
+                service_error.err().message().unwrap_or_default().to_owned()
             }
             other => DisplayErrorContext(other).to_string(),
         };
@@ -112,7 +114,7 @@ where
     E: ProvideErrorMetadata + std::error::Error + 'static,
 {
     match tokio::time::timeout(timeout, call).await {
-        Ok(answer) => answer.map_err(|error| CallError::of(action, &error)),
+        Ok(response) => response.map_err(|error| CallError::of(action, &error)),
         Err(_) => Err(CallError {
             action,
             code: "Timeout".to_owned(),

@@ -13,12 +13,12 @@ impl SequenceNumber {
     pub fn parse(text: &str) -> Option<Self> {
         let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let significant = text.trim_start_matches('0');
-        let kept = if significant.is_empty() {
+        let retained = if significant.is_empty() {
             "0"
         } else {
             significant
         };
-        digits.then(|| Self(kept.to_owned()))
+        digits.then(|| Self(retained.to_owned()))
     }
 
     /// Returns the number as a decimal string.

@@ -4,10 +4,10 @@
 //! [`Receipt`] reports the result.
 
 mod call;
-mod lanes;
-#[cfg(test)]
-mod lanes_tests;
 mod pump;
+mod queues;
+#[cfg(test)]
+mod queues_tests;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -117,8 +117,8 @@ impl Future for Receipt {
     type Output = Result<Placed, PutError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let told = Pin::new(&mut self.0).poll(context);
-        told.map(|told| told.unwrap_or(Err(PutError::Closed)))
+        let result = Pin::new(&mut self.0).poll(context);
+        result.map(|result| result.unwrap_or(Err(PutError::Closed)))
     }
 }
 
@@ -129,7 +129,7 @@ impl Future for Receipt {
 #[derive(Debug, Clone)]
 pub struct Producer {
     messages: mpsc::Sender<Message>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
     buffer_bytes: usize,
     record_bytes: usize,
 }
@@ -147,7 +147,7 @@ impl Producer {
         tokio::spawn(Pump::new(client, settings).run(inbox));
         Self {
             messages,
-            room: Arc::new(Semaphore::new(buffer_bytes)),
+            capacity: Arc::new(Semaphore::new(buffer_bytes)),
             buffer_bytes,
             record_bytes,
         }
@@ -174,14 +174,14 @@ impl Producer {
         }
         let cost = (bytes + ENTRY_BYTES).min(self.buffer_bytes);
         let cost = u32::try_from(cost).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.room).acquire_many_owned(cost).await;
-        let room = room.map_err(|_| PutError::Closed)?;
-        let (told, receipt) = oneshot::channel();
+        let capacity = Arc::clone(&self.capacity).acquire_many_owned(cost).await;
+        let capacity = capacity.map_err(|_| PutError::Closed)?;
+        let (reply, receipt) = oneshot::channel();
         let record = UserRecord {
             key,
             data,
-            told,
-            room,
+            reply,
+            capacity,
         };
         self.send(Message::Put(record)).await?;
         Ok(Receipt(receipt))
@@ -190,16 +190,16 @@ impl Producer {
     /// Sends buffered records immediately, and waits until every earlier record has succeeded or
     /// failed.
     pub async fn flush(&self) -> Result<(), PutError> {
-        let (told, done) = oneshot::channel();
-        self.send(Message::Flush(told)).await?;
+        let (reply, done) = oneshot::channel();
+        self.send(Message::Flush(reply)).await?;
         done.await.map_err(|_| PutError::Closed)
     }
 
     /// Stops accepting records and sends those still buffered. Waits for at most
     /// [`ProducerSettings::try_for`] plus one request.
     pub async fn close(self) -> Result<(), PutError> {
-        let (told, done) = oneshot::channel();
-        self.send(Message::Close(told)).await?;
+        let (reply, done) = oneshot::channel();
+        self.send(Message::Close(reply)).await?;
         done.await.map_err(|_| PutError::Closed)
     }
 

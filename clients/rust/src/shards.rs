@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use aws_sdk_kinesis::Client;
-use aws_sdk_kinesis::types::{Shard as Told, ShardFilter};
+use aws_sdk_kinesis::types::{Shard as SdkShard, ShardFilter};
 
 use crate::error::{CallError, within};
 use crate::hash::{HashKey, HashRange};
@@ -38,8 +38,8 @@ pub(crate) async fn list(
                 .set_shard_filter(filter.clone()),
         };
         let page = within(ACTION, CALL_TIMEOUT, page.send()).await?;
-        for told in page.shards() {
-            let shard = Shard::read(told);
+        for received in page.shards() {
+            let shard = Shard::read(received);
             shards.push(
                 shard.ok_or_else(|| {
                     CallError::malformed(ACTION, "valid hash key range for a shard")
@@ -58,12 +58,15 @@ pub(crate) async fn list(
 }
 
 impl Shard {
-    fn read(told: &Told) -> Option<Self> {
-        let range = told.hash_key_range()?;
-        let parents = [told.parent_shard_id(), told.adjacent_parent_shard_id()];
-        let numbers = told.sequence_number_range();
+    fn read(received: &SdkShard) -> Option<Self> {
+        let range = received.hash_key_range()?;
+        let parents = [
+            received.parent_shard_id(),
+            received.adjacent_parent_shard_id(),
+        ];
+        let numbers = received.sequence_number_range();
         Some(Self {
-            id: told.shard_id().into(),
+            id: received.shard_id().into(),
             range: HashRange::parse(range.starting_hash_key(), range.ending_hash_key())?,
             parents: parents.into_iter().flatten().map(str::to_owned).collect(),
             closed: numbers.is_some_and(|range| range.ending_sequence_number().is_some()),
@@ -91,8 +94,8 @@ impl ShardMap {
     }
 
     /// The open shard with this index.
-    pub(crate) fn get(&self, place: usize) -> Option<&Shard> {
-        self.open.get(place)
+    pub(crate) fn get(&self, index: usize) -> Option<&Shard> {
+        self.open.get(index)
     }
 
     /// The index of the open shard for a hash key. For a gap seen during resharding, returns the preceding shard; the

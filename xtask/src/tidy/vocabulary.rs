@@ -59,6 +59,11 @@ const EXCEPTIONS: &[(&str, &[&str], &str)] = &[
     ("", &["forget"], "Tokio's permits, and a flag of backups"),
     ("", &["expand_home", "XDG_CACHE_HOME"], "a home directory"),
     ("", &["seal_in_place_append_tag"], "ring's API"),
+    (
+        "clients/rust/",
+        &["ASKS_MAX", "LOOKED_THROUGH_MAX"],
+        "the public API",
+    ),
     ("crates/cli/", &["home"], "a home directory"),
     ("crates/cli/", &["audience"], "a JWT's audience"),
     ("crates/core/", &["refusal"], "the key of a log field"),
@@ -88,17 +93,9 @@ const EXCEPTIONS: &[(&str, &[&str], &str)] = &[
     ("sim/", &["EarlyAnswers"], "a value of --canary"),
 ];
 
-/// Workspaces whose names are not checked.
-const OTHER_WORKSPACES: [&str; 2] = ["clients/rust/", "tests/interop/"];
-
 /// Findings for one file.
 pub(super) fn check(path: &str, text: &str) -> Vec<String> {
-    let is_source = path.ends_with(".rs") || path.ends_with(".proto");
-    if !is_source
-        || OTHER_WORKSPACES
-            .iter()
-            .any(|prefix| path.starts_with(prefix))
-    {
+    if !(path.ends_with(".rs") || path.ends_with(".proto")) {
         return Vec::new();
     }
     let is_core = path.starts_with("crates/core/") || path.starts_with("proto/");

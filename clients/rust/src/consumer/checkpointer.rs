@@ -2,14 +2,14 @@
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::keeper::{Ask, LeaseLost};
 use super::lease::Change;
+use super::renewer::{LeaseLost, LeaseRequest};
 use crate::position::{Checkpoint, Position};
 
 /// Writes a shard's checkpoint for its processor.
 #[derive(Debug)]
 pub struct Checkpointer {
-    asks: mpsc::Sender<Ask>,
+    requests: mpsc::Sender<LeaseRequest>,
     written: Checkpoint,
     /// The last user record delivered to the processor.
     given: Option<Position>,
@@ -24,21 +24,21 @@ pub enum CheckpointError {
     /// The position is before the stored checkpoint, or after the last record delivered to the
     /// processor.
     #[error(
-        "cannot checkpoint at {asked}: the position must be between the last checkpoint \
+        "cannot checkpoint at {requested}: the position must be between the last checkpoint \
          ({written}) and the last delivered record"
     )]
     OutOfRange {
         /// The requested position.
-        asked: Position,
+        requested: Position,
         /// The last stored checkpoint.
         written: String,
     },
 }
 
 impl Checkpointer {
-    pub(crate) fn new(asks: mpsc::Sender<Ask>, written: Checkpoint) -> Self {
+    pub(crate) fn new(requests: mpsc::Sender<LeaseRequest>, written: Checkpoint) -> Self {
         Self {
-            asks,
+            requests,
             written,
             given: None,
         }
@@ -58,18 +58,18 @@ impl Checkpointer {
     /// Fails if the lease was lost. In that case another worker resumes from the previous
     /// checkpoint.
     pub async fn checkpoint_at(&mut self, position: &Position) -> Result<(), CheckpointError> {
-        let wanted = Checkpoint::At(position.clone());
-        if self.written == wanted {
+        let desired = Checkpoint::At(position.clone());
+        if self.written == desired {
             return Ok(());
         }
         let given = self.given.as_ref().is_some_and(|given| position <= given);
         if !given || self.written.covers(position) {
             return Err(CheckpointError::OutOfRange {
-                asked: position.clone(),
+                requested: position.clone(),
                 written: self.written.word().to_owned(),
             });
         }
-        self.write(Change::Checkpoint(wanted)).await?;
+        self.write(Change::Checkpoint(desired)).await?;
         Ok(())
     }
 
@@ -88,10 +88,10 @@ impl Checkpointer {
     }
 
     pub(crate) async fn write(&mut self, change: Change) -> Result<(), LeaseLost> {
-        let (told, answer) = oneshot::channel();
-        let asked = self.asks.send(Ask::Write(change, told)).await;
-        asked.map_err(|_| LeaseLost)?;
-        self.written = answer.await.map_err(|_| LeaseLost)??;
+        let (reply, response) = oneshot::channel();
+        let sent = self.requests.send(LeaseRequest::Write(change, reply)).await;
+        sent.map_err(|_| LeaseLost)?;
+        self.written = response.await.map_err(|_| LeaseLost)??;
         Ok(())
     }
 }
@@ -110,11 +110,11 @@ mod tests {
     }
 
     /// Acknowledges every checkpoint request as written.
-    async fn obedient(mut asks: mpsc::Receiver<Ask>) -> Vec<Change> {
+    async fn obedient(mut requests: mpsc::Receiver<LeaseRequest>) -> Vec<Change> {
         let mut written = Vec::new();
-        while let Some(Ask::Write(change, told)) = asks.recv().await {
+        while let Some(LeaseRequest::Write(change, reply)) = requests.recv().await {
             if let Change::Checkpoint(checkpoint) = &change {
-                told.send(Ok(checkpoint.clone())).unwrap();
+                reply.send(Ok(checkpoint.clone())).unwrap();
             }
             written.push(change);
         }
@@ -123,9 +123,9 @@ mod tests {
 
     #[tokio::test]
     async fn checkpoint_covers_only_delivered_records_and_never_moves_back() {
-        let (asks, inbox) = mpsc::channel(ASKS_MAX);
-        let keeper = tokio::spawn(obedient(inbox));
-        let mut checkpointer = Checkpointer::new(asks, Checkpoint::TrimHorizon);
+        let (requests, inbox) = mpsc::channel(ASKS_MAX);
+        let renewer = tokio::spawn(obedient(inbox));
+        let mut checkpointer = Checkpointer::new(requests, Checkpoint::TrimHorizon);
         checkpointer.checkpoint().await.unwrap();
         assert!(
             checkpointer.checkpoint_at(&at(0)).await.is_err(),
@@ -145,29 +145,29 @@ mod tests {
         checkpointer.checkpoint().await.unwrap();
         assert_eq!(checkpointer.written(), &Checkpoint::At(at(3)));
         drop(checkpointer);
-        let written = keeper.await.unwrap();
-        let wanted = [at(2), at(3)].map(|at| Change::Checkpoint(Checkpoint::At(at)));
-        assert_eq!(written, wanted);
+        let written = renewer.await.unwrap();
+        let desired = [at(2), at(3)].map(|at| Change::Checkpoint(Checkpoint::At(at)));
+        assert_eq!(written, desired);
     }
 
     #[tokio::test]
     async fn records_delivered_to_failed_processor_are_not_checkpointed() {
-        let (asks, inbox) = mpsc::channel(ASKS_MAX);
-        let keeper = tokio::spawn(obedient(inbox));
-        let mut checkpointer = Checkpointer::new(asks, Checkpoint::TrimHorizon);
+        let (requests, inbox) = mpsc::channel(ASKS_MAX);
+        let renewer = tokio::spawn(obedient(inbox));
+        let mut checkpointer = Checkpointer::new(requests, Checkpoint::TrimHorizon);
         checkpointer.give(at(3));
         checkpointer.begin();
         checkpointer.checkpoint().await.unwrap();
         assert!(checkpointer.checkpoint_at(&at(3)).await.is_err());
         drop(checkpointer);
-        assert_eq!(keeper.await.unwrap(), []);
+        assert_eq!(renewer.await.unwrap(), []);
     }
 
     #[tokio::test]
     async fn checkpoint_after_renewal_task_exits_returns_lease_lost() {
-        let (asks, inbox) = mpsc::channel(ASKS_MAX);
+        let (requests, inbox) = mpsc::channel(ASKS_MAX);
         drop(inbox);
-        let mut checkpointer = Checkpointer::new(asks, Checkpoint::TrimHorizon);
+        let mut checkpointer = Checkpointer::new(requests, Checkpoint::TrimHorizon);
         checkpointer.give(at(0));
         let error = checkpointer.checkpoint().await.unwrap_err();
         assert_eq!(error, CheckpointError::LeaseLost(LeaseLost));

@@ -103,8 +103,8 @@ pub(crate) fn choose<'a>(
         free.truncate(fair.saturating_sub(mine));
         return free;
     }
-    let room = rules.leases_max.saturating_sub(mine).min(rules.steals_max);
-    steal(owned, loads, mine, room, below)
+    let capacity = rules.leases_max.saturating_sub(mine).min(rules.steals_max);
+    steal(owned, loads, mine, capacity, below)
 }
 
 /// The leases whose shards may be read now.
@@ -128,12 +128,12 @@ fn steal<'a>(
     mut owned: Vec<(&'a str, &'a Lease)>,
     mut loads: HashMap<&str, usize>,
     mut mine: usize,
-    room: usize,
+    capacity: usize,
     below: &mut impl FnMut(usize) -> usize,
 ) -> Vec<&'a Lease> {
     let mut stolen = Vec::new();
     shuffle(&mut owned, below);
-    for _ in 0..room {
+    for _ in 0..capacity {
         // Break ties by name, so that the result does not depend on map order.
         let most = loads.iter().max_by_key(|(owner, load)| (**load, **owner));
         let Some((victim, load)) = most.map(|(victim, load)| (*victim, *load)) else {

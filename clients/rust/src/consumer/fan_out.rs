@@ -114,8 +114,8 @@ impl FanOut {
             .shard_id(&self.shard)
             .set_starting_position(self.from.starting_position());
         match within(ACTION, CALL_TIMEOUT, call.send()).await {
-            Ok(answer) => {
-                self.events = Some(answer.event_stream);
+            Ok(response) => {
+                self.events = Some(response.event_stream);
                 Ok(None)
             }
             Err(error) if error.is("ResourceNotFoundException") => {
@@ -136,19 +136,19 @@ impl FanOut {
 
     fn take(&mut self, event: SubscribeToShardEvent) -> Result<Batch, CallError> {
         const ACTION: &str = "SubscribeToShard";
-        let told = children(event.child_shards());
-        let told = told.ok_or_else(|| {
+        let child_shards = children(event.child_shards());
+        let child_shards = child_shards.ok_or_else(|| {
             CallError::malformed(ACTION, "valid hash key range for a child shard")
         })?;
         let number = event.continuation_sequence_number;
-        let ended = number.is_empty() || !told.is_empty();
+        let ended = number.is_empty() || !child_shards.is_empty();
         if !number.is_empty() {
             self.from = From::After(number);
         }
         Ok(Batch {
             records: event.records,
             behind_ms: event.millis_behind_latest,
-            end: ended.then_some(told),
+            end: ended.then_some(child_shards),
         })
     }
 }
@@ -174,8 +174,8 @@ pub(crate) async fn register(
             .consumer_name(application)
             .send();
         match within("DescribeStreamConsumer", CALL_TIMEOUT, call).await {
-            Ok(answer) => {
-                let found = answer.consumer_description;
+            Ok(response) => {
+                let found = response.consumer_description;
                 if let Some(found) = found.filter(|c| c.consumer_status == ConsumerStatus::Active) {
                     return Ok(found.consumer_arn);
                 }

@@ -75,14 +75,15 @@ pub(crate) fn missing(
 pub(crate) fn obsolete<'a>(shards: &[Shard], leases: &'a [Lease]) -> Vec<&'a Lease> {
     let listed: HashSet<&str> = shards.iter().map(|shard| &*shard.id).collect();
     let leased: HashSet<&str> = leases.iter().map(|lease| lease.key.as_str()).collect();
-    let gone = leases
+    let expired = leases
         .iter()
         .filter(|lease| lease.ended() && !listed.contains(lease.key.as_str()));
-    gone.filter(|lease| {
-        let children = &lease.children;
-        !children.is_empty() && children.iter().all(|child| leased.contains(child.as_str()))
-    })
-    .collect()
+    expired
+        .filter(|lease| {
+            let children = &lease.children;
+            !children.is_empty() && children.iter().all(|child| leased.contains(child.as_str()))
+        })
+        .collect()
 }
 
 /// Sorts shards topologically, parents first.

@@ -71,7 +71,7 @@ impl Poll {
             Some(iterator) => iterator.clone(),
             None => match self.get_iterator().await {
                 Err(error) if error.is("ResourceNotFoundException") => {
-                    return self.gone(error).await;
+                    return self.handle_missing_shard(error).await;
                 }
                 iterator => iterator?,
             },
@@ -79,8 +79,8 @@ impl Poll {
         self.not_before = Instant::now() + self.pause;
         let call = self.client.get_records();
         let call = call.shard_iterator(iterator).limit(self.records_max).send();
-        let answer = match within(ACTION, CALL_TIMEOUT, call).await {
-            Ok(answer) => answer,
+        let response = match within(ACTION, CALL_TIMEOUT, call).await {
+            Ok(response) => response,
             Err(error) => {
                 if error.is("ExpiredIteratorException") || !error.may_pass {
                     self.iterator = None;
@@ -88,21 +88,21 @@ impl Poll {
                 return Err(error);
             }
         };
-        let end = if answer.next_shard_iterator.is_none() {
-            let told = children(answer.child_shards());
-            Some(told.ok_or_else(|| {
+        let end = if response.next_shard_iterator.is_none() {
+            let child_shards = children(response.child_shards());
+            Some(child_shards.ok_or_else(|| {
                 CallError::malformed(ACTION, "valid hash key range for a child shard")
             })?)
         } else {
             None
         };
-        if let Some(last) = answer.records.last() {
+        if let Some(last) = response.records.last() {
             self.from = From::After(last.sequence_number.clone());
         }
-        self.iterator = answer.next_shard_iterator;
+        self.iterator = response.next_shard_iterator;
         Ok(Batch {
-            records: answer.records,
-            behind_ms: answer.millis_behind_latest.unwrap_or(0),
+            records: response.records,
+            behind_ms: response.millis_behind_latest.unwrap_or(0),
             end,
         })
     }
@@ -118,8 +118,8 @@ impl Poll {
             .set_starting_sequence_number(self.from.number())
             .set_timestamp(self.from.time());
         let now = SystemTime::now();
-        let answer = within(ACTION, CALL_TIMEOUT, call.send()).await?;
-        let iterator = answer.shard_iterator;
+        let response = within(ACTION, CALL_TIMEOUT, call.send()).await?;
+        let iterator = response.shard_iterator;
         let iterator = iterator.ok_or_else(|| CallError::malformed(ACTION, "iterator"))?;
         if self.from == From::Latest {
             // If this iterator expires before it returns a record, its replacement must not start later.
@@ -130,7 +130,7 @@ impl Poll {
     }
 
     /// Handles a missing shard: it has expired with all its records, unless the stream itself was deleted.
-    async fn gone(&self, error: CallError) -> Result<Batch, CallError> {
+    async fn handle_missing_shard(&self, error: CallError) -> Result<Batch, CallError> {
         let listed = shards::list(&self.client, &self.stream, None).await?;
         if listed.iter().any(|shard| *shard.id == *self.shard) {
             return Err(error);

@@ -7,7 +7,9 @@ use std::time::SystemTime;
 
 use aws_sdk_kinesis::Client;
 use aws_sdk_kinesis::primitives::DateTime;
-use aws_sdk_kinesis::types::{ChildShard, Record as Told, ShardIteratorType, StartingPosition};
+use aws_sdk_kinesis::types::{
+    ChildShard, Record as SdkRecord, ShardIteratorType, StartingPosition,
+};
 use bytes::Bytes;
 use tracing::warn;
 
@@ -22,7 +24,7 @@ use crate::shards::Shard;
 /// A batch of records from a shard.
 #[derive(Debug)]
 pub(crate) struct Batch {
-    pub(crate) records: Vec<Told>,
+    pub(crate) records: Vec<SdkRecord>,
     pub(crate) behind_ms: i64,
     /// The shard's children, once it has ended.
     pub(crate) end: Option<Vec<Shard>>,
@@ -130,7 +132,7 @@ pub(crate) fn open(client: &Client, way: &Way, stream: &str, shard: &str, from: 
 }
 
 /// Converts the child shards of a response. Returns `None` if a field is missing.
-pub(crate) fn children(told: &[ChildShard]) -> Option<Vec<Shard>> {
+pub(crate) fn children(received: &[ChildShard]) -> Option<Vec<Shard>> {
     let read = |child: &ChildShard| {
         let range = child.hash_key_range()?;
         Some(Shard {
@@ -140,18 +142,18 @@ pub(crate) fn children(told: &[ChildShard]) -> Option<Vec<Shard>> {
             closed: false,
         })
     };
-    told.iter().map(read).collect()
+    received.iter().map(read).collect()
 }
 
 /// Extracts the user records, except those that the checkpoint covers or that belong to another shard.
 pub(crate) fn user_records(
-    told: Vec<Told>,
+    received: Vec<SdkRecord>,
     shard: &str,
     range: HashRange,
     done: &Checkpoint,
 ) -> Vec<Record> {
-    let mut records = Vec::with_capacity(told.len());
-    for one in told {
+    let mut records = Vec::with_capacity(received.len());
+    for one in received {
         let Some(sequence_number) = SequenceNumber::parse(one.sequence_number()) else {
             warn!(
                 shard,
@@ -164,13 +166,13 @@ pub(crate) fn user_records(
             .approximate_arrival_timestamp
             .and_then(|at| at.try_into().ok());
         let data = Bytes::from(one.data.into_inner());
-        let place = |sub_sequence_number| Position {
+        let index = |sub_sequence_number| Position {
             sequence_number: sequence_number.clone(),
             sub_sequence_number,
         };
         let Some(users) = unpack(&data, range) else {
             records.push(Record {
-                position: place(0),
+                position: index(0),
                 partition_key: one.partition_key.unwrap_or_default(),
                 explicit_hash_key: None,
                 data,
@@ -179,7 +181,7 @@ pub(crate) fn user_records(
             continue;
         };
         records.extend(users.into_iter().map(|user| Record {
-            position: place(user.sub_sequence_number),
+            position: index(user.sub_sequence_number),
             partition_key: user.partition_key,
             explicit_hash_key: user.explicit_hash_key,
             data: user.data,
@@ -196,8 +198,10 @@ mod tests {
     use crate::kpl::Packer;
     use aws_sdk_kinesis::primitives::Blob;
 
-    fn told(number: &str, data: Vec<u8>) -> Told {
-        let record = Told::builder().sequence_number(number).partition_key("k");
+    fn sdk_record(number: &str, data: Vec<u8>) -> SdkRecord {
+        let record = SdkRecord::builder()
+            .sequence_number(number)
+            .partition_key("k");
         record.data(Blob::new(data)).build().unwrap()
     }
 
@@ -207,22 +211,22 @@ mod tests {
         for n in 0..4 {
             packer.push("k", Bytes::from(vec![n]));
         }
-        let came = vec![
-            told("7", vec![9]),
-            told("8", packer.finish()),
-            told("9", vec![10]),
+        let received = vec![
+            sdk_record("7", vec![9]),
+            sdk_record("8", packer.finish()),
+            sdk_record("9", vec![10]),
         ];
         let done = Checkpoint::At(Position {
             sequence_number: SequenceNumber::parse("8").unwrap(),
             sub_sequence_number: 1,
         });
-        let left = user_records(came, "shard", HashRange::WHOLE, &done);
+        let left = user_records(received, "shard", HashRange::WHOLE, &done);
         let left: Vec<_> = left
             .iter()
             .map(|r| (r.position.to_string(), r.data[0]))
             .collect();
-        let wanted = [("8/2", 2), ("8/3", 3), ("9/0", 10)];
-        assert_eq!(left, wanted.map(|(at, data)| (at.to_owned(), data)));
+        let expected = [("8/2", 2), ("8/3", 3), ("9/0", 10)];
+        assert_eq!(left, expected.map(|(at, data)| (at.to_owned(), data)));
     }
 
     #[test]

@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::checkpointer::Checkpointer;
-use super::keeper::{LeaseLost, keep};
 use super::lease::{Change, Lease};
 use super::processor::{Processor, ProcessorError, ProcessorFactory, Records, ShardStart};
 use super::reader::{Batch, From, Way, open, user_records};
+use super::renewer::{LeaseLost, renew_lease};
 use super::table::Table;
 use crate::backoff::Backoff;
 use crate::error::CallError;
@@ -59,18 +59,18 @@ pub(crate) async fn run<F: ProcessorFactory>(
     since: Instant,
     stopping: watch::Receiver<bool>,
 ) -> Outcome {
-    let (asks, inbox) = mpsc::channel(ASKS_MAX);
+    let (requests, inbox) = mpsc::channel(ASKS_MAX);
     let (holds, held) = watch::channel(true);
     let duration = shared.lease_duration;
     let mut reading = Reading {
-        checkpointer: Checkpointer::new(asks, lease.checkpoint.clone()),
+        checkpointer: Checkpointer::new(requests, lease.checkpoint.clone()),
         range: lease.range.unwrap_or(HashRange::WHOLE),
         shard: lease.key.clone(),
         held,
         stopping,
         shared: Arc::clone(&shared),
     };
-    tokio::spawn(keep(
+    tokio::spawn(renew_lease(
         shared.table.clone(),
         lease,
         since,

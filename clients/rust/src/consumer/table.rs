@@ -48,8 +48,8 @@ impl Table {
         loop {
             let call = self.client.describe_table().table_name(&self.name).send();
             match within("DescribeTable", CALL_TIMEOUT, call).await {
-                Ok(answer) => {
-                    let status = answer.table.and_then(|table| table.table_status);
+                Ok(response) => {
+                    let status = response.table.and_then(|table| table.table_status);
                     if matches!(status, Some(TableStatus::Active | TableStatus::Updating)) {
                         return Ok(());
                     }
@@ -164,8 +164,8 @@ impl Table {
             .condition_expression(update.condition)
             .set_expression_attribute_values(Some(update.values))
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld);
-        let answer = tokio::time::timeout(timeout, call.send()).await;
-        let error = match answer {
+        let response = tokio::time::timeout(timeout, call.send()).await;
+        let error = match response {
             Ok(Ok(_)) => return Ok(next),
             Ok(Err(error)) => error,
             Err(_) => {
@@ -177,11 +177,11 @@ impl Table {
                 }));
             }
         };
-        let told = CallError::of(ACTION, &error);
+        let call_error = CallError::of(ACTION, &error);
         let Some(UpdateItemError::ConditionalCheckFailedException(failed)) =
             error.as_service_error()
         else {
-            return Err(WriteError::Failed(told));
+            return Err(WriteError::Failed(call_error));
         };
         let now = failed.item().and_then(item::read).map(Box::new);
         Err(WriteError::Lost(now))

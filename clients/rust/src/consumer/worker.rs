@@ -76,7 +76,7 @@ pub(crate) async fn work<F: ProcessorFactory>(
         shard_of: HashMap::new(),
         synced: None,
     };
-    worker.look_again_and_again(&mut stopping).await;
+    worker.scan_periodically(&mut stopping).await;
     worker.end().await
 }
 
@@ -115,7 +115,7 @@ async fn set_up(
 impl<F: ProcessorFactory> Worker<F> {
     /// Scans periodically until shutdown. A lease that is being acquired at that moment is acquired and then released,
     /// not abandoned.
-    async fn look_again_and_again(&mut self, stopping: &mut watch::Receiver<bool>) {
+    async fn scan_periodically(&mut self, stopping: &mut watch::Receiver<bool>) {
         // An expired lease is therefore detected within 4/3 of its duration.
         let mut beat = tokio::time::interval(self.settings.lease_duration / 3);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -132,7 +132,7 @@ impl<F: ProcessorFactory> Worker<F> {
             }
             let chosen = tokio::select! {
                 _ = stopping.wait_for(|stopping| *stopping) => return,
-                chosen = self.look() => chosen,
+                chosen = self.scan_leases() => chosen,
             };
             match chosen {
                 Ok(leases) => {
@@ -164,7 +164,7 @@ impl<F: ProcessorFactory> Worker<F> {
     }
 
     /// Scans the table and returns the leases to take.
-    async fn look(&mut self) -> Result<Vec<Lease>, CallError> {
+    async fn scan_leases(&mut self) -> Result<Vec<Lease>, CallError> {
         let mut leases = self.shared.table.scan().await?;
         let due = self
             .synced

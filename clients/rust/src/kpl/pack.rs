@@ -43,21 +43,21 @@ impl Packer {
 
     /// Returns the encoded size in bytes if this user record were added.
     pub fn bytes_with(&self, partition_key: &str, data: &[u8]) -> usize {
-        let (place, key_bytes) = self.place(partition_key);
-        self.bytes() + key_bytes + record_len(place, data)
+        let (index, key_bytes) = self.place(partition_key);
+        self.bytes() + key_bytes + record_len(index, data)
     }
 
     /// Appends a user record.
     pub fn push(&mut self, partition_key: &str, data: Bytes) {
-        let (place, key_bytes) = self.place(partition_key);
+        let (index, key_bytes) = self.place(partition_key);
         if key_bytes > 0 {
-            self.places.insert(partition_key.to_owned(), place);
+            self.places.insert(partition_key.to_owned(), index);
             let table = &mut self.message.partition_key_table;
             table.push(partition_key.to_owned());
         }
-        self.message_bytes += key_bytes + record_len(place, &data);
+        self.message_bytes += key_bytes + record_len(index, &data);
         self.message.records.push(Record {
-            partition_key_index: place,
+            partition_key_index: index,
             explicit_hash_key_index: None,
             data,
         });
@@ -76,7 +76,7 @@ impl Packer {
     /// Returns a key's index in the table, and the bytes that adding the key would take.
     fn place(&self, partition_key: &str) -> (u64, usize) {
         match self.places.get(partition_key) {
-            Some(place) => (*place, 0),
+            Some(index) => (*index, 0),
             None => {
                 let next = self.message.partition_key_table.len() as u64;
                 (next, delimited_len(partition_key.len()))
@@ -86,8 +86,8 @@ impl Packer {
 }
 
 /// Bytes of a record in the message.
-fn record_len(place: u64, data: &[u8]) -> usize {
-    delimited_len(1 + encoded_len_varint(place) + delimited_len(data.len()))
+fn record_len(index: u64, data: &[u8]) -> usize {
+    delimited_len(1 + encoded_len_varint(index) + delimited_len(data.len()))
 }
 
 #[cfg(test)]
@@ -112,9 +112,9 @@ mod tests {
         ]
         .concat();
         let digest: [u8; 16] = Md5::digest(&message).into();
-        let wanted = [&b"\xf3\x89\x9a\xc2"[..], &message, &digest].concat();
-        assert_eq!(packer.bytes(), wanted.len());
-        assert_eq!(packer.finish(), wanted);
+        let expected = [&b"\xf3\x89\x9a\xc2"[..], &message, &digest].concat();
+        assert_eq!(packer.bytes(), expected.len());
+        assert_eq!(packer.finish(), expected);
     }
 
     proptest! {
@@ -127,13 +127,13 @@ mod tests {
         ) {
             let mut packer = Packer::new();
             for (key, data) in &records {
-                let said = packer.bytes_with(key, data);
+                let predicted = packer.bytes_with(key, data);
                 packer.push(key, data.clone().into());
-                prop_assert_eq!(packer.bytes(), said);
+                prop_assert_eq!(packer.bytes(), predicted);
             }
-            let said = packer.bytes();
+            let predicted = packer.bytes();
             let packed = Bytes::from(packer.finish());
-            prop_assert_eq!(packed.len(), said);
+            prop_assert_eq!(packed.len(), predicted);
             let out = unpack(&packed, HashRange::WHOLE).unwrap();
             let out: Vec<_> = out.into_iter().map(|r| (r.partition_key, r.data.to_vec())).collect();
             prop_assert_eq!(out, records);

@@ -91,7 +91,7 @@ mod tests {
         let first = HashKey::of("a").min(HashKey::of("c"));
         let last = HashKey::of("a").max(HashKey::of("c"));
         let range = HashRange { first, last };
-        let kept: Vec<_> = ["a", "b", "c", "d"]
+        let retained: Vec<_> = ["a", "b", "c", "d"]
             .iter()
             .zip(0_u64..)
             .filter(|(key, _)| range.contains(HashKey::of(key)))
@@ -99,9 +99,9 @@ mod tests {
             .collect();
         let found = unpack(&data, range).unwrap();
         let found: Vec<_> = found.iter().map(|r| r.sub_sequence_number).collect();
-        assert_eq!(found, kept);
+        assert_eq!(found, retained);
         assert!(
-            kept.len() < 4,
+            retained.len() < 4,
             "the keys must differ for this to show anything"
         );
     }
@@ -144,9 +144,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, seal: bool) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, has_checksum: bool) {
             let digest: [u8; 16] = Md5::digest(&bytes).into();
-            let data = if seal { [&MAGIC[..], &bytes, &digest].concat() } else { bytes };
+            let data = if has_checksum { [&MAGIC[..], &bytes, &digest].concat() } else { bytes };
             let _ = unpack(&data.into(), HashRange::WHOLE);
         }
 

@@ -8,7 +8,7 @@ use aws_sdk_kinesis::config::retry::RetryConfig;
 use aws_sdk_kinesis::primitives::Blob;
 use aws_sdk_kinesis::types::{PutRecordsRequestEntry, PutRecordsResultEntry};
 
-use super::lanes::Parcel;
+use super::queues::Parcel;
 use crate::error::{CallError, within};
 use crate::limits::CALL_TIMEOUT;
 
@@ -50,27 +50,27 @@ pub(super) async fn put<T>(
     // The producer retries failed records itself to preserve their order, so SDK retries are disabled.
     let once = Config::builder().retry_config(RetryConfig::disabled());
     let call = request.customize().config_override(once).send();
-    let answer = within(ACTION, CALL_TIMEOUT, call).await?;
-    if answer.records.len() != parcels.len() {
+    let response = within(ACTION, CALL_TIMEOUT, call).await?;
+    if response.records.len() != parcels.len() {
         return Err(CallError::malformed(
             ACTION,
             "matching result for some records",
         ));
     }
-    Ok(answer.records.into_iter().map(Fate::of).collect())
+    Ok(response.records.into_iter().map(Fate::of).collect())
 }
 
 impl Fate {
-    fn of(told: PutRecordsResultEntry) -> Self {
-        match (told.shard_id, told.sequence_number) {
+    fn of(received: PutRecordsResultEntry) -> Self {
+        match (received.shard_id, received.sequence_number) {
             (Some(shard), Some(number)) => Self::Put {
                 shard_id: shard.into(),
                 sequence_number: number.into(),
             },
             _ => Self::Failed(format!(
                 "{}: {}",
-                told.error_code.unwrap_or_default(),
-                told.error_message.unwrap_or_default()
+                received.error_code.unwrap_or_default(),
+                received.error_message.unwrap_or_default()
             )),
         }
     }

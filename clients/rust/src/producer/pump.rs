@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::call::{Fate, put};
-use super::lanes::{Entry, Lanes, Parcel, Rules};
+use super::queues::{Entry, Parcel, Rules, ShardQueues};
 use super::{Placed, ProducerSettings, PutError};
 use crate::backoff::Backoff;
 use crate::error::CallError;
@@ -28,8 +28,8 @@ use crate::shards::{self, Shard, ShardMap};
 pub(super) struct UserRecord {
     pub(super) key: String,
     pub(super) data: Bytes,
-    pub(super) told: oneshot::Sender<Result<Placed, PutError>>,
-    pub(super) room: OwnedSemaphorePermit,
+    pub(super) reply: oneshot::Sender<Result<Placed, PutError>>,
+    pub(super) capacity: OwnedSemaphorePermit,
 }
 
 /// A message from a producer to its task.
@@ -42,17 +42,17 @@ pub(super) enum Message {
 
 /// A user record's result channel, and the buffer capacity that it holds until it completes.
 struct Owner {
-    told: oneshot::Sender<Result<Placed, PutError>>,
+    reply: oneshot::Sender<Result<Placed, PutError>>,
     /// The last error.
     last: Option<Arc<str>>,
-    _room: OwnedSemaphorePermit,
+    _capacity: OwnedSemaphorePermit,
 }
 
 /// Waits until all records below a number have completed.
 struct Waiter {
     before: u64,
     left: u64,
-    told: oneshot::Sender<()>,
+    reply: oneshot::Sender<()>,
 }
 
 /// The result of a background request.
@@ -72,7 +72,7 @@ struct Astray {
 pub(super) struct Pump {
     client: Client,
     settings: ProducerSettings,
-    lanes: Lanes<Owner>,
+    queues: ShardQueues<Owner>,
     /// The shard map is missing or outdated.
     stale: bool,
     list_backoff: Backoff,
@@ -102,7 +102,7 @@ impl Pump {
         Self {
             client,
             settings,
-            lanes: Lanes::new(rules, ShardMap::default()),
+            queues: ShardQueues::new(rules, ShardMap::default()),
             stale: true,
             list_backoff: Backoff::default(),
             list_not_before: None,
@@ -126,8 +126,8 @@ impl Pump {
             let wake = self.wake();
             tokio::select! {
                 Some(done) = self.tasks.join_next() => match done {
-                    Ok(Done::Put(parcels, answer)) => self.landed(parcels, answer),
-                    Ok(Done::Listed(answer)) => self.listed(answer),
+                    Ok(Done::Put(parcels, response)) => self.landed(parcels, response),
+                    Ok(Done::Listed(response)) => self.listed(response),
                     // Dropping the task's records reported `Closed` to their callers. Their queues may still be marked
                     // as in flight.
                     Err(error) => {
@@ -148,14 +148,14 @@ impl Pump {
             }
             let before = Instant::now().checked_sub(self.settings.try_for);
             if let Some(before) = before {
-                let mut late = self.lanes.expired(before);
-                let (gone, kept) = std::mem::take(&mut self.astray)
+                let mut late = self.queues.expired(before);
+                let (expired, retained) = std::mem::take(&mut self.astray)
                     .into_iter()
                     .partition::<Vec<_>, _>(|astray| {
                         astray.entries.iter().all(|e| e.arrived < before)
                     });
-                self.astray = kept;
-                late.extend(gone.into_iter().flat_map(|astray| astray.entries));
+                self.astray = retained;
+                late.extend(expired.into_iter().flat_map(|astray| astray.entries));
                 self.give_up(late);
             }
             // All handles were dropped, so lingering for more records is pointless.
@@ -166,39 +166,39 @@ impl Pump {
     fn take(&mut self, message: Message) {
         match message {
             Message::Put(record) => {
-                self.lanes.add(Entry {
+                self.queues.add(Entry {
                     number: self.next_number,
                     hash_key: HashKey::of(&record.key),
                     key: record.key,
                     data: record.data,
                     arrived: Instant::now(),
                     owner: Owner {
-                        told: record.told,
+                        reply: record.reply,
                         last: None,
-                        _room: record.room,
+                        _capacity: record.capacity,
                     },
                 });
                 self.next_number += 1;
                 self.outstanding += 1;
             }
-            Message::Flush(told) => self.wait(told),
-            Message::Close(told) => {
+            Message::Flush(reply) => self.wait(reply),
+            Message::Close(reply) => {
                 self.closes = true;
-                self.wait(told);
+                self.wait(reply);
             }
         }
     }
 
-    fn wait(&mut self, told: oneshot::Sender<()>) {
+    fn wait(&mut self, reply: oneshot::Sender<()>) {
         if self.outstanding == 0 {
             // The caller may have stopped waiting.
-            let _ = told.send(());
+            let _ = reply.send(());
             return;
         }
         self.waiters.push(Waiter {
             before: self.next_number,
             left: self.outstanding,
-            told,
+            reply,
         });
     }
 
@@ -214,7 +214,7 @@ impl Pump {
         if self.tasks.len() >= CALLS_MAX {
             return None;
         }
-        self.lanes.ready_at()
+        self.queues.ready_at()
     }
 
     fn start_calls(&mut self) {
@@ -231,25 +231,25 @@ impl Pump {
         }
         let hurry = self.closes || !self.waiters.is_empty();
         while self.tasks.len() < CALLS_MAX {
-            let mut parcels = self.lanes.gather(now, hurry);
+            let mut parcels = self.queues.gather(now, hurry);
             if parcels.is_empty() {
                 return;
             }
             let (client, stream) = (self.client.clone(), self.settings.stream.clone());
             self.tasks.spawn(async move {
-                let answer = put(&client, &stream, &mut parcels).await;
-                Done::Put(parcels, answer)
+                let response = put(&client, &stream, &mut parcels).await;
+                Done::Put(parcels, response)
             });
         }
     }
 
-    fn listed(&mut self, answer: Result<Vec<Shard>, CallError>) {
+    fn listed(&mut self, response: Result<Vec<Shard>, CallError>) {
         self.lists = false;
-        let map = match answer {
+        let map = match response {
             Ok(shards) => ShardMap::new(shards),
             Err(error) if error.may_pass => return self.list_again(&error),
             Err(error) => {
-                let mut all = self.lanes.take_all();
+                let mut all = self.queues.take_all();
                 all.extend(self.astray.drain(..).flat_map(|astray| astray.entries));
                 for entry in all {
                     self.finish(entry, Err(PutError::Refused(error.clone())));
@@ -261,21 +261,21 @@ impl Pump {
             return self.list_again(&CallError::malformed("ListShards", "open shards"));
         }
         debug!(shards = map.len(), "updated the shard map");
-        self.lanes.replace_map(map);
+        self.queues.replace_map(map);
         self.stale = false;
         self.list_backoff.reset();
         self.list_not_before = None;
         self.list_error = None;
         for astray in std::mem::take(&mut self.astray) {
-            let range = self.lanes.map().range_of(&astray.shard_id);
-            let home =
+            let range = self.queues.map().range_of(&astray.shard_id);
+            let shard_id =
                 |entry: &Entry<Owner>| range.is_some_and(|range| range.contains(entry.hash_key));
-            if astray.entries.iter().all(home) {
+            if astray.entries.iter().all(shard_id) {
                 self.placed(&astray.shard_id, &astray.sequence_number, astray.entries);
             } else {
                 // KCL drops the whole record, and this library's consumer only the misplaced user records. Resend all
                 // of them.
-                self.lanes.put_back(astray.entries);
+                self.queues.put_back(astray.entries);
             }
         }
     }
@@ -286,8 +286,8 @@ impl Pump {
         self.list_not_before = Some(Instant::now() + self.list_backoff.next());
     }
 
-    fn landed(&mut self, parcels: Vec<Parcel<Owner>>, answer: Result<Vec<Fate>, CallError>) {
-        let fates = match answer {
+    fn landed(&mut self, parcels: Vec<Parcel<Owner>>, response: Result<Vec<Fate>, CallError>) {
+        let fates = match response {
             Ok(fates) => fates,
             Err(error) => return self.call_failed(parcels, &error),
         };
@@ -300,13 +300,13 @@ impl Pump {
             match fate {
                 Fate::Failed(why) => {
                     self.again(parcel.entries, &why);
-                    self.lanes.land(parcel.lane, pause);
+                    self.queues.land(parcel.queue, pause);
                 }
                 Fate::Put {
                     shard_id,
                     sequence_number,
                 } => {
-                    self.lanes.land(parcel.lane, None);
+                    self.queues.land(parcel.queue, None);
                     let astray = shard_id != parcel.shard;
                     self.stale |= astray;
                     if astray && parcel.entries.len() > 1 {
@@ -327,7 +327,7 @@ impl Pump {
         let pause = Instant::now() + self.put_backoff.next();
         debug!(%error, "PutRecords failed");
         for parcel in parcels {
-            self.lanes.land(parcel.lane, Some(pause));
+            self.queues.land(parcel.queue, Some(pause));
             if error.may_pass {
                 self.again(parcel.entries, &error.to_string());
                 continue;
@@ -344,16 +344,16 @@ impl Pump {
         for entry in &mut entries {
             entry.owner.last = Some(Arc::clone(&why));
         }
-        self.lanes.put_back(entries);
+        self.queues.put_back(entries);
     }
 
     fn placed(&mut self, shard_id: &Arc<str>, number: &Arc<str>, entries: Vec<Entry<Owner>>) {
         let aggregated = entries.len() > 1;
-        for (entry, place) in entries.into_iter().zip(0_u64..) {
+        for (entry, index) in entries.into_iter().zip(0_u64..) {
             let placed = Placed {
                 shard_id: Arc::clone(shard_id),
                 sequence_number: Arc::clone(number),
-                sub_sequence_number: aggregated.then_some(place),
+                sub_sequence_number: aggregated.then_some(index),
             };
             self.finish(entry, Ok(placed));
         }
@@ -371,9 +371,9 @@ impl Pump {
         }
     }
 
-    fn finish(&mut self, entry: Entry<Owner>, told: Result<Placed, PutError>) {
+    fn finish(&mut self, entry: Entry<Owner>, result: Result<Placed, PutError>) {
         // The caller may have dropped the receipt.
-        let _ = entry.owner.told.send(told);
+        let _ = entry.owner.reply.send(result);
         self.outstanding -= 1;
         for waiter in &mut self.waiters {
             if entry.number < waiter.before {
@@ -386,7 +386,7 @@ impl Pump {
                 self.waiters.push(waiter);
             } else {
                 // The caller may have stopped waiting.
-                let _ = waiter.told.send(());
+                let _ = waiter.reply.send(());
             }
         }
     }

@@ -20,7 +20,7 @@ const BURST: u64 = 30;
 #[tokio::main]
 async fn main() {
     let args: Vec<String> = std::env::args().collect();
-    let [_, endpoint, stream, mode, records, pace] = &args[..] else {
+    let [_, endpoint, stream, mode, records, rate] = &args[..] else {
         panic!("load ENDPOINT STREAM aggregated|single RECORDS|- RECORDS_A_SECOND|-");
     };
     let mut settings = ProducerSettings::new(stream);
@@ -28,13 +28,13 @@ async fn main() {
     // Long enough for a node to be killed and restarted.
     settings.try_for = Duration::from_secs(180);
     let producer = Producer::start(clients::kinesis(endpoint), settings);
-    let wanted: u64 = records.parse().unwrap_or(u64::MAX);
-    let pace: Option<u64> = pace.parse().ok();
-    let (receipts, told) = mpsc::channel::<(Receipt, String)>();
+    let total: u64 = records.parse().unwrap_or(u64::MAX);
+    let rate: Option<u64> = rate.parse().ok();
+    let (receipts, pending) = mpsc::channel::<(Receipt, String)>();
     let runtime = tokio::runtime::Handle::current();
     let telling = std::thread::spawn(move || {
         let mut out = BufWriter::new(std::io::stdout().lock());
-        for (receipt, data) in told {
+        for (receipt, data) in pending {
             let placed = runtime.block_on(receipt).expect("failed to put a record");
             let sub = placed
                 .sub_sequence_number
@@ -52,7 +52,7 @@ async fn main() {
         // Standard input gets no data. It ends when the test closes it or exits.
         let _ = std::io::stdin().read(&mut [0]);
     });
-    for number in 0..wanted {
+    for number in 0..total {
         let (key, data) = (
             format!("key-{}", number % KEYS),
             format!("key-{}:{number}", number % KEYS),
@@ -67,8 +67,8 @@ async fn main() {
         if ended.is_finished() {
             break;
         }
-        if let Some(pace) = pace.filter(|_| number % BURST == BURST - 1) {
-            let pause = Duration::from_secs_f64(BURST as f64 / pace as f64);
+        if let Some(rate) = rate.filter(|_| number % BURST == BURST - 1) {
+            let pause = Duration::from_secs_f64(BURST as f64 / rate as f64);
             // Waits for the pause, or until standard input closes.
             let _ = tokio::time::timeout(pause, &mut ended).await;
             if ended.is_finished() {

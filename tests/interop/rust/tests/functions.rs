@@ -18,7 +18,7 @@ impl Drop for Running {
 }
 
 /// Sends a request, and returns the head and the body of the response.
-fn ask(endpoint: &str, method: &str, path: &str, body: &str) -> (String, Value) {
+fn request(endpoint: &str, method: &str, path: &str, body: &str) -> (String, Value) {
     let host = endpoint.strip_prefix("http://").unwrap();
     let mut stream = TcpStream::connect(host).unwrap();
     let length = body.len();
@@ -26,9 +26,9 @@ fn ask(endpoint: &str, method: &str, path: &str, body: &str) -> (String, Value) 
         "{method} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\nx-amz-log-type: Tail\r\ncontent-length: {length}\r\n\r\n{body}"
     );
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     let body = serde_json::from_str(body).unwrap_or_default();
     (head.to_ascii_lowercase(), body)
 }
@@ -52,7 +52,7 @@ fn function_built_with_lambda_runtime_can_be_invoked() {
     let _running = Running(running.unwrap());
     let path = format!("/2015-03-31/functions/{name}");
     let deadline = Instant::now() + Duration::from_secs(60);
-    while !ask(&endpoint, "GET", &path, "")
+    while !request(&endpoint, "GET", &path, "")
         .0
         .starts_with("http/1.1 200")
     {
@@ -60,18 +60,18 @@ fn function_built_with_lambda_runtime_can_be_invoked() {
         std::thread::sleep(Duration::from_millis(20));
     }
     let invocations = format!("{path}/invocations");
-    let (head, answer) = ask(
+    let (head, response) = request(
         &endpoint,
         "POST",
         &invocations,
         &json!({"name": "Ana"}).to_string(),
     );
-    assert_eq!(answer["greeting"], "good day, Ana", "{head}");
+    assert_eq!(response["greeting"], "good day, Ana", "{head}");
     assert!(
         head.contains("x-amz-log-result: ") && !head.contains("x-amz-function-error"),
         "{head}"
     );
-    let (head, answer) = ask(&endpoint, "POST", &invocations, "{}");
-    assert_eq!(answer["errorMessage"], "who is there?");
+    let (head, response) = request(&endpoint, "POST", &invocations, "{}");
+    assert_eq!(response["errorMessage"], "who is there?");
     assert!(head.contains("x-amz-function-error: unhandled"), "{head}");
 }

@@ -48,14 +48,14 @@ async fn read(client: &Client, stream: &str, shard: &str, count: usize) -> Vec<R
     let mut at = begin.send().await.unwrap().shard_iterator;
     let mut records = Vec::new();
     while let Some(iterator) = at.filter(|_| records.len() < count) {
-        let answer = client
+        let response = client
             .get_records()
             .shard_iterator(iterator)
             .send()
             .await
             .unwrap();
-        records.extend(answer.records);
-        at = answer.next_shard_iterator;
+        records.extend(response.records);
+        at = response.next_shard_iterator;
     }
     records
 }

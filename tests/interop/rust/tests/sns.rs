@@ -124,9 +124,10 @@ async fn a_topic_has_attributes_and_tags_and_is_deleted() {
     let tags = sns.list_tags_for_resource().resource_arn(&topic);
     assert_eq!(tags.send().await.unwrap().tags(), [tag]);
     sns.delete_topic().topic_arn(&topic).send().await.unwrap();
-    let gone = sns.get_topic_attributes().topic_arn(&topic).send().await;
+    let deleted = sns.get_topic_attributes().topic_arn(&topic).send().await;
     assert!(
-        gone.unwrap_err()
+        deleted
+            .unwrap_err()
             .into_service_error()
             .is_not_found_exception()
     );
@@ -173,11 +174,11 @@ async fn queues_receive_matching_messages_raw_or_in_an_envelope() {
     );
     let end = sns.unsubscribe().subscription_arn(&subscription);
     end.send().await.unwrap();
-    let gone = sns
+    let deleted = sns
         .get_subscription_attributes()
         .subscription_arn(&subscription);
-    let gone = gone.send().await.unwrap_err().into_service_error();
-    assert!(gone.is_not_found_exception(), "{gone:?}");
+    let deleted = deleted.send().await.unwrap_err().into_service_error();
+    assert!(deleted.is_not_found_exception(), "{deleted:?}");
 }
 
 #[tokio::test]

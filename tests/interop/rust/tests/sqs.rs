@@ -278,7 +278,7 @@ async fn long_poll_returns_when_a_message_arrives() {
         async move { receive(&client, &url, 20).await }
     });
     tokio::time::sleep(Duration::from_millis(300)).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     client
         .send_message()
         .queue_url(&url)
@@ -288,9 +288,9 @@ async fn long_poll_returns_when_a_message_arrives() {
         .unwrap();
     assert_eq!(poll.await.unwrap().len(), 1);
     assert!(
-        begun.elapsed() < Duration::from_millis(700),
+        started.elapsed() < Duration::from_millis(700),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
 }
 

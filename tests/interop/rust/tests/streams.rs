@@ -54,27 +54,27 @@ async fn ranges(client: &aws_sdk_kinesis::Client, name: &str) -> HashMap<String,
 }
 
 /// A processor that reports its lifecycle events, and passes records to the test's handler.
-struct Teller<F> {
+struct Reporter<F> {
     shard: String,
-    told: mpsc::UnboundedSender<Told>,
+    sender: mpsc::UnboundedSender<Event>,
     with: Arc<F>,
 }
 
 #[derive(Debug)]
-enum Told {
-    Began(ShardStart),
-    Given(Vec<Record>),
+enum Event {
+    Started(ShardStart),
+    Received(Vec<Record>),
     Ended(String),
     Lost,
 }
 
-impl<F> Processor for Teller<F>
+impl<F> Processor for Reporter<F>
 where
     F: AsyncProcess,
 {
     async fn initialize(&mut self, start: &ShardStart) -> Result<(), ProcessorError> {
         assert_eq!(start.shard_id, self.shard);
-        self.told.send(Told::Began(start.clone()))?;
+        self.sender.send(Event::Started(start.clone()))?;
         self.with.initialize(&start.checkpoint).await;
         Ok(())
     }
@@ -84,16 +84,16 @@ where
         records: Records,
         checkpointer: &mut Checkpointer,
     ) -> Result<(), ProcessorError> {
-        self.told.send(Told::Given(records.records.clone()))?;
+        self.sender.send(Event::Received(records.records.clone()))?;
         self.with.process(records, checkpointer).await
     }
 
     async fn lease_lost(&mut self) {
-        let _ = self.told.send(Told::Lost);
+        let _ = self.sender.send(Event::Lost);
     }
 
     async fn shard_ended(&mut self, _: &mut Checkpointer) -> Result<(), ProcessorError> {
-        Ok(self.told.send(Told::Ended(self.shard.clone()))?)
+        Ok(self.sender.send(Event::Ended(self.shard.clone()))?)
     }
 
     async fn shutdown_requested(
@@ -119,9 +119,9 @@ trait AsyncProcess: Send + Sync + 'static {
 }
 
 /// A handler that does nothing.
-struct Look;
+struct NoOp;
 
-impl AsyncProcess for Look {
+impl AsyncProcess for NoOp {
     async fn process(&self, _: Records, _: &mut Checkpointer) -> Result<(), ProcessorError> {
         Ok(())
     }
@@ -141,31 +141,31 @@ fn settings(stream: &str) -> ConsumerSettings {
 fn consume<F: AsyncProcess>(
     settings: ConsumerSettings,
     with: F,
-) -> (Consumer, mpsc::UnboundedReceiver<Told>) {
-    let (told, events) = mpsc::unbounded_channel();
+) -> (Consumer, mpsc::UnboundedReceiver<Event>) {
+    let (sender, events) = mpsc::unbounded_channel();
     let with = Arc::new(with);
     let (kinesis, dynamodb) = (
         clients::kinesis(&endpoint()),
         clients::dynamodb(&endpoint()),
     );
-    let consumer = Consumer::start(kinesis, dynamodb, settings, move |shard: &str| Teller {
+    let consumer = Consumer::start(kinesis, dynamodb, settings, move |shard: &str| Reporter {
         shard: shard.to_owned(),
-        told: told.clone(),
+        sender: sender.clone(),
         with: Arc::clone(&with),
     });
     (consumer, events)
 }
 
-async fn next(events: &mut mpsc::UnboundedReceiver<Told>) -> Told {
+async fn next(events: &mut mpsc::UnboundedReceiver<Event>) -> Event {
     let event = tokio::time::timeout(Duration::from_secs(180), events.recv());
     event.await.expect("an event in time").expect("a consumer")
 }
 
 /// Collects the data of `count` records, skipping the events of started processors and lost leases.
-async fn data(events: &mut mpsc::UnboundedReceiver<Told>, count: usize) -> Vec<String> {
+async fn data(events: &mut mpsc::UnboundedReceiver<Event>, count: usize) -> Vec<String> {
     let mut found = Vec::new();
     while found.len() < count {
-        if let Told::Given(records) = next(events).await {
+        if let Event::Received(records) = next(events).await {
             let data = records
                 .iter()
                 .map(|r| String::from_utf8(r.data.to_vec()).unwrap());
@@ -225,9 +225,9 @@ async fn records_reach_the_correct_shard_after_a_split() {
 #[tokio::test]
 async fn put_failures_are_reported_per_record() {
     let (client, name) = stream(1).await;
-    let mut wanted = ProducerSettings::new(&name);
-    wanted.buffer_bytes = 1;
-    let producer = Producer::start(client.clone(), wanted);
+    let mut config = ProducerSettings::new(&name);
+    config.buffer_bytes = 1;
+    let producer = Producer::start(client.clone(), config);
     assert_eq!(
         producer.put("", "x").await.unwrap_err(),
         PutError::KeyLength(0)
@@ -247,10 +247,10 @@ async fn put_failures_are_reported_per_record() {
     assert_eq!(other.put("k", "x").await.unwrap_err(), PutError::Closed);
 
     let nowhere = Producer::start(client, ProducerSettings::new("lib-nowhere"));
-    let refused = nowhere.put("k", "x").await.unwrap().await.unwrap_err();
+    let rejected = nowhere.put("k", "x").await.unwrap().await.unwrap_err();
     assert!(
-        matches!(&refused, PutError::Refused(error) if error.is("ResourceNotFoundException")),
-        "{refused}"
+        matches!(&rejected, PutError::Refused(error) if error.is("ResourceNotFoundException")),
+        "{rejected}"
     );
 }
 
@@ -258,9 +258,9 @@ async fn put_failures_are_reported_per_record() {
 async fn put_to_an_unreachable_endpoint_fails_after_the_retry_period() {
     // No server listens on this port.
     let client = clients::kinesis("http://127.0.0.1:1");
-    let mut wanted = ProducerSettings::new("lib-unreachable");
-    wanted.try_for = Duration::from_millis(300);
-    let producer = Producer::start(client, wanted);
+    let mut config = ProducerSettings::new("lib-unreachable");
+    config.try_for = Duration::from_millis(300);
+    let producer = Producer::start(client, config);
     let error = producer.put("k", "x").await.unwrap().await.unwrap_err();
     assert!(
         matches!(&error, PutError::GivenUp { last, .. } if last.starts_with("ListShards")),
@@ -272,13 +272,13 @@ async fn put_to_an_unreachable_endpoint_fails_after_the_retry_period() {
 #[tokio::test]
 async fn put_blocks_while_the_buffer_is_full_and_then_resumes() {
     let (client, name) = stream(1).await;
-    let mut wanted = ProducerSettings::new(&name);
-    wanted.record_bytes = 1_000;
-    wanted.buffer_bytes = 3_000;
+    let mut config = ProducerSettings::new(&name);
+    config.record_bytes = 1_000;
+    config.buffer_bytes = 3_000;
     // The linger time never expires, so only full aggregates free buffer space.
-    wanted.linger = Duration::from_secs(3_600);
-    wanted.aggregate_bytes = 1_000;
-    let producer = Producer::start(client, wanted);
+    config.linger = Duration::from_secs(3_600);
+    config.aggregate_bytes = 1_000;
+    let producer = Producer::start(client, config);
     let mut receipts = Vec::new();
     // Two records fill an aggregate, which is then sent. The buffer holds at most three.
     for n in 0..20 {
@@ -300,9 +300,9 @@ async fn put_blocks_while_the_buffer_is_full_and_then_resumes() {
 #[tokio::test]
 async fn dropped_producer_still_sends_its_buffered_records() {
     let (client, name) = stream(1).await;
-    let mut wanted = ProducerSettings::new(&name);
-    wanted.linger = Duration::from_secs(3_600);
-    let producer = Producer::start(client, wanted);
+    let mut config = ProducerSettings::new(&name);
+    config.linger = Duration::from_secs(3_600);
+    let producer = Producer::start(client, config);
     let receipt = producer.put("k", "x").await.unwrap();
     drop(producer);
     receipt.await.unwrap();
@@ -338,13 +338,13 @@ async fn processing_resumes_after_the_checkpoint_following_an_error_or_panic() {
     let (consumer, mut events) = consume(settings(&name), Stumble(AtomicUsize::new(0)));
     assert_eq!(data(&mut events, 5).await, ["0", "1", "2", "3", "4"]);
     for _ in 0..2 {
-        let began = next(&mut events).await;
-        let Told::Began(ShardStart {
+        let started = next(&mut events).await;
+        let Event::Started(ShardStart {
             checkpoint: Checkpoint::At(at),
             ..
-        }) = began
+        }) = started
         else {
-            panic!("{began:?}");
+            panic!("{started:?}");
         };
         assert_eq!(
             at.sub_sequence_number, 1,
@@ -376,22 +376,22 @@ impl AsyncProcess for Hopeless {
 async fn processor_without_records_does_not_advance_the_checkpoint() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..3).await;
-    let wanted = settings(&name);
+    let config = settings(&name);
     let (kinesis, dynamodb) = (client.clone(), clients::dynamodb(&endpoint()));
-    let (told, mut events) = mpsc::unbounded_channel();
+    let (sender, mut events) = mpsc::unbounded_channel();
     let with = Arc::new(Hopeless {
         ends: tokio::sync::Semaphore::new(1),
     });
     let shared = Arc::clone(&with);
-    let table = wanted.application.clone();
-    let consumer = Consumer::start(kinesis, dynamodb, wanted, move |shard: &str| Teller {
+    let table = config.application.clone();
+    let consumer = Consumer::start(kinesis, dynamodb, config, move |shard: &str| Reporter {
         shard: shard.to_owned(),
-        told: told.clone(),
+        sender: sender.clone(),
         with: Arc::clone(&shared),
     });
     // The first processor fails. The second one starts, and is shut down before it gets any records.
     assert_eq!(data(&mut events, 3).await.len(), 3);
-    assert!(matches!(next(&mut events).await, Told::Began(_)));
+    assert!(matches!(next(&mut events).await, Event::Started(_)));
     // `biased` polls the shutdown first, so it is requested before the permit is added.
     let (ended, ()) = tokio::join!(biased; consumer.shutdown(), async { with.ends.add_permits(1) });
     ended.unwrap();
@@ -439,13 +439,13 @@ impl AsyncProcess for Robbed {
 async fn checkpoint_fails_after_the_lease_is_lost() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..3).await;
-    let mut wanted = settings(&name);
+    let mut config = settings(&name);
     // The stolen lease expires after this time.
-    wanted.lease_duration = Duration::from_secs(3);
-    let table = wanted.application.clone();
+    config.lease_duration = Duration::from_secs(3);
+    let table = config.application.clone();
     let (seen, mut errors) = mpsc::unbounded_channel();
     let (consumer, mut events) = consume(
-        wanted,
+        config,
         Robbed {
             table: table.clone(),
             seen,
@@ -454,7 +454,7 @@ async fn checkpoint_fails_after_the_lease_is_lost() {
     assert_eq!(data(&mut events, 3).await.len(), 3);
     let error = errors.recv().await.unwrap();
     assert_eq!(error, CheckpointError::LeaseLost(LeaseLost));
-    assert!(matches!(next(&mut events).await, Told::Lost));
+    assert!(matches!(next(&mut events).await, Event::Lost));
     let got = clients::dynamodb(&endpoint()).get_item().table_name(table);
     let key = AttributeValue::S("shardId-000000000000".to_owned());
     let item = got.key("leaseKey", key).send().await.unwrap().item.unwrap();
@@ -489,10 +489,10 @@ async fn application_starts_at_its_initial_position() {
             },
             Read::FanOut,
         ] {
-            let mut wanted = settings(&name);
-            wanted.application = format!("{name}-{first}-{}", read == Read::FanOut);
-            (wanted.start, wanted.read) = (start, read);
-            let (consumer, mut events) = consume(wanted, Look);
+            let mut config = settings(&name);
+            config.application = format!("{name}-{first}-{}", read == Read::FanOut);
+            (config.start, config.read) = (start, read);
+            let (consumer, mut events) = consume(config, NoOp);
             let expected: Vec<String> = (first..5).map(|n| n.to_string()).collect();
             if first < 5 {
                 assert_eq!(
@@ -503,19 +503,20 @@ async fn application_starts_at_its_initial_position() {
             } else {
                 // The consumer may not have started yet, so put repeatedly until a record arrives. No older record may
                 // arrive.
-                let came = loop {
-                    let came = client.put_record().stream_name(&name).partition_key("late");
-                    came.data(aws_sdk_kinesis::primitives::Blob::new("late"))
+                let received = loop {
+                    let received = client.put_record().stream_name(&name).partition_key("late");
+                    received
+                        .data(aws_sdk_kinesis::primitives::Blob::new("late"))
                         .send()
                         .await
                         .unwrap();
-                    if let Ok(came) =
+                    if let Ok(received) =
                         tokio::time::timeout(Duration::from_millis(200), data(&mut events, 1)).await
                     {
-                        break came;
+                        break received;
                     }
                 };
-                assert!(came.iter().all(|data| data == "late"), "{came:?}");
+                assert!(received.iter().all(|data| data == "late"), "{received:?}");
             }
             consumer.shutdown().await.unwrap();
         }
@@ -547,16 +548,16 @@ async fn merged_shard_is_read_after_both_parents_are_finished() {
     active(&client, &name).await;
     put(&client, &name, 3..5).await;
     let (consumer, mut events) = consume(settings(&name), Slow);
-    let (mut order, mut came) = (Vec::new(), Vec::new());
-    while came.len() < 5 {
+    let (mut order, mut received) = (Vec::new(), Vec::new());
+    while received.len() < 5 {
         match next(&mut events).await {
-            Told::Began(start) => order.push(format!("begin {}", &start.shard_id[19..])),
-            Told::Ended(shard) => order.push(format!("end {}", &shard[19..])),
-            Told::Given(records) => came.extend(records.into_iter().map(|r| r.data)),
-            Told::Lost => panic!("there is no other worker"),
+            Event::Started(start) => order.push(format!("begin {}", &start.shard_id[19..])),
+            Event::Ended(shard) => order.push(format!("end {}", &shard[19..])),
+            Event::Received(records) => received.extend(records.into_iter().map(|r| r.data)),
+            Event::Lost => panic!("there is no other worker"),
         }
     }
-    assert_eq!(came, ["0", "1", "2", "3", "4"]);
+    assert_eq!(received, ["0", "1", "2", "3", "4"]);
     let child = order.iter().position(|what| what == "begin 2").unwrap();
     for end in ["end 0", "end 1"] {
         assert!(order[..child].iter().any(|what| what == end), "{order:?}");
@@ -568,9 +569,9 @@ async fn merged_shard_is_read_after_both_parents_are_finished() {
 async fn processor_that_exceeds_the_shutdown_timeout_is_aborted() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..1).await;
-    let mut wanted = settings(&name);
-    wanted.shutdown_timeout = Duration::from_millis(50);
-    let (consumer, mut events) = consume(wanted, Slow);
+    let mut config = settings(&name);
+    config.shutdown_timeout = Duration::from_millis(50);
+    let (consumer, mut events) = consume(config, Slow);
     assert_eq!(data(&mut events, 1).await, ["0"]);
     let error = consumer.shutdown().await.unwrap_err();
     assert!(
@@ -581,9 +582,9 @@ async fn processor_that_exceeds_the_shutdown_timeout_is_aborted() {
 
 #[tokio::test]
 async fn consumer_of_a_missing_stream_returns_an_error() {
-    let mut wanted = settings("lib-no-stream");
-    wanted.read = Read::FanOut;
-    let (mut consumer, _events) = consume(wanted, Look);
+    let mut config = settings("lib-no-stream");
+    config.read = Read::FanOut;
+    let (mut consumer, _events) = consume(config, NoOp);
     let error = consumer.ended().await.unwrap_err();
     assert!(
         matches!(&error, ConsumerError::SetUp(error) if error.is("ResourceNotFoundException")),

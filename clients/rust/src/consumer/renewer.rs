@@ -17,7 +17,7 @@ use crate::position::Checkpoint;
 
 /// A request to the renewal task.
 #[derive(Debug)]
-pub(crate) enum Ask {
+pub(crate) enum LeaseRequest {
     /// Write this change and report the result.
     Write(Change, oneshot::Sender<Result<Checkpoint, LeaseLost>>),
 }
@@ -30,15 +30,15 @@ pub struct LeaseLost;
 /// Renews a newly acquired lease until it is lost, finished or released, or the request channel closes.
 ///
 /// `held` is true until then. `since` is when the request that acquired the lease was sent.
-pub(crate) async fn keep(
+pub(crate) async fn renew_lease(
     table: Table,
     lease: Lease,
     since: Instant,
     duration: Duration,
-    mut asks: mpsc::Receiver<Ask>,
+    mut requests: mpsc::Receiver<LeaseRequest>,
     held: watch::Sender<bool>,
 ) {
-    let mut keeper = Keeper {
+    let mut renewer = LeaseRenewer {
         table,
         lease,
         duration,
@@ -50,22 +50,22 @@ pub(crate) async fn keep(
     beat.reset();
     loop {
         tokio::select! {
-            ask = asks.recv() => {
+            request = requests.recv() => {
                 // The reader panicked or was aborted. Let the lease expire.
-                let Some(Ask::Write(change, told)) = ask else { return };
+                let Some(LeaseRequest::Write(change, reply)) = request else { return };
                 let last = matches!(change, Change::End(_) | Change::Release);
-                let written = keeper.write(&change).await;
+                let written = renewer.write(&change).await;
                 if last || written.is_err() {
                     held.send_replace(false);
                 }
                 // The requester may have been dropped.
-                let _ = told.send(written.map(|()| keeper.lease.checkpoint.clone()));
+                let _ = reply.send(written.map(|()| renewer.lease.checkpoint.clone()));
                 if last || written.is_err() {
                     return;
                 }
             }
             _ = beat.tick() => {
-                if keeper.write(&Change::Renew).await.is_err() {
+                if renewer.write(&Change::Renew).await.is_err() {
                     held.send_replace(false);
                     return;
                 }
@@ -74,20 +74,20 @@ pub(crate) async fn keep(
     }
 }
 
-struct Keeper {
+struct LeaseRenewer {
     table: Table,
     lease: Lease,
     duration: Duration,
     valid_until: Instant,
 }
 
-impl Keeper {
+impl LeaseRenewer {
     /// Retries until the write is confirmed or the lease is lost.
     async fn write(&mut self, change: &Change) -> Result<(), LeaseLost> {
         let mut backoff = Backoff::default();
         loop {
-            let began = Instant::now();
-            let timeout = self.valid_until.saturating_duration_since(began);
+            let started = Instant::now();
+            let timeout = self.valid_until.saturating_duration_since(started);
             if timeout.is_zero() {
                 warn!(
                     lease = self.lease.key,
@@ -97,19 +97,20 @@ impl Keeper {
             }
             // A lost response must not use up all the remaining time.
             let timeout = timeout.min(self.duration / 3);
-            let wanted = change.apply(&self.lease, self.lease.owner.as_deref().unwrap_or_default());
+            let desired =
+                change.apply(&self.lease, self.lease.owner.as_deref().unwrap_or_default());
             match self.table.write(&self.lease, change, timeout).await {
                 Ok(lease) => {
-                    self.written(lease, began);
+                    self.written(lease, started);
                     return Ok(());
                 }
-                Err(WriteError::Lost(Some(now))) if *now == wanted => {
+                Err(WriteError::Lost(Some(now))) if *now == desired => {
                     // An attempt whose response was lost succeeded: only this worker writes under its name.
-                    self.written(*now, began);
+                    self.written(*now, started);
                     return Ok(());
                 }
                 Err(WriteError::Lost(Some(now)))
-                    if now.owner == self.lease.owner && now.counter == wanted.counter =>
+                    if now.owner == self.lease.owner && now.counter == desired.counter =>
                 {
                     // An earlier write succeeded although its response was lost. Retry on top of it.
                     self.lease = *now;
@@ -127,8 +128,8 @@ impl Keeper {
         }
     }
 
-    fn written(&mut self, lease: Lease, began: Instant) {
+    fn written(&mut self, lease: Lease, started: Instant) {
         self.lease = lease;
-        self.valid_until = began + self.duration;
+        self.valid_until = started + self.duration;
     }
 }

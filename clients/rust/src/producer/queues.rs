@@ -1,4 +1,4 @@
-//! Buffered records, in one queue (`Lane`) per shard. No I/O: the caller supplies the time.
+//! Buffered records, in one queue (`ShardQueue`) per shard. No I/O: the caller supplies the time.
 //!
 //! Invariants:
 //! - A queue is in at most one request, and a request has each key in at most one record. The records of a key
@@ -48,7 +48,7 @@ impl<T> Entry<T> {
 #[derive(Debug)]
 pub(super) struct Parcel<T> {
     /// The queue's index in the shard map that was current when the record was gathered.
-    pub(super) lane: usize,
+    pub(super) queue: usize,
     /// The queue's shard.
     pub(super) shard: Arc<str>,
     pub(super) partition_key: String,
@@ -59,7 +59,7 @@ pub(super) struct Parcel<T> {
 }
 
 #[derive(Debug)]
-struct Lane<T> {
+struct ShardQueue<T> {
     waiting: VecDeque<Entry<T>>,
     waiting_bytes: usize,
     flies: bool,
@@ -67,7 +67,7 @@ struct Lane<T> {
     paused_until: Option<Instant>,
 }
 
-impl<T> Default for Lane<T> {
+impl<T> Default for ShardQueue<T> {
     fn default() -> Self {
         Self {
             waiting: VecDeque::new(),
@@ -80,22 +80,24 @@ impl<T> Default for Lane<T> {
 
 /// The queues of all shards.
 #[derive(Debug)]
-pub(super) struct Lanes<T> {
+pub(super) struct ShardQueues<T> {
     rules: Rules,
     map: ShardMap,
-    lanes: Vec<Lane<T>>,
+    queues: Vec<ShardQueue<T>>,
     /// The queue at which the next request starts gathering, so that no queue starves.
-    turn: usize,
+    next_index: usize,
 }
 
-impl<T> Lanes<T> {
+impl<T> ShardQueues<T> {
     pub(super) fn new(rules: Rules, map: ShardMap) -> Self {
-        let lanes = (0..map.len().max(1)).map(|_| Lane::default()).collect();
+        let queues = (0..map.len().max(1))
+            .map(|_| ShardQueue::default())
+            .collect();
         Self {
             rules,
             map,
-            lanes,
-            turn: 0,
+            queues,
+            next_index: 0,
         }
     }
 
@@ -108,21 +110,21 @@ impl<T> Lanes<T> {
     /// flight.
     pub(super) fn replace_map(&mut self, map: ShardMap) {
         assert!(
-            self.lanes.iter().all(|lane| !lane.flies),
+            self.queues.iter().all(|queue| !queue.flies),
             "the shard map was replaced while a request was in flight"
         );
         let next = Self::new(self.rules, map);
         let old = std::mem::replace(self, next);
-        let waiting = old.lanes.into_iter().flat_map(|lane| lane.waiting);
+        let waiting = old.queues.into_iter().flat_map(|queue| queue.waiting);
         self.put_back(waiting.collect());
     }
 
     /// Appends a user record.
     pub(super) fn add(&mut self, entry: Entry<T>) {
-        let place = self.map.place_of(entry.hash_key);
-        let lane = &mut self.lanes[place];
-        lane.waiting_bytes += entry.bytes();
-        lane.waiting.push_back(entry);
+        let index = self.map.place_of(entry.hash_key);
+        let queue = &mut self.queues[index];
+        queue.waiting_bytes += entry.bytes();
+        queue.waiting.push_back(entry);
     }
 
     /// Requeues user records for a retry, ordered by number.
@@ -130,33 +132,34 @@ impl<T> Lanes<T> {
         for entry in entries {
             self.add(entry);
         }
-        for lane in &mut self.lanes {
+        for queue in &mut self.queues {
             // Nearly sorted, which this sort takes in linear time.
-            lane.waiting
+            queue
+                .waiting
                 .make_contiguous()
                 .sort_by_key(|entry| entry.number);
         }
     }
 
     /// Marks the queue's request as complete. The queue is not sent again before `paused_until`.
-    pub(super) fn land(&mut self, place: usize, paused_until: Option<Instant>) {
-        if let Some(lane) = self.lanes.get_mut(place) {
-            lane.flies = false;
-            lane.paused_until = lane.paused_until.max(paused_until);
+    pub(super) fn land(&mut self, index: usize, paused_until: Option<Instant>) {
+        if let Some(queue) = self.queues.get_mut(index) {
+            queue.flies = false;
+            queue.paused_until = queue.paused_until.max(paused_until);
         }
     }
 
     /// Removes the user records that arrived before `before` from the queues that are not in flight.
     pub(super) fn expired(&mut self, before: Instant) -> Vec<Entry<T>> {
         let mut found = Vec::new();
-        for lane in self.lanes.iter_mut().filter(|lane| !lane.flies) {
-            while lane
+        for queue in self.queues.iter_mut().filter(|queue| !queue.flies) {
+            while queue
                 .waiting
                 .front()
                 .is_some_and(|entry| entry.arrived < before)
             {
-                if let Some(entry) = lane.waiting.pop_front() {
-                    lane.waiting_bytes -= entry.bytes();
+                if let Some(entry) = queue.waiting.pop_front() {
+                    queue.waiting_bytes -= entry.bytes();
                     found.push(entry);
                 }
             }
@@ -166,26 +169,26 @@ impl<T> Lanes<T> {
 
     /// Removes all buffered user records.
     pub(super) fn take_all(&mut self) -> Vec<Entry<T>> {
-        let lanes = self.lanes.iter_mut();
-        lanes
-            .flat_map(|lane| {
-                lane.waiting_bytes = 0;
-                lane.waiting.drain(..)
+        let queues = self.queues.iter_mut();
+        queues
+            .flat_map(|queue| {
+                queue.waiting_bytes = 0;
+                queue.waiting.drain(..)
             })
             .collect()
     }
 
     /// When the next queue becomes ready. `None` if that takes a new user record or a completed request.
     pub(super) fn ready_at(&self) -> Option<Instant> {
-        let lanes = self.lanes.iter().filter(|lane| !lane.flies);
-        lanes.filter_map(|lane| self.lane_ready_at(lane)).min()
+        let queues = self.queues.iter().filter(|queue| !queue.flies);
+        queues.filter_map(|queue| self.queue_ready_at(queue)).min()
     }
 
-    fn lane_ready_at(&self, lane: &Lane<T>) -> Option<Instant> {
-        let first = lane.waiting.front()?;
+    fn queue_ready_at(&self, queue: &ShardQueue<T>) -> Option<Instant> {
+        let first = queue.waiting.front()?;
         let full = self.rules.aggregate_bytes.map_or_else(
-            || lane.waiting.len() >= CALL_RECORDS_MAX,
-            |bytes| lane.waiting_bytes >= bytes,
+            || queue.waiting.len() >= CALL_RECORDS_MAX,
+            |bytes| queue.waiting_bytes >= bytes,
         );
         let company = if full {
             first.arrived
@@ -193,7 +196,8 @@ impl<T> Lanes<T> {
             first.arrived + self.rules.linger
         };
         Some(
-            lane.paused_until
+            queue
+                .paused_until
                 .map_or(company, |pause| pause.max(company)),
         )
     }
@@ -202,25 +206,25 @@ impl<T> Lanes<T> {
     /// flight.
     pub(super) fn gather(&mut self, now: Instant, hurry: bool) -> Vec<Parcel<T>> {
         let mut call = Vec::new();
-        let mut room = CALL_BYTES_MAX;
-        let count = self.lanes.len();
+        let mut capacity = CALL_BYTES_MAX;
+        let count = self.queues.len();
         for step in 0..count {
-            let place = (self.turn + step) % count;
-            let lane = &self.lanes[place];
-            let paused = lane.paused_until.is_some_and(|pause| pause > now);
-            let ready = self.lane_ready_at(lane).is_some_and(|at| at <= now);
-            if lane.flies || lane.waiting.is_empty() || paused || !(ready || hurry) {
+            let index = (self.next_index + step) % count;
+            let queue = &self.queues[index];
+            let paused = queue.paused_until.is_some_and(|pause| pause > now);
+            let ready = self.queue_ready_at(queue).is_some_and(|at| at <= now);
+            if queue.flies || queue.waiting.is_empty() || paused || !(ready || hurry) {
                 continue;
             }
             let before = call.len();
             match self.rules.aggregate_bytes {
-                Some(bytes) => call.extend(self.aggregate(place, bytes, &mut room)),
-                None => self.single(place, CALL_RECORDS_MAX - before, &mut room, &mut call),
+                Some(bytes) => call.extend(self.aggregate(index, bytes, &mut capacity)),
+                None => self.single(index, CALL_RECORDS_MAX - before, &mut capacity, &mut call),
             }
-            self.lanes[place].flies = call.len() > before;
+            self.queues[index].flies = call.len() > before;
             if call.len() == before || call.len() >= CALL_RECORDS_MAX {
                 // The request is full, so the next one starts with this queue.
-                self.turn = place;
+                self.next_index = index;
                 break;
             }
         }
@@ -228,24 +232,24 @@ impl<T> Lanes<T> {
     }
 
     /// Aggregates the first user records of a queue into one record.
-    fn aggregate(&mut self, place: usize, bytes: usize, room: &mut usize) -> Option<Parcel<T>> {
-        let shard = self.shard(place);
-        let lane = &mut self.lanes[place];
-        let bound = bytes.min(*room);
+    fn aggregate(&mut self, index: usize, bytes: usize, capacity: &mut usize) -> Option<Parcel<T>> {
+        let shard = self.shard(index);
+        let queue = &mut self.queues[index];
+        let bound = bytes.min(*capacity);
         let mut packer = Packer::new();
         let mut entries = Vec::new();
-        while let Some(entry) = lane.waiting.front() {
+        while let Some(entry) = queue.waiting.front() {
             // The first user record may exceed the aggregate size if it fits into the request.
             let fits = if entries.is_empty() {
-                entry.bytes() <= *room
+                entry.bytes() <= *capacity
             } else {
                 packer.bytes_with(&entry.key, &entry.data) <= bound
             };
             if !fits {
                 break;
             }
-            if let Some(entry) = lane.waiting.pop_front() {
-                lane.waiting_bytes -= entry.bytes();
+            if let Some(entry) = queue.waiting.pop_front() {
+                queue.waiting_bytes -= entry.bytes();
                 packer.push(&entry.key, entry.data.clone());
                 entries.push(entry);
             }
@@ -253,10 +257,10 @@ impl<T> Lanes<T> {
         let first = entries.first()?;
         let parcel = if entries.len() == 1 {
             // Like the KPL, send a single user record without aggregation.
-            plain(place, shard, first)
+            plain(index, shard, first)
         } else {
             Parcel {
-                lane: place,
+                queue: index,
                 shard,
                 // The hash key selects the shard. The KPL uses this placeholder as the partition key.
                 partition_key: "a".to_owned(),
@@ -265,37 +269,37 @@ impl<T> Lanes<T> {
                 entries: Vec::new(),
             }
         };
-        *room = room.saturating_sub(parcel.data.len() + parcel.partition_key.len());
+        *capacity = capacity.saturating_sub(parcel.data.len() + parcel.partition_key.len());
         Some(Parcel { entries, ..parcel })
     }
 
     /// Takes the first user record of each key in a queue, without aggregation.
     fn single(
         &mut self,
-        place: usize,
+        index: usize,
         count_max: usize,
-        room: &mut usize,
+        capacity: &mut usize,
         call: &mut Vec<Parcel<T>>,
     ) {
-        let shard = self.shard(place);
-        let lane = &mut self.lanes[place];
+        let shard = self.shard(index);
+        let queue = &mut self.queues[index];
         let mut keys = HashSet::new();
         let mut passed = Vec::new();
         let mut taken = 0;
         while passed.len() + taken < LOOKED_THROUGH_MAX && taken < count_max {
-            let Some(entry) = lane.waiting.pop_front() else {
+            let Some(entry) = queue.waiting.pop_front() else {
                 break;
             };
             let bytes = entry.bytes();
-            if bytes > *room {
+            if bytes > *capacity {
                 passed.push(entry);
                 break;
             }
             if keys.insert(entry.key.clone()) {
-                *room -= bytes;
-                lane.waiting_bytes -= bytes;
+                *capacity -= bytes;
+                queue.waiting_bytes -= bytes;
                 taken += 1;
-                let parcel = plain(place, Arc::clone(&shard), &entry);
+                let parcel = plain(index, Arc::clone(&shard), &entry);
                 call.push(Parcel {
                     entries: vec![entry],
                     ..parcel
@@ -305,19 +309,19 @@ impl<T> Lanes<T> {
             }
         }
         for entry in passed.into_iter().rev() {
-            lane.waiting.push_front(entry);
+            queue.waiting.push_front(entry);
         }
     }
 
-    fn shard(&self, place: usize) -> Arc<str> {
-        let shard = self.map.get(place);
+    fn shard(&self, index: usize) -> Arc<str> {
+        let shard = self.map.get(index);
         shard.map_or_else(|| Arc::from(""), |shard| Arc::clone(&shard.id))
     }
 }
 
-fn plain<T>(lane: usize, shard: Arc<str>, entry: &Entry<T>) -> Parcel<T> {
+fn plain<T>(queue: usize, shard: Arc<str>, entry: &Entry<T>) -> Parcel<T> {
     Parcel {
-        lane,
+        queue,
         shard,
         partition_key: entry.key.clone(),
         explicit_hash_key: None,

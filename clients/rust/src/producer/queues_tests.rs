@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use tokio::time::Instant;
 
-use super::lanes::{Entry, Lanes, Parcel, Rules};
+use super::queues::{Entry, Parcel, Rules, ShardQueues};
 use crate::hash::HashKey;
 use crate::limits::{CALL_BYTES_MAX, CALL_RECORDS_MAX};
 use crate::shards::ShardMap;
@@ -33,8 +33,8 @@ fn entry(number: u64, key: &str, bytes: usize, arrived: Instant) -> Entry<()> {
     }
 }
 
-fn lanes(shards: u128, aggregate_bytes: Option<usize>) -> Lanes<()> {
-    Lanes::new(rules(aggregate_bytes), ShardMap::new(even(shards)))
+fn new_queues(shards: u128, aggregate_bytes: Option<usize>) -> ShardQueues<()> {
+    ShardQueues::new(rules(aggregate_bytes), ShardMap::new(even(shards)))
 }
 
 fn numbers(call: &[Parcel<()>]) -> Vec<u64> {
@@ -45,65 +45,65 @@ fn numbers(call: &[Parcel<()>]) -> Vec<u64> {
 #[test]
 fn record_lingers_until_batch_is_full() {
     let now = Instant::now();
-    let mut lanes = lanes(1, Some(100));
-    lanes.add(entry(0, "k", 10, now));
-    assert!(lanes.gather(now, false).is_empty());
-    assert_eq!(lanes.ready_at(), Some(now + LINGER));
-    lanes.add(entry(1, "k", 100, now));
-    assert_eq!(numbers(&lanes.gather(now, false)), [0]);
-    lanes.land(0, None);
-    assert_eq!(numbers(&lanes.gather(now + LINGER, false)), [1]);
+    let mut queues = new_queues(1, Some(100));
+    queues.add(entry(0, "k", 10, now));
+    assert!(queues.gather(now, false).is_empty());
+    assert_eq!(queues.ready_at(), Some(now + LINGER));
+    queues.add(entry(1, "k", 100, now));
+    assert_eq!(numbers(&queues.gather(now, false)), [0]);
+    queues.land(0, None);
+    assert_eq!(numbers(&queues.gather(now + LINGER, false)), [1]);
 }
 
 #[test]
 fn shard_is_in_at_most_one_request() {
     let now = Instant::now();
-    let mut lanes = lanes(1, Some(1_000));
-    lanes.add(entry(0, "k", 10, now));
-    assert_eq!(numbers(&lanes.gather(now, true)), [0]);
-    lanes.add(entry(1, "k", 10, now));
-    assert!(lanes.gather(now + LINGER, true).is_empty());
+    let mut queues = new_queues(1, Some(1_000));
+    queues.add(entry(0, "k", 10, now));
+    assert_eq!(numbers(&queues.gather(now, true)), [0]);
+    queues.add(entry(1, "k", 10, now));
+    assert!(queues.gather(now + LINGER, true).is_empty());
     assert_eq!(
-        lanes.ready_at(),
+        queues.ready_at(),
         None,
         "nothing but the call's end makes it ready"
     );
-    lanes.land(0, None);
-    assert_eq!(numbers(&lanes.gather(now, true)), [1]);
+    queues.land(0, None);
+    assert_eq!(numbers(&queues.gather(now, true)), [1]);
 }
 
 #[test]
 fn unaggregated_request_has_each_key_once() {
     let now = Instant::now();
-    let mut lanes = lanes(1, None);
+    let mut queues = new_queues(1, None);
     for (number, key) in [(0, "a"), (1, "a"), (2, "b"), (3, "a"), (4, "c")] {
-        lanes.add(entry(number, key, 1, now));
+        queues.add(entry(number, key, 1, now));
     }
-    let call = lanes.gather(now, true);
+    let call = queues.gather(now, true);
     assert_eq!(numbers(&call), [0, 2, 4]);
     // Only the first record of "a" failed. It is retried before the second record of "a".
     let failed = call.into_iter().next().unwrap().entries;
-    lanes.put_back(failed);
-    lanes.land(0, Some(now + LINGER));
-    assert!(lanes.gather(now, true).is_empty(), "the lane is paused");
-    assert_eq!(numbers(&lanes.gather(now + LINGER, true)), [0]);
+    queues.put_back(failed);
+    queues.land(0, Some(now + LINGER));
+    assert!(queues.gather(now, true).is_empty(), "the lane is paused");
+    assert_eq!(numbers(&queues.gather(now + LINGER, true)), [0]);
 }
 
 #[test]
 fn single_record_is_sent_plain_and_several_are_aggregated() {
     let now = Instant::now();
-    let mut lanes = lanes(1, Some(1_000));
-    lanes.add(entry(0, "k", 3, now));
-    let call = lanes.gather(now, true);
+    let mut queues = new_queues(1, Some(1_000));
+    queues.add(entry(0, "k", 3, now));
+    let call = queues.gather(now, true);
     assert_eq!(
         (call[0].partition_key.as_str(), call[0].data.as_slice()),
         ("k", &b"xxx"[..])
     );
     assert_eq!(call[0].explicit_hash_key, None);
-    lanes.land(0, None);
-    lanes.add(entry(1, "k", 3, now));
-    lanes.add(entry(2, "l", 3, now));
-    let call = lanes.gather(now, true);
+    queues.land(0, None);
+    queues.add(entry(1, "k", 3, now));
+    queues.add(entry(2, "l", 3, now));
+    let call = queues.gather(now, true);
     assert_eq!(call[0].partition_key, "a");
     assert_eq!(call[0].explicit_hash_key, Some(HashKey::of("k")));
     assert!(call[0].data.starts_with(b"\xf3\x89\x9a\xc2"));
@@ -112,20 +112,20 @@ fn single_record_is_sent_plain_and_several_are_aggregated() {
 #[test]
 fn split_moves_records_to_new_shards_in_order() {
     let now = Instant::now();
-    let mut lanes = lanes(1, Some(10_000));
+    let mut queues = new_queues(1, Some(10_000));
     let keys = ["a", "b", "c", "d", "e", "f"];
     for (key, number) in keys.iter().zip(0..) {
-        lanes.add(entry(number, key, 1, now));
+        queues.add(entry(number, key, 1, now));
     }
-    let call = lanes.gather(now, true);
-    lanes.add(entry(6, "a", 1, now));
-    lanes.put_back(call.into_iter().flat_map(|parcel| parcel.entries).collect());
-    lanes.land(0, None);
-    lanes.replace_map(ShardMap::new(even(2)));
-    let call = lanes.gather(now, true);
+    let call = queues.gather(now, true);
+    queues.add(entry(6, "a", 1, now));
+    queues.put_back(call.into_iter().flat_map(|parcel| parcel.entries).collect());
+    queues.land(0, None);
+    queues.replace_map(ShardMap::new(even(2)));
+    let call = queues.gather(now, true);
     assert_eq!(call.len(), 2);
     for parcel in &call {
-        let range = lanes.map().get(parcel.lane).unwrap().range;
+        let range = queues.map().get(parcel.queue).unwrap().range;
         assert!(
             parcel
                 .entries
@@ -142,15 +142,15 @@ fn split_moves_records_to_new_shards_in_order() {
 #[test]
 fn expired_records_are_returned() {
     let now = Instant::now();
-    let mut lanes = lanes(1, Some(1_000));
-    lanes.add(entry(0, "k", 1, now));
-    lanes.add(entry(1, "k", 1, now + LINGER));
-    let late = lanes.expired(now + LINGER);
+    let mut queues = new_queues(1, Some(1_000));
+    queues.add(entry(0, "k", 1, now));
+    queues.add(entry(1, "k", 1, now + LINGER));
+    let late = queues.expired(now + LINGER);
     assert_eq!(
         late.iter().map(|entry| entry.number).collect::<Vec<_>>(),
         [0]
     );
-    assert_eq!(numbers(&lanes.gather(now, true)), [1]);
+    assert_eq!(numbers(&queues.gather(now, true)), [1]);
 }
 
 #[derive(Debug, Clone)]
@@ -177,7 +177,7 @@ proptest! {
         shards in prop::collection::vec(1_u128..6, 1..4),
     ) {
         let now = Instant::now();
-        let mut lanes = Lanes::new(rules(aggregate), ShardMap::new(even(shards[0])));
+        let mut queues = ShardQueues::new(rules(aggregate), ShardMap::new(even(shards[0])));
         let mut waiting = puts.iter().zip(0_u64..);
         let mut fate = fails.iter().cycle();
         let mut arrived: HashMap<String, Vec<u64>> = HashMap::new();
@@ -186,28 +186,28 @@ proptest! {
             round += 1;
             prop_assert!(round < 20_000, "it comes to no end");
             for (put, number) in waiting.by_ref().take(7) {
-                lanes.add(entry(number, &format!("k{}", put.key), put.bytes, now));
+                queues.add(entry(number, &format!("k{}", put.key), put.bytes, now));
             }
             if round % 5 == 0 {
                 let next = shards[(round / 5) % shards.len()];
-                lanes.replace_map(ShardMap::new(even(next)));
+                queues.replace_map(ShardMap::new(even(next)));
             }
-            let call = lanes.gather(now, true);
+            let call = queues.gather(now, true);
             prop_assert!(call.len() <= CALL_RECORDS_MAX);
             let bytes: usize = call.iter().map(|p| p.data.len() + p.partition_key.len()).sum();
             prop_assert!(bytes <= CALL_BYTES_MAX);
             for (n, parcel) in call.into_iter().enumerate() {
-                let place = parcel.lane;
+                let index = parcel.queue;
                 // Every request makes progress, so that the test terminates.
                 if *fate.next().unwrap() && (n > 0 || round % 2 == 0) {
-                    lanes.put_back(parcel.entries);
+                    queues.put_back(parcel.entries);
                 } else {
                     for entry in parcel.entries {
                         arrived.entry(entry.key).or_default().push(entry.number);
                         count += 1;
                     }
                 }
-                lanes.land(place, None);
+                queues.land(index, None);
             }
         }
         for numbers in arrived.values() {

@@ -2,7 +2,7 @@
 
 from graphlib import CycleError, TopologicalSorter
 
-from . import errors
+from . import errors, ledger
 from .config import ConfigError
 from .conversions import Conversion
 from .model import Model, Shape
@@ -21,9 +21,30 @@ use levada_shapes::{Bytes, Document, Timestamp, enumeration, errors, input, oper
 """
 SCALARS = {"blob": "Bytes", "boolean": "bool", "double": "f64", "integer": "i64", "long": "i64"}
 UNSIGNED = {"integer": "u32", "long": "u64"}
+INPUT_SHAPE = """
+impl Action {
+    pub(crate) fn input_shape(self) -> &'static levada_shapes::schema::Shape { schema::OPERATIONS[self as usize].input }
+}"""
+
+
+def _with_overrides(model: Model) -> Model:
+    """Applies the [rust] table, whose keys replace the top-level ones for the generated code only."""
+    overrides = model.config.get("rust")
+    if not isinstance(overrides, dict):
+        return model
+    options = ("first_members", "input_shapes")
+    model = Model(model.config | {key: value for key, value in overrides.items() if key not in options})
+    ledger.apply(model)
+    for name, first in overrides.get("first_members", {}).items():
+        shape = model.shape(name)
+        if unknown := sorted(first - shape.members.keys()):
+            raise ConfigError(f"rust.first_members: {name} has no member {unknown[0]}")
+        shape.members = {member: shape.members[member] for member in first} | shape.members
+    return model
 
 
 def render(model: Model) -> str:
+    model = _with_overrides(model)
     conversions = [Conversion(model, table) for table in model.config.get("conversions", [])]
     converted = [name for conversion in conversions for name in (*conversion.sources, conversion.target)]
     public = {shape.name for shape in model.reachable([*model.outputs, *model.config.get("public", []), *converted])}
@@ -60,7 +81,9 @@ def _operations(model: Model) -> list[str]:
     lines.append("    ;")
     for name, reason in sorted(model.unsupported.items()):
         lines.append(f"    {name} {string(f'{name} is not supported. {reason}')},")
-    return [*lines, "}"]
+    overrides = model.config.get("rust")
+    has_input_shapes = isinstance(overrides, dict) and overrides.get("input_shapes")
+    return [*lines, "}", *([INPUT_SHAPE] if has_input_shapes else [])]
 
 
 def _struct(model: Model, shape: Shape, is_public: bool) -> list[str]:

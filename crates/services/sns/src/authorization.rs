@@ -4,7 +4,7 @@ use levada_host::auth::caller::NamedTag;
 use levada_host::{Context, tags};
 use levada_wire::AwsError;
 
-use crate::codec;
+use crate::codec::{self, ManagementRequest as Management};
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.
 pub(crate) fn authorize_account_action(
@@ -17,7 +17,9 @@ pub(crate) fn authorize_account_action(
     }
     caller.set_request_tags(named_tags(request));
     let resource = match request {
-        codec::Request::CreateTopic(r) => caller.regional_arn("sns", &r.name),
+        codec::Request::Management(Management::CreateTopic(r)) => {
+            caller.regional_arn("sns", &r.name)
+        }
         // `TargetArn` can name a topic as well.
         codec::Request::Publish(r)
             if r.topic_arn.is_some()
@@ -61,14 +63,14 @@ const fn is_about_topic(action: codec::Action) -> bool {
 
 /// The tags that a request sets or removes, for policy conditions.
 fn named_tags(request: &codec::Request) -> Vec<NamedTag> {
-    match request {
-        codec::Request::CreateTopic(r) => {
-            tags::added(r.tags.iter().map(|tag| (&tag.key, &tag.value)))
-        }
-        codec::Request::TagResource(r) => {
-            tags::added(r.tags.iter().map(|tag| (&tag.key, &tag.value)))
-        }
-        codec::Request::UntagResource(r) => tags::removed(&r.tag_keys),
-        _ => Vec::new(),
-    }
+    let codec::Request::Management(request) = request else {
+        return Vec::new();
+    };
+    let tags = match request {
+        Management::CreateTopic(r) => r.tags.as_deref().unwrap_or_default(),
+        Management::TagResource(r) => &r.tags,
+        Management::UntagResource(r) => return tags::removed(&r.tag_keys),
+        _ => return Vec::new(),
+    };
+    tags::added(tags.iter().map(|tag| (&tag.key, &tag.value)))
 }

@@ -5,12 +5,12 @@ use levada_types::limits::CONFIRMATION_TOKEN_MS;
 
 use super::confirmation::parse_token;
 use super::context::Context;
-use crate::codec::{ConfirmSubscriptionRequest, ConfirmSubscriptionResponse, SnsError};
+use crate::codec::{ConfirmSubscriptionInput, ConfirmSubscriptionResponse, SnsError};
 use crate::subscription_arn;
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: ConfirmSubscriptionRequest,
+    request: ConfirmSubscriptionInput,
 ) -> Result<ConfirmSubscriptionResponse, Failure> {
     let arn = request.topic()?;
     // A link contains no region. A signed request must be for the topic's region.
@@ -30,7 +30,7 @@ pub(super) async fn call(
     let row = found.filter(|row| is_valid(row));
     let row = row.ok_or_else(SnsError::invalid_token)?;
     // An unsigned request must not be able to make `Unsubscribe` require a signature.
-    let by_owner = cx.caller.is_signed && request.authenticate_on_unsubscribe;
+    let by_owner = cx.caller.is_signed && request.authenticates_on_unsubscribe();
     let confirmed = cx.change_subscription(row.number, |before, row| {
         if before.token() != Some(token) {
             return Err(SnsError::invalid_token());

@@ -10,12 +10,12 @@ use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 use super::context::Context;
 use super::{encryption, errors, policy};
-use crate::codec::{CreateTopicRequest, CreateTopicResponse, SnsError, TopicArn};
+use crate::codec::{CreateTopicInput, CreateTopicResponse, SnsError, TopicArn};
 use crate::topic::{DATA_PROTECTION, attributes_of};
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: CreateTopicRequest,
+    request: CreateTopicInput,
 ) -> Result<CreateTopicResponse, Failure> {
     let topic = create(cx, &request).await?;
     Ok(CreateTopicResponse {
@@ -24,13 +24,13 @@ pub(super) async fn call(
 }
 
 /// Creates the topic, or returns the existing topic with the same name, attributes and tags.
-async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<Topic>, Failure> {
+async fn create(cx: &Context<'_>, request: &CreateTopicInput) -> Result<Arc<Topic>, Failure> {
     let arn = TopicArn {
         region: cx.caller.region.clone(),
         account: cx.caller.account,
         name: request.topic_name()?,
     };
-    encryption::check_available(cx, &request.attributes)?;
+    encryption::check_available(cx, request.attributes())?;
     for _ in 0..CHANGE_ATTEMPTS_MAX {
         cx.broker.catch_up_catalog().await?;
         let found = cx
@@ -50,7 +50,7 @@ async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<To
     Err(SnsError::throttled().into())
 }
 
-fn row_of(request: &CreateTopicRequest, arn: &TopicArn) -> Result<TopicRow, SnsError> {
+fn row_of(request: &CreateTopicInput, arn: &TopicArn) -> Result<TopicRow, SnsError> {
     let requested = request.topic_attributes()?;
     policy::check(requested.policy())
         .map_err(|why| SnsError::invalid_because("Attributes", why))?;
@@ -69,14 +69,14 @@ fn row_of(request: &CreateTopicRequest, arn: &TopicArn) -> Result<TopicRow, SnsE
     })
 }
 
-fn tags_of(request: &CreateTopicRequest) -> BTreeMap<String, String> {
-    let tags = request.tags.iter();
+fn tags_of(request: &CreateTopicInput) -> BTreeMap<String, String> {
+    let tags = request.tags.iter().flatten();
     tags.map(|tag| (tag.key.clone(), tag.value.clone()))
         .collect()
 }
 
 /// Rejects a request that differs from the existing topic. Values that the request omits are not compared.
-fn check_same(request: &CreateTopicRequest, topic: &Topic) -> Result<(), SnsError> {
+fn check_same(request: &CreateTopicInput, topic: &Topic) -> Result<(), SnsError> {
     if request.differs_from(&attributes_of(&topic.row)) {
         return Err(SnsError::topic_has_other_attributes());
     }

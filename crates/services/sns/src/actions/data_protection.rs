@@ -4,15 +4,14 @@ use levada_host::Failure;
 
 use super::context::Context;
 use crate::codec::{
-    GetDataProtectionPolicyRequest, GetDataProtectionPolicyResponse, NoResult,
-    PutDataProtectionPolicyRequest,
+    GetDataProtectionPolicyInput, GetDataProtectionPolicyResponse, PutDataProtectionPolicyInput,
 };
 use crate::topic::DATA_PROTECTION;
 
 pub(super) async fn put(
     cx: &Context<'_>,
-    request: PutDataProtectionPolicyRequest,
-) -> Result<NoResult, Failure> {
+    request: PutDataProtectionPolicyInput,
+) -> Result<(), Failure> {
     let policy = &request.data_protection_policy;
     cx.change_topic(&request.topic()?, "PutDataProtectionPolicy", |_, row| {
         row.attributes.remove(DATA_PROTECTION);
@@ -23,12 +22,12 @@ pub(super) async fn put(
         Ok(())
     })
     .await?;
-    Ok(NoResult {})
+    Ok(())
 }
 
 pub(super) async fn get(
     cx: &Context<'_>,
-    request: GetDataProtectionPolicyRequest,
+    request: GetDataProtectionPolicyInput,
 ) -> Result<GetDataProtectionPolicyResponse, Failure> {
     let topic = cx
         .current_topic(&request.topic()?, "GetDataProtectionPolicy")

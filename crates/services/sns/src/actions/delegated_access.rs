@@ -6,7 +6,7 @@ use levada_types::QueueArn;
 use levada_wire::AwsError;
 
 use super::context::Context;
-use crate::codec::{Request, SnsError, SnsErrorKind, SubscriptionAttributes};
+use crate::codec::{ManagementRequest as Request, SnsError, SnsErrorKind, SubscriptionAttributes};
 use crate::queue_policy::SENDER;
 
 const SERVICE: &str = "sns.amazonaws.com";
@@ -30,8 +30,8 @@ pub(super) fn check_roles(cx: &Context<'_>, request: &Request) -> Result<(), Fai
         Request::SetSubscriptionAttributes(r) => {
             return check(&r.attribute_name, r.attribute_value.as_deref());
         }
-        Request::CreateTopic(r) => &r.attributes,
-        Request::Subscribe(r) => &r.attributes,
+        Request::CreateTopic(r) => r.attributes(),
+        Request::Subscribe(r) => r.attributes(),
         Request::CreatePlatformApplication(r) => &r.attributes,
         Request::SetPlatformApplicationAttributes(r) => &r.attributes,
         Request::SetSMSAttributes(r) => &r.attributes,

@@ -7,21 +7,18 @@ use levada_wire::AwsError;
 
 use super::context::Context;
 use super::errors;
-use crate::codec::{DeleteTopicRequest, NoResult, SnsError, SnsErrorKind};
+use crate::codec::{DeleteTopicInput, SnsError, SnsErrorKind};
 use crate::topic::attributes_for_publishing;
 
 const ACTION: &str = "DeleteTopic";
 
-pub(super) async fn call(
-    cx: &Context<'_>,
-    request: DeleteTopicRequest,
-) -> Result<NoResult, Failure> {
+pub(super) async fn call(cx: &Context<'_>, request: DeleteTopicInput) -> Result<(), Failure> {
     let arn = request.topic()?;
     let topic = match cx.current_topic(&arn, ACTION).await {
         Ok(topic) => topic,
         Err(Failure::Aws(AwsError { status: 404, .. })) => {
             cx.check_identity_policies(&arn, ACTION)?;
-            return Ok(NoResult {});
+            return Ok(());
         }
         Err(failure) => return Err(failure),
     };
@@ -31,7 +28,7 @@ pub(super) async fn call(
         return Err(SnsError::new(SnsErrorKind::InvalidState, message).into());
     }
     match cx.broker.delete_topic(&topic).await? {
-        Ok(()) | Err(CatalogError::NoSuchTopic) => Ok(NoResult {}),
+        Ok(()) | Err(CatalogError::NoSuchTopic) => Ok(()),
         Err(other) => Err(errors::from_catalog_error(other, &topic.row.name)),
     }
 }

@@ -7,14 +7,14 @@ use levada_types::Timestamp;
 use super::context::Context;
 use super::encryption;
 use crate::codec::{
-    GetTopicAttributesRequest, GetTopicAttributesResponse, SubscriptionCounts, timestamp,
+    GetTopicAttributesInput, GetTopicAttributesResponse, SubscriptionCounts, timestamp,
 };
 use crate::replays;
 use crate::topic::attributes_of;
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: GetTopicAttributesRequest,
+    request: GetTopicAttributesInput,
 ) -> Result<GetTopicAttributesResponse, Failure> {
     let arn = request.topic()?;
     let topic = cx.current_topic(&arn, "GetTopicAttributes").await?;

@@ -10,7 +10,7 @@ use super::context::Context;
 use super::redaction::redact_password;
 use crate::codec::paging::{decode_token, encode_token};
 use crate::codec::{
-    ListSubscriptionsByTopicRequest, ListSubscriptionsRequest, ListSubscriptionsResponse, SnsError,
+    ListSubscriptionsByTopicInput, ListSubscriptionsInput, ListSubscriptionsResponse, SnsError,
     Subscription, TopicArn,
 };
 use crate::subscription_arn;
@@ -20,7 +20,7 @@ const FETCH_LIMIT: usize = SNS_LIST_RESULTS + 1;
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: ListSubscriptionsRequest,
+    request: ListSubscriptionsInput,
 ) -> Result<ListSubscriptionsResponse, Failure> {
     let after = after(request.next_token.as_deref())?;
     cx.broker.catch_up_catalog().await?;
@@ -33,7 +33,7 @@ pub(super) async fn call(
 
 pub(super) async fn by_topic(
     cx: &Context<'_>,
-    request: ListSubscriptionsByTopicRequest,
+    request: ListSubscriptionsByTopicInput,
 ) -> Result<ListSubscriptionsResponse, Failure> {
     let after = after(request.next_token.as_deref())?;
     let arn = TopicArn::parse(&request.topic_arn, "TopicArn")?;

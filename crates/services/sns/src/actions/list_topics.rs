@@ -5,11 +5,11 @@ use levada_types::limits::SNS_LIST_RESULTS;
 
 use super::context::Context;
 use crate::codec::paging::{decode_token, encode_token};
-use crate::codec::{ListTopicsRequest, ListTopicsResponse};
+use crate::codec::{ListTopicsInput, ListTopicsResponse, Topic};
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: ListTopicsRequest,
+    request: ListTopicsInput,
 ) -> Result<ListTopicsResponse, Failure> {
     let after = decode_token(request.next_token.as_deref())?;
     cx.broker.catch_up_catalog().await?;
@@ -22,6 +22,11 @@ pub(super) async fn call(
         next_token: pagination::truncate(&mut topics, SNS_LIST_RESULTS, |topic| {
             encode_token(&topic.row.name)
         }),
-        topic_arns: topics.iter().map(|topic| topic.arn()).collect(),
+        topics: topics
+            .iter()
+            .map(|topic| Topic {
+                topic_arn: topic.arn(),
+            })
+            .collect(),
     })
 }

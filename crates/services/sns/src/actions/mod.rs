@@ -37,9 +37,8 @@ pub(crate) use publish::publish_delivery;
 
 use levada_broker::RouteError;
 use levada_host::{Caller, Failure, Host};
-use levada_wire::AwsError;
 
-use crate::codec::{Request, Response, SnsError};
+use crate::codec::{ManagementRequest, ManagementResponse, Request, Response, SnsError};
 use crate::state::State;
 use context::Context;
 
@@ -63,7 +62,9 @@ pub(crate) async fn call(
             .await
             .map(Response::PublishBatch),
         // Boxed, so that rare actions do not enlarge the future of every connection.
-        other => Box::pin(call_rare(&cx, other)).await,
+        Request::Management(r) => Box::pin(call_management(&cx, r))
+            .await
+            .map(Response::Management),
     };
     result.map_err(|failure| match failure {
         // SNS has its own error for throttling.
@@ -72,20 +73,19 @@ pub(crate) async fn call(
     })
 }
 
-/// Calls an action's handler and wraps its result in a `Response`.
+/// Calls an action's handler and wraps its result in a `ManagementResponse`.
 macro_rules! dispatch {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
-            $(Request::$action(r) => Response::$action($function($cx, r).await?),)*
-            // Handled in `call`.
-            Request::Publish(_) | Request::PublishBatch(_) => {
-                return Err(AwsError::unknown_operation().into());
-            }
+            $(ManagementRequest::$action(r) => ManagementResponse::$action($function($cx, r).await?),)*
         }
     };
 }
 
-async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
+async fn call_management(
+    cx: &Context<'_>,
+    request: ManagementRequest,
+) -> Result<ManagementResponse, Failure> {
     delegated_access::check_roles(cx, &request)?;
     Ok(dispatch!(cx, request, {
         AddPermission => policy::add,

@@ -8,15 +8,14 @@ use super::context::Context;
 use super::platform_events::{self, Event};
 use crate::codec::paging::{decode_token, encode_token};
 use crate::codec::{
-    Attribute, CreatePlatformApplicationRequest, CreatePlatformApplicationResponse,
-    CreatePlatformEndpointRequest, CreatePlatformEndpointResponse, DeleteEndpointRequest,
-    DeletePlatformApplicationRequest, GetEndpointAttributesRequest, GetEndpointAttributesResponse,
-    GetPlatformApplicationAttributesRequest, GetPlatformApplicationAttributesResponse,
-    ListEndpointsByPlatformApplicationRequest, ListEndpointsByPlatformApplicationResponse,
-    ListPlatformApplicationsRequest, ListPlatformApplicationsResponse, NoResult,
-    PlatformApplication, PlatformApplicationArn, PlatformApplicationAttributeName,
-    PlatformEndpoint as ListedEndpoint, PlatformEndpointArn, SetEndpointAttributesRequest,
-    SetPlatformApplicationAttributesRequest, SnsError,
+    CreateEndpointResponse, CreatePlatformApplicationInput, CreatePlatformApplicationResponse,
+    CreatePlatformEndpointInput, DeleteEndpointInput, DeletePlatformApplicationInput, Endpoint,
+    GetEndpointAttributesInput, GetEndpointAttributesResponse,
+    GetPlatformApplicationAttributesInput, GetPlatformApplicationAttributesResponse,
+    ListEndpointsByPlatformApplicationInput, ListEndpointsByPlatformApplicationResponse,
+    ListPlatformApplicationsInput, ListPlatformApplicationsResponse, PlatformApplication,
+    PlatformApplicationArn, PlatformApplicationAttributeName, PlatformEndpointArn,
+    SetEndpointAttributesInput, SetPlatformApplicationAttributesInput, SnsError,
 };
 use crate::platform_store::{
     self as store, Attributes, Changed, application_name, applications_of, encode, endpoint_id,
@@ -80,7 +79,7 @@ pub(super) async fn check_endpoint(cx: &Context<'_>, endpoint: &str) -> Result<(
 /// Creates an application, or replaces the attributes of the existing one of that name.
 pub(super) async fn create(
     cx: &Context<'_>,
-    request: CreatePlatformApplicationRequest,
+    request: CreatePlatformApplicationInput,
 ) -> Result<CreatePlatformApplicationResponse, Failure> {
     let arn = PlatformApplicationArn {
         region: cx.caller.region.clone(),
@@ -107,10 +106,10 @@ pub(super) async fn create(
 /// Deletes an application and its endpoints. Succeeds if the application does not exist.
 pub(super) async fn delete(
     cx: &Context<'_>,
-    request: DeletePlatformApplicationRequest,
-) -> Result<NoResult, Failure> {
+    request: DeletePlatformApplicationInput,
+) -> Result<(), Failure> {
     let Ok(arn) = own_application(cx, request.application()?) else {
-        return Ok(NoResult {});
+        return Ok(());
     };
     let kind = applications_of(arn.account, &arn.region);
     cx.broker
@@ -120,7 +119,7 @@ pub(super) async fn delete(
     loop {
         let page = cx.broker.list_shared(&kind, None, SNS_LIST_RESULTS).await?;
         if page.is_empty() {
-            return Ok(NoResult {});
+            return Ok(());
         }
         for (id, _) in page {
             cx.broker.remove_shared(&kind, &id).await?;
@@ -130,7 +129,7 @@ pub(super) async fn delete(
 
 pub(super) async fn get(
     cx: &Context<'_>,
-    request: GetPlatformApplicationAttributesRequest,
+    request: GetPlatformApplicationAttributesInput,
 ) -> Result<GetPlatformApplicationAttributesResponse, Failure> {
     let arn = own_application(cx, request.application()?)?;
     let found = store::application(cx.broker, &arn).await?;
@@ -140,7 +139,7 @@ pub(super) async fn get(
 }
 
 /// Returns an application's attributes without its secrets.
-fn public_attributes(mut attributes: Attributes) -> Vec<Attribute> {
+fn public_attributes(mut attributes: Attributes) -> Attributes {
     let is_secret = |name: &str| {
         let known = PlatformApplicationAttributeName::from_name(name);
         known.is_none_or(PlatformApplicationAttributeName::is_secret)
@@ -149,13 +148,13 @@ fn public_attributes(mut attributes: Attributes) -> Vec<Attribute> {
     attributes
         .entry(store::ENABLED.to_owned())
         .or_insert_with(|| "true".to_owned());
-    attributes.into_iter().collect()
+    attributes
 }
 
 pub(super) async fn set(
     cx: &Context<'_>,
-    request: SetPlatformApplicationAttributesRequest,
-) -> Result<NoResult, Failure> {
+    request: SetPlatformApplicationAttributesInput,
+) -> Result<(), Failure> {
     let arn = own_application(cx, request.application()?)?;
     if store::application(cx.broker, &arn).await?.is_none() {
         return Err(no_application());
@@ -178,9 +177,9 @@ fn merge(attributes: &mut Attributes, changes: &Attributes) {
     attributes.retain(|_, value| !value.is_empty());
 }
 
-fn to_response(changed: Changed, not_found: fn() -> Failure) -> Result<NoResult, Failure> {
+fn to_response(changed: Changed, not_found: fn() -> Failure) -> Result<(), Failure> {
     match changed {
-        Changed::Done | Changed::Same => Ok(NoResult {}),
+        Changed::Done | Changed::Same => Ok(()),
         Changed::NotFound => Err(not_found()),
         Changed::Full => Err(store_full()),
     }
@@ -188,7 +187,7 @@ fn to_response(changed: Changed, not_found: fn() -> Failure) -> Result<NoResult,
 
 pub(super) async fn list(
     cx: &Context<'_>,
-    request: ListPlatformApplicationsRequest,
+    request: ListPlatformApplicationsInput,
 ) -> Result<ListPlatformApplicationsResponse, Failure> {
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let partition = region.partition();
@@ -226,8 +225,8 @@ async fn page(
 /// Creates an endpoint, or returns the existing endpoint for the token, which must have the same attributes.
 pub(super) async fn create_endpoint(
     cx: &Context<'_>,
-    request: CreatePlatformEndpointRequest,
-) -> Result<CreatePlatformEndpointResponse, Failure> {
+    request: CreatePlatformEndpointInput,
+) -> Result<CreateEndpointResponse, Failure> {
     let application = own_application(cx, request.application()?)?;
     let found = store::application(cx.broker, &application).await?;
     let of_application = found.ok_or_else(no_application)?;
@@ -252,12 +251,12 @@ pub(super) async fn create_endpoint(
         match found {
             None => {
                 platform_events::publish_event(cx, &of_application, &arn, Event::Created).await;
-                return Ok(CreatePlatformEndpointResponse { endpoint_arn });
+                return Ok(CreateEndpointResponse { endpoint_arn });
             }
             // This endpoint's token has changed since it was created, so try the next ID.
             Some(found) if found.get(store::TOKEN) != Some(&request.token) => {}
             Some(found) if found == attributes => {
-                return Ok(CreatePlatformEndpointResponse { endpoint_arn });
+                return Ok(CreateEndpointResponse { endpoint_arn });
             }
             Some(_) => return Err(SnsError::endpoint_exists(&endpoint_arn).into()),
         }
@@ -272,8 +271,8 @@ pub(super) async fn create_endpoint(
 /// Deletes an endpoint. Succeeds if it does not exist.
 pub(super) async fn delete_endpoint(
     cx: &Context<'_>,
-    request: DeleteEndpointRequest,
-) -> Result<NoResult, Failure> {
+    request: DeleteEndpointInput,
+) -> Result<(), Failure> {
     if let Ok(arn) = own_endpoint(cx, request.endpoint()?) {
         let existed = store::endpoint(cx.broker, &arn).await?.is_some();
         let kind = endpoints_of(&arn.application);
@@ -282,24 +281,24 @@ pub(super) async fn delete_endpoint(
             publish_event(cx, &arn, Event::Deleted).await?;
         }
     }
-    Ok(NoResult {})
+    Ok(())
 }
 
 pub(super) async fn get_endpoint(
     cx: &Context<'_>,
-    request: GetEndpointAttributesRequest,
+    request: GetEndpointAttributesInput,
 ) -> Result<GetEndpointAttributesResponse, Failure> {
     let arn = own_endpoint(cx, request.endpoint()?)?;
     let found = store::endpoint(cx.broker, &arn).await?;
     Ok(GetEndpointAttributesResponse {
-        attributes: found.ok_or_else(no_endpoint)?.into_iter().collect(),
+        attributes: found.ok_or_else(no_endpoint)?,
     })
 }
 
 pub(super) async fn set_endpoint(
     cx: &Context<'_>,
-    request: SetEndpointAttributesRequest,
-) -> Result<NoResult, Failure> {
+    request: SetEndpointAttributesInput,
+) -> Result<(), Failure> {
     let arn = own_endpoint(cx, request.endpoint()?)?;
     if store::endpoint(cx.broker, &arn).await?.is_none() {
         return Err(no_endpoint());
@@ -333,7 +332,7 @@ async fn publish_event(
 
 pub(super) async fn list_endpoints(
     cx: &Context<'_>,
-    request: ListEndpointsByPlatformApplicationRequest,
+    request: ListEndpointsByPlatformApplicationInput,
 ) -> Result<ListEndpointsByPlatformApplicationResponse, Failure> {
     let application = own_application(cx, request.application()?)?;
     if store::application(cx.broker, &application).await?.is_none() {
@@ -346,9 +345,9 @@ pub(super) async fn list_endpoints(
             application: application.clone(),
             id: id.into(),
         };
-        Ok::<_, Failure>(ListedEndpoint {
+        Ok::<_, Failure>(Endpoint {
             endpoint_arn: arn.to_string(),
-            attributes: store::read(&value)?.into_iter().collect(),
+            attributes: store::read(&value)?,
         })
     };
     Ok(ListEndpointsByPlatformApplicationResponse {

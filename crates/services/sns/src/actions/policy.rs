@@ -6,9 +6,7 @@ use levada_policy::iam::Policy;
 use tracing::info;
 
 use super::context::Context;
-use crate::codec::{
-    AddPermissionRequest, NoResult, RemovePermissionRequest, SnsError, TopicArn, default_policy,
-};
+use crate::codec::{AddPermissionInput, RemovePermissionInput, SnsError, TopicArn, default_policy};
 use crate::topic::attributes_of;
 
 /// The topic attribute that holds the policy.
@@ -26,10 +24,7 @@ pub(super) fn check(policy: Option<&str>) -> Result<(), &'static str> {
     }
 }
 
-pub(super) async fn add(
-    cx: &Context<'_>,
-    request: AddPermissionRequest,
-) -> Result<NoResult, Failure> {
+pub(super) async fn add(cx: &Context<'_>, request: AddPermissionInput) -> Result<(), Failure> {
     let arn = request.topic()?;
     change(cx, &arn, "AddPermission", |policy| {
         let changed = request.add_to(policy, &arn)?;
@@ -41,8 +36,8 @@ pub(super) async fn add(
 
 pub(super) async fn remove(
     cx: &Context<'_>,
-    request: RemovePermissionRequest,
-) -> Result<NoResult, Failure> {
+    request: RemovePermissionInput,
+) -> Result<(), Failure> {
     change(cx, &request.topic()?, "RemovePermission", |policy| {
         request.remove_from(policy)
     })
@@ -54,7 +49,7 @@ async fn change(
     arn: &TopicArn,
     action: &str,
     edit: impl Fn(&str) -> Result<String, SnsError> + Send + Sync,
-) -> Result<NoResult, Failure> {
+) -> Result<(), Failure> {
     cx.change_topic(arn, action, |topic, row| {
         let attributes = attributes_of(&topic.row);
         let policy = match attributes.policy() {
@@ -65,7 +60,7 @@ async fn change(
         Ok(())
     })
     .await?;
-    Ok(NoResult {})
+    Ok(())
 }
 
 #[cfg(test)]

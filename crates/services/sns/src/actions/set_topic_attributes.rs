@@ -4,13 +4,13 @@ use levada_host::Failure;
 
 use super::context::Context;
 use super::{encryption, large_messages, policy};
-use crate::codec::{NoResult, SetTopicAttributesRequest, SnsError};
+use crate::codec::{SetTopicAttributesInput, SnsError};
 use crate::topic::{DATA_PROTECTION, attributes_of};
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: SetTopicAttributesRequest,
-) -> Result<NoResult, Failure> {
+    request: SetTopicAttributesInput,
+) -> Result<(), Failure> {
     let changes = request.changes()?;
     policy::check(changes.policy()).map_err(SnsError::invalid_parameter)?;
     cx.change_topic(&request.topic()?, "SetTopicAttributes", |topic, row| {
@@ -22,5 +22,5 @@ pub(super) async fn call(
         Ok(())
     })
     .await?;
-    Ok(NoResult {})
+    Ok(())
 }

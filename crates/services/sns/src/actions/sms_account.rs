@@ -7,14 +7,15 @@ use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 use super::context::Context;
 use crate::codec::{
-    CheckIfPhoneNumberIsOptedOutRequest, CheckIfPhoneNumberIsOptedOutResponse,
-    CreateSMSSandboxPhoneNumberRequest, DeleteSMSSandboxPhoneNumberRequest, Empty,
-    GetSMSAttributesRequest, GetSMSAttributesResponse, GetSMSSandboxAccountStatusRequest,
-    GetSMSSandboxAccountStatusResponse, ListOriginationNumbersRequest,
-    ListOriginationNumbersResponse, ListPhoneNumbersOptedOutRequest,
-    ListPhoneNumbersOptedOutResponse, ListSMSSandboxPhoneNumbersRequest,
-    ListSMSSandboxPhoneNumbersResponse, OptInPhoneNumberRequest, SetSMSAttributesRequest, SnsError,
-    VerifySMSSandboxPhoneNumberRequest,
+    CheckIfPhoneNumberIsOptedOutInput, CheckIfPhoneNumberIsOptedOutResponse,
+    CreateSMSSandboxPhoneNumberInput, CreateSMSSandboxPhoneNumberResult,
+    DeleteSMSSandboxPhoneNumberInput, DeleteSMSSandboxPhoneNumberResult, GetSMSAttributesInput,
+    GetSMSAttributesResponse, GetSMSSandboxAccountStatusInput, GetSMSSandboxAccountStatusResult,
+    ListOriginationNumbersRequest, ListOriginationNumbersResult, ListPhoneNumbersOptedOutInput,
+    ListPhoneNumbersOptedOutResponse, ListSMSSandboxPhoneNumbersInput,
+    ListSMSSandboxPhoneNumbersResult, OptInPhoneNumberInput, OptInPhoneNumberResponse,
+    SetSMSAttributesInput, SetSMSAttributesResponse, SnsError, VerifySMSSandboxPhoneNumberInput,
+    VerifySMSSandboxPhoneNumberResult,
 };
 use crate::platform_store::{self, Attributes, Changed};
 use crate::sms::{KIND, name_of, settings};
@@ -26,7 +27,7 @@ fn no_sandbox() -> Failure {
 
 pub(super) async fn check_opted_out(
     _: &Context<'_>,
-    _: CheckIfPhoneNumberIsOptedOutRequest,
+    _: CheckIfPhoneNumberIsOptedOutInput,
 ) -> Result<CheckIfPhoneNumberIsOptedOutResponse, Failure> {
     Ok(CheckIfPhoneNumberIsOptedOutResponse {
         is_opted_out: false,
@@ -35,19 +36,22 @@ pub(super) async fn check_opted_out(
 
 pub(super) async fn list_opted_out(
     _: &Context<'_>,
-    _: ListPhoneNumbersOptedOutRequest,
+    _: ListPhoneNumbersOptedOutInput,
 ) -> Result<ListPhoneNumbersOptedOutResponse, Failure> {
     Ok(ListPhoneNumbersOptedOutResponse::default())
 }
 
 /// No phone number has opted out, so there is nothing to change.
-pub(super) async fn opt_in(_: &Context<'_>, _: OptInPhoneNumberRequest) -> Result<Empty, Failure> {
-    Ok(Empty {})
+pub(super) async fn opt_in(
+    _: &Context<'_>,
+    _: OptInPhoneNumberInput,
+) -> Result<OptInPhoneNumberResponse, Failure> {
+    Ok(OptInPhoneNumberResponse {})
 }
 
 pub(super) async fn get_attributes(
     cx: &Context<'_>,
-    request: GetSMSAttributesRequest,
+    request: GetSMSAttributesInput,
 ) -> Result<GetSMSAttributesResponse, Failure> {
     let found = settings(cx.broker, cx.caller.account, &cx.caller.region).await?;
     Ok(request.to_response(found))
@@ -55,8 +59,8 @@ pub(super) async fn get_attributes(
 
 pub(super) async fn set_attributes(
     cx: &Context<'_>,
-    request: SetSMSAttributesRequest,
-) -> Result<Empty, Failure> {
+    request: SetSMSAttributesInput,
+) -> Result<SetSMSAttributesResponse, Failure> {
     let name = name_of(cx.caller.account, &cx.caller.region);
     let edit = |settings: &mut Attributes| {
         for (name, value) in &request.attributes {
@@ -66,7 +70,7 @@ pub(super) async fn set_attributes(
     };
     for _ in 0..CHANGE_ATTEMPTS_MAX {
         match platform_store::change(cx.broker, KIND, &name, edit).await? {
-            Changed::Done | Changed::Same => return Ok(Empty {}),
+            Changed::Done | Changed::Same => return Ok(SetSMSAttributesResponse {}),
             Changed::Full => break,
             Changed::NotFound => {
                 let none = platform_store::encode(&Attributes::new());
@@ -81,44 +85,44 @@ pub(super) async fn set_attributes(
 
 pub(super) async fn sandbox_status(
     _: &Context<'_>,
-    _: GetSMSSandboxAccountStatusRequest,
-) -> Result<GetSMSSandboxAccountStatusResponse, Failure> {
-    Ok(GetSMSSandboxAccountStatusResponse {
+    _: GetSMSSandboxAccountStatusInput,
+) -> Result<GetSMSSandboxAccountStatusResult, Failure> {
+    Ok(GetSMSSandboxAccountStatusResult {
         is_in_sandbox: false,
     })
 }
 
 pub(super) async fn list_sandbox(
     _: &Context<'_>,
-    _: ListSMSSandboxPhoneNumbersRequest,
-) -> Result<ListSMSSandboxPhoneNumbersResponse, Failure> {
-    Ok(ListSMSSandboxPhoneNumbersResponse::default())
+    _: ListSMSSandboxPhoneNumbersInput,
+) -> Result<ListSMSSandboxPhoneNumbersResult, Failure> {
+    Ok(ListSMSSandboxPhoneNumbersResult::default())
 }
 
 pub(super) async fn create_in_sandbox(
     _: &Context<'_>,
-    _: CreateSMSSandboxPhoneNumberRequest,
-) -> Result<Empty, Failure> {
+    _: CreateSMSSandboxPhoneNumberInput,
+) -> Result<CreateSMSSandboxPhoneNumberResult, Failure> {
     Err(no_sandbox())
 }
 
 pub(super) async fn verify_in_sandbox(
     _: &Context<'_>,
-    _: VerifySMSSandboxPhoneNumberRequest,
-) -> Result<Empty, Failure> {
+    _: VerifySMSSandboxPhoneNumberInput,
+) -> Result<VerifySMSSandboxPhoneNumberResult, Failure> {
     Err(SnsError::resource_does_not_exist().into())
 }
 
 pub(super) async fn delete_in_sandbox(
     _: &Context<'_>,
-    _: DeleteSMSSandboxPhoneNumberRequest,
-) -> Result<Empty, Failure> {
+    _: DeleteSMSSandboxPhoneNumberInput,
+) -> Result<DeleteSMSSandboxPhoneNumberResult, Failure> {
     Err(SnsError::resource_does_not_exist().into())
 }
 
 pub(super) async fn list_origination_numbers(
     _: &Context<'_>,
     _: ListOriginationNumbersRequest,
-) -> Result<ListOriginationNumbersResponse, Failure> {
-    Ok(ListOriginationNumbersResponse::default())
+) -> Result<ListOriginationNumbersResult, Failure> {
+    Ok(ListOriginationNumbersResult::default())
 }

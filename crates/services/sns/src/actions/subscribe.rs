@@ -12,14 +12,14 @@ use levada_types::QueueArn;
 use super::context::Context;
 use super::{confirmation, delegated_access, errors, large_messages, platforms, replay_policies};
 use crate::codec::{
-    PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeRequest, SubscribeResponse,
+    PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeInput, SubscribeResponse,
     SubscriptionAttributes, SubscriptionProtocol,
 };
 use crate::{filters, subscription_arn};
 
 pub(super) async fn call(
     cx: &Context<'_>,
-    request: SubscribeRequest,
+    request: SubscribeInput,
 ) -> Result<SubscribeResponse, Failure> {
     cx.broker.catch_up_catalog().await?;
     let keys = [
@@ -68,11 +68,8 @@ pub(super) async fn call(
     if !subscribed.row.token.is_empty() {
         confirmation::send_subscription_confirmation(cx, &topic, &subscribed.row).await?;
     }
-    Ok(response(
-        &topic,
-        &subscribed,
-        request.return_subscription_arn,
-    ))
+    let wants_arn = request.return_subscription_arn.unwrap_or(false);
+    Ok(response(&topic, &subscribed, wants_arn))
 }
 
 /// Creates the subscription, or returns the existing one. An unconfirmed subscription is replaced if its owner requests

@@ -8,8 +8,8 @@ use super::context::Context;
 use super::redaction::redact_password;
 use super::{delegated_access, replay_policies};
 use crate::codec::{
-    GetSubscriptionAttributesRequest, GetSubscriptionAttributesResponse, NoResult,
-    SetSubscriptionAttributesRequest, SnsError, SubscriptionAttributeName, SubscriptionAttributes,
+    GetSubscriptionAttributesInput, GetSubscriptionAttributesResponse,
+    SetSubscriptionAttributesInput, SnsError, SubscriptionAttributeName, SubscriptionAttributes,
     SubscriptionFacts, SubscriptionProtocol,
 };
 use crate::filters;
@@ -17,7 +17,7 @@ use crate::topic::attributes_of;
 
 pub(super) async fn get(
     cx: &Context<'_>,
-    request: GetSubscriptionAttributesRequest,
+    request: GetSubscriptionAttributesInput,
 ) -> Result<GetSubscriptionAttributesResponse, Failure> {
     let arn = request.subscription()?;
     let (topic, row) = cx.subscription(&arn, "GetSubscriptionAttributes").await?;
@@ -42,8 +42,8 @@ pub(super) async fn get(
 
 pub(super) async fn set(
     cx: &Context<'_>,
-    request: SetSubscriptionAttributesRequest,
-) -> Result<NoResult, Failure> {
+    request: SetSubscriptionAttributesInput,
+) -> Result<(), Failure> {
     let arn = request.subscription()?;
     cx.broker.catch_up_catalog().await?;
     let (topic, row) = cx.subscription(&arn, "SetSubscriptionAttributes").await?;
@@ -82,7 +82,7 @@ pub(super) async fn set(
         Ok(())
     })
     .await?;
-    Ok(NoResult {})
+    Ok(())
 }
 
 fn stored(row: &Subscription) -> SubscriptionAttributes {

@@ -7,11 +7,14 @@ use levada_wire::AwsError;
 
 use super::context::Context;
 use crate::codec::{
-    Empty, ListTagsForResourceRequest, ListTagsForResourceResponse, SnsError, Tag,
-    TagResourceRequest, TopicArn, UntagResourceRequest,
+    ListTagsForResourceRequest, ListTagsForResourceResponse, SnsError, Tag, TagResourceRequest,
+    TagResourceResponse, TopicArn, UntagResourceRequest, UntagResourceResponse,
 };
 
-pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result<Empty, Failure> {
+pub(super) async fn tag(
+    cx: &Context<'_>,
+    request: TagResourceRequest,
+) -> Result<TagResourceResponse, Failure> {
     change(cx, &request.topic()?, "TagResource", |row| {
         let tags = request.tags.iter();
         merge(
@@ -22,18 +25,20 @@ pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result
         .map_err(|_| SnsError::too_many_tags())?;
         Ok(())
     })
-    .await
+    .await?;
+    Ok(TagResourceResponse {})
 }
 
 pub(super) async fn untag(
     cx: &Context<'_>,
     request: UntagResourceRequest,
-) -> Result<Empty, Failure> {
+) -> Result<UntagResourceResponse, Failure> {
     change(cx, &request.topic()?, "UntagResource", |row| {
         row.tags.retain(|key, _| !request.tag_keys.contains(key));
         Ok(())
     })
-    .await
+    .await?;
+    Ok(UntagResourceResponse {})
 }
 
 pub(super) async fn list(
@@ -59,10 +64,10 @@ async fn change(
     arn: &TopicArn,
     action: &str,
     edit: impl Fn(&mut TopicRow) -> Result<(), SnsError> + Send + Sync,
-) -> Result<Empty, Failure> {
+) -> Result<(), Failure> {
     let changed = cx.change_topic(arn, action, |_, row| edit(row)).await;
     changed.map_err(to_resource_error)?;
-    Ok(Empty {})
+    Ok(())
 }
 
 /// Converts the error for a missing topic to the one that the tagging actions use.

@@ -14,20 +14,17 @@ use tracing::debug;
 
 use super::context::Context;
 use super::{confirmation, errors};
-use crate::codec::{NoResult, SubscriptionProtocol, UnsubscribeRequest};
+use crate::codec::{SubscriptionProtocol, UnsubscribeInput};
 
 const ACTION: &str = "Unsubscribe";
 
-pub(super) async fn call(
-    cx: &Context<'_>,
-    request: UnsubscribeRequest,
-) -> Result<NoResult, Failure> {
+pub(super) async fn call(cx: &Context<'_>, request: UnsubscribeInput) -> Result<(), Failure> {
     let arn = request.subscription()?;
     if cx.caller.is_signed {
         cx.check_identity_policies(&arn, ACTION)?;
     }
     let Some((topic, row)) = cx.find_subscription(&arn).await? else {
-        return Ok(NoResult {});
+        return Ok(());
     };
     let is_allowed = if cx.caller.is_signed {
         cx.owns(&topic, &row)
@@ -58,9 +55,9 @@ pub(super) async fn call(
                 // If this fails, the topic partition retains a few bytes of replay state until the topic is deleted.
                 let _ = cx.broker.replay(&topic, cleanup).await;
             }
-            Ok(NoResult {})
+            Ok(())
         }
-        Err(CatalogError::NoSuchSubscription | CatalogError::NoSuchTopic) => Ok(NoResult {}),
+        Err(CatalogError::NoSuchSubscription | CatalogError::NoSuchTopic) => Ok(()),
         Err(other) => Err(errors::from_catalog_error(other, "a subscription")),
     }
 }

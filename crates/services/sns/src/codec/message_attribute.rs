@@ -5,7 +5,7 @@ use levada_types::limits::MESSAGE_ATTRIBUTE_NAME_LEN_MAX;
 use serde_json::Value;
 
 use super::SnsError;
-use super::shape::Members;
+use super::form::Members;
 
 pub use levada_wire::message::{MessageAttributeMap, MessageAttributeValue};
 use levada_wire::message::{base_type, is_number};

@@ -4,8 +4,8 @@ use levada_types::limits::SMS_LEN_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::endpoint::is_e164;
+use super::form::{Members, ResponseShape, Shape};
 use super::message_attribute::{self, MessageAttributeMap};
-use super::shape::{Members, ResponseShape, Shape};
 use super::{Outgoing, PlatformEndpointArn, SnsError, TopicArn, TopicFacts};
 
 /// Sends a message to a topic, a platform endpoint or a phone number.

@@ -4,9 +4,9 @@ use levada_types::limits::{BATCH_ENTRY_ID_LEN_MAX, TOPIC_MESSAGE_BYTES_MAX};
 use levada_wire::batch::{self, BatchError, BatchResultErrorEntry};
 use levada_wire::protocol::xml::XmlWriter;
 
+use super::form::{Members, ResponseShape, Shape};
 use super::message_attribute::{self, MessageAttributeMap};
-use super::shape::{Members, ResponseShape, Shape};
-use super::{Outgoing, SnsError, SnsErrorKind, TopicFacts};
+use super::{Outgoing, SnsError, SnsErrorKind, TopicArn, TopicFacts};
 
 /// Sends 1 to 10 messages to a topic.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -16,8 +16,6 @@ pub struct PublishBatchRequest {
     /// The messages.
     pub entries: Vec<PublishBatchRequestEntry>,
 }
-
-about_topic!(PublishBatchRequest, topic_arn, "TopicArn");
 
 /// One message of a batch.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -66,6 +64,11 @@ impl PublishBatchRequestEntry {
 }
 
 impl PublishBatchRequest {
+    /// Parses the topic ARN.
+    pub fn topic(&self) -> Result<TopicArn, SnsError> {
+        TopicArn::parse(&self.topic_arn, "TopicArn")
+    }
+
     /// Runs the checks that depend on the topic. Call `validate` first.
     pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
         self.check_fits(topic.maximum_message_size_bytes)?;

@@ -1,16 +1,12 @@
-//! The SMS actions: opt-outs (`CheckIfPhoneNumberIsOptedOut`, `ListPhoneNumbersOptedOut`, `OptInPhoneNumber`), account
-//! settings (`GetSMSAttributes`, `SetSMSAttributes`) and origination numbers (`ListOriginationNumbers`). In the older
-//! actions, member names start in lower case.
+//! Validates phone numbers and an account's SMS settings.
 
 use std::collections::BTreeMap;
 
-use levada_types::Timestamp;
-use levada_types::limits::ORIGINATION_NUMBERS_MAX;
-use levada_wire::protocol::xml::XmlWriter;
-
 use super::endpoint::is_e164;
-use super::shape::{Members, ResponseShape, Shape};
-use super::{SnsError, SnsErrorKind, arn, notification, paging};
+use super::{
+    GetSMSAttributesInput, GetSMSAttributesResponse, SetSMSAttributesInput, SnsError, SnsErrorKind,
+    arn,
+};
 
 /// Maximum length of a sender ID.
 const SENDER_ID_LEN_MAX: usize = 11;
@@ -30,7 +26,7 @@ levada_wire::names! {
 use SmsAttributeName as Name;
 
 /// Checks a phone number parameter.
-fn check_number(number: &str) -> Result<(), SnsError> {
+pub(super) fn check_number(number: &str) -> Result<(), SnsError> {
     if is_e164(number) {
         Ok(())
     } else {
@@ -41,132 +37,23 @@ fn check_number(number: &str) -> Result<(), SnsError> {
     }
 }
 
-/// Checks whether a phone number has opted out of SMS messages.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CheckIfPhoneNumberIsOptedOutRequest {
-    /// The number.
-    pub phone_number: String,
-}
-
-impl Shape for CheckIfPhoneNumberIsOptedOutRequest {
-    fn read(members: &mut Members<'_>) -> Self {
-        Self {
-            phone_number: members.required("phoneNumber"),
-        }
-    }
-
-    fn check(&self) -> Result<(), SnsError> {
-        check_number(&self.phone_number)
-    }
-}
-
-/// The response to `CheckIfPhoneNumberIsOptedOut`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct CheckIfPhoneNumberIsOptedOutResponse {
-    /// Whether the number has opted out.
-    pub is_opted_out: bool,
-}
-
-impl ResponseShape for CheckIfPhoneNumberIsOptedOutResponse {
-    fn write_xml(&self, xml: &mut XmlWriter<'_>) {
-        xml.plain_element("isOptedOut", self.is_opted_out);
-    }
-}
-
-page_request! {
-    /// Lists the phone numbers that have opted out.
-    ListPhoneNumbersOptedOutRequest, "nextToken"
-}
-
-/// A page of phone numbers that have opted out.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ListPhoneNumbersOptedOutResponse {
-    /// The phone numbers.
-    pub phone_numbers: Vec<String>,
-    /// The token for the next page, if there is one.
-    pub next_token: Option<String>,
-}
-
-impl ResponseShape for ListPhoneNumbersOptedOutResponse {
-    fn write_xml(&self, xml: &mut XmlWriter<'_>) {
-        xml.texts("phoneNumbers", &self.phone_numbers);
-        xml.optional_element("nextToken", self.next_token.as_deref());
-    }
-}
-
-/// Opts a phone number back in.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct OptInPhoneNumberRequest {
-    /// The number.
-    pub phone_number: String,
-}
-
-impl Shape for OptInPhoneNumberRequest {
-    fn read(members: &mut Members<'_>) -> Self {
-        Self {
-            phone_number: members.required("phoneNumber"),
-        }
-    }
-
-    fn check(&self) -> Result<(), SnsError> {
-        check_number(&self.phone_number)
-    }
-}
-
-/// Requests the account's SMS settings.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct GetSMSAttributesRequest {
-    /// The settings to return. An empty list selects all.
-    pub attributes: Vec<String>,
-}
-
-impl GetSMSAttributesRequest {
-    /// Whether the setting was requested.
-    fn wants(&self, name: &str) -> bool {
-        self.attributes.is_empty() || self.attributes.iter().any(|requested| requested == name)
-    }
-
-    /// Builds the response from the account's settings: the requested ones, and the spend limit.
-    pub fn to_response(&self, mut settings: BTreeMap<String, String>) -> GetSMSAttributesResponse {
-        settings
+impl GetSMSAttributesInput {
+    /// Builds the response from the account's settings and the default spend limit. An empty list of names selects all.
+    pub fn to_response(
+        &self,
+        mut attributes: BTreeMap<String, String>,
+    ) -> GetSMSAttributesResponse {
+        attributes
             .entry(Name::MonthlySpendLimit.as_str().to_owned())
             .or_insert_with(|| SPEND_LIMIT_DEFAULT.to_owned());
-        settings.retain(|name, _| self.wants(name));
-        GetSMSAttributesResponse {
-            attributes: settings.into_iter().collect(),
-        }
+        let names = self.attributes.as_deref().unwrap_or_default();
+        attributes.retain(|name, _| names.is_empty() || names.contains(name));
+        GetSMSAttributesResponse { attributes }
     }
 }
 
-impl Shape for GetSMSAttributesRequest {
-    fn read(members: &mut Members<'_>) -> Self {
-        Self {
-            attributes: members.texts("attributes"),
-        }
-    }
-}
-
-attributes_response! {
-    /// The account's SMS settings.
-    GetSMSAttributesResponse, "attributes"
-}
-
-/// Updates the account's SMS settings.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct SetSMSAttributesRequest {
-    /// Names and values.
-    pub attributes: BTreeMap<String, String>,
-}
-
-impl Shape for SetSMSAttributesRequest {
-    fn read(members: &mut Members<'_>) -> Self {
-        members.required_member("attributes");
-        Self {
-            attributes: members.map("attributes"),
-        }
-    }
-
-    fn check(&self) -> Result<(), SnsError> {
+impl SetSMSAttributesInput {
+    pub(super) fn check(&self) -> Result<(), SnsError> {
         let reject = |message| Err(SnsError::new(SnsErrorKind::InvalidParameter, message));
         for (name, value) in &self.attributes {
             match Name::from_name(name) {
@@ -210,67 +97,4 @@ fn is_bucket(value: &str) -> bool {
         && value
             .bytes()
             .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'.' || b == b'-')
-}
-
-/// Lists the account's origination numbers.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ListOriginationNumbersRequest {
-    /// The token from the previous page.
-    pub next_token: Option<String>,
-    /// 1 to 30.
-    pub max_results: Option<u32>,
-}
-
-impl Shape for ListOriginationNumbersRequest {
-    fn read(members: &mut Members<'_>) -> Self {
-        Self {
-            next_token: members.text("NextToken"),
-            max_results: members.int("MaxResults", 1..=ORIGINATION_NUMBERS_MAX),
-        }
-    }
-
-    fn check(&self) -> Result<(), SnsError> {
-        paging::decode_token(self.next_token.as_deref()).map(drop)
-    }
-}
-
-/// An origination number.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PhoneNumberInformation {
-    /// The creation time.
-    pub created_at: Timestamp,
-    /// The number.
-    pub phone_number: String,
-    /// The number's status.
-    pub status: String,
-    /// The two-letter country code.
-    pub iso2_country_code: String,
-    /// `Transactional`, `Promotional` or `Premium`.
-    pub route_type: String,
-    /// `SMS`, `MMS`, `VOICE`.
-    pub number_capabilities: Vec<String>,
-}
-
-/// A page of origination numbers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ListOriginationNumbersResponse {
-    /// The numbers.
-    pub phone_numbers: Vec<PhoneNumberInformation>,
-    /// The token for the next page, if there is one.
-    pub next_token: Option<String>,
-}
-
-impl ResponseShape for ListOriginationNumbersResponse {
-    fn write_xml(&self, xml: &mut XmlWriter<'_>) {
-        xml.optional_element("NextToken", self.next_token.as_deref());
-        xml.list("PhoneNumbers", &self.phone_numbers, |xml, one| {
-            let created_at = notification::timestamp(one.created_at).to_string();
-            xml.text_element("CreatedAt", &created_at);
-            xml.text_element("PhoneNumber", &one.phone_number);
-            xml.text_element("Status", &one.status);
-            xml.text_element("Iso2CountryCode", &one.iso2_country_code);
-            xml.text_element("RouteType", &one.route_type);
-            xml.texts("NumberCapabilities", &one.number_capabilities);
-        });
-    }
 }

@@ -13,7 +13,7 @@ use super::attribute_error::{AttributeError, flag, object};
 use super::replay_policy::ReplayPolicy;
 use super::topic_attributes::check_role;
 use super::{
-    Attribute, DeliveryPolicy, EffectiveDeliveryPolicy, SubscriptionArn, SubscriptionProtocol,
+    DeliveryPolicy, EffectiveDeliveryPolicy, SubscriptionArn, SubscriptionProtocol,
     TopicDeliveryPolicy,
 };
 
@@ -265,7 +265,7 @@ impl SubscriptionAttributes {
         owner: AccountId,
         topic_policy: &TopicDeliveryPolicy,
         replay_status: Option<&str>,
-    ) -> Vec<Attribute> {
+    ) -> BTreeMap<String, String> {
         let mut all = self.verbatim.clone();
         if self.filter_policy.is_none() {
             // The scope stays stored, but is meaningless without a filter policy.
@@ -298,7 +298,7 @@ impl SubscriptionAttributes {
             let effective = EffectiveDeliveryPolicy::new(topic_policy, &subscription_policy);
             default("EffectiveDeliveryPolicy", effective.to_text());
         }
-        all.into_iter().collect()
+        all
     }
 }
 

@@ -15,8 +15,7 @@ use serde_json::Value;
 
 use super::attribute_error::{AttributeError, flag, object};
 use super::{
-    Attribute, SnsError, TopicArn, TopicDeliveryPolicy, TopicFacts, arn, default_policy,
-    topic_policy,
+    SnsError, TopicArn, TopicDeliveryPolicy, TopicFacts, arn, default_policy, topic_policy,
 };
 
 levada_wire::names! {
@@ -279,7 +278,7 @@ impl TopicAttributes {
         topic: &TopicArn,
         counts: &SubscriptionCounts,
         beginning_archive_time: Option<String>,
-    ) -> Vec<Attribute> {
+    ) -> BTreeMap<String, String> {
         let mut all = self.verbatim.clone();
         let mut default = |name: &str, value: String| {
             all.entry(name.to_owned()).or_insert(value);
@@ -299,7 +298,7 @@ impl TopicAttributes {
         if let Some(time) = beginning_archive_time {
             default("BeginningArchiveTime", time);
         }
-        all.into_iter().collect()
+        all
     }
 }
 

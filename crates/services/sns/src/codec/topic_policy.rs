@@ -9,7 +9,7 @@ use levada_wire::statements::Statements;
 use serde_json::{Value, json};
 
 use super::attribute_error::AttributeError;
-use super::{AddPermissionRequest, RemovePermissionRequest, SnsError, TopicArn};
+use super::{AddPermissionInput, RemovePermissionInput, SnsError, TopicArn};
 
 /// The actions that a topic policy can allow, without `SNS:`. AWS accepts no wildcards.
 const ACTIONS: &[&str] = &[
@@ -136,7 +136,7 @@ pub(super) fn check_grantable(action: &str) -> Result<(), SnsError> {
     }
 }
 
-impl AddPermissionRequest {
+impl AddPermissionInput {
     /// Returns `policy`, the topic's current or default policy, with the new statement added.
     pub fn add_to(&self, policy: &str, arn: &TopicArn) -> Result<String, SnsError> {
         let mut statements = parse(policy)?;
@@ -149,19 +149,14 @@ impl AddPermissionRequest {
                 "Policy Error: too many statements",
             ));
         }
-        let actions = self.action_names.iter();
+        let actions = self.action_name.iter();
         let actions = actions.map(|action| format!("SNS:{action}")).collect();
-        statements.allow(
-            &self.label,
-            &self.aws_account_ids,
-            actions,
-            &arn.to_string(),
-        );
+        statements.allow(&self.label, &self.aws_account_id, actions, &arn.to_string());
         Ok(statements.into_text())
     }
 }
 
-impl RemovePermissionRequest {
+impl RemovePermissionInput {
     /// Returns `policy` without the statement. An unknown label changes nothing.
     pub fn remove_from(&self, policy: &str) -> Result<String, SnsError> {
         let mut statements = parse(policy)?;
@@ -182,13 +177,13 @@ mod tests {
         TopicArn::parse("arn:aws:sns:us-east-1:000000000001:t", "TopicArn").unwrap()
     }
 
-    fn add(label: &str, accounts: &[&str], actions: &[&str]) -> AddPermissionRequest {
+    fn add(label: &str, accounts: &[&str], actions: &[&str]) -> AddPermissionInput {
         let texts = |list: &[&str]| list.iter().map(|&text| text.to_owned()).collect();
-        AddPermissionRequest {
+        AddPermissionInput {
             topic_arn: arn().to_string(),
             label: label.into(),
-            aws_account_ids: texts(accounts),
-            action_names: texts(actions),
+            aws_account_id: texts(accounts),
+            action_name: texts(actions),
         }
     }
 
@@ -250,7 +245,7 @@ mod tests {
             "Invalid parameter: Statement already exists"
         );
         let remove = |label: &str, from: &str| {
-            let request = RemovePermissionRequest {
+            let request = RemovePermissionInput {
                 topic_arn: String::new(),
                 label: label.into(),
             };

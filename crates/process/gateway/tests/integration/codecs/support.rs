@@ -40,7 +40,7 @@ static APIS: [&Api; 6] = [
     &REST,
 ];
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub(crate) enum Call {
     Sqs(sqs::Request),
     Sns(sns::Request),
@@ -49,7 +49,7 @@ pub(crate) enum Call {
     Other,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Incoming {
     pub(crate) protocol: Protocol,
     pub(crate) service: &'static Api,

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use levada_sns::codec::{
-    DeliveryPolicy, FilterPolicyScope, Request, SubscriptionArn, SubscriptionAttributes,
+    DeliveryPolicy, FilterPolicyScope, ManagementRequest, SubscriptionArn, SubscriptionAttributes,
     SubscriptionCounts, SubscriptionFacts, SubscriptionProtocol, TopicArn, TopicAttributes,
     TopicDeliveryPolicy,
 };
 
-use super::{QUEUE, SUBSCRIPTION, TOPIC, form, outcome, post, request};
+use super::{QUEUE, SUBSCRIPTION, TOPIC, form, management_request, outcome, post};
 
 const FIFO_TOPIC: &str = "arn:aws:sns:us-east-1:000000000001:orders.fifo";
 
@@ -170,8 +170,8 @@ fn changes(topic: &str, name: &str, value: &str) -> TopicAttributes {
         ("AttributeName", name),
         ("AttributeValue", value),
     ];
-    match request(post(form("SetTopicAttributes", &members))) {
-        Request::SetTopicAttributes(set) => set.changes().unwrap(),
+    match management_request(post(form("SetTopicAttributes", &members))) {
+        ManagementRequest::SetTopicAttributes(set) => set.changes().unwrap(),
         other => panic!("{other:?}"),
     }
 }
@@ -189,8 +189,8 @@ fn topic_description_matches_the_aws_recording() {
         ("DisplayName", "TestTopic"),
         ("SignatureVersion", "2"),
     ]);
-    let described = attributes.describe(&arn, &counts, None);
-    let names: Vec<&str> = described.iter().map(|(name, _)| &**name).collect();
+    let map = attributes.describe(&arn, &counts, None);
+    let names: Vec<&str> = map.keys().map(String::as_str).collect();
     assert_eq!(
         names,
         [
@@ -207,7 +207,6 @@ fn topic_description_matches_the_aws_recording() {
             "TopicArn",
         ]
     );
-    let map: BTreeMap<String, String> = described.into_iter().collect();
     assert_eq!(map["ContentBasedDeduplication"], "false");
     assert_eq!(map["SubscriptionsPending"], "1");
     assert_eq!(map["Owner"], "000000000001");
@@ -216,11 +215,7 @@ fn topic_description_matches_the_aws_recording() {
         r#"{"http":{"defaultHealthyRetryPolicy":{"minDelayTarget":20,"maxDelayTarget":20,"numRetries":3,"numMaxDelayRetries":0,"numNoDelayRetries":0,"numMinDelayRetries":0,"backoffFunction":"linear"},"disableSubscriptionOverrides":false,"defaultRequestPolicy":{"headerContentType":"text/plain; charset=UTF-8"}}}"#
     );
     let plain = topic(&[]).describe(&arn, &counts, None);
-    assert!(
-        !plain
-            .iter()
-            .any(|(name, _)| name == "ContentBasedDeduplication")
-    );
+    assert!(!plain.contains_key("ContentBasedDeduplication"));
 }
 
 #[test]
@@ -385,7 +380,7 @@ fn subscription_description_matches_the_aws_recording() {
             endpoint,
             fifo_topic: false,
         };
-        let all = subscription(attributes).describe(
+        subscription(attributes).describe(
             &arn,
             &facts,
             confirmed,
@@ -395,8 +390,7 @@ fn subscription_description_matches_the_aws_recording() {
                 .iter()
                 .any(|(name, _)| *name == "ReplayPolicy")
                 .then_some("Pending"),
-        );
-        all.into_iter().collect::<BTreeMap<_, _>>()
+        )
     };
     let queue = described(&[], SubscriptionProtocol::Sqs, QUEUE, Some(true));
     let names: Vec<&str> = queue.keys().map(String::as_str).collect();
@@ -463,8 +457,8 @@ fn subscription_attributes_can_be_set_and_removed() {
             ("AttributeName", name),
             ("AttributeValue", value),
         ];
-        match request(post(form("SetSubscriptionAttributes", &members))) {
-            Request::SetSubscriptionAttributes(set) => set.changes(&facts),
+        match management_request(post(form("SetSubscriptionAttributes", &members))) {
+            ManagementRequest::SetSubscriptionAttributes(set) => set.changes(&facts),
             other => panic!("{other:?}"),
         }
     };

@@ -12,7 +12,7 @@ mod validation;
 
 use bytes::Bytes;
 use http::{HeaderMap, Method};
-use levada_sns::codec as sns;
+use levada_sns::codec::{self as sns, ManagementRequest};
 use serde_json::Value;
 
 use crate::codecs::support::{Call, Incoming, decode};
@@ -53,6 +53,13 @@ fn request(incoming: Incoming) -> sns::Request {
     }
 }
 
+fn management_request(incoming: Incoming) -> ManagementRequest {
+    match request(incoming) {
+        sns::Request::Management(request) => request,
+        other => panic!("{other:?}"),
+    }
+}
+
 /// A form of an action with these members.
 fn form(action: &str, members: &[(&str, &str)]) -> String {
     let mut form = form_urlencoded::Serializer::new(String::new());
@@ -64,11 +71,14 @@ fn form(action: &str, members: &[(&str, &str)]) -> String {
 
 /// Validates the request's attributes, which a node does only after it has looked up the resource.
 fn attributes_of(request: &sns::Request) -> Result<(), sns::SnsError> {
+    let sns::Request::Management(request) = request else {
+        return Ok(());
+    };
     match request {
-        sns::Request::CreateTopic(r) => r.topic_attributes().map(drop),
-        sns::Request::CreatePlatformEndpoint(r) => r.endpoint_attributes().map(drop),
-        sns::Request::SetPlatformApplicationAttributes(r) => r.changes().map(drop),
-        sns::Request::SetEndpointAttributes(r) => r.changes().map(drop),
+        ManagementRequest::CreateTopic(r) => r.topic_attributes().map(drop),
+        ManagementRequest::CreatePlatformEndpoint(r) => r.endpoint_attributes().map(drop),
+        ManagementRequest::SetPlatformApplicationAttributes(r) => r.changes().map(drop),
+        ManagementRequest::SetEndpointAttributes(r) => r.changes().map(drop),
         _ => Ok(()),
     }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Uri, header};
-use levada_sns::codec as sns;
+use levada_sns::codec::{self as sns, ManagementRequest};
 use levada_sqs::codec as sqs;
 use levada_wire::Protocol;
 
-use super::{SUBSCRIPTION, TOPIC, post, recorded, request};
+use super::{SUBSCRIPTION, TOPIC, management_request, post, recorded, request};
 use crate::codecs::support::{Call, Incoming, addressee, decode};
 
 /// `tests/data/sns/requests.txt` has the expected decoding of the recorded requests. To update it after an intended
@@ -32,8 +32,11 @@ fn every_recorded_request_decodes_as_expected() {
             &HeaderMap::new(),
             &Bytes::new(),
         );
-        assert_eq!(request(by_url), read);
-        transcript += &format!("{read:#?}\n");
+        assert_eq!(format!("{:?}", request(by_url)), format!("{read:?}"));
+        transcript += &match read {
+            sns::Request::Management(read) => format!("{read:?}\n"),
+            read => format!("{read:#?}\n"),
+        };
         seen.insert(case.action);
     }
     if let Some(path) = std::env::var_os("WIRE_TRANSCRIPT") {
@@ -52,8 +55,33 @@ fn every_recorded_request_decodes_as_expected() {
 #[test]
 fn empty_list_parameter_is_decoded_as_an_empty_list() {
     let body = "Action=TagResource&Version=2010-03-31&ResourceArn=arn%3Aaws%3Asns%3Aus-east-1%3A000000000001%3Aorders&Tags=";
-    match request(post(body)) {
-        sns::Request::TagResource(read) => assert!(read.tags.is_empty()),
+    match management_request(post(body)) {
+        ManagementRequest::TagResource(read) => assert!(read.tags.is_empty()),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn incomplete_collections_are_accepted() {
+    let read = |action, members: &[_]| management_request(post(super::form(action, members)));
+    let members = [
+        ("Name", "a"),
+        ("Attributes.entry.1.key", "DisplayName"),
+        ("Attributes.entry.2.value", "no key"),
+    ];
+    match read("CreateTopic", &members) {
+        ManagementRequest::CreateTopic(read) => {
+            assert_eq!(
+                read.attributes,
+                Some([("DisplayName".into(), String::new())].into())
+            );
+        }
+        other => panic!("{other:?}"),
+    }
+    match read("GetSMSAttributes", &[("attributes", "DefaultSMSType")]) {
+        ManagementRequest::GetSMSAttributes(read) => {
+            assert_eq!(read.attributes.unwrap(), ["DefaultSMSType"]);
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -111,7 +139,9 @@ fn signature_scope_selects_the_service_without_a_version() {
     let topics = signed("sns", "Action=ListTopics");
     assert!(matches!(
         topics.call,
-        Ok(Call::Sns(sns::Request::ListTopics(_)))
+        Ok(Call::Sns(sns::Request::Management(
+            ManagementRequest::ListTopics(_)
+        )))
     ));
     assert_eq!(
         addressee(&signature("sns")),
@@ -128,8 +158,8 @@ fn unsigned_links_without_a_version_are_routed_to_sns() {
     let confirm = unsigned(&format!(
         "Action=ConfirmSubscription&TopicArn={TOPIC}&Token=abc"
     ));
-    match request(confirm) {
-        sns::Request::ConfirmSubscription(read) => {
+    match management_request(confirm) {
+        ManagementRequest::ConfirmSubscription(read) => {
             assert_eq!((&*read.topic_arn, &*read.token), (TOPIC, "abc"));
         }
         other => panic!("{other:?}"),
@@ -137,8 +167,10 @@ fn unsigned_links_without_a_version_are_routed_to_sns() {
     let end = unsigned(&format!(
         "Action=Unsubscribe&SubscriptionArn={SUBSCRIPTION}"
     ));
-    match request(end) {
-        sns::Request::Unsubscribe(read) => assert_eq!(read.subscription_arn, SUBSCRIPTION),
+    match management_request(end) {
+        ManagementRequest::Unsubscribe(read) => {
+            assert_eq!(read.subscription_arn.unwrap(), SUBSCRIPTION);
+        }
         other => panic!("{other:?}"),
     }
     let of_topic = unsigned(&format!("Action=RemovePermission&TopicArn={TOPIC}&Label=l"));

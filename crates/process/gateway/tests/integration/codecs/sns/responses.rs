@@ -1,7 +1,9 @@
 //! Encoding of SNS responses. `tests/data/sns/responses.txt` has the expected bytes; botocore 1.44.8 parsed the
 //! intended values from each. To update it after an intended change, set `WIRE_TRANSCRIPT` to the path to write.
 
-use levada_sns::codec::{self as sns, *};
+use std::collections::BTreeMap;
+
+use levada_sns::codec::{self as sns, ManagementResponse as R, *};
 use levada_sqs::codec::BatchResultErrorEntry;
 use levada_types::Timestamp;
 use levada_wire::protocol::encode_error;
@@ -16,12 +18,12 @@ const ENDPOINT: &str =
     "arn:aws:sns:us-east-1:000000000001:endpoint/GCM/phones/80289ba6-0fd4-4079-afb4-ce8c8260f0ca";
 const MESSAGE_ID: &str = "0b1e7f0c-1111-4222-8333-444455556666";
 
-fn pairs(list: &[(&str, &str)]) -> Vec<Attribute> {
+fn pairs(list: &[(&str, &str)]) -> BTreeMap<String, String> {
     let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     list.iter().map(owned).collect()
 }
 
-fn attributes() -> Vec<Attribute> {
+fn attributes() -> BTreeMap<String, String> {
     pairs(&[("DisplayName", ""), ("Policy", "{\"a\":\"<b> & 'c'\"}\r\n")])
 }
 
@@ -58,138 +60,149 @@ fn batch() -> PublishBatchResponse {
     }
 }
 
-fn topic_responses() -> Vec<Response> {
+fn topic_responses() -> Vec<R> {
     vec![
-        Response::AddPermission(NoResult {}),
-        Response::ConfirmSubscription(ConfirmSubscriptionResponse {
+        R::AddPermission(()),
+        R::ConfirmSubscription(ConfirmSubscriptionResponse {
             subscription_arn: SUBSCRIPTION.into(),
         }),
-        Response::CreateTopic(CreateTopicResponse {
+        R::CreateTopic(CreateTopicResponse {
             topic_arn: TOPIC.into(),
         }),
-        Response::DeleteTopic(NoResult {}),
-        Response::GetDataProtectionPolicy(GetDataProtectionPolicyResponse {
+        R::DeleteTopic(()),
+        R::GetDataProtectionPolicy(GetDataProtectionPolicyResponse {
             data_protection_policy: Some("{\"Name\":\"p\"}".into()),
         }),
-        Response::GetSubscriptionAttributes(GetSubscriptionAttributesResponse {
+        R::GetSubscriptionAttributes(GetSubscriptionAttributesResponse {
             attributes: attributes(),
         }),
-        Response::GetTopicAttributes(GetTopicAttributesResponse {
+        R::GetTopicAttributes(GetTopicAttributesResponse {
             attributes: attributes(),
         }),
-        Response::ListSubscriptions(subscriptions()),
-        Response::ListSubscriptionsByTopic(ListSubscriptionsResponse {
+        R::ListSubscriptions(subscriptions()),
+        R::ListSubscriptionsByTopic(ListSubscriptionsResponse {
             subscriptions: Vec::new(),
             next_token: None,
         }),
-        Response::ListTagsForResource(ListTagsForResourceResponse {
+        R::ListTagsForResource(ListTagsForResourceResponse {
             tags: vec![Tag {
                 key: "team".into(),
                 value: "a & b".into(),
             }],
         }),
-        Response::ListTopics(ListTopicsResponse {
-            topic_arns: vec![TOPIC.into(), format!("{TOPIC}.fifo")],
+        R::ListTopics(ListTopicsResponse {
+            topics: [TOPIC.into(), format!("{TOPIC}.fifo")]
+                .map(|topic_arn| Topic { topic_arn })
+                .into(),
             next_token: next(),
         }),
-        Response::Publish(PublishResponse {
-            message_id: MESSAGE_ID.into(),
-            sequence_number: Some("10000000000000003000".into()),
-        }),
-        Response::PublishBatch(batch()),
-        Response::PutDataProtectionPolicy(NoResult {}),
-        Response::RemovePermission(NoResult {}),
-        Response::SetSubscriptionAttributes(NoResult {}),
-        Response::SetTopicAttributes(NoResult {}),
-        Response::Subscribe(SubscribeResponse {
+        R::PutDataProtectionPolicy(()),
+        R::RemovePermission(()),
+        R::SetSubscriptionAttributes(()),
+        R::SetTopicAttributes(()),
+        R::Subscribe(SubscribeResponse {
             subscription_arn: PENDING_CONFIRMATION.into(),
         }),
-        Response::TagResource(Empty {}),
-        Response::Unsubscribe(NoResult {}),
-        Response::UntagResource(Empty {}),
+        R::TagResource(TagResourceResponse {}),
+        R::Unsubscribe(()),
+        R::UntagResource(UntagResourceResponse {}),
     ]
 }
 
-fn platform_responses() -> Vec<Response> {
+fn platform_responses() -> Vec<R> {
     vec![
-        Response::CreatePlatformApplication(CreatePlatformApplicationResponse {
+        R::CreatePlatformApplication(CreatePlatformApplicationResponse {
             platform_application_arn: APPLICATION.into(),
         }),
-        Response::CreatePlatformEndpoint(CreatePlatformEndpointResponse {
+        R::CreatePlatformEndpoint(CreateEndpointResponse {
             endpoint_arn: ENDPOINT.into(),
         }),
-        Response::DeleteEndpoint(NoResult {}),
-        Response::DeletePlatformApplication(NoResult {}),
-        Response::GetEndpointAttributes(GetEndpointAttributesResponse {
+        R::DeleteEndpoint(()),
+        R::DeletePlatformApplication(()),
+        R::GetEndpointAttributes(GetEndpointAttributesResponse {
             attributes: pairs(&[("Enabled", "true"), ("Token", "t")]),
         }),
-        Response::GetPlatformApplicationAttributes(GetPlatformApplicationAttributesResponse {
+        R::GetPlatformApplicationAttributes(GetPlatformApplicationAttributesResponse {
             attributes: pairs(&[("Enabled", "true")]),
         }),
-        Response::ListEndpointsByPlatformApplication(ListEndpointsByPlatformApplicationResponse {
-            endpoints: vec![PlatformEndpoint {
+        R::ListEndpointsByPlatformApplication(ListEndpointsByPlatformApplicationResponse {
+            endpoints: vec![Endpoint {
                 endpoint_arn: ENDPOINT.into(),
                 attributes: pairs(&[("Enabled", "true")]),
             }],
             next_token: next(),
         }),
-        Response::ListPlatformApplications(ListPlatformApplicationsResponse {
+        R::ListPlatformApplications(ListPlatformApplicationsResponse {
             platform_applications: vec![PlatformApplication {
                 platform_application_arn: APPLICATION.into(),
                 attributes: pairs(&[("Enabled", "true")]),
             }],
             next_token: None,
         }),
-        Response::SetEndpointAttributes(NoResult {}),
-        Response::SetPlatformApplicationAttributes(NoResult {}),
+        R::SetEndpointAttributes(()),
+        R::SetPlatformApplicationAttributes(()),
     ]
 }
 
-fn phone_responses() -> Vec<Response> {
+fn phone_responses() -> Vec<R> {
     let number = || "+15551234567".to_owned();
     vec![
-        Response::CheckIfPhoneNumberIsOptedOut(CheckIfPhoneNumberIsOptedOutResponse {
+        R::CheckIfPhoneNumberIsOptedOut(CheckIfPhoneNumberIsOptedOutResponse {
             is_opted_out: true,
         }),
-        Response::CreateSMSSandboxPhoneNumber(Empty {}),
-        Response::DeleteSMSSandboxPhoneNumber(Empty {}),
-        Response::GetSMSAttributes(GetSMSAttributesResponse {
+        R::CreateSMSSandboxPhoneNumber(CreateSMSSandboxPhoneNumberResult {}),
+        R::DeleteSMSSandboxPhoneNumber(DeleteSMSSandboxPhoneNumberResult {}),
+        R::GetSMSAttributes(GetSMSAttributesResponse {
             attributes: pairs(&[("DefaultSMSType", "Promotional")]),
         }),
-        Response::GetSMSSandboxAccountStatus(GetSMSSandboxAccountStatusResponse {
+        R::GetSMSSandboxAccountStatus(GetSMSSandboxAccountStatusResult {
             is_in_sandbox: false,
         }),
-        Response::ListOriginationNumbers(ListOriginationNumbersResponse {
+        R::ListOriginationNumbers(ListOriginationNumbersResult {
             phone_numbers: vec![PhoneNumberInformation {
-                created_at: Timestamp::from_millis(1_335_920_066_655),
-                phone_number: number(),
-                status: "ACTIVE".into(),
-                iso2_country_code: "US".into(),
-                route_type: "Transactional".into(),
-                number_capabilities: vec!["SMS".into(), "VOICE".into()],
+                created_at: Some(Timestamp::from_millis(1_335_920_066_655)),
+                phone_number: Some(number()),
+                status: Some("ACTIVE".into()),
+                iso2_country_code: Some("US".into()),
+                route_type: Some(RouteType::Transactional),
+                number_capabilities: Some(vec![NumberCapability::Sms, NumberCapability::Voice]),
             }],
             next_token: next(),
         }),
-        Response::ListPhoneNumbersOptedOut(ListPhoneNumbersOptedOutResponse {
+        R::ListPhoneNumbersOptedOut(ListPhoneNumbersOptedOutResponse {
             phone_numbers: vec![number()],
             next_token: next(),
         }),
-        Response::ListSMSSandboxPhoneNumbers(ListSMSSandboxPhoneNumbersResponse {
+        R::ListSMSSandboxPhoneNumbers(ListSMSSandboxPhoneNumbersResult {
             phone_numbers: vec![SMSSandboxPhoneNumber {
-                phone_number: number(),
-                verified: true,
+                phone_number: Some(number()),
+                status: Some(SMSSandboxPhoneNumberVerificationStatus::Verified),
             }],
             next_token: None,
         }),
-        Response::OptInPhoneNumber(Empty {}),
-        Response::SetSMSAttributes(Empty {}),
-        Response::VerifySMSSandboxPhoneNumber(Empty {}),
+        R::OptInPhoneNumber(OptInPhoneNumberResponse {}),
+        R::SetSMSAttributes(SetSMSAttributesResponse {}),
+        R::VerifySMSSandboxPhoneNumber(VerifySMSSandboxPhoneNumberResult {}),
     ]
+}
+
+fn all_responses() -> Vec<Response> {
+    let mut all = vec![
+        Response::Publish(PublishResponse {
+            message_id: MESSAGE_ID.into(),
+            sequence_number: Some("10000000000000003000".into()),
+        }),
+        Response::PublishBatch(batch()),
+    ];
+    for group in [topic_responses(), platform_responses(), phone_responses()] {
+        all.extend(group.into_iter().map(Response::Management));
+    }
+    all
 }
 
 #[test]
 fn responses_match_the_transcript_verified_with_botocore() {
-    let all = [topic_responses(), platform_responses(), phone_responses()].concat();
+    let all = all_responses();
     assert_eq!(all.len(), Action::ALL.len());
     let mut transcript = String::new();
     for response in all {
@@ -211,7 +224,7 @@ fn responses_match_the_transcript_verified_with_botocore() {
 
 #[test]
 fn json_has_lists_as_arrays_and_maps_as_objects() {
-    let all = [topic_responses(), platform_responses(), phone_responses()].concat();
+    let all = all_responses();
     let mut members = Map::new();
     for response in all {
         let encoded = response.encode(Protocol::QueryJson, REQUEST_ID);
@@ -226,6 +239,8 @@ fn json_has_lists_as_arrays_and_maps_as_objects() {
     assert!(members["GetTopicAttributes"]["Attributes"]["Policy"].is_string());
     assert!(members["ListPhoneNumbersOptedOut"]["phoneNumbers"][0].is_string());
     assert_eq!(members["CheckIfPhoneNumberIsOptedOut"]["isOptedOut"], true);
+    let last_page = &members["ListSubscriptionsByTopic"];
+    assert_eq!(last_page.get("NextToken"), Some(&Value::Null));
     assert_eq!(members["PublishBatch"]["Failed"][0]["SenderFault"], false);
 }
 

@@ -5,7 +5,7 @@ import sys
 import tomllib
 from pathlib import Path
 
-from . import ledger, rust
+from . import ledger, rust, serde, wire
 from .config import ConfigError
 from .model import Model
 
@@ -19,8 +19,12 @@ def generate(directory: Path) -> dict[Path, str]:
     model = Model(tomllib.loads((directory / "model.toml").read_text("utf-8")))
     ledger.apply(model)
     files = {}
-    if model.config.get("rust", True):
+    if "serde" in model.config:
+        files[directory / "generated/shapes.rs"] = serde.Renderer(model).render()
+    elif model.config.get("rust", True):
         files[directory / "generated/shapes.rs"] = rust.render(model)
+    if "wire" in model.config:
+        files[directory / "generated/wire.rs"] = wire.render(model)
     if directory.parent == SERVICES:
         files[ROOT / f"docs/reference/members/{directory.name}.md"] = ledger.render(model, directory.name)
     return files

@@ -13,7 +13,7 @@ from .names import variant_name
 
 TOP_KEYS = (
     "models actions rust public unsigned error_namespace unsupported partial rejected ignored stored omitted "
-    "shapes operations errors validation conversions"
+    "shapes operations errors validation conversions serde wire"
 )
 TRAIT_KEYS = "type min max pattern regex enum extra_enum listed not_null sensitive unsigned member key value"
 MEMBER_KEYS = "shape required location name"

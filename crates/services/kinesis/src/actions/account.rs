@@ -6,9 +6,9 @@ use levada_types::limits::{ON_DEMAND_STREAMS_MAX, SHARDS_MAX};
 
 use super::context::Context;
 use crate::codec::{
-    AccountSettingsResponse, Commitment, CommitmentInputStatus, DescribeAccountSettingsRequest,
-    DescribeLimitsRequest, DescribeLimitsResponse, KinesisError, KinesisErrorKind,
-    UpdateAccountSettingsRequest, Values as _,
+    AccountSettingsResponse, Commitment, CommitmentInputStatus, CommitmentStatus,
+    DescribeAccountSettingsRequest, DescribeLimitsRequest, DescribeLimitsResponse, KinesisError,
+    KinesisErrorKind, UpdateAccountSettingsRequest, Values as _,
 };
 
 pub(super) async fn describe_limits(
@@ -56,7 +56,10 @@ pub(super) fn check_shard_limit(
 /// Nothing is billed here, so there is never a billing commitment.
 fn settings() -> AccountSettingsResponse {
     AccountSettingsResponse {
-        minimum_throughput_billing_commitment: Some(Commitment::default()),
+        minimum_throughput_billing_commitment: Some(Commitment {
+            status: CommitmentStatus::Disabled,
+            ..Commitment::default()
+        }),
     }
 }
 

@@ -20,10 +20,11 @@ use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
 use super::{encryption, pages};
 use crate::codec::{
-    ChannelArn, ChannelBucket, ChannelDescription, ChannelDescriptionResponse, ChannelStatus,
-    ChannelStream, ChannelSummary, CreateChannelRequest, DeadLetterBucket, DeleteChannelRequest,
+    ChannelArn, ChannelBucket, ChannelDescription, ChannelDescriptionResponse,
+    ChannelDestinationType, ChannelStatus, ChannelStreamDescription, ChannelStreamIdentifier,
+    ChannelSummary, CreateChannelRequest, DeadLetterBucket, DeleteChannelRequest,
     DescribeChannelRequest, Empty, KinesisError, KinesisErrorKind, ListChannelsRequest,
-    ListChannelsResponse, QueueStreamIdentifier, StreamArn, UpdateChannelRequest,
+    ListChannelsResponse, StreamArn, UpdateChannelRequest, parse_channel_arn,
 };
 
 /// The default and the maximum of `MaxResults`.
@@ -34,8 +35,6 @@ const FRESHNESS_SECS_MAX: i64 = 900;
 /// This is also AWS's minimum. Levada accepts less.
 const FRESHNESS_SECS_DEFAULT: i64 = 300;
 const ERROR_PREFIX_DEFAULT: &str = "kinesis-channel-errors/";
-const NO_S3_TABLES: &str =
-    "S3TablesDestinationConfiguration is not supported. Use S3DestinationConfiguration.";
 
 pub(super) async fn create(
     cx: &Context<'_>,
@@ -47,9 +46,6 @@ pub(super) async fn create(
             "StreamConfigurationList must contain exactly one entry, because a channel reads a single data stream.",
         ));
     };
-    if request.s3_tables_destination_configuration.is_some() {
-        return Err(invalid(NO_S3_TABLES));
-    }
     let bucket = request.s3_destination_configuration;
     let bucket = bucket.ok_or_else(|| invalid("S3DestinationConfiguration is required."))?;
     let record_configuration = input.record_configuration.clone().unwrap_or_default();
@@ -176,7 +172,7 @@ pub(super) async fn describe(
     cx: &Context<'_>,
     request: DescribeChannelRequest,
 ) -> Result<ChannelDescriptionResponse, Failure> {
-    let arn = request.channel()?;
+    let arn = parse_channel_arn(request.channel_arn.as_deref())?;
     let (channels, channel) = authorize(cx, &arn).await?;
     Ok(description(cx, channel, channels.last_error(&arn.name)))
 }
@@ -185,7 +181,7 @@ pub(super) async fn delete(
     cx: &Context<'_>,
     request: DeleteChannelRequest,
 ) -> Result<Empty, Failure> {
-    let arn = request.channel()?;
+    let arn = parse_channel_arn(request.channel_arn.as_deref())?;
     let (channels, _) = authorize(cx, &arn).await?;
     channels.change(&arn.name, &|_| Ok(None)).await?;
     Ok(Empty {})
@@ -195,13 +191,11 @@ pub(super) async fn update(
     cx: &Context<'_>,
     request: UpdateChannelRequest,
 ) -> Result<ChannelDescriptionResponse, Failure> {
-    if request.s3_tables_destination_configuration.is_some() {
-        return Err(invalid(NO_S3_TABLES));
-    }
     let bucket = request.s3_destination_configuration.as_ref();
     let secs = bucket.and_then(|bucket| bucket.data_freshness_in_seconds);
     check_freshness(secs)?;
-    let channel = modify(cx, &request.channel()?, |channel| {
+    let arn = parse_channel_arn(request.channel_arn.as_deref())?;
+    let channel = modify(cx, &arn, |channel| {
         let bucket = &mut channel.settings.s3_destination_configuration;
         bucket.data_freshness_in_seconds = secs.or(bucket.data_freshness_in_seconds);
         if let Some(logging) = &request.logging_configuration {
@@ -372,7 +366,7 @@ fn description(
         channel_status_reason: last_error,
         channel_creation_timestamp: summary.channel_creation_timestamp,
         service_execution_role_arn: source.role_arn,
-        stream_configuration_list: vec![ChannelStream {
+        stream_configuration_list: vec![ChannelStreamDescription {
             stream_arn: source.arn,
             stream_creation_timestamp: Timestamp::from_millis(settings.stream_created_ms).into(),
             record_configuration: settings.record_configuration,
@@ -400,8 +394,8 @@ fn summary(cx: &Context<'_>, channel: &Channel) -> ChannelSummary {
         channel_status: ChannelStatus::Active,
         channel_status_reason: None,
         channel_creation_timestamp: Timestamp::from_millis(channel.created_ms).into(),
-        channel_destination_type: "S3",
-        streams: vec![QueueStreamIdentifier {
+        channel_destination_type: ChannelDestinationType::S3,
+        streams: vec![ChannelStreamIdentifier {
             stream_arn: channel.source.arn.clone(),
             stream_creation_timestamp: Timestamp::from_millis(settings.stream_created_ms).into(),
         }],

@@ -101,7 +101,7 @@ fn summarize(cx: &Context<'_>, stream: &Stream, name: &str) -> StreamDescription
 pub(super) fn distribution_of(row: &StreamRow) -> RecordDistributionStrategy {
     RecordDistributionStrategy::from_name(&row.distribution)
         .filter(|_| row.on_demand)
-        .unwrap_or_default()
+        .unwrap_or(RecordDistributionStrategy::UserPartitionKey)
 }
 
 /// The stream's capacity mode.

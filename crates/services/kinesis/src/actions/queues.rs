@@ -23,9 +23,9 @@ use crate::codec::{
     DescribeQueueRequest, Empty, KinesisError, KinesisErrorKind, ListQueuesRequest,
     ListQueuesResponse, QueueAttributes, QueueAttributesInput, QueueDescription,
     QueueDescriptionResponse, QueueStartingPosition, QueueStartingPositionInput,
-    QueueStartingPositionType, QueueStatus, QueueStreamConfiguration, QueueStreamFilter,
+    QueueStartingPositionType, QueueStatus, QueueStreamConfiguration, QueueStreamFilterInput,
     QueueStreamIdentifier, QueueSummary, StreamArn, StreamQueueArn, UpdateQueueRequest,
-    Values as _,
+    Values as _, queue_of,
 };
 
 /// The default and maximum page size. AWS's model allows pages that are shorter than requested.
@@ -85,7 +85,7 @@ pub(super) async fn delete(
     cx: &Context<'_>,
     request: DeleteQueueRequest,
 ) -> Result<Empty, Failure> {
-    let arn = request.queue()?;
+    let arn = queue_of(request.queue_arn.as_deref())?;
     change(cx, &arn, |queue| {
         queue.set_status(proto::StreamStatus::Deleting);
         Ok(())
@@ -98,14 +98,15 @@ pub(super) async fn describe(
     cx: &Context<'_>,
     request: DescribeQueueRequest,
 ) -> Result<QueueDescriptionResponse, Failure> {
-    Ok(description_response(&current(cx, &request.queue()?).await?))
+    let arn = queue_of(request.queue_arn.as_deref())?;
+    Ok(description_response(&current(cx, &arn).await?))
 }
 
 pub(super) async fn update(
     cx: &Context<'_>,
     request: UpdateQueueRequest,
 ) -> Result<QueueDescriptionResponse, Failure> {
-    let arn = request.queue()?;
+    let arn = queue_of(request.queue_arn.as_deref())?;
     let queue = change(cx, &arn, |queue| {
         if queue.status() != proto::StreamStatus::Active {
             let status = status_of(queue).as_str();
@@ -169,7 +170,7 @@ type FilterStream = (Box<str>, Option<EpochTime>);
 /// The streams in a filter that belong to the caller's account and region.
 fn streams_in_filter(
     cx: &Context<'_>,
-    filter: &[QueueStreamFilter],
+    filter: &[QueueStreamFilterInput],
 ) -> Result<Vec<FilterStream>, KinesisError> {
     let mut streams = Vec::with_capacity(filter.len());
     for stream in filter {
@@ -347,7 +348,7 @@ fn start_of(
     let kind = start.and_then(|start| start.kind.as_deref());
     let kind = kind.and_then(QueueStartingPositionType::from_name);
     let timestamp = start.and_then(|start| start.timestamp);
-    let kind = match kind.unwrap_or_default() {
+    let kind = match kind.unwrap_or(QueueStartingPositionType::Latest) {
         QueueStartingPositionType::AtTimestamp => {
             let Some(at) = timestamp.map(Timestamp::from) else {
                 return Err(invalid(

@@ -6,7 +6,7 @@ use levada_wire::protocol::member::{Blob, EpochTime};
 
 use super::constraint::{SHARD_ITERATOR, STREAM_ARN};
 use super::shape::ResponseShape;
-use super::{ChildShard, EncryptionType, SequenceNumber, Shape, Violations};
+use super::{EncryptionType, HashKeyRange, SequenceNumber, Shape, ShardId, Violations};
 use crate::codec::constraint::Constraints;
 
 input! {
@@ -81,5 +81,17 @@ impl Record {
 impl ResponseShape for GetRecordsResponse {
     fn size_hint(&self) -> usize {
         1_024 + self.records.iter().map(Record::size_hint).sum::<usize>()
+    }
+}
+
+output! {
+    /// A successor of a shard that was read to its end.
+    pub struct ChildShard {
+        /// The shard's ID.
+        pub shard_id: ShardId,
+        /// The parent shards. KCL rejects a child without parents.
+        pub parent_shards: Vec<ShardId>,
+        /// The shard's hash key range.
+        pub hash_key_range: HashKeyRange,
     }
 }

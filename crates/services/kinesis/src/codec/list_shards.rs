@@ -1,69 +1,14 @@
-//! `ListShards`.
+//! The filter and the stream of `ListShards`.
+//!
+//! A page token replaces all members except the page size. Some clients repeat the other members: they must identify
+//! the token's stream, and are otherwise ignored.
 
-use levada_types::limits::STREAM_LIST_RESULTS_MAX;
-use levada_wire::model::{Values, input, output, values};
 use levada_wire::protocol::member::EpochTime;
 
-use super::constraint::{NEXT_TOKEN, SHARD_ID, STREAM_ARN, STREAM_NAME};
-use super::shape::ResponseShape;
-use super::{KinesisError, Shape, Shard, StreamReference, Violations};
-use crate::codec::constraint::Constraints;
-
-input! {
-    /// Requests a page of a stream's shards. A page token replaces all members except the page size. Some clients
-    /// repeat the other members: they must identify the token's stream, and are otherwise ignored.
-    pub struct ListShardsRequest {
-        /// The stream's name.
-        pub stream_name: Option<String>,
-        /// The stream's ARN.
-        #[serde(rename = "StreamARN")]
-        pub stream_arn: Option<String>,
-        /// The token from the previous page.
-        pub next_token: Option<String>,
-        /// The shard after which the page starts.
-        pub exclusive_start_shard_id: Option<String>,
-        /// The page size, from 1 to 10,000. AWS returns at most 1,000.
-        pub max_results: Option<i64>,
-        /// Distinguishes streams that reuse a name.
-        pub stream_creation_timestamp: Option<EpochTime>,
-        /// The filter on shards.
-        pub shard_filter: Option<ShardFilterInput>,
-        /// Reserved by AWS; ignored.
-        pub stream_id: Option<String>,
-    }
-}
-
-input! {
-    /// A shard filter as it appears in a request.
-    pub struct ShardFilterInput {
-        /// A [`ShardFilterType`].
-        #[serde(rename = "Type")]
-        pub kind: Option<String>,
-        /// The shard ID, for `AFTER_SHARD_ID`.
-        pub shard_id: Option<String>,
-        /// The time, for `AT_TIMESTAMP` and `FROM_TIMESTAMP`.
-        pub timestamp: Option<EpochTime>,
-    }
-}
-
-values! {
-    /// The kinds of filters.
-    pub enum ShardFilterType {
-        /// Shards whose ids are greater.
-        AfterShardId = "AFTER_SHARD_ID",
-        /// Shards that were open at the oldest record.
-        AtTrimHorizon = "AT_TRIM_HORIZON",
-        /// All retained shards.
-        FromTrimHorizon = "FROM_TRIM_HORIZON",
-        /// Shards that are open.
-        #[default]
-        AtLatest = "AT_LATEST",
-        /// Shards that were open at a time.
-        AtTimestamp = "AT_TIMESTAMP",
-        /// Shards that were open at a time, and all later ones.
-        FromTimestamp = "FROM_TIMESTAMP",
-    }
-}
+use super::{
+    KinesisError, ListShardsRequest, Shape, ShardFilterInput, ShardFilterType, StreamReference,
+    Values as _, Violations,
+};
 
 /// A validated shard filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +31,7 @@ impl ShardFilterInput {
     /// Converts the filter. Fails if a member that its type requires is missing.
     fn filter(&self) -> Result<ShardFilter<'_>, KinesisError> {
         let kind = self.kind.as_deref().and_then(ShardFilterType::from_name);
-        let kind = kind.unwrap_or_default();
+        let kind = kind.unwrap_or(ShardFilterType::AtLatest);
         let time = self.timestamp.ok_or_else(|| {
             KinesisError::invalid_argument(
                 "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP.",
@@ -121,21 +66,7 @@ impl ListShardsRequest {
 
 impl Shape for ListShardsRequest {
     fn violations(&self, violations: &mut Violations) {
-        violations.text("nextToken", &self.next_token, &NEXT_TOKEN);
-        violations.text(
-            "exclusiveStartShardId",
-            &self.exclusive_start_shard_id,
-            &SHARD_ID,
-        );
-        violations.int("maxResults", self.max_results, 1..=STREAM_LIST_RESULTS_MAX);
-        if let Some(filter) = &self.shard_filter {
-            violations.required("shardFilter.type", &filter.kind);
-            violations.one_of::<ShardFilterType>("shardFilter.type", &filter.kind);
-            violations.text("shardFilter.shardId", &filter.shard_id, &SHARD_ID);
-        }
-        violations.text("streamName", &self.stream_name, &STREAM_NAME);
-        violations.text("streamARN", &self.stream_arn, &STREAM_ARN);
-        violations.stream_id(&self.stream_id);
+        self.check_constraints(violations);
     }
 
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
@@ -154,24 +85,5 @@ impl Shape for ListShardsRequest {
 
     fn check_arguments(&self) -> Result<(), KinesisError> {
         self.filter().map(|_| ())
-    }
-}
-
-output! {
-    /// A page of shards.
-    pub struct ListShardsResponse {
-        /// The shards, sorted by ID.
-        pub shards: Vec<Shard>,
-        /// The token for the next page, if there is one.
-        pub next_token: Option<String>,
-    }
-}
-
-/// The estimated JSON size of one shard.
-const SHARD_BYTES: usize = 384;
-
-impl ResponseShape for ListShardsResponse {
-    fn size_hint(&self) -> usize {
-        64 + self.shards.len() * SHARD_BYTES
     }
 }

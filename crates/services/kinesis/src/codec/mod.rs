@@ -1,74 +1,46 @@
 //! Amazon Kinesis Data Streams, API version 2013-12-02: its actions, errors, and the frames of
 //! `SubscribeToShard`.
 //!
-//! Each file has the requests, responses and stateless validation of one or a few related actions. Iterators and page
-//! tokens are opaque strings here; the `actions` module interprets them.
+//! The actions on records are hand-written. The types and model constraints of all other actions are generated from
+//! `model.toml`, and the files here add the validation that the model cannot express. Iterators and page tokens are
+//! opaque strings here; the `actions` module interprets them.
+//!
+//! The generated code uses the serde backend rather than `levada-shapes`, which would change responses: it words type
+//! errors differently, reads and writes CBOR timestamps in seconds, and validates before the request is authorized.
 
-mod account_settings;
 mod channels;
 mod constraint;
 mod consumers;
-mod create_stream;
-mod delete_stream;
-mod describe_stream;
-mod describe_stream_summary;
-mod description;
-mod encryption;
-mod enhanced_monitoring;
 mod get_records;
 mod get_shard_iterator;
-mod limits;
 mod list_shards;
-mod list_streams;
-mod merge_shards;
 mod position;
 mod put_record;
 mod put_records;
 mod queue_records;
 mod queues;
-mod resource_policy;
-mod retention;
 mod shape;
-mod split_shard;
-mod stream_settings;
+mod size_hints;
+mod streams;
 pub mod subscribe_to_shard;
 mod tags;
-mod update_shard_count;
 
 pub use levada_wire::kinesis::aggregated;
+pub use levada_wire::kinesis::channel_settings::*;
 use levada_wire::kinesis::error;
 use levada_wire::kinesis::number;
 pub(crate) use levada_wire::kinesis::pattern;
 use levada_wire::kinesis::stream_reference;
 
-pub use account_settings::*;
-pub use channels::*;
-pub use consumers::*;
-pub use create_stream::CreateStreamRequest;
-pub use delete_stream::DeleteStreamRequest;
-pub use describe_stream::{DescribeStreamRequest, DescribeStreamResponse, StreamDescription};
-pub use describe_stream_summary::{
-    DescribeStreamSummaryRequest, DescribeStreamSummaryResponse, StreamDescriptionSummary,
-};
-pub use description::{
-    ChildShard, Consumer, ConsumerStatus, EncryptionType, EnhancedMetrics, HashKeyRange,
-    MetricsName, RecordDistributionStrategy, SequenceNumberRange, Shard, StreamMode,
-    StreamModeDetails, StreamModeInput, StreamStatus, WarmThroughput,
-};
-pub use encryption::{StartStreamEncryptionRequest, StopStreamEncryptionRequest};
-pub use enhanced_monitoring::{
-    DisableEnhancedMonitoringRequest, EnableEnhancedMonitoringRequest, EnhancedMonitoringResponse,
-};
+pub use channels::ChannelArn;
+pub(crate) use channels::parse_channel_arn;
+pub use consumers::ConsumerReference;
 pub use error::{KinesisError, KinesisErrorKind};
-pub use get_records::{GetRecordsRequest, GetRecordsResponse, Record};
+pub use generated::*;
+pub use get_records::{ChildShard, GetRecordsRequest, GetRecordsResponse, Record};
 pub use get_shard_iterator::{GetShardIteratorRequest, GetShardIteratorResponse};
 pub use levada_wire::model::{Values, Violations};
-pub use limits::{DescribeLimitsRequest, DescribeLimitsResponse};
-pub use list_shards::{
-    ListShardsRequest, ListShardsResponse, ShardFilter, ShardFilterInput, ShardFilterType,
-};
-pub use list_streams::{ListStreamsRequest, ListStreamsResponse, StreamSummary};
-pub use merge_shards::MergeShardsRequest;
+pub use list_shards::ShardFilter;
 pub use number::{HashKey, InvalidNumber, SequenceNumber, ShardId};
 pub use position::{Position, ShardIteratorType};
 pub use put_record::{PutRecordRequest, PutRecordResponse};
@@ -76,27 +48,11 @@ pub use put_records::{
     PutRecordsRequest, PutRecordsRequestEntry, PutRecordsResponse, PutRecordsResultEntry,
 };
 pub use queue_records::*;
-pub use queues::*;
-pub use resource_policy::{
-    DeleteResourcePolicyRequest, GetResourcePolicyRequest, GetResourcePolicyResponse,
-    PutResourcePolicyRequest,
-};
-pub use retention::{DecreaseStreamRetentionPeriodRequest, IncreaseStreamRetentionPeriodRequest};
+pub use queues::StreamQueueArn;
+pub(crate) use queues::queue_of;
 pub use shape::{Empty, Shape};
-pub use split_shard::SplitShardRequest;
 pub use stream_reference::{ConsumerArn, StreamArn, StreamReference};
-pub use stream_settings::{
-    UpdateMaxRecordSizeRequest, UpdateStreamModeRequest,
-    UpdateStreamRecordDistributionStrategyRequest, UpdateStreamWarmThroughputRequest,
-    UpdateStreamWarmThroughputResponse,
-};
 pub use subscribe_to_shard::{StartingPosition, SubscribeToShardEvent, SubscribeToShardRequest};
-pub use tags::{
-    AddTagsToStreamRequest, ListTagsForResourceRequest, ListTagsForResourceResponse,
-    ListTagsForStreamRequest, ListTagsForStreamResponse, RemoveTagsFromStreamRequest, Tag,
-    TagResourceRequest, UntagResourceRequest,
-};
-pub use update_shard_count::{ScalingType, UpdateShardCountRequest, UpdateShardCountResponse};
 
 use levada_wire::Decoded;
 use levada_wire::api::{Api, ErrorFormat, LARGE_BODY_BYTES_MAX};
@@ -135,6 +91,7 @@ pub static API: Api = Api {
     ..Api::new("kinesis", Action::NAMES)
 };
 
+/// Declares `Action`, `Request` and `Response`.
 macro_rules! actions {
     (
         result { $($name:ident, $request:ident, $response:ty;)* }
@@ -166,7 +123,7 @@ macro_rules! actions {
                 }
             }
 
-            fn shape(&self) -> &dyn Shape {
+            pub(super) fn shape(&self) -> &dyn Shape {
                 match self {
                     $(Self::$name(request) => request,)*
                     $(Self::$streamed(request) => request,)*
@@ -194,69 +151,9 @@ macro_rules! actions {
     };
 }
 
-actions! {
-    result {
-        AcknowledgeDeadLetterQueueRecords, AcknowledgeDeadLetterQueueRecordsRequest, QueueRecordsBatchResponse;
-        AcknowledgeQueueRecords, AcknowledgeQueueRecordsRequest, QueueRecordsBatchResponse;
-        AddTagsToStream, AddTagsToStreamRequest, Empty;
-        CreateChannel, CreateChannelRequest, ChannelDescriptionResponse;
-        CreateQueue, CreateQueueRequest, QueueDescriptionResponse;
-        CreateStream, CreateStreamRequest, Empty;
-        DecreaseStreamRetentionPeriod, DecreaseStreamRetentionPeriodRequest, Empty;
-        DeleteChannel, DeleteChannelRequest, Empty;
-        DeleteQueue, DeleteQueueRequest, Empty;
-        DeleteResourcePolicy, DeleteResourcePolicyRequest, Empty;
-        DeleteStream, DeleteStreamRequest, Empty;
-        DeregisterStreamConsumer, DeregisterStreamConsumerRequest, Empty;
-        DescribeAccountSettings, DescribeAccountSettingsRequest, AccountSettingsResponse;
-        DescribeChannel, DescribeChannelRequest, ChannelDescriptionResponse;
-        DescribeLimits, DescribeLimitsRequest, DescribeLimitsResponse;
-        DescribeQueue, DescribeQueueRequest, QueueDescriptionResponse;
-        DescribeStream, DescribeStreamRequest, DescribeStreamResponse;
-        DescribeStreamConsumer, DescribeStreamConsumerRequest, DescribeStreamConsumerResponse;
-        DescribeStreamSummary, DescribeStreamSummaryRequest, DescribeStreamSummaryResponse;
-        DisableEnhancedMonitoring, DisableEnhancedMonitoringRequest, EnhancedMonitoringResponse;
-        EnableEnhancedMonitoring, EnableEnhancedMonitoringRequest, EnhancedMonitoringResponse;
-        GetRecords, GetRecordsRequest, GetRecordsResponse;
-        GetResourcePolicy, GetResourcePolicyRequest, GetResourcePolicyResponse;
-        GetShardIterator, GetShardIteratorRequest, GetShardIteratorResponse;
-        IncreaseStreamRetentionPeriod, IncreaseStreamRetentionPeriodRequest, Empty;
-        ListChannels, ListChannelsRequest, ListChannelsResponse;
-        ListQueues, ListQueuesRequest, ListQueuesResponse;
-        ListShards, ListShardsRequest, ListShardsResponse;
-        ListStreamConsumers, ListStreamConsumersRequest, ListStreamConsumersResponse;
-        ListStreams, ListStreamsRequest, ListStreamsResponse;
-        ListTagsForResource, ListTagsForResourceRequest, ListTagsForResourceResponse;
-        ListTagsForStream, ListTagsForStreamRequest, ListTagsForStreamResponse;
-        MergeShards, MergeShardsRequest, Empty;
-        PutRecord, PutRecordRequest, PutRecordResponse;
-        PutRecords, PutRecordsRequest, PutRecordsResponse;
-        PutResourcePolicy, PutResourcePolicyRequest, Empty;
-        ReceiveDeadLetterQueueRecords, ReceiveDeadLetterQueueRecordsRequest, ReceiveQueueRecordsResponse;
-        ReceiveQueueRecords, ReceiveQueueRecordsRequest, ReceiveQueueRecordsResponse;
-        RegisterStreamConsumer, RegisterStreamConsumerRequest, RegisterStreamConsumerResponse;
-        RemoveTagsFromStream, RemoveTagsFromStreamRequest, Empty;
-        RestoreDeadLetterQueueRecords, RestoreDeadLetterQueueRecordsRequest, QueueRecordsBatchResponse;
-        SplitShard, SplitShardRequest, Empty;
-        StartStreamEncryption, StartStreamEncryptionRequest, Empty;
-        StopStreamEncryption, StopStreamEncryptionRequest, Empty;
-        TagResource, TagResourceRequest, Empty;
-        UntagResource, UntagResourceRequest, Empty;
-        UpdateAccountSettings, UpdateAccountSettingsRequest, AccountSettingsResponse;
-        UpdateDeadLetterQueueRecordsVisibility, UpdateDeadLetterQueueRecordsVisibilityRequest, QueueRecordsBatchResponse;
-        UpdateChannel, UpdateChannelRequest, ChannelDescriptionResponse;
-        UpdateMaxRecordSize, UpdateMaxRecordSizeRequest, Empty;
-        UpdateQueue, UpdateQueueRequest, QueueDescriptionResponse;
-        UpdateQueueRecordsVisibility, UpdateQueueRecordsVisibilityRequest, QueueRecordsBatchResponse;
-        UpdateShardCount, UpdateShardCountRequest, UpdateShardCountResponse;
-        UpdateStreamMode, UpdateStreamModeRequest, Empty;
-        UpdateStreamRecordDistributionStrategy, UpdateStreamRecordDistributionStrategyRequest, Empty;
-        UpdateStreamWarmThroughput, UpdateStreamWarmThroughputRequest, UpdateStreamWarmThroughputResponse;
-    }
-    streamed {
-        SubscribeToShard, SubscribeToShardRequest;
-    }
-}
+// Declared after `actions!`, which it invokes.
+#[path = "../../generated/shapes.rs"]
+mod generated;
 
 impl Request {
     /// Runs all checks that do not depend on the stream, in AWS's order.

@@ -51,6 +51,49 @@ impl ResponseShape for Empty {
     const EMPTY: bool = true;
 }
 
+/// Implements [`Shape`] for generated requests. The block holds the methods that go beyond the model's constraints.
+macro_rules! impl_shape {
+    ($name:ident { $($methods:tt)* }) => {
+        impl crate::codec::Shape for crate::codec::$name {
+            fn violations(&self, violations: &mut crate::codec::Violations) {
+                self.check_constraints(violations);
+            }
+
+            $($methods)*
+        }
+    };
+    ($first:ident, $($rest:ident),+ { $($methods:tt)* }) => {
+        impl_shape!($first { $($methods)* });
+        impl_shape!($($rest),+ { $($methods)* });
+    };
+}
+
+/// Defines [`Shape::stream`] for a request that has `StreamName` and `StreamARN`.
+macro_rules! stream_by_name_or_arn {
+    () => {
+        fn stream(
+            &self,
+        ) -> Option<Result<crate::codec::StreamReference<'_>, crate::codec::KinesisError>> {
+            let (name, arn) = (self.stream_name.as_deref(), self.stream_arn.as_deref());
+            Some(crate::codec::StreamReference::new(name, arn))
+        }
+    };
+}
+
+/// Defines [`Shape::stream`] for a request that has only `StreamARN`.
+macro_rules! stream_by_arn {
+    () => {
+        fn stream(
+            &self,
+        ) -> Option<Result<crate::codec::StreamReference<'_>, crate::codec::KinesisError>> {
+            Some(crate::codec::StreamReference::new(
+                None,
+                self.stream_arn.as_deref(),
+            ))
+        }
+    };
+}
+
 /// An [`input`](levada_wire::model::input) with the two members by which most actions find their stream.
 macro_rules! stream_input {
     ($(#[$doc:meta])* pub struct $name:ident {
@@ -86,14 +129,7 @@ macro_rules! stream_shape {
 
             $($check)?
 
-            fn stream(
-                &self,
-            ) -> Option<Result<crate::codec::StreamReference<'_>, crate::codec::KinesisError>> {
-                Some(crate::codec::StreamReference::new(
-                    self.stream_name.as_deref(),
-                    self.stream_arn.as_deref(),
-                ))
-            }
+            crate::codec::shape::stream_by_name_or_arn!();
         }
     };
 }
@@ -144,4 +180,7 @@ macro_rules! queue_shape {
     };
 }
 
-pub(crate) use {queue_input, queue_shape, stream_input, stream_shape};
+pub(crate) use {
+    impl_shape, queue_input, queue_shape, stream_by_arn, stream_by_name_or_arn, stream_input,
+    stream_shape,
+};

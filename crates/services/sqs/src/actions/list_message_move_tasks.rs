@@ -7,7 +7,8 @@ use levada_types::QueueArn;
 use super::context::Context;
 use crate::codec::paging::TaskHandle;
 use crate::codec::{
-    ListMessageMoveTasksRequest, ListMessageMoveTasksResponse, MessageMoveTask, SqsError,
+    ListMessageMoveTasksRequest, ListMessageMoveTasksResponse, ListMessageMoveTasksResultEntry,
+    SqsError,
 };
 
 pub(super) async fn call(
@@ -27,7 +28,7 @@ pub(super) async fn call(
     })
 }
 
-fn describe(row: MoveTaskRow, source: &QueueArn) -> MessageMoveTask {
+fn describe(row: MoveTaskRow, source: &QueueArn) -> ListMessageMoveTasksResultEntry {
     let status = row.status();
     let handle = || {
         TaskHandle {
@@ -37,7 +38,7 @@ fn describe(row: MoveTaskRow, source: &QueueArn) -> MessageMoveTask {
         .encode()
     };
     let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-    MessageMoveTask {
+    ListMessageMoveTasksResultEntry {
         task_handle: (status == MoveTaskStatus::Running).then(handle),
         status: status_name(status).to_owned(),
         source_arn: row.source_arn.clone(),

@@ -5,7 +5,7 @@ use levada_wire::protocol::form::Form;
 use levada_wire::protocol::json;
 use serde::Deserialize;
 
-use super::{Shape, SqsError, validate};
+use super::{SqsError, validate};
 
 /// Changes when a claimed message becomes visible again.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -27,10 +27,8 @@ impl ChangeMessageVisibilityRequest {
     pub fn visibility_timeout_secs(&self) -> u32 {
         u32::try_from(self.visibility_timeout.unwrap_or(0)).unwrap_or(0)
     }
-}
 
-impl Shape for ChangeMessageVisibilityRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         Ok(Self {
             queue_url: form.text("QueueUrl"),
             receipt_handle: form.text("ReceiptHandle"),
@@ -38,16 +36,13 @@ impl Shape for ChangeMessageVisibilityRequest {
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         validate::required(&self.receipt_handle, "ReceiptHandle")?;
         match self.visibility_timeout {
             None => Err(SqsError::missing_parameter("VisibilityTimeout")),
             Some(seconds) => validate::changed_visibility_timeout(seconds),
         }
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }

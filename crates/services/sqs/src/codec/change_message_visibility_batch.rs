@@ -8,7 +8,7 @@ use levada_wire::protocol::{Output, json};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{IdEntry, check_ids, triage, write_failed};
-use super::{BatchResultErrorEntry, Shape, SqsError, validate};
+use super::{BatchResultErrorEntry, SqsError, validate};
 
 const ENTRY: &str = "ChangeMessageVisibilityBatchRequestEntry";
 
@@ -77,10 +77,8 @@ impl ChangeMessageVisibilityBatchRequest {
     ) {
         triage(self.entries, |e| e.id.clone(), |e, nth| e.check(nth))
     }
-}
 
-impl Shape for ChangeMessageVisibilityBatchRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         let entries = form
             .list(ENTRY)
             .into_iter()
@@ -92,13 +90,10 @@ impl Shape for ChangeMessageVisibilityBatchRequest {
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         check_ids(self.entries.iter().map(|e| &*e.id), ENTRY)
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }
 

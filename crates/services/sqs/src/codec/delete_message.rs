@@ -5,7 +5,7 @@ use levada_wire::protocol::form::Form;
 use levada_wire::protocol::json;
 use serde::Deserialize;
 
-use super::{Shape, SqsError, validate};
+use super::{SqsError, validate};
 
 /// Deletes a claimed message.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -19,20 +19,17 @@ pub struct DeleteMessageRequest {
     pub receipt_handle: String,
 }
 
-impl Shape for DeleteMessageRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+impl DeleteMessageRequest {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         Ok(Self {
             queue_url: form.text("QueueUrl"),
             receipt_handle: form.text("ReceiptHandle"),
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         validate::required(&self.receipt_handle, "ReceiptHandle")
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }

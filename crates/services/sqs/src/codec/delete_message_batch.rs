@@ -8,7 +8,7 @@ use levada_wire::protocol::{Output, json};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{IdEntry, check_ids, triage, write_failed};
-use super::{BatchResultErrorEntry, Shape, SqsError, validate};
+use super::{BatchResultErrorEntry, SqsError, validate};
 
 const ENTRY: &str = "DeleteMessageBatchRequestEntry";
 
@@ -51,10 +51,8 @@ impl DeleteMessageBatchRequest {
         };
         triage(self.entries, |e| e.id.clone(), check)
     }
-}
 
-impl Shape for DeleteMessageBatchRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         let entry = |form: &Form| DeleteMessageBatchRequestEntry {
             id: form.text("Id"),
             receipt_handle: form.text("ReceiptHandle"),
@@ -65,13 +63,10 @@ impl Shape for DeleteMessageBatchRequest {
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         check_ids(self.entries.iter().map(|e| &*e.id), ENTRY)
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }
 

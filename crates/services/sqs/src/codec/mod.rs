@@ -1,97 +1,75 @@
 //! Amazon SQS, API version 2012-11-05: its 23 actions, errors, and the stored payload format.
 //!
-//! Each file has the request, the response and the queue-independent validation of one action. Validation that depends
-//! on the queue takes [`QueueFacts`].
+//! Each message action has a file with its request, its response and its queue-independent validation. Validation that
+//! depends on the queue takes [`QueueFacts`]. The types of the management actions are generated from the `[wire]` table
+//! of `model.toml`, and validated here. The response to `GetQueueAttributes` is hand-written, because it lists the
+//! attributes in the order of the request.
+//!
+//! SQS does not use `levada-shapes`, which would change its behavior. SQS converts JSON numbers and booleans to strings,
+//! words type errors differently, flattens Query lists and maps, writes absent members as `null` in a Query response in
+//! JSON, and returns an empty body from an action without output.
 
-mod add_permission;
 mod attributes;
 mod batch;
-mod cancel_message_move_task;
 mod change_message_visibility;
 mod change_message_visibility_batch;
-mod create_queue;
 mod delete_message;
 mod delete_message_batch;
-mod delete_queue;
 mod function_record;
-mod get_queue_attributes;
-mod get_queue_url;
 mod grantable;
-mod list_dead_letter_source_queues;
-mod list_message_move_tasks;
-mod list_queue_tags;
-mod list_queues;
 mod message_attribute;
+mod move_task;
 mod outgoing;
 pub mod paging;
 mod permission;
-mod purge_queue;
+mod queue;
+mod queue_attributes;
 pub mod queue_url;
 pub mod receipt;
 mod receive_message;
 mod redrive;
-mod remove_permission;
 mod send_message;
 mod send_message_batch;
-mod set_queue_attributes;
-mod start_message_move_task;
-mod tag_queue;
+mod tags;
 pub mod traced_receipt;
-mod untag_queue;
 mod validate;
+#[path = "../../generated/wire.rs"]
+mod wire;
 
 use levada_wire::sqs::error;
 
-pub use add_permission::AddPermissionRequest;
 pub use attributes::{
     DeduplicationScope, FifoThroughputLimit, QueueAttributeName, QueueAttributes, QueueCounts,
     QueueFacts,
 };
 pub use batch::{BatchResultErrorEntry, IdEntry};
-pub use cancel_message_move_task::{CancelMessageMoveTaskRequest, CancelMessageMoveTaskResponse};
 pub use change_message_visibility::ChangeMessageVisibilityRequest;
 pub use change_message_visibility_batch::{
     ChangeMessageVisibilityBatchRequest, ChangeMessageVisibilityBatchRequestEntry,
     ChangeMessageVisibilityBatchResponse,
 };
-pub use create_queue::{CreateQueueRequest, CreateQueueResponse};
 pub use delete_message::DeleteMessageRequest;
 pub use delete_message_batch::{
     DeleteMessageBatchRequest, DeleteMessageBatchRequestEntry, DeleteMessageBatchResponse,
 };
-pub use delete_queue::DeleteQueueRequest;
 pub use error::{SqsError, SqsErrorKind};
 pub use function_record::FunctionRecord;
-pub use get_queue_attributes::{GetQueueAttributesRequest, GetQueueAttributesResponse};
-pub use get_queue_url::{GetQueueUrlRequest, GetQueueUrlResponse};
 pub use levada_wire::message::{
     Md5, MessageAttributeMap, MessageAttributeValue, StoredAttribute, StoredMessage, digest,
 };
-pub use list_dead_letter_source_queues::{
-    ListDeadLetterSourceQueuesRequest, ListDeadLetterSourceQueuesResponse,
-};
-pub use list_message_move_tasks::{
-    ListMessageMoveTasksRequest, ListMessageMoveTasksResponse, MessageMoveTask,
-};
-pub use list_queue_tags::{ListQueueTagsRequest, ListQueueTagsResponse};
-pub use list_queues::{ListQueuesRequest, ListQueuesResponse};
 pub use outgoing::Outgoing;
-pub use purge_queue::PurgeQueueRequest;
+pub use queue_attributes::GetQueueAttributesResponse;
 pub use receive_message::{
     MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse, ReceivedMessage, Selection,
     SystemAttributeName,
 };
 pub use redrive::{RedriveAllowPolicy, RedrivePermission, RedrivePolicy};
-pub use remove_permission::RemovePermissionRequest;
 pub use send_message::{SendMessageRequest, SendMessageResponse};
 pub use send_message_batch::{
     SendMessageBatchRequest, SendMessageBatchRequestEntry, SendMessageBatchResponse,
     SendMessageBatchResultEntry,
 };
-pub use set_queue_attributes::SetQueueAttributesRequest;
-pub use start_message_move_task::{StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
-pub use tag_queue::TagQueueRequest;
-pub use untag_queue::UntagQueueRequest;
+pub use wire::*;
 
 use serde::Serialize;
 
@@ -102,22 +80,6 @@ use levada_wire::protocol::form::Form;
 use levada_wire::protocol::xml::{FlatList, XmlWriter};
 use levada_wire::protocol::{Encoded, Output, Protocol, encode_output, json};
 
-/// Decoding and validation of a request type.
-trait Shape: Sized {
-    /// Decodes the request from a form.
-    fn from_form(form: &Form) -> Result<Self, AwsError>;
-    /// Runs the checks that do not depend on the queue, in AWS's order.
-    fn check(&self) -> Result<(), SqsError>;
-    /// The request's queue URL, if it has one.
-    fn queue(&self) -> Option<&str> {
-        None
-    }
-}
-
-const QUEUE_URLS: FlatList = FlatList {
-    member: "queueUrls",
-    element: "QueueUrl",
-};
 const ATTRIBUTES: FlatList = FlatList {
     member: "Attributes",
     element: "Attribute",
@@ -181,21 +143,9 @@ macro_rules! actions {
 
             /// Runs the checks that do not depend on the queue, in AWS's order.
             pub fn validate(&self) -> Result<(), SqsError> {
-                match self { $(Self::$name(r) => r.check(),)* }
-            }
-
-            /// The `QueueUrl` of a queue action, as the client sent it. Empty if it is missing.
-            pub fn queue_url(&self) -> Option<&str> {
-                match self { $(Self::$name(r) => r.queue(),)* }
+                match self { $(Self::$name(r) => r.validate(),)* }
             }
         }
-
-        $(impl $request {
-            /// Runs the checks that do not depend on the queue, in AWS's order.
-            pub fn validate(&self) -> Result<(), SqsError> {
-                self.check()
-            }
-        })*
 
         /// A response.
         #[derive(Clone, Debug)]
@@ -243,6 +193,37 @@ actions! {
     StartMessageMoveTask, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse;
     TagQueue, TagQueueRequest, Empty;
     UntagQueue, UntagQueueRequest, Empty;
+}
+
+impl Request {
+    /// The `QueueUrl` of a queue action, as the client sent it. Empty if it is missing.
+    pub fn queue_url(&self) -> Option<&str> {
+        match self {
+            Self::AddPermission(r) => Some(&r.queue_url),
+            Self::ChangeMessageVisibility(r) => Some(&r.queue_url),
+            Self::ChangeMessageVisibilityBatch(r) => Some(&r.queue_url),
+            Self::DeleteMessage(r) => Some(&r.queue_url),
+            Self::DeleteMessageBatch(r) => Some(&r.queue_url),
+            Self::DeleteQueue(r) => Some(&r.queue_url),
+            Self::GetQueueAttributes(r) => Some(&r.queue_url),
+            Self::ListDeadLetterSourceQueues(r) => Some(&r.queue_url),
+            Self::ListQueueTags(r) => Some(&r.queue_url),
+            Self::PurgeQueue(r) => Some(&r.queue_url),
+            Self::ReceiveMessage(r) => Some(&r.queue_url),
+            Self::RemovePermission(r) => Some(&r.queue_url),
+            Self::SendMessage(r) => Some(&r.queue_url),
+            Self::SendMessageBatch(r) => Some(&r.queue_url),
+            Self::SetQueueAttributes(r) => Some(&r.queue_url),
+            Self::TagQueue(r) => Some(&r.queue_url),
+            Self::UntagQueue(r) => Some(&r.queue_url),
+            Self::CancelMessageMoveTask(_)
+            | Self::CreateQueue(_)
+            | Self::GetQueueUrl(_)
+            | Self::ListMessageMoveTasks(_)
+            | Self::ListQueues(_)
+            | Self::StartMessageMoveTask(_) => None,
+        }
+    }
 }
 
 /// Decodes a routed request in either protocol.

@@ -1,12 +1,46 @@
-//! Updates a queue's policy for `AddPermission` and `RemovePermission`.
+//! Validates `AddPermission` and `RemovePermission`, and applies them to a queue's policy.
 
 use levada_types::QueueArn;
 use levada_wire::statements::Statements;
 
-use super::attributes::POLICY_STATEMENTS_MAX;
-use super::{AddPermissionRequest, RemovePermissionRequest, SqsError, SqsErrorKind};
+use super::attributes::{POLICY_ACTIONS_MAX, POLICY_STATEMENTS_MAX};
+use super::{
+    Action, AddPermissionRequest, RemovePermissionRequest, SqsError, SqsErrorKind, validate,
+};
+
+/// Maximum length of a permission label.
+const LABEL_LEN_MAX: usize = 80;
 
 impl AddPermissionRequest {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
+        validate::queue_url(&self.queue_url)?;
+        check_label(&self.label)?;
+        if self.aws_account_ids.is_empty() {
+            return Err(SqsError::missing_parameter("AWSAccountIds"));
+        }
+        if self.actions.is_empty() {
+            return Err(SqsError::missing_parameter("ActionName"));
+        }
+        if self.actions.len() > POLICY_ACTIONS_MAX {
+            let message = format!(
+                "{} Actions were found, maximum allowed is {POLICY_ACTIONS_MAX}.",
+                self.actions.len()
+            );
+            return Err(SqsError::new(SqsErrorKind::OverLimit, message));
+        }
+        self.actions.iter().try_for_each(|a| check_action(a))?;
+        for account in &self.aws_account_ids {
+            if account.parse::<levada_types::AccountId>().is_err() {
+                let message = format!(
+                    "Value [{account}] for parameter PrincipalId is invalid. Reason: Unable to verify."
+                );
+                return Err(SqsError::invalid_parameter(message));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns `policy`, the queue's current policy, with the new statement added.
     pub fn add_to(&self, policy: Option<&str>, arn: &QueueArn) -> Result<String, SqsError> {
         let mut statements = match policy {
@@ -39,6 +73,12 @@ impl AddPermissionRequest {
 }
 
 impl RemovePermissionRequest {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
+        validate::queue_url(&self.queue_url)?;
+        check_label(&self.label)
+    }
+
     /// The queue's policy without the statement; empty if none is left, which removes the attribute.
     pub fn remove_from(&self, policy: Option<&str>) -> Result<String, SqsError> {
         let mut statements = policy.map(parse).transpose()?.unwrap_or_default();
@@ -54,6 +94,39 @@ impl RemovePermissionRequest {
         }
         Ok(statements.into_text())
     }
+}
+
+fn check_action(name: &str) -> Result<(), SqsError> {
+    if name == "*" {
+        return Ok(());
+    }
+    let action = Action::from_name(name);
+    let reason = match action.map(Action::permission) {
+        Some(permission) if permission == action => return Ok(()),
+        Some(None) => "Only the queue owner is allowed to invoke this action.",
+        // A batch action cannot be granted: the corresponding single action covers it.
+        Some(Some(_)) | None => "Please refer to the appropriate WSDL for a list of valid actions.",
+    };
+    Err(SqsError::invalid_value(
+        format_args!("SQS:{name}"),
+        "ActionName",
+        reason,
+    ))
+}
+
+/// A permission's label: 1 to 80 of `[A-Za-z0-9_-]`.
+fn check_label(label: &str) -> Result<(), SqsError> {
+    validate::required(label, "Label")?;
+    let ok = label.len() <= LABEL_LEN_MAX
+        && label
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b == b'_' || b == b'-');
+    if ok {
+        return Ok(());
+    }
+    let reason =
+        "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length.";
+    Err(SqsError::invalid_value(label, "Label", reason))
 }
 
 fn parse(text: &str) -> Result<Statements, SqsError> {

@@ -14,7 +14,7 @@ use levada_wire::protocol::{Output, json};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{ATTRIBUTES, Md5, Shape, SqsError, digest, paging, validate};
+use super::{ATTRIBUTES, Md5, SqsError, digest, paging, validate};
 
 /// Receives messages.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -84,10 +84,8 @@ impl ReceiveMessageRequest {
             _ => Ok(()),
         }
     }
-}
 
-impl Shape for ReceiveMessageRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         let (attribute_names, message_system_attribute_names) = intersect_names(
             form.texts("AttributeName"),
             form.texts("MessageSystemAttributeName"),
@@ -104,7 +102,8 @@ impl Shape for ReceiveMessageRequest {
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         for name in self
             .attribute_names
@@ -139,10 +138,6 @@ impl Shape for ReceiveMessageRequest {
             validate::fifo_id(id, "ReceiveRequestAttemptId")?;
         }
         Ok(())
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }
 

@@ -8,7 +8,7 @@ use levada_wire::protocol::{Output, json, write_text};
 use serde::{Deserialize, Serialize};
 
 use super::message_attribute::map_from_form;
-use super::{Md5, Outgoing, QueueFacts, Shape, SqsError, StoredMessage, outgoing, validate};
+use super::{Md5, Outgoing, QueueFacts, SqsError, StoredMessage, outgoing, validate};
 
 /// Sends one message.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -67,10 +67,8 @@ impl SendMessageRequest {
             sender_id,
         )
     }
-}
 
-impl Shape for SendMessageRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         Ok(Self {
             queue_url: form.text("QueueUrl"),
             message_body: form.text("MessageBody"),
@@ -82,14 +80,11 @@ impl Shape for SendMessageRequest {
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         validate::required(&self.message_body, "MessageBody")?;
         self.outgoing().check()
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }
 

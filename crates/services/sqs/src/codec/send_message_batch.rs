@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::batch::{check_ids, triage, write_failed};
 use super::message_attribute::map_from_form;
 use super::{
-    BatchResultErrorEntry, Md5, Outgoing, QueueFacts, SendMessageResponse, Shape, SqsError,
-    SqsErrorKind, StoredMessage, outgoing, validate,
+    BatchResultErrorEntry, Md5, Outgoing, QueueFacts, SendMessageResponse, SqsError, SqsErrorKind,
+    StoredMessage, outgoing, validate,
 };
 
 const ENTRY: &str = "SendMessageBatchRequestEntry";
@@ -141,10 +141,8 @@ impl SendMessageBatchRequest {
             |e, nth| e.check_against(queue, nth),
         ))
     }
-}
 
-impl Shape for SendMessageBatchRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
+    pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         let entries = form
             .list(ENTRY)
             .into_iter()
@@ -156,7 +154,8 @@ impl Shape for SendMessageBatchRequest {
         })
     }
 
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         check_ids(self.entries.iter().map(|e| &*e.id), ENTRY)?;
         let total_bytes: usize = self.entries.iter().map(|e| e.outgoing().size_bytes()).sum();
@@ -167,10 +166,6 @@ impl Shape for SendMessageBatchRequest {
             return Err(SqsError::new(SqsErrorKind::BatchRequestTooLong, message));
         }
         Ok(())
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }
 

@@ -80,8 +80,8 @@ fn ids() -> Vec<IdEntry> {
     vec![IdEntry { id: "e0".into() }, IdEntry { id: "e1".into() }]
 }
 
-fn task() -> MessageMoveTask {
-    MessageMoveTask {
+fn task() -> ListMessageMoveTasksResultEntry {
+    ListMessageMoveTasksResultEntry {
         task_handle: Some("aGFuZGxl".into()),
         status: "RUNNING".into(),
         source_arn: "arn:aws:sqs:us-east-1:000000000001:dead".into(),
@@ -229,7 +229,7 @@ fn queue_responses() -> Responses {
 
 fn task_responses() -> Responses {
     use sqs::Response as R;
-    let done = MessageMoveTask {
+    let done = ListMessageMoveTasksResultEntry {
         task_handle: None,
         status: "FAILED".into(),
         destination_arn: None,

@@ -1,24 +1,29 @@
-//! `GetQueueAttributes`.
+//! Validation of `GetQueueAttributes` and `SetQueueAttributes`, and the response to the former.
 
-use levada_wire::error::AwsError;
-use levada_wire::protocol::form::Form;
+use levada_wire::protocol::Output;
 use levada_wire::protocol::xml::XmlWriter;
-use levada_wire::protocol::{Output, json};
 use serde::ser::SerializeMap;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 
-use super::{ATTRIBUTES, QueueAttributeName, Shape, SqsError, validate};
+use super::{
+    ATTRIBUTES, GetQueueAttributesRequest, QueueAttributeName, QueueAttributes,
+    SetQueueAttributesRequest, SqsError, validate,
+};
 
-/// Requests a queue's attributes.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct GetQueueAttributesRequest {
-    /// The queue.
-    #[serde(default, deserialize_with = "json::text")]
-    pub queue_url: String,
-    /// The raw names, which [`Self::names`] parses.
-    #[serde(default, deserialize_with = "json::texts")]
-    pub attribute_names: Vec<String>,
+impl SetQueueAttributesRequest {
+    /// Parses the attributes and validates them against the queue type.
+    pub fn queue_attributes(&self, fifo: bool) -> Result<QueueAttributes, SqsError> {
+        QueueAttributes::for_set(&self.attributes, fifo)
+    }
+
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
+        validate::queue_url(&self.queue_url)?;
+        if self.attributes.is_empty() {
+            return Err(SqsError::missing_parameter("Attribute.Name"));
+        }
+        Ok(())
+    }
 }
 
 impl GetQueueAttributesRequest {
@@ -37,23 +42,11 @@ impl GetQueueAttributesRequest {
         }
         Ok(names)
     }
-}
 
-impl Shape for GetQueueAttributesRequest {
-    fn from_form(form: &Form) -> Result<Self, AwsError> {
-        Ok(Self {
-            queue_url: form.text("QueueUrl"),
-            attribute_names: form.texts("AttributeName"),
-        })
-    }
-
-    fn check(&self) -> Result<(), SqsError> {
+    /// Runs the checks that do not depend on the queue, in AWS's order.
+    pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
         self.names().map(drop)
-    }
-
-    fn queue(&self) -> Option<&str> {
-        Some(&self.queue_url)
     }
 }
 

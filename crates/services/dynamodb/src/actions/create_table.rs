@@ -15,7 +15,8 @@ use super::reserved::is_reserved;
 use super::{encryption, errors, feeds, policy};
 use crate::codec::{
     AttributeDefinitionInput, CreateTableRequest, DynamoDbError, DynamoDbErrorKind, IndexInput,
-    KeySchemaElementInput, TableDescriptionResponse, TableStatus, TagInput, ThroughputInput,
+    KeySchemaElementInput, ProvisionedThroughputInput, TableDescriptionResponse, TableStatus,
+    TagInput,
 };
 
 /// The types of attributes, by name.
@@ -45,13 +46,13 @@ pub(super) async fn call(
     }
     match cx.broker.create_table(row).await? {
         Ok(table) => Ok(TableDescriptionResponse {
-            table_description: describe(
+            table_description: Some(describe(
                 cx,
                 &table,
                 TableStatus::Creating,
                 TableSizeReply::default(),
                 |_| TableStatus::Creating,
-            ),
+            )),
         }),
         Err(error) => Err(errors::from_catalog_error(error, &name)),
     }
@@ -108,7 +109,7 @@ fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, Dy
         id: random::uuid().text().to_string(),
         ..TableRow::default()
     };
-    encryption::set(cx, &mut row, request.encryption.as_ref())?;
+    encryption::set(cx, &mut row, request.sse_specification.as_ref())?;
     feeds::set_stream(cx, &mut row, request.stream_specification.as_ref())?;
     Ok(row)
 }
@@ -151,7 +152,7 @@ pub(super) fn definitions_of(inputs: Option<&[AttributeDefinitionInput]>) -> Def
 }
 
 /// The provisioned throughput.
-pub(super) fn throughput_of(input: &ThroughputInput) -> Throughput {
+pub(super) fn throughput_of(input: &ProvisionedThroughputInput) -> Throughput {
     let units = |n: Option<i64>| n.and_then(|n| u64::try_from(n).ok()).unwrap_or_default();
     Throughput {
         read: units(input.read_capacity_units),

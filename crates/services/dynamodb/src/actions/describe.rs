@@ -8,9 +8,9 @@ use levada_types::Timestamp;
 use super::context::{Context, arn_of};
 use super::{encryption, feeds, keys};
 use crate::codec::{
-    self, AttributeDefinition, BillingMode, BillingModeSummary, IndexDescription, KeySchemaElement,
-    KeyType, ProjectionType, ScalarType, TableClassSummary, TableDescription, TableStatus,
-    ThroughputDescription, WarmThroughput,
+    self, AttributeDefinition, BillingMode, BillingModeSummary, GlobalSecondaryIndexDescription,
+    KeySchemaElement, KeyType, ProjectionType, ProvisionedThroughputDescription,
+    ScalarAttributeType, TableClassSummary, TableDescription, TableStatus, WarmThroughput,
 };
 
 /// The default warm throughput of an on-demand table, according to AWS's documentation.
@@ -54,44 +54,44 @@ pub(super) fn describe(
     let stream = feeds::streams(cx, table).rfind(TableStream::is_public);
     let changed_at = Timestamp::from_millis(row.billing_changed_at);
     TableDescription {
-        attribute_definitions: definitions,
-        table_name: row.name.clone(),
-        key_schema: elements(&table_key),
-        table_status: status,
-        creation_date_time: Timestamp::from_millis(row.created_at).into(),
-        provisioned_throughput: throughput(row.throughput.as_ref()),
-        table_size_bytes: size.bytes,
-        item_count: size.items,
-        table_arn: arn_of(table),
-        table_id: row.id.clone(),
+        attribute_definitions: Some(definitions),
+        table_name: Some(row.name.clone()),
+        key_schema: Some(elements(&table_key)),
+        table_status: Some(status),
+        creation_date_time: Some(Timestamp::from_millis(row.created_at).into()),
+        provisioned_throughput: Some(throughput(row.throughput.as_ref())),
+        table_size_bytes: Some(size.bytes),
+        item_count: Some(size.items),
+        table_arn: Some(arn_of(table)),
+        table_id: Some(row.id.clone()),
         billing_mode_summary: row.on_demand.then(|| BillingModeSummary {
-            billing_mode: BillingMode::PayPerRequest,
+            billing_mode: Some(BillingMode::PayPerRequest),
             last_update_to_pay_per_request_date_time: (row.billing_changed_at != 0
                 && status != TableStatus::Creating)
                 .then(|| changed_at.into()),
         }),
         global_secondary_indexes: (!row.indexes.is_empty()).then(|| indexes.collect()),
         table_class_summary: (!row.table_class.is_empty()).then(|| TableClassSummary {
-            table_class: row.table_class.clone(),
+            table_class: Some(row.table_class.clone()),
         }),
         warm_throughput: warm(table, row.throughput.as_ref(), status),
-        deletion_protection_enabled: row.protected,
-        encryption: encryption::describe(cx, table),
+        deletion_protection_enabled: Some(row.protected),
+        sse_description: encryption::describe(cx, table),
         stream_specification: stream
             .as_ref()
             .filter(|stream| row.feeds.contains(&stream.feed))
             .map(|stream| codec::StreamSpecification {
-                stream_enabled: true,
-                stream_view_type: stream.view_type().to_owned(),
+                stream_enabled: Some(true),
+                stream_view_type: Some(stream.view_type().to_owned()),
             }),
         latest_stream_arn: stream.as_ref().map(TableStream::arn),
         latest_stream_label: stream.map(|stream| stream.label),
     }
 }
 
-fn scalar(name: &str) -> ScalarType {
+fn scalar(name: &str) -> ScalarAttributeType {
     use levada_wire::model::Values as _;
-    ScalarType::from_name(name).unwrap_or_default()
+    ScalarAttributeType::from_name(name).unwrap_or_default()
 }
 
 fn elements(key: &KeySchema) -> Vec<KeySchemaElement> {
@@ -105,11 +105,11 @@ fn elements(key: &KeySchema) -> Vec<KeySchemaElement> {
     elements.collect()
 }
 
-fn throughput(of: Option<&Throughput>) -> ThroughputDescription {
-    ThroughputDescription {
-        read_capacity_units: of.map_or(0, |of| of.read),
-        write_capacity_units: of.map_or(0, |of| of.write),
-        number_of_decreases_today: 0,
+fn throughput(of: Option<&Throughput>) -> ProvisionedThroughputDescription {
+    ProvisionedThroughputDescription {
+        read_capacity_units: Some(of.map_or(0, |of| of.read)),
+        write_capacity_units: Some(of.map_or(0, |of| of.write)),
+        number_of_decreases_today: Some(0),
     }
 }
 
@@ -117,32 +117,36 @@ fn throughput(of: Option<&Throughput>) -> ThroughputDescription {
 fn warm(table: &Table, of: Option<&Throughput>, status: TableStatus) -> Option<WarmThroughput> {
     let ordered = of.filter(|_| !table.row.on_demand);
     (status != TableStatus::Creating).then(|| WarmThroughput {
-        read_units_per_second: ordered.map_or(WARM_READS, |of| of.read),
-        write_units_per_second: ordered.map_or(WARM_WRITES, |of| of.write),
-        status: TableStatus::Active,
+        read_units_per_second: Some(ordered.map_or(WARM_READS, |of| of.read)),
+        write_units_per_second: Some(ordered.map_or(WARM_WRITES, |of| of.write)),
+        status: Some(TableStatus::Active),
     })
 }
 
-fn describe_index(table: &Table, index: &IndexRow, status: TableStatus) -> IndexDescription {
+fn describe_index(
+    table: &Table,
+    index: &IndexRow,
+    status: TableStatus,
+) -> GlobalSecondaryIndexDescription {
     let config = index.config.clone().unwrap_or_default();
     let (kind, names) = match config.projection() {
         Projection::All => (ProjectionType::All, None),
         Projection::KeysOnly => (ProjectionType::KeysOnly, None),
         Projection::Include => (ProjectionType::Include, Some(config.included.clone())),
     };
-    IndexDescription {
-        index_arn: format!("{}/index/{}", arn_of(table), config.name),
-        key_schema: elements(&config.key.unwrap_or_default()),
-        index_name: config.name,
-        projection: codec::Projection {
-            projection_type: kind,
+    GlobalSecondaryIndexDescription {
+        index_arn: Some(format!("{}/index/{}", arn_of(table), config.name)),
+        key_schema: Some(elements(&config.key.unwrap_or_default())),
+        index_name: Some(config.name),
+        projection: Some(codec::Projection {
+            projection_type: Some(kind),
             non_key_attributes: names,
-        },
-        index_status: status,
+        }),
+        index_status: Some(status),
         backfilling: (status == TableStatus::Creating).then_some(true),
-        provisioned_throughput: throughput(index.throughput.as_ref()),
-        index_size_bytes: 0,
-        item_count: 0,
+        provisioned_throughput: Some(throughput(index.throughput.as_ref())),
+        index_size_bytes: Some(0),
+        item_count: Some(0),
         warm_throughput: warm(table, index.throughput.as_ref(), status),
     }
 }

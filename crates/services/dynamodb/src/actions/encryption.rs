@@ -6,15 +6,15 @@ use levada_host::encryption::NO_MASTER_KEY;
 
 use super::context::Context;
 use super::reserved::KEY;
-use crate::codec::{DynamoDbError, EncryptionDescription, EncryptionInput};
+use crate::codec::{DynamoDbError, SSEDescription, SSESpecificationInput, SSEStatus, SSEType};
 
 /// Applies the encryption settings of a request. Without any the key stays as it is.
 pub(super) fn set(
     cx: &Context<'_>,
     row: &mut TableRow,
-    requested: Option<&EncryptionInput>,
+    requested: Option<&SSESpecificationInput>,
 ) -> Result<(), DynamoDbError> {
-    match requested.map(EncryptionInput::requested_key) {
+    match requested.map(SSESpecificationInput::requested_key) {
         Some(Some(_)) if !cx.host.encryption().may_report_enabled() => {
             return Err(DynamoDbError::validation(NO_MASTER_KEY));
         }
@@ -26,7 +26,7 @@ pub(super) fn set(
 }
 
 /// The description of the encryption, if a key was set.
-pub(super) fn describe(cx: &Context<'_>, table: &Table) -> Option<EncryptionDescription> {
+pub(super) fn describe(cx: &Context<'_>, table: &Table) -> Option<SSEDescription> {
     let key = table.row.tags.get(KEY);
     let key = key.filter(|_| cx.host.encryption().may_report_enabled())?;
     let (region, account) = (&table.region, table.account);
@@ -38,8 +38,9 @@ pub(super) fn describe(cx: &Context<'_>, table: &Table) -> Option<EncryptionDesc
     } else {
         format!("{keys}:key/{key}")
     };
-    Some(EncryptionDescription {
-        key_arn,
-        ..EncryptionDescription::default()
+    Some(SSEDescription {
+        status: Some(SSEStatus::Enabled),
+        sse_type: Some(SSEType::Kms),
+        kms_master_key_arn: Some(key_arn),
     })
 }

@@ -8,11 +8,13 @@ use levada_engine::proto::{ChangeFeed, TableRow, WriteItems, WriteItemsOutcome, 
 use levada_host::Failure;
 use levada_host::table_streams::{Cause, SENDER, TableStream};
 use levada_host::trace::StepKind;
+use levada_wire::model::Values as _;
 
 use super::context::{Context, arn_of};
 use crate::codec::{
-    DescribeTableRequest, DestinationList, DestinationRequest, DestinationResponse, DynamoDbError,
-    DynamoDbErrorKind, PRECISIONS, StreamSpecificationInput,
+    DescribeKinesisStreamingDestinationRequest, DescribeKinesisStreamingDestinationResponse,
+    DestinationRequest, DestinationResponse, DestinationStatus, DynamoDbError, DynamoDbErrorKind,
+    KinesisDataStreamDestination, Precision, StreamSpecificationInput,
 };
 
 /// The table's current and closed streams, without those of an earlier table with its name.
@@ -105,14 +107,14 @@ pub(super) async fn write_traced(
 }
 
 fn has_microseconds(request: &DestinationRequest) -> bool {
-    request.precision().as_deref() == Some(PRECISIONS[1])
+    request.precision().as_deref() == Some(Precision::Microsecond.as_str())
 }
 
 /// `edit` gets the index of the requested destination, if that is active.
 async fn change_destination(
     cx: &Context<'_>,
     request: &DestinationRequest,
-    status: &str,
+    status: DestinationStatus,
     edit: impl Fn(&mut TableRow, Result<usize, DynamoDbError>) -> Result<(), DynamoDbError> + Sync,
 ) -> Result<DestinationResponse, Failure> {
     let arn = request.stream_arn.clone().unwrap_or_default();
@@ -132,10 +134,9 @@ async fn change_destination(
         })
         .await?;
     Ok(DestinationResponse {
-        table_name: Some(table.row.name.clone()),
+        table_name: table.row.name.clone(),
         stream_arn: arn,
-        destination_status: status.to_owned(),
-        ..DestinationResponse::default()
+        destination_status: status,
     })
 }
 
@@ -167,7 +168,7 @@ pub(super) async fn enable_destination(
         )
         .into());
     }
-    change_destination(cx, &request, "ENABLING", |row, _| {
+    change_destination(cx, &request, DestinationStatus::Enabling, |row, _| {
         if row.feeds.iter().any(|feed| !feed.destination.is_empty()) {
             return Err(DynamoDbError::validation(
                 "The table already has an active Kinesis streaming destination. Disable it first",
@@ -192,7 +193,7 @@ pub(super) async fn update_destination(
     cx: &Context<'_>,
     request: DestinationRequest,
 ) -> Result<DestinationResponse, Failure> {
-    change_destination(cx, &request, "UPDATING", |row, index| {
+    change_destination(cx, &request, DestinationStatus::Updating, |row, index| {
         index.map(|index| row.feeds[index].has_microseconds = has_microseconds(&request))
     })
     .await
@@ -202,7 +203,7 @@ pub(super) async fn disable_destination(
     cx: &Context<'_>,
     request: DestinationRequest,
 ) -> Result<DestinationResponse, Failure> {
-    change_destination(cx, &request, "DISABLING", |row, index| {
+    change_destination(cx, &request, DestinationStatus::Disabling, |row, index| {
         index.map(|index| _ = row.feeds.remove(index))
     })
     .await
@@ -210,33 +211,33 @@ pub(super) async fn disable_destination(
 
 pub(super) async fn describe_destinations(
     cx: &Context<'_>,
-    request: DescribeTableRequest,
-) -> Result<DestinationList, Failure> {
+    request: DescribeKinesisStreamingDestinationRequest,
+) -> Result<DescribeKinesisStreamingDestinationResponse, Failure> {
     let table = cx.current(request.table_name.as_deref()).await?;
     let latest: BTreeMap<_, _> = streams(cx, &table)
         .filter(|stream| !stream.is_public())
         .map(|stream| (stream.feed.destination.clone(), stream.feed))
         .collect();
-    let describe = |feed: ChangeFeed| DestinationResponse {
-        table_name: None,
-        destination_status: if table.row.feeds.contains(&feed) {
-            "ACTIVE"
+    let describe = |feed: ChangeFeed| KinesisDataStreamDestination {
+        destination_status: Some(if table.row.feeds.contains(&feed) {
+            DestinationStatus::Active
         } else {
-            "DISABLED"
-        }
-        .to_owned(),
+            DestinationStatus::Disabled
+        }),
         destination_status_description: cx
             .host
             .deliveries
             .failure(&arn_of(&table), &feed.destination)
             .map(|failure| failure.message),
-        approximate_creation_date_time_precision: Some(
-            PRECISIONS[usize::from(feed.has_microseconds)].to_owned(),
-        ),
-        stream_arn: feed.destination,
+        approximate_creation_date_time_precision: Some(if feed.has_microseconds {
+            Precision::Microsecond
+        } else {
+            Precision::Millisecond
+        }),
+        stream_arn: Some(feed.destination),
     };
-    Ok(DestinationList {
-        table_name: table.row.name.clone(),
-        kinesis_data_stream_destinations: latest.into_values().map(describe).collect(),
+    Ok(DescribeKinesisStreamingDestinationResponse {
+        table_name: Some(table.row.name.clone()),
+        kinesis_data_stream_destinations: Some(latest.into_values().map(describe).collect()),
     })
 }

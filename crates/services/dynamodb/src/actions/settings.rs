@@ -15,8 +15,7 @@ use crate::codec::{
     DescribeTimeToLiveRequest, DescribeTimeToLiveResponse, DynamoDbError, DynamoDbErrorKind, Empty,
     ListTagsOfResourceRequest, ListTagsOfResourceResponse, PointInTimeRecoveryDescription, Switch,
     Tag, TagResourceRequest, TimeToLiveDescription, TimeToLiveSpecification, UntagResourceRequest,
-    UpdateContinuousBackupsRequest, UpdateTimeToLiveRequest, UpdateTimeToLiveResponse,
-    check_time_to_live, table_name,
+    UpdateContinuousBackupsRequest, UpdateTimeToLiveRequest, UpdateTimeToLiveResponse, table_name,
 };
 
 /// The recovery period that AWS sets if a request gives none.
@@ -55,7 +54,7 @@ pub(super) async fn list_tags(
     let tags = tags_of_table(&table).into_iter();
     let tags = tags.map(|(key, value)| Tag { key, value });
     Ok(ListTagsOfResourceResponse {
-        tags: tags.collect(),
+        tags: Some(tags.collect()),
     })
 }
 
@@ -120,16 +119,16 @@ fn backups(table: &Table, now_ms: u64) -> ContinuousBackupsResponse {
     let now = Timestamp::from_millis(now_ms);
     let is_on = row.point_in_time;
     ContinuousBackupsResponse {
-        continuous_backups_description: ContinuousBackupsDescription {
+        continuous_backups_description: Some(ContinuousBackupsDescription {
             continuous_backups_status: Switch::Enabled,
-            point_in_time_recovery_description: PointInTimeRecoveryDescription {
-                point_in_time_recovery_status: switch(is_on),
+            point_in_time_recovery_description: Some(PointInTimeRecoveryDescription {
+                point_in_time_recovery_status: Some(switch(is_on)),
                 recovery_period_in_days: is_on.then_some(row.recovery_days),
                 earliest_restorable_date_time: is_on
                     .then(|| Timestamp::from_millis(row.created_at).into()),
                 latest_restorable_date_time: is_on.then(|| now.into()),
-            },
-        },
+            }),
+        }),
     }
 }
 
@@ -166,11 +165,27 @@ pub(super) async fn update_time_to_live(
     };
     cx.change(request.table_name.as_deref(), edit).await?;
     Ok(UpdateTimeToLiveResponse {
-        time_to_live_specification: TimeToLiveSpecification {
+        time_to_live_specification: Some(TimeToLiveSpecification {
             enabled,
             attribute_name: attribute.clone(),
-        },
+        }),
     })
+}
+
+/// Rejects an update that conflicts with the current time to live settings.
+fn check_time_to_live(
+    has: Option<&str>,
+    requested: bool,
+    attribute: &str,
+) -> Result<(), DynamoDbError> {
+    match (has, requested) {
+        (Some(_), true) => Err(DynamoDbError::validation("TimeToLive is already enabled")),
+        (None, false) => Err(DynamoDbError::validation("TimeToLive is already disabled")),
+        (Some(has), false) if has != attribute => Err(DynamoDbError::validation(format!(
+            "TimeToLive is active on a different AttributeName: current AttributeName is {has}"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 pub(super) async fn describe_time_to_live(
@@ -180,9 +195,9 @@ pub(super) async fn describe_time_to_live(
     let table = cx.current(request.table_name.as_deref()).await?;
     let attribute = &table.row.ttl_attribute;
     Ok(DescribeTimeToLiveResponse {
-        time_to_live_description: TimeToLiveDescription {
-            time_to_live_status: switch(!attribute.is_empty()),
+        time_to_live_description: Some(TimeToLiveDescription {
+            time_to_live_status: Some(switch(!attribute.is_empty())),
             attribute_name: (!attribute.is_empty()).then(|| attribute.clone()),
-        },
+        }),
     })
 }

@@ -20,10 +20,9 @@ pub(super) async fn describe_table(
     let table = cx.current(request.table_name.as_deref()).await?;
     // The size is only informative: if the table's partition has no leader now, the rest is still returned.
     let size = cx.broker.table_size(&table).await.unwrap_or_default();
+    let status = TableStatus::Active;
     Ok(DescribeTableResponse {
-        table: describe(cx, &table, TableStatus::Active, size, |_| {
-            TableStatus::Active
-        }),
+        table: Some(describe(cx, &table, status, size, |_| status)),
     })
 }
 
@@ -44,7 +43,7 @@ pub(super) async fn delete(
                 let status = TableStatus::Deleting;
                 let size = TableSizeReply::default();
                 return Ok(TableDescriptionResponse {
-                    table_description: describe(cx, &table, status, size, |_| status),
+                    table_description: Some(describe(cx, &table, status, size, |_| status)),
                 });
             }
             Err(CatalogError::Changed) => {}
@@ -68,6 +67,6 @@ pub(super) async fn list(
     let table_names: Vec<String> = found.into_iter().map(|table| table.row.name).collect();
     Ok(ListTablesResponse {
         last_evaluated_table_name: last,
-        table_names,
+        table_names: Some(table_names),
     })
 }

@@ -42,7 +42,7 @@ pub(super) async fn call(
         },
     );
     Ok(TableDescriptionResponse {
-        table_description: description,
+        table_description: Some(description),
     })
 }
 
@@ -69,7 +69,7 @@ fn updated_row(
     if let Some(class) = &request.table_class {
         row.table_class.clone_from(class);
     }
-    encryption::set(cx, &mut row, request.encryption.as_ref())?;
+    encryption::set(cx, &mut row, request.sse_specification.as_ref())?;
     feeds::set_stream(cx, &mut row, request.stream_specification.as_ref())?;
     let updates = request
         .global_secondary_index_updates

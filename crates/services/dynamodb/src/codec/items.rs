@@ -10,10 +10,9 @@ use super::expression::{
     ConditionStep, ExpectedAttributeValue, Path, Update, Variables, expected, projection_of_names,
     updates,
 };
-use super::ignored::check_collection_metrics;
 use super::shape::{
     ATTRIBUTE_NAME, ConditionalOperator, ReturnCapacity, ReturnOnFailure, ReturnValues, Shape,
-    TABLE, named, reject_mixed_parameters,
+    TABLE, check_collection_metrics, named, reject_mixed_parameters,
 };
 use super::{AttributeValueUpdate, DynamoDbError, value};
 

@@ -1,34 +1,36 @@
 //! Amazon DynamoDB, API version 2012-08-10: the subset that lease and checkpoint tables need.
 //!
-//! Each file has the requests, responses and stateless validation of a few related actions. `expression` parses
-//! conditions and updates. Like AWS, the service supports only JSON 1.0.
+//! The actions on items are hand-written, and `expression` parses their conditions and updates. The types and model
+//! constraints of the other actions are generated from `model.toml`, and `tables` adds the validation that the model
+//! cannot express. Like AWS, the service supports only JSON 1.0.
+//!
+//! The generated code uses the serde backend rather than `levada-shapes`, which would change responses: it words type
+//! errors differently, rejects null list elements, and validates before the request is authorized.
+//!
+//! The three actions of `policy` and the three of `destinations` are also hand-written. Each group shares one request,
+//! so an action validates members that its model lacks. Their errors for a missing `Policy` and an invalid precision
+//! also differ from the generated ones.
 
-mod description;
+mod constraint;
 mod destinations;
-mod encryption;
 pub mod expression;
-mod ignored;
 mod items;
 mod multi_item;
 mod pages;
 mod policy;
-mod settings;
 mod shape;
 mod tables;
 
 use levada_wire::dynamodb::{error, value};
 
-pub use description::*;
 pub use destinations::*;
-pub use encryption::*;
 pub use error::{CancellationReason, DynamoDbError, DynamoDbErrorKind};
 pub use expression::{AttributeValueUpdate, Condition, ExpectedAttributeValue};
-pub use ignored::*;
+pub use generated::*;
 pub use items::*;
 pub use multi_item::*;
 pub use pages::*;
 pub use policy::*;
-pub use settings::*;
 pub use shape::{
     ConditionalOperator, ReturnCapacity, ReturnOnFailure, ReturnValues, Select, Shape,
     check_table_name, table_name,
@@ -39,6 +41,8 @@ pub use value::EncodedItem;
 use levada_wire::Decoded;
 use levada_wire::api::{Api, ErrorFormat, LARGE_BODY_BYTES_MAX};
 use levada_wire::error::AwsError;
+use levada_wire::kinesis::pattern;
+use levada_wire::model::Violations;
 use levada_wire::protocol::{Encoded, Protocol, encode_document};
 
 /// The prefix of `X-Amz-Target`, before the dot and the action.
@@ -89,8 +93,9 @@ pub static API: Api = Api {
     ..Api::new("dynamodb", Action::NAMES)
 };
 
+/// Declares `Action`, `Request` and `Response`.
 macro_rules! actions {
-    ($($name:ident, $request:ident, $response:ident;)*) => {
+    (result { $($name:ident, $request:ident, $response:ident;)* } streamed {}) => {
         levada_wire::action_names! { $($name,)* }
 
         /// A request.
@@ -135,34 +140,6 @@ macro_rules! actions {
     };
 }
 
-actions! {
-    BatchGetItem, BatchGetItemRequest, BatchGetItemResponse;
-    BatchWriteItem, BatchWriteItemRequest, BatchWriteItemResponse;
-    CreateTable, CreateTableRequest, TableDescriptionResponse;
-    DeleteItem, DeleteItemRequest, WriteItemResponse;
-    DeleteResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
-    DeleteTable, DeleteTableRequest, TableDescriptionResponse;
-    DescribeContinuousBackups, DescribeContinuousBackupsRequest, ContinuousBackupsResponse;
-    DescribeKinesisStreamingDestination, DescribeTableRequest, DestinationList;
-    DescribeTable, DescribeTableRequest, DescribeTableResponse;
-    DescribeTimeToLive, DescribeTimeToLiveRequest, DescribeTimeToLiveResponse;
-    DisableKinesisStreamingDestination, DestinationRequest, DestinationResponse;
-    EnableKinesisStreamingDestination, DestinationRequest, DestinationResponse;
-    GetItem, GetItemRequest, GetItemResponse;
-    GetResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
-    ListTables, ListTablesRequest, ListTablesResponse;
-    ListTagsOfResource, ListTagsOfResourceRequest, ListTagsOfResourceResponse;
-    PutItem, PutItemRequest, WriteItemResponse;
-    PutResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
-    Query, QueryRequest, PageResponse;
-    Scan, ScanRequest, PageResponse;
-    TagResource, TagResourceRequest, Empty;
-    TransactGetItems, TransactGetItemsRequest, TransactGetItemsResponse;
-    TransactWriteItems, TransactWriteItemsRequest, TransactWriteItemsResponse;
-    UntagResource, UntagResourceRequest, Empty;
-    UpdateContinuousBackups, UpdateContinuousBackupsRequest, ContinuousBackupsResponse;
-    UpdateItem, UpdateItemRequest, WriteItemResponse;
-    UpdateKinesisStreamingDestination, DestinationRequest, DestinationResponse;
-    UpdateTable, UpdateTableRequest, TableDescriptionResponse;
-    UpdateTimeToLive, UpdateTimeToLiveRequest, UpdateTimeToLiveResponse;
-}
+// Declared after `actions!`, which it invokes.
+#[path = "../../generated/shapes.rs"]
+mod generated;

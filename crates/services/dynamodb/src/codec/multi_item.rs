@@ -12,10 +12,10 @@ use serde::ser::{SerializeMap, SerializeStruct, Serializer};
 
 use super::DynamoDbError;
 use super::expression::{ConditionStep, Path, Update, Variables};
-use super::ignored::check_collection_metrics;
 use super::items::{ConsumedCapacity, projection};
 use super::shape::{
-    ATTRIBUTE_NAME, ReturnCapacity, ReturnOnFailure, Shape, TABLE, named, reject_mixed_parameters,
+    ATTRIBUTE_NAME, ReturnCapacity, ReturnOnFailure, Shape, TABLE, check_collection_metrics, named,
+    reject_mixed_parameters,
 };
 use super::value::{EncodedItem, JsonItem};
 

@@ -2,8 +2,7 @@
 
 use levada_wire::model::{Text, Violations, input, output};
 
-use super::settings::ARN;
-use super::shape::Shape;
+use super::shape::{Shape, TABLE};
 
 const REVISION: Text = Text::new(None, 1, 255);
 
@@ -23,7 +22,7 @@ input! {
 
 impl Shape for ResourcePolicyRequest {
     fn violations(&self, violations: &mut Violations) {
-        violations.text("resourceArn", &self.resource_arn, &ARN.required());
+        violations.text("resourceArn", &self.resource_arn, &TABLE.required());
         violations.text("expectedRevisionId", &self.expected_revision_id, &REVISION);
     }
 }

@@ -32,8 +32,6 @@ pub(super) const TABLE: Text = Text::new(None, 1, TABLE_ARN_LEN_MAX);
 /// An index's name.
 pub(super) const INDEX_NAME: Text =
     Text::new(Some(&pattern::NAME), TABLE_NAME_LEN_MIN, TABLE_NAME_LEN_MAX);
-/// A name of a key's attribute.
-pub(super) const KEY_NAME: Text = Text::new(None, 1, TABLE_NAME_LEN_MAX);
 pub(super) const ATTRIBUTE_NAME: Text = Text::new(None, 0, ATTRIBUTE_NAME_LEN_MAX);
 
 pub(super) use super::value::{ATTRIBUTE_NAME_LEN_MAX, check_attribute_name};
@@ -134,6 +132,10 @@ values! {
 /// Converts a validated enum name. Returns the default if it is absent.
 pub(super) fn named<T: levada_wire::model::Values + Default>(name: Option<&str>) -> T {
     name.and_then(T::from_name).unwrap_or_default()
+}
+
+pub(super) fn check_collection_metrics(violations: &mut Violations, value: &Option<String>) {
+    violations.one_of_names("returnItemCollectionMetrics", value, &["SIZE", "NONE"]);
 }
 
 /// Rejects a request that mixes legacy parameters and expressions.

@@ -107,10 +107,6 @@ pub const PUT_RECORDS_MAX: usize = 500;
 pub const GET_RECORDS_MAX: u32 = 10_000;
 /// Characters in a shard iterator.
 pub const SHARD_ITERATOR_LEN_MAX: usize = 512;
-/// Characters in a page token of Kinesis.
-pub const STREAM_TOKEN_LEN_MAX: usize = 1_048_576;
-/// Shards, streams and consumers that one page of a listing holds at most.
-pub const STREAM_LIST_RESULTS_MAX: u32 = 10_000;
 /// Minimum value of a stream's `MaxRecordSizeInKiB`.
 pub const MAX_RECORD_SIZE_KIB_MIN: u32 = 1_024;
 /// Maximum value of a stream's `MaxRecordSizeInKiB`.
@@ -119,18 +115,10 @@ pub const MAX_RECORD_SIZE_KIB_MAX: u32 = 10_240;
 pub const STREAM_RETENTION_HOURS_MIN: u32 = 24;
 /// Longest retention of a stream, in hours.
 pub const STREAM_RETENTION_HOURS_MAX: u32 = 8_760;
-/// Tags that one request can add to a stream.
-pub const STREAM_TAGS_MAX: usize = 200;
 /// Tag keys that one request can remove from a stream, and tags per page.
 pub const STREAM_TAG_KEYS_MAX: usize = 50;
-/// Shard-level metrics that one request can enable or disable. There are seven, and `ALL`.
-pub const SHARD_LEVEL_METRICS_MAX: usize = 7;
-/// Characters in the name of an encryption key.
-pub const ENCRYPTION_KEY_ID_LEN_MAX: usize = 2_048;
 /// Characters in a receipt handle of a stream queue (a queue that reads a stream).
 pub const STREAM_RECEIPT_LEN_MAX: usize = 1_024;
-/// Streams that one stream queue can read.
-pub const QUEUE_STREAMS_MAX: usize = 10_000;
 /// Records that one call to a stream queue can receive, acknowledge, hide or restore.
 pub const QUEUE_RECORDS_MAX: u32 = 10;
 /// In-flight records of a stream queue per shard. Levada's limit.
@@ -225,16 +213,6 @@ pub const DELIVERY_RETRY_SECS_MAX: u32 = 3_600;
 pub const CONFIRMATION_TOKEN_MS: u64 = 172_800_000;
 /// Topics and subscriptions that one page of a listing holds.
 pub const SNS_LIST_RESULTS: usize = 100;
-/// Maximum page size for SMS sandbox phone numbers.
-pub const SANDBOX_NUMBERS_MAX: u32 = 100;
-/// Maximum page size for origination numbers.
-pub const ORIGINATION_NUMBERS_MAX: u32 = 30;
-/// Characters in a phone number of the sandbox.
-pub const SANDBOX_NUMBER_LEN_MAX: usize = 20;
-/// Minimum length of a one-time password.
-pub const ONE_TIME_PASSWORD_LEN_MIN: usize = 5;
-/// Characters in a one-time password.
-pub const ONE_TIME_PASSWORD_LEN_MAX: usize = 8;
 /// Characters in the name of a platform application.
 pub const PLATFORM_APPLICATION_NAME_LEN_MAX: usize = 256;
 /// Bytes of a platform endpoint's `CustomUserData`.

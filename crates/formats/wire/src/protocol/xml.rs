@@ -201,34 +201,6 @@ impl<'a> XmlWriter<'a> {
         self.close(name);
     }
 
-    /// `<Name><member>text</member>...</Name>`
-    pub fn texts(&mut self, name: &str, texts: &[String]) {
-        if self.is_json {
-            return self.text_array(name, texts);
-        }
-        self.open(name);
-        for text in texts {
-            self.text_element("member", text);
-        }
-        self.close(name);
-    }
-
-    /// `<Name><entry><key/><value/></entry>...</Name>`, and in JSON an object.
-    pub fn map(&mut self, name: &str, map: &[(String, String)]) {
-        self.open(name);
-        for (key, value) in map {
-            if self.is_json {
-                self.text_element(key, value);
-                continue;
-            }
-            self.open("entry");
-            self.text_element("key", key);
-            self.text_element("value", value);
-            self.close("entry");
-        }
-        self.close(name);
-    }
-
     /// Writes a flattened list of structures. An empty list is treated as absent.
     pub fn flat_list<T>(
         &mut self,

@@ -24,8 +24,8 @@ pub fn config_of(
         let secs = attribute(row, name).and_then(|value| value.parse::<u32>().ok());
         u64::from(secs.unwrap_or(default_secs).min(secs_max)) * 1000
     };
-    // Extra partitions add to the in-flight limit. Otherwise, growth would lower it for a backlog in the first
-    // partitions.
+    // The in-flight limit is divided among at most the default number of partitions. Otherwise, adding partitions would
+    // lower the limit of the original ones, which may still contain the whole backlog.
     let partition_count = partition_count.clamp(1, QUEUE_PARTITIONS_DEFAULT) as u64;
     proto::QueueConfig {
         queue: row.queue,

@@ -77,8 +77,8 @@ impl Catalog {
         Some(self.row_of(number)?.configure(self))
     }
 
-    /// The command that reconciles a partition with this catalog; `None` if it is up to date. `have` is the partition's
-    /// configuration version for the resource, if any.
+    /// The command that reconciles a partition with this catalog; `None` if it is up to date. `current_version` is the
+    /// partition's configuration version for the resource, if any.
     pub fn reconcile_command(
         &self,
         number: LogId,

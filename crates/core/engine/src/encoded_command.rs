@@ -72,7 +72,7 @@ impl EncodedCommand {
         matches!(self.summary, Summary::Receive { .. })
     }
 
-    /// Whether the command is a receive with an attempt id.
+    /// Whether the command is a receive with a `ReceiveRequestAttemptId`.
     pub const fn has_attempt(&self) -> bool {
         matches!(self.summary, Summary::Receive { has_attempt: true })
     }

@@ -6,10 +6,10 @@
 
 /// The newest format that this version supports.
 pub const FORMAT: u32 = 7;
-/// The first format whose catalog stores values.
+/// The first format whose catalog has a key-value store.
 pub const VALUES_FORMAT: u32 = 3;
 
-/// The first format in which workers can renew claims without overriding explicit changes.
+/// The first format in which workers can renew claims without overriding explicit visibility changes.
 pub const RENEWAL_FORMAT: u32 = 6;
 
 /// The first format whose blocks can refer to payloads in the Raft log.
@@ -18,10 +18,11 @@ pub const LINKED_BLOCKS_FORMAT: u32 = 6;
 /// The first format in which queues and topics can gain partitions.
 pub const GROWTH_FORMAT: u32 = 6;
 
-/// The first format with implicit queues and stored fan-outs.
+/// The first format with on-demand delivery queues for subscriptions, and with topic fan-outs that are stored and sent
+/// in pages.
 pub const FAN_OUT_FORMAT: u32 = 6;
 
-/// The first format whose records can have a trace context, and whose leaders list hidden messages.
+/// The first format whose records can have a trace context, and whose leaders can list in-flight and delayed messages.
 pub const TRACE_FORMAT: u32 = 6;
 
 /// The first format whose blobs can have timers, and whose tables can have change feeds.
@@ -66,7 +67,8 @@ impl Format {
         self.0 >= RENEWAL_FORMAT
     }
 
-    /// Whether short last claims are held, and repeated receive attempts are counted (`hold.rs`, `fifo/resolve.rs`).
+    /// Whether a short claim at the receive limit is extended until its delivery is confirmed (`hold.rs`), and retried
+    /// receive attempts are counted (`fifo/resolve.rs`).
     pub(crate) fn has_releases(self) -> bool {
         self.0 >= RELEASE_FORMAT
     }

@@ -6,7 +6,8 @@
 //! varints and length-prefixed bytes, or one protobuf message. A row has at most [`ROW_BYTES`] plus one entry. The rows
 //! depend only on the state.
 //!
-//! A continuation row has the key of a queue's or topic's row, and an index (4). Its value is appended to that row's value.
+//! A large value is split into continuation rows. Each has the original row's key followed by a 4-byte index, and its
+//! value is appended to that row's value on restore.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use levada_types::{QueueId, Timestamp};
@@ -37,19 +38,19 @@ pub(crate) enum Table {
     Outcome = 0x03,
     /// By queue: when it was dropped.
     Dropped = 0x04,
-    /// By destination: the next number of its outbox.
+    /// By destination partition: the next item number of its outbox.
     Outbox = 0x05,
     /// By destination, number: an outbox item.
     OutboxItem = 0x06,
-    /// By source: the highest number that was applied.
+    /// By source partition: the highest outbox item number that was applied.
     Inbox = 0x07,
     /// By token: a recently completed transaction.
     Transaction = 0x08,
     /// By due time, first id, shard: objects to delete from tiered storage.
     Deletion = 0x09,
-    /// By queue, section, suffix.
+    /// The state of queues, shards and tables, by ID, section and suffix.
     Queue = 0x10,
-    /// By topic, section, suffix.
+    /// The state of topics, by ID, section and suffix.
     Topic = 0x11,
     /// Catalog rows. The catalog defines the rest of the key.
     Catalog = 0x20,
@@ -224,7 +225,7 @@ impl QueueRows<'_> {
         for entry in entries {
             write(&mut row, entry);
             if row.0.len() >= row_bytes {
-                // A copy has no spare capacity, which would double the snapshot's memory.
+                // Copies the row to drop the buffer's spare capacity, which would double the snapshot's memory.
                 self.put(section, suffix, Bytes::copy_from_slice(&row.0));
                 row.0.clear();
                 suffix += 1;
@@ -391,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_format_has_no_continuation_rows() {
+    fn format_6_writes_no_continuation_rows() {
         let (mut rows, large) = (
             Rows::new(Format::from_number(6).unwrap()),
             Bytes::from(vec![0; 100_000]),

@@ -14,7 +14,8 @@ use prost::Message as _;
 use crate::proto::Blob;
 use crate::snapshot::{Reader, Writer};
 
-/// A larger page is split, unless it has only one entry. Each write copies a page.
+/// Maximum size of a page, which is small because each write copies one. A larger page is split unless it has only one
+/// entry.
 const PAGE_BYTES_MAX: usize = 4 * 1024;
 /// The due time of a blob that is not a timer.
 const NEVER: u64 = u64::MAX;
@@ -112,7 +113,7 @@ impl Index {
         Some((first_key, page))
     }
 
-    /// The entries whose keys are not less than `key`, in order.
+    /// Iterates in key order over the entries from `key` on.
     pub(super) fn iter_from<'a>(&'a self, key: &str) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         let (first_key, skipped) = self.page_for(key).map_or(("", 0), |(first_key, page)| {
             let before = page.entries().take_while(|entry| entry.key < key);
@@ -204,7 +205,7 @@ impl Index {
         }
     }
 
-    /// The first `count_max` timers that are due by a time, ordered by due time and then by key.
+    /// The first `count_max` timers that are due at or before `due_by`, ordered by due time and then by key.
     pub(super) fn due(&self, due_by: u64, count_max: usize) -> Vec<Entry<'_>> {
         let is_due = |due_at: u64| due_at <= due_by && due_at != NEVER;
         let mut pages: Vec<_> = self
@@ -212,7 +213,8 @@ impl Index {
             .values()
             .filter(|page| is_due(page.first_due_at))
             .collect();
-        // The sort is stable, so each page has a timer that precedes all timers of the later pages.
+        // Only the first `count_max` pages are needed: after this stable sort, each has a timer that precedes all
+        // timers of later pages.
         pages.sort_by_key(|page| page.first_due_at);
         let mut timers: Vec<_> = pages
             .into_iter()
@@ -247,7 +249,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behaves_like_an_ordered_map(
+        fn index_matches_btree_map_model(
             changes in vec(any_change(), 0..200), from in "[a-dé]{0,3}", due_by in 1..6_u64, count_max in 0..12_usize,
         ) {
             let (mut index, mut model) = (Index::default(), BTreeMap::new());

@@ -21,16 +21,18 @@ use crate::snapshot::{QueueRows, Reader, RestoreError, Writer, decode};
 /// The key prefix of blobs that were replaced or deleted, and are retained for their current readers.
 pub const RETIRED_PREFIX: &str = "~";
 
-/// A chunk of this size gets its own block, so that a small blob cannot keep it on disk.
+/// A chunk of at least this size gets its own block. In a shared block, a small live blob would prevent its deletion
+/// from disk.
 const OWN_BLOCK_BYTES: usize = 64 * 1024;
 /// The estimated memory of a blob without its key, value and chunks.
 const BLOB_OVERHEAD_BYTES: usize = 128;
 /// The estimated memory of a chunk and of its block's index entry.
 const CHUNK_OVERHEAD_BYTES: usize = 64;
-/// A list response ends with the blob that reaches this size.
+/// A list response is truncated once it reaches this size.
 const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// The size of the index's rows in a snapshot. sled's cache exceeds its limit by hundreds of pages of up to 16 rows (ADR 3).
+/// The target size of the index's snapshot rows. They are small because sled's cache can exceed its limit by hundreds
+/// of pages, each of up to 16 rows (ADR 3).
 const INDEX_ROW_BYTES: usize = 2 * 1024;
 
 /// Sections of the blob rows in a snapshot. They follow the table's own rows.
@@ -39,7 +41,8 @@ const SECTION_BLOBS: u8 = 0x11;
 /// Offset added to the section numbers of the log's rows.
 const SECTION_LOG: u8 = 0x20;
 
-/// The key to which a blob moves when it is retired. A blob of one chunk is read in one step, and is not retained.
+/// The key under which a replaced or deleted blob is retained for its current readers. `None` for a blob of at most one
+/// chunk, which is read atomically.
 pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
     match chunks {
         [first, _, ..] => Some(format!("{RETIRED_PREFIX}{}", first.position)),
@@ -50,12 +53,12 @@ pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
 pub(crate) struct Blobs {
     pub(crate) log: Log,
     index: Index,
-    /// The positions of all chunks. The log only counts the live records of a block.
+    /// The log positions of all chunks. Tracked here because the log stores only a live count per block.
     live: PositionSet,
     pub(crate) last_version: u64,
     /// The estimated memory of `index`.
     pub(crate) metadata_bytes: u64,
-    /// The data of the blobs that are not retired.
+    /// The total data size of the blobs that are not retired.
     pub(crate) data_bytes: u64,
 }
 
@@ -249,7 +252,8 @@ impl Blobs {
         self.discard(|position| positions.contains(&position))
     }
 
-    /// Removes the blobs whose chunks a block lacks, because it was compacted for a later state. Returns their number.
+    /// Removes the blobs that have a chunk missing from a block, which was compacted against a newer state. Returns
+    /// their number.
     pub(crate) fn adopt_compacted_block(&mut self, first: u64, present: &[u64]) -> u64 {
         let Some(positions) = self.log.span_of(first) else {
             return 0;
@@ -280,7 +284,8 @@ impl Blobs {
         keys.len() as u64
     }
 
-    /// Writes no rows for a table that never had a blob, as in earlier formats.
+    /// Writes the snapshot rows. A table that never had a blob gets none, so its snapshot matches those of earlier
+    /// formats.
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         if self.last_version == 0 {
             return;

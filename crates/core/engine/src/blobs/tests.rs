@@ -83,7 +83,7 @@ fn any_write() -> impl Strategy<Value = BlobWrite> {
 }
 
 #[test]
-fn a_failed_condition_prevents_all_writes() {
+fn failed_condition_prevents_all_writes() {
     let mut partition = partition();
     write(
         &mut partition,
@@ -106,7 +106,7 @@ fn a_failed_condition_prevents_all_writes() {
 }
 
 #[test]
-fn a_lost_block_removes_only_its_blob() {
+fn discarding_a_block_removes_only_the_blob_stored_in_it() {
     let mut partition = partition();
     let writes = ["a", "b", "a"].map(|key| BlobWrite::append(key, vec![0; OWN_BLOCK_BYTES].into()));
     write(&mut partition, Vec::new(), writes.into());
@@ -159,7 +159,7 @@ fn compaction_retains_the_chunks_of_remaining_and_renamed_blobs() {
 }
 
 #[test]
-fn adopting_a_compacted_block_removes_only_the_blobs_that_it_lacks() {
+fn adopting_a_compacted_block_removes_only_blobs_with_missing_chunks() {
     let (mut partition, records) = partition_with_a_block();
     let (block, compacted) = (
         partition.blocks()[0],
@@ -172,7 +172,7 @@ fn adopting_a_compacted_block_removes_only_the_blobs_that_it_lacks() {
 }
 
 #[test]
-fn an_index_row_must_continue_the_key_order() {
+fn index_row_with_out_of_order_keys_is_rejected() {
     let row = |keys: &[&str]| {
         let mut writer = Writer::default();
         for key in keys {
@@ -209,7 +209,7 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_partition_continues_identically(before in vec(any_write(), 0..20), after in vec(any_write(), 0..20)) {
+    fn restored_partition_matches_original_after_further_writes(before in vec(any_write(), 0..20), after in vec(any_write(), 0..20)) {
         let mut original = partition();
         write(&mut original, Vec::new(), before);
         let mut restored = Partition::restore(original.id(), original.snapshot()).unwrap();
@@ -220,7 +220,7 @@ proptest! {
     }
 
     #[test]
-    fn the_due_index_matches_the_blobs_after_a_restore(writes in vec(any_write(), 0..20), due_by in 1..3_u64) {
+    fn due_timers_are_listed_in_time_order_before_and_after_restore(writes in vec(any_write(), 0..20), due_by in 1..3_u64) {
         let mut original = partition();
         write(&mut original, Vec::new(), writes);
         let all = ListBlobs { table: TABLE.0, count_max: 100, ..ListBlobs::default() };
@@ -233,7 +233,7 @@ proptest! {
     }
 
     #[test]
-    fn pages_return_each_key_or_prefix_once(keys in btree_set("[a/é\u{10ffff}]{1,4}", 0..30), count_max in 1..4_u64) {
+    fn paginated_list_returns_each_key_or_prefix_once(keys in btree_set("[a/é\u{10ffff}]{1,4}", 0..30), count_max in 1..4_u64) {
         let mut blobs = Blobs::new(TABLE);
         for key in &keys {
             blobs.write(BlobWrite::put(key, ""), Timestamp::ZERO, &mut Effects::default());

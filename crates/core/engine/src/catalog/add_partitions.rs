@@ -8,8 +8,8 @@ use crate::effects::Effects;
 use crate::proto::{AddPartitions, CatalogError};
 
 impl Catalog {
-    /// The partitions of a queue or topic, if it can gain more. A FIFO resource cannot, because its message groups
-    /// would move.
+    /// The partitions of a queue or topic, if more can be added. A FIFO queue or topic cannot grow, because its message
+    /// groups would map to different partitions.
     pub fn growable_partitions(&self, id: QueueId) -> Option<&[u32]> {
         match self.queue(id) {
             Some(row) => (!is_fifo(row) && row.subscription == 0).then_some(&row.partitions),

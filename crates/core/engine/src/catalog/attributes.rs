@@ -1,8 +1,8 @@
 //! Interprets queue attributes: defaults, value comparison and the redrive policy.
 //!
-//! Rows store the user's values verbatim, because tools compare them. [`attribute`] returns the effective value. The
-//! gateway validates attributes before proposing. Here an invalid value counts as unset, so that no row can halt a
-//! partition.
+//! Rows store the user's values verbatim, because tools compare what they read back with what they set. [`attribute`]
+//! returns the effective value. The gateway validates attributes before proposing. Here an invalid value counts as
+//! unset, so that no row can halt a partition.
 
 use levada_types::{QueueArn, limits};
 use serde_json::Value;

@@ -9,7 +9,7 @@ use crate::proto::{
 };
 use crate::table::FEED_RETENTION_HOURS;
 
-/// The internal region of the streams. Their names have the form `REGION:TABLE:MILLISECONDS`.
+/// The internal pseudo-region of change feed streams. Their names have the form `REGION:TABLE:MILLISECONDS`.
 pub const CHANGE_FEED_REGION: &str = "table-events";
 
 impl Catalog {
@@ -62,7 +62,7 @@ impl Catalog {
         }
     }
 
-    /// Copies changed settings to the streams, and starts closing those of removed feeds.
+    /// Copies changed feed settings to the feeds' streams, and starts closing the streams of removed feeds.
     pub(super) fn update_feeds(
         &mut self,
         at: Timestamp,

@@ -19,8 +19,8 @@ impl ShardRow {
             .map_or(0, |epoch| epoch.at)
     }
 
-    /// The position at which a reader resumes, given that its next position was `position` at the epoch or time
-    /// `as_of`.
+    /// The position at which a reader resumes, given its next `position` as of the epoch or time `as_of`. If a later
+    /// restore lost that position, this is the first position of the restore's epoch.
     pub fn resume_position(&self, position: u64, as_of: u64) -> u64 {
         self.epochs
             .iter()
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_position_resumes_at_the_first_record_of_the_next_epoch() {
+    fn reader_at_lost_position_resumes_at_start_of_next_epoch() {
         let mut shard = ShardRow::default();
         shard.start_epoch(1_000, 11);
         shard.start_epoch(2_000, 21);

@@ -1,6 +1,6 @@
 //! Estimates the memory that each catalog row takes on every node, and determines the account that it counts against.
 //!
-//! An estimate ignores versions, times and states, so only a command that addresses a row can change it.
+//! An estimate ignores versions, timestamps and statuses, so it changes only when a command targets that row.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,15 @@ const ENTRY_BYTES: u64 = 128;
 const PARTITION_STATE_BYTES: u64 = 2_048;
 /// Bytes of one topic partition. With three of them, a topic takes about 3.4 KiB in total.
 const TOPIC_PARTITION_BYTES: u64 = 768;
-/// Bytes of a route's idle worker.
+/// Bytes of an idle background worker, such as that of a delivery stream or pipe.
 const WORKER_BYTES: u64 = 24 * 1_024;
-/// The kinds of values that have a worker.
+/// The kinds of catalog values that each have a background worker.
 const ROUTE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
 /// Appended to a region to form the pseudo-region that holds the streams of its log groups.
 pub const LOG_GROUP_REGION_SUFFIX: &str = "-logs";
 const ACCOUNT_DIGITS: usize = 12;
-/// The kinds of values that belong to no account: the cluster's settings, and small index rows whose number other limits bound.
+/// The kinds of catalog values that belong to no account: cluster settings, and small index rows whose count is bounded
+/// by other limits.
 pub(super) const CLUSTER_KINDS: [&str; 8] = [
     "auth",
     "backup",
@@ -158,7 +159,8 @@ impl Footprint {
     }
 }
 
-/// An upper bound of the subscription filters in a log group's settings, found without decoding them. 0 for other streams.
+/// An upper bound on the number of a log group's subscription filters, found without decoding its settings. 0 for other
+/// streams.
 pub fn log_subscriptions_max(row: &StreamRow) -> usize {
     if row.region.ends_with(LOG_GROUP_REGION_SUFFIX) {
         row.policy.matches("\"destination\":").count()
@@ -181,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_quota_admits_100_000_topics() {
+    fn default_quota_fits_100_000_topics() {
         let topic = TopicRow {
             name: "n".repeat(128),
             partitions: vec![1; crate::QUEUE_PARTITIONS_DEFAULT],

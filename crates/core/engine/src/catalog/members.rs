@@ -19,7 +19,7 @@ use crate::proto::{
 
 /// Maximum number of former members recorded. Beyond it, the oldest is evicted.
 const FORMER_MAX: usize = 64;
-/// Maximum number of partitions with an operator-chosen leader: all that a cluster can have.
+/// Maximum number of partitions with an operator-chosen leader. Equals the maximum number of partitions in a cluster.
 const LEADERS_MAX: usize = 1_025;
 
 /// The membership state of the catalog.
@@ -28,7 +28,7 @@ pub(super) struct Members {
     rows: BTreeMap<u64, MemberRow>,
     version: u64,
     change: Option<MembersChange>,
-    /// Oldest first.
+    /// Removed and replaced nodes, oldest first.
     former: Vec<FormerMember>,
     leaders: BTreeMap<u32, u64>,
     placement: Placement,

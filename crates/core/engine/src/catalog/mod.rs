@@ -134,7 +134,7 @@ impl Catalog {
         self.queues.get(&id.0)
     }
 
-    /// The row of the queue that has this name now.
+    /// Looks up a queue by name.
     pub fn queue_by_name(
         &self,
         account: &str,
@@ -145,7 +145,7 @@ impl Catalog {
             .get(self.by_name.get(&Name::new(account, region, name))?)
     }
 
-    /// The row of the queue that has this ARN now.
+    /// Looks up a queue by ARN.
     pub fn queue_by_arn(&self, arn: &QueueArn) -> Option<&proto::QueueRow> {
         self.queues.get(self.by_name.get(&Name::from_arn(arn))?)
     }
@@ -188,7 +188,7 @@ impl Catalog {
         if self.by_name.len() < count {
             return false;
         }
-        // `0` is the character after `/`.
+        // `0` follows `/` in ASCII, so this range covers all names that start with `account/`.
         let [first, end] = ['/', '0'].map(|next| Name(format!("{account}{next}").into()));
         self.by_name.range(first..end).take(count).count() == count
     }
@@ -243,7 +243,7 @@ impl Catalog {
 
 /// Write methods, used by the partition.
 impl Catalog {
-    /// Ensures that no id up to `id` is assigned again. For `partition::recovery`.
+    /// Ensures that all IDs assigned from now on are greater than `id`. Used by `partition::recovery`.
     pub(crate) fn reserve_ids_through(&mut self, id: QueueId) {
         self.next_queue = self.next_queue.max(id.0.saturating_add(1));
     }

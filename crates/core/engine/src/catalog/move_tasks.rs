@@ -1,4 +1,4 @@
-//! Catalog commands for move tasks: start, cancel, and progress reports from the runners on the source queue's
+//! Catalog commands for message move tasks (SQS redrive): start, cancel, and progress updates from the source queue's
 //! partitions.
 //!
 //! A task runs until every partition of its source has reported that it is finished, either because it moved all

@@ -13,7 +13,7 @@ use crate::proto::{CatalogError, PartitionRow};
 
 /// Maximum number of partitions in a cluster, including the catalog.
 pub const PARTITIONS_MAX: u32 = 1_025;
-/// Maximum number of replicas in a row.
+/// Maximum number of replicas of one partition.
 const NODES_MAX: usize = 16;
 
 /// The placement rows and their version.

@@ -63,7 +63,7 @@ impl Catalog {
         self.streams.rows.get(&stream)
     }
 
-    /// The stream that has this name now.
+    /// Looks up a stream by name.
     pub fn stream_by_name(&self, account: &str, region: &str, name: &str) -> Option<&StreamRow> {
         let id = self
             .streams
@@ -79,7 +79,8 @@ impl Catalog {
         Some((row, shard))
     }
 
-    /// A stream queue and its stream, by the ID of the queue or of its dead-letter queue.
+    /// Looks up a stream queue (a queue that reads a stream) and its stream, by the ID of the queue or of its
+    /// dead-letter queue.
     pub fn stream_queue(&self, queue: u64) -> Option<(&StreamRow, &StreamQueueRow)> {
         let numbers = [Some(queue), queue.checked_sub(1)];
         numbers.into_iter().flatten().find_map(|number| {
@@ -169,7 +170,7 @@ impl Catalog {
         Ok(row)
     }
 
-    /// Ensures that no queue on a stream starts beyond the end of a shard. For `partition::recovery`.
+    /// Clamps the start position of each stream queue in the shard `log` to `end`. Used by `partition::recovery`.
     pub(crate) fn limit_queue_starts(&mut self, log: LogId, end: u64) {
         let Some((stream, shard)) = self
             .shard_of(log)
@@ -293,7 +294,7 @@ impl Catalog {
             .extend(shards.map(|shard| QueueId(shard.log)));
     }
 
-    /// Reports a stream's queues as changed: waiting receivers then check whether their queue still exists.
+    /// Marks a stream's queues as changed, so that waiting receivers check whether their queue still exists.
     fn mark_queues_changed(&self, stream: u64, effects: &mut Effects) {
         let queues = self.stream(stream).into_iter().flat_map(|row| &row.queues);
         let numbers = queues.flat_map(|queue| [queue.queue, queue.queue.saturating_add(1)]);
@@ -429,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn a_parent_is_closed_before_its_children_are_opened() {
+    fn parent_shard_is_closed_before_its_children_are_opened() {
         let mut catalog = Catalog::default();
         let mut row = orders(&mut catalog);
         let child = |number| proto::ShardRow {

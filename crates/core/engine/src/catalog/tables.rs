@@ -42,7 +42,7 @@ impl Catalog {
         self.tables.rows.get(&table)
     }
 
-    /// The table that has this name now.
+    /// Looks up a table by name.
     pub fn table_by_name(&self, account: &str, region: &str, name: &str) -> Option<&TableRow> {
         let id = self.tables.by_name.get(&Name::new(account, region, name))?;
         self.table(*id)

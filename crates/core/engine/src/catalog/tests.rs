@@ -186,7 +186,7 @@ fn reuse_after_ms_shortens_the_name_reservation() {
 }
 
 #[test]
-fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
+fn setting_an_attribute_to_empty_removes_it() {
     let mut harness = Harness::default();
     harness.create("a", &[("Policy", "{ }")]).unwrap();
     harness.at_ms = 9;
@@ -252,7 +252,7 @@ fn second_purge_within_a_minute_is_rejected() {
 }
 
 #[test]
-fn queues_are_listed_by_prefix_and_page() {
+fn queue_listing_filters_by_prefix_and_paginates() {
     let mut harness = Harness::default();
     for name in ["b", "ab", "aa", "ac"] {
         harness.create(name, &[]).unwrap();
@@ -321,7 +321,7 @@ fn dead_letter_sources_track_policy_changes_and_target_deletion() {
 }
 
 #[test]
-fn a_move_task_ends_when_each_partition_has_finished() {
+fn move_task_completes_when_every_partition_has_finished() {
     let mut harness = Harness::default();
     harness.create("dead", &[]).unwrap();
     assert_eq!(harness.start(9, 0), Err(CatalogError::NoSuchQueue));
@@ -341,7 +341,7 @@ fn a_move_task_ends_when_each_partition_has_finished() {
 }
 
 #[test]
-fn a_cancelled_task_waits_for_its_runners() {
+fn cancelled_move_task_ends_only_after_every_partition_has_finished() {
     let mut harness = Harness::default();
     harness.create("dead", &[]).unwrap();
     let task = harness.start(1, 0).unwrap().task;
@@ -368,7 +368,7 @@ fn a_cancelled_task_waits_for_its_runners() {
 }
 
 #[test]
-fn move_task_fails_if_destination_is_deleted_and_is_removed_with_source() {
+fn move_task_fails_if_destination_is_deleted() {
     let mut harness = Harness::default();
     for name in ["dead", "to"] {
         harness.create(name, &[]).unwrap();

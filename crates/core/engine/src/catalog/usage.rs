@@ -21,7 +21,7 @@ pub struct MetadataUsage {
 }
 
 impl MetadataUsage {
-    /// The bytes of an account, in all regions.
+    /// The estimated metadata bytes of an account, across all regions.
     pub fn of(&self, account: AccountId) -> u64 {
         self.accounts.get(&account).copied().unwrap_or(0)
     }
@@ -31,7 +31,7 @@ impl MetadataUsage {
         self.accounts.keys().copied()
     }
 
-    /// The bytes of all accounts, each counted up to the default quota.
+    /// The total metadata bytes of all accounts, with each account capped at the default quota.
     pub const fn within_default(&self) -> u64 {
         self.within_default
     }
@@ -61,7 +61,8 @@ impl MetadataUsage {
 pub struct Growth {
     /// `None` if the command cannot enlarge an account's rows.
     pub owner: Option<AccountId>,
-    /// Negative only if values shrink. Other commands can succeed without freeing the predicted bytes.
+    /// The change in bytes. Negative only for `SetValues`: other commands can succeed without freeing the predicted
+    /// bytes, so they count as 0.
     pub bytes: i64,
     /// Whether the command creates a row of the account.
     pub creates: bool,
@@ -250,7 +251,7 @@ impl Catalog {
             .or_else(|| self.topic(id).map(Footprint::of_topic))
     }
 
-    /// Counts a row that was read from a snapshot.
+    /// Adds a row that was read from a snapshot to its account's usage.
     pub(super) fn count_loaded(&mut self, id: u64) {
         self.usage.replace(None, self.footprint(id));
     }

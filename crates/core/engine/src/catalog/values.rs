@@ -20,9 +20,10 @@ use crate::proto::{self, CatalogError, ValueRow};
 const VALUE_BYTES_MAX: usize = 256 * 1024;
 /// Maximum size of all values, including their names. Quotas normally keep the total far below this limit.
 const ALL_BYTES_MAX: usize = 768 * 1024 * 1024;
-/// Additional bytes for IAM and for the cluster's own settings.
+/// Capacity beyond `TOTAL_BYTES_MAX` that only IAM values and cluster settings may use.
 const RESERVE_BYTES: usize = 64 * 1024 * 1024;
-/// The limit of formats without a reserve, in which a replaced value counts twice.
+/// The total size limit before format 6, which has no reserve and counts both the old and the new bytes of a replaced
+/// value.
 const LEGACY_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// The prefix of the kinds that hold users, roles, policies and access keys.
 pub const IAM_KIND_PREFIX: &str = "iam/";
@@ -109,7 +110,7 @@ impl Catalog {
         self.values.version
     }
 
-    /// Whether the catalog is so full that a format without a reserve rejects changes.
+    /// Whether the values are so close to the size limit of formats before 6 that those formats may reject writes.
     pub fn needs_reserve(&self) -> bool {
         self.values.bytes + VALUE_BYTES_MAX > LEGACY_BYTES_MAX
     }
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_catalog_accepts_shrinking_values_and_iam_from_format_6() {
+    fn full_catalog_accepts_shrinking_and_iam_writes_from_format_6() {
         let mut catalog = Catalog::default();
         set(&mut catalog, vec![write("a", Some("long"), None)]).unwrap();
         catalog.values.bytes = ALL_BYTES_MAX;

@@ -28,7 +28,8 @@ impl Partition {
             .iter()
             .position(|condition| !table.blobs.holds(condition));
         let is_full = (1..=metadata_bytes).contains(&command.metadata_bytes_max);
-        // Outcomes are replicated state, so those of earlier formats must have no version.
+        // Only a timer write returns the blob's version. Outcomes are replicated state, so other writes must return 0,
+        // as in earlier formats.
         let sets_timer = command.writes.last().is_some_and(|write| write.due_at != 0);
         if failed.is_none() && !is_full {
             for write in command.writes {

@@ -444,7 +444,7 @@ impl Partition {
             }
             taken
         })?;
-        // The size of a log entry limits the count.
+        // The cast cannot overflow, because the size of a log entry limits the count.
         let moved = taken.len() as u32;
         for m in taken {
             let to = PartitionId(m.to_partition);
@@ -474,7 +474,7 @@ impl Partition {
                 }
             }
         })?;
-        // The size of a log entry limits the count.
+        // The cast cannot overflow, because the size of a log entry limits the count.
         let moved = removals.len() as u32;
         for removal in removals.into_iter().filter(|r| r.to_queue != 0) {
             let to = PartitionId(removal.to_partition);
@@ -489,7 +489,8 @@ impl Partition {
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
 
-    /// Whether the catalog is full, and its format has no reserve for deletions and IAM.
+    /// Whether the catalog is full and its format predates the reserve, so that even shrinking a value or changing IAM
+    /// may fail.
     pub fn is_catalog_frozen(&self) -> bool {
         !self.format.has_catalog_reserve()
             && self

@@ -6,8 +6,8 @@ use crate::BlockRef;
 use crate::proto::Record;
 
 impl Partition {
-    /// The blocks of queues and blob stores that have a deleted record and at most `live_percent_max` percent live
-    /// positions, each with its live count.
+    /// The candidates for compaction, each with its live record count: blocks of queues and blob stores that have a
+    /// deleted record and are at most `live_percent_max` percent live.
     pub fn sparse_blocks(&self, live_percent_max: u64) -> Vec<(BlockRef, u32)> {
         let queues = self.queues.values().map(|queue| &queue.log);
         queues

@@ -1,6 +1,8 @@
-//! The implicit queues of subscriptions: created by the first command for them, and removed as soon as they are empty.
+//! Implicit queues: subscriptions' delivery queues that are created by the first command for them, and removed as soon
+//! as they are empty.
 //!
-//! Each new one starts after the positions of all removed ones, so an old receipt or block never matches a new message.
+//! A new queue's positions start after those of all removed queues, so an old receipt or block never matches a new
+//! message.
 
 use levada_types::{QueueId, limits};
 
@@ -10,7 +12,7 @@ use crate::effects::Effects;
 use crate::proto::QueueConfig;
 
 impl Partition {
-    /// An empty queue, if `id` is an implicit queue that has not been dropped.
+    /// Creates an empty queue, if `id` refers to a subscription's on-demand delivery queue that has not been dropped.
     pub(super) fn new_implicit(&self, id: QueueId) -> Option<Queue> {
         id.subscription()?;
         if self.dropped.contains_key(&id) {

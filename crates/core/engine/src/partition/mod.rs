@@ -48,7 +48,7 @@ pub struct Partition {
     at: Timestamp,
     format: Format,
     queues: BTreeMap<QueueId, Queue>,
-    /// The first position of the next implicit queue; 0 until one has been removed.
+    /// The first log position of the next on-demand delivery queue (see `implicit.rs`); 0 until one has been removed.
     implicit_start: u64,
     /// Stream shards. Queues, shards, tables and topics share one ID space.
     shards: BTreeMap<LogId, Shard>,
@@ -62,12 +62,12 @@ pub struct Partition {
     /// Logs by the time at which `advance` next has work for them. Mirrors `due` of each queue, shard and topic.
     due: BTreeSet<(Timestamp, LogId)>,
     dropped: BTreeMap<QueueId, Timestamp>,
-    /// `dropped` by time.
+    /// The entries of `dropped`, ordered by time for expiry.
     dropped_order: BTreeSet<(Timestamp, QueueId)>,
     transfers: Transfers,
     deletions: Deletions,
     proposal_dedup: ProposalDedup,
-    /// Only in partition 0.
+    /// The catalog; `None` except in partition 0.
     catalog: Option<Catalog>,
 }
 

@@ -29,7 +29,7 @@ pub(super) struct Queue {
     pub(super) format: Format,
     pub(super) log: Log,
     pub(super) index: Index,
-    /// Mirrors the partition's `due`.
+    /// The time of this queue's entry in `Partition::due`, if it has one.
     pub(super) due: Option<Timestamp>,
 }
 

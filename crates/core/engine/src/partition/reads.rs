@@ -33,7 +33,8 @@ impl Partition {
         self.queues.get(&queue).map(|q| q.view())
     }
 
-    /// Like `queue`, but also finds a stream queue, its dead-letter queue, or an empty implicit queue.
+    /// Like `queue`, but also finds a stream queue, its dead-letter queue, or a subscription's delivery queue that is
+    /// not created yet.
     pub fn view_any_queue(&self, queue: QueueId) -> Option<QueueView> {
         let on_stream = self.stream_queue(queue.0);
         let view = on_stream.map(|found| self.view_stream_queue(found));
@@ -68,7 +69,7 @@ impl Partition {
         self.topics.get(&topic).map(|topic| topic.view())
     }
 
-    /// A log that can be read by position: a shard or a topic's archive.
+    /// The state of a log that can be read by position: a shard or a topic's archive.
     pub fn readable(&self, log: LogId) -> Option<ShardView> {
         self.shard(log).or_else(|| self.archive(log))
     }
@@ -85,8 +86,9 @@ impl Partition {
             .or_else(|| Some(&self.tables.get(&log)?.blobs.log))
     }
 
-    /// Records of a shard or an archive from `position` on, which must not be before its horizon. Returns their block
-    /// or object, or up to `max` in-memory records of at most `bytes_max` bytes, unless the first alone is larger.
+    /// Records of a shard or an archive from `position` on, which must not be before its trim horizon. Returns their
+    /// block or object, or up to `max` in-memory records of at most `bytes_max` bytes, unless the first alone is
+    /// larger.
     pub fn shard_slice(
         &self,
         log: LogId,
@@ -205,12 +207,12 @@ impl Partition {
         self.transfers.len(to)
     }
 
-    /// By destination: the number up to which all items have left the outbox.
+    /// For each destination partition, the item number up to which it has acknowledged the outbox.
     pub fn outbox_acknowledged(&self) -> BTreeMap<PartitionId, u64> {
         self.transfers.acknowledged().collect()
     }
 
-    /// By source: the highest number of an item that was applied.
+    /// For each source partition, the highest outbox item number that was applied here.
     pub fn inbox_applied(&self) -> BTreeMap<PartitionId, u64> {
         self.transfers.marks().collect()
     }

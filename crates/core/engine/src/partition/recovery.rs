@@ -10,8 +10,9 @@ use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 use super::Partition;
 use crate::{BlockRef, Catalog, Effects, SealedBlock};
 
-/// Queues, topics, lost shards and resource IDs resume at the time in milliseconds, multiplied by this. None of them advances
-/// that fast, so the result exceeds every number that the lost cluster has used, even after an earlier restore.
+/// After a restore, the positions of queues, topics and lost shards, and resource IDs, resume at the time in
+/// milliseconds multiplied by this. None advances that fast, so the result exceeds every number that the lost cluster
+/// used, even after an earlier restore.
 const POSITIONS_PER_MS: u64 = 1_000;
 
 /// An inconsistency in a partition that an operator should know about.
@@ -33,7 +34,8 @@ pub enum Inconsistency {
     },
     /// A resource is newer than the catalog. Its name and account are unknown, so it was dropped.
     Orphaned(LogId),
-    /// A resource was deleted or reconfigured later than the catalog knows, and now matches the catalog again.
+    /// A resource was deleted or reconfigured after the catalog was captured, and was reverted to the catalog's
+    /// configuration.
     Reverted(LogId),
 }
 
@@ -46,7 +48,8 @@ impl Partition {
             return found;
         };
         let now = partitions.iter().map(|p| p.at).max().unwrap_or_default();
-        // In a cut, a missing shard had not been created yet. Otherwise it may be lost, with checkpoints that refer to it.
+        // In a consistent cut, a missing shard had not been created yet, so it starts at 1. Otherwise it may have been
+        // lost, so it starts beyond any position that a consumer's checkpoint can refer to.
         let missing_start = match is_cut {
             true => 1,
             false => now.as_millis().saturating_mul(POSITIONS_PER_MS),
@@ -59,7 +62,8 @@ impl Partition {
             let conformed = partition.conform_to(&catalog, missing_start);
             found.extend(conformed.into_iter().map(|each| (partition.id, each)));
         }
-        // Otherwise a new resource would inherit the tombstone or the pending transfers of an orphan.
+        // Reserves the IDs of orphaned resources, so that a new resource cannot inherit their tombstones or pending
+        // transfers.
         catalog.reserve_ids_through(highest.unwrap_or(QueueId(0)));
         if let Some(owner) = partitions.iter_mut().find(|p| p.id == PartitionId::CATALOG) {
             owner.catalog = Some(catalog);
@@ -132,8 +136,9 @@ impl Partition {
         records
     }
 
-    /// Deletes the messages that a block lacks because it was compacted for a later state, as on a node with a full disk.
-    /// Returns the number of blobs among them. Those count as lost, because that state may have replaced them.
+    /// Deletes the messages and blobs that are missing from a block because it was compacted against a newer state, as
+    /// on a node with a full disk. Returns the number of deleted blobs. They count as lost, because the newer state may
+    /// have replaced them.
     pub fn adopt_compacted_block(
         &mut self,
         block: BlockRef,
@@ -167,12 +172,14 @@ impl Partition {
             .max()
     }
 
-    /// An open shard that this partition lacks is created with `missing_start` as its first position.
+    /// Creates, reconfigures and drops resources to match the catalog. A missing open shard is created starting at
+    /// `missing_start`.
     fn conform_to(&mut self, catalog: &Catalog, missing_start: u64) -> Vec<Inconsistency> {
         let mut found = Vec::new();
         let desired = catalog.resource_ids_in(self.id);
         let is_subscribed = |id: &QueueId| catalog.implicit_queue(*id).is_some();
-        // The catalog may be from before an Unsubscribe.
+        // The catalog may predate an Unsubscribe, so remove the tombstones of delivery queues whose subscriptions it
+        // still has.
         self.dropped.retain(|id, _| !is_subscribed(id));
         self.dropped_order.retain(|(_, id)| !is_subscribed(id));
         for id in self
@@ -225,7 +232,7 @@ impl Partition {
             topic.config.version = 0;
         }
         if let Some(command) = catalog.configuration(id) {
-            // A starting node deletes the blocks that its checkpoint does not reference.
+            // The effects can be ignored: at startup, a node deletes the blocks that its checkpoint does not reference.
             self.run(command, &mut Effects::default());
         }
     }
@@ -243,7 +250,8 @@ fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsiste
             );
         }
     }
-    // A partition that was lost entirely is reported separately.
+    // A partition that was lost entirely (it has no timestamp) is reported separately, so its transfers are not
+    // reported here.
     let sources: Vec<_> = partitions
         .iter()
         .map(|p| (p.id, p.at == Timestamp::ZERO))
@@ -299,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_shard_skips_positions_unless_the_partitions_are_a_cut() {
+    fn missing_shard_skips_positions_unless_backup_is_a_consistent_cut() {
         assert_eq!(start_of_missing_shard(true), 1);
         assert_eq!(start_of_missing_shard(false), 7 * POSITIONS_PER_MS);
     }

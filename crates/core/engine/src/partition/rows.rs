@@ -20,7 +20,7 @@ use crate::table::{self, SECTION_TABLE, SECTION_TABLE_ROWS};
 use crate::tier::{SECTION_KEY, SECTION_OBJECTS};
 use crate::topic::{self, Topic};
 
-/// A queue's configuration; its first row.
+/// The section of a queue's first snapshot row, which stores its configuration.
 const SECTION_CONFIG: u8 = 0x00;
 
 impl Partition {

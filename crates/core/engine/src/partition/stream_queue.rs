@@ -82,7 +82,7 @@ impl Partition {
             ..ReceiveOutcome::default()
         };
         for log in logs {
-            // At most 10.
+            // The cast cannot overflow: a receive returns at most 10 messages.
             let found = received.claimed.len() as u32;
             let messages_max = c.messages_max.saturating_sub(found);
             let Some(shard) = self.shards.get_mut(&log).filter(|_| messages_max > 0) else {

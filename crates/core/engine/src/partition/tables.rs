@@ -28,7 +28,8 @@ impl Partition {
         if self.is_another_kind(id, Kind::Table) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
-        // The first write can precede the catalog's configuration of a feed's shard.
+        // Creates each feed's shard now, because the table's first write can arrive before the catalog configures that
+        // shard.
         for feed in &config.feeds {
             let log = QueueId(feed.log);
             if log != id

@@ -1,4 +1,4 @@
-//! Tiered storage in a partition: its commands, its reads, and the edits of a restore.
+//! Tiered storage in a partition: commands, reads, and the offline changes that a restore from backup makes.
 
 use levada_types::{LogId, QueueId, Timestamp};
 
@@ -9,7 +9,7 @@ use crate::proto::{
 };
 use crate::tier::{Deletions, ObjectKey, TierUsage};
 
-/// Commands. A rejected one changes nothing and returns `Misconfigured`.
+/// Tiered storage commands. A rejected command changes nothing and returns `Misconfigured`.
 impl Partition {
     pub(super) fn start_upload(&mut self, c: &StartUpload) -> Result<outcome::Kind, Misconfigured> {
         let object = c.object.unwrap_or_default();
@@ -52,7 +52,7 @@ impl Partition {
     }
 }
 
-/// Reads.
+/// Read-only queries of tiered storage.
 impl Partition {
     /// Whether the partition's format has the commands of tiered storage.
     pub fn supports_tiering(&self) -> bool {
@@ -79,7 +79,7 @@ impl Partition {
             .map_or(0, |shard| shard.tier.objects.bytes())
     }
 
-    /// The key of a shard's encrypted objects.
+    /// The encryption key of a shard's objects.
     pub fn object_key(&self, log: LogId) -> Option<ObjectKey> {
         self.shards.get(&log)?.tier.key
     }
@@ -117,7 +117,7 @@ impl Partition {
     }
 }
 
-/// Edits of a state that is being restored from a backup, and is not yet a replica.
+/// Offline changes to a partition that is being restored from a backup, before it runs as a replica.
 impl Partition {
     /// Makes `cluster` the owner of all objects. The caller copies them to their new keys.
     pub fn adopt_objects(&mut self, cluster: u64) {

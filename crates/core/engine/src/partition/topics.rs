@@ -139,7 +139,8 @@ impl Partition {
         Ok(outcome::Kind::Replay(topic.replay(c, out)))
     }
 
-    /// Whether the ID belongs to a resource of a kind other than `than`, or to an implicit queue.
+    /// Whether the ID is used by a resource that is not of this `kind`, or by a subscription's on-demand delivery
+    /// queue.
     pub(super) fn is_another_kind(&self, id: QueueId, than: Kind) -> bool {
         id.subscription().is_some()
             || (than != Kind::Queue && self.queues.contains_key(&id))

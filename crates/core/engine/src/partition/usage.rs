@@ -6,7 +6,7 @@ use super::Partition;
 use crate::log::Footprint;
 
 impl Partition {
-    /// The logs of all queues, shards, topics and blob stores.
+    /// The storage footprint of each queue, shard, topic and blob store.
     pub fn footprints(&self) -> impl Iterator<Item = Footprint<'_>> {
         let queues = self.queues.values().map(|queue| &queue.log);
         queues
@@ -16,7 +16,7 @@ impl Partition {
             .map(Footprint)
     }
 
-    /// The log of one queue.
+    /// The storage footprint of one queue.
     pub fn queue_footprint(&self, queue: QueueId) -> Option<Footprint<'_>> {
         self.queues.get(&queue).map(|queue| Footprint(&queue.log))
     }

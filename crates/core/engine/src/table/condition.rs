@@ -1,7 +1,7 @@
 //! Conditions and filters: decoded once from their steps, then evaluated on any number of items.
 //!
-//! Values of different types are neither equal nor ordered. A missing value is not ordered either, and `<>` holds for
-//! it. Source: "Comparison operator and function reference" in the DynamoDB developer guide.
+//! Values of different types are neither equal nor ordered. For a missing value, `<>` is true and every other
+//! comparison is false. Source: "Comparison operator and function reference" in the DynamoDB developer guide.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

@@ -7,13 +7,14 @@ use prost::Message as _;
 use super::{Change, Row, Table, key};
 use crate::proto::{ChangeFeed, ItemChange, NewRecord, ShardConfig};
 
-/// As in DynamoDB Streams. Replicas must agree on it, so changing it requires a new format.
+/// The retention of change feeds, as in DynamoDB Streams. Replicas must agree on it, so changing it requires a new
+/// format.
 pub(crate) const FEED_RETENTION_HOURS: u32 = 24;
-/// A row's key starts with a hash of the partition key.
+/// The length of the partition key's hash at the start of a row's key.
 const HASH_BYTES: usize = 8;
 
 impl ChangeFeed {
-    /// The configuration of the feed's shard until the catalog's own arrives.
+    /// The configuration that the feed's shard uses until the catalog configures it.
     pub(crate) fn initial_shard(&self) -> ShardConfig {
         ShardConfig {
             log: self.log,
@@ -24,7 +25,8 @@ impl ChangeFeed {
 }
 
 impl Table {
-    /// The shard and the record for each feed. A write that leaves its item unchanged has none.
+    /// The record to append to each feed for a change, with the ID of the feed's shard log. Empty if the item is
+    /// unchanged.
     pub(crate) fn feed_records(&self, change: &Change, trace: &Bytes) -> Vec<(u64, NewRecord)> {
         let (before, after) = (change.before.as_ref(), change.after.as_ref());
         if self.config.feeds.is_empty() || before.map(|row| &row.item) == after.map(|row| &row.item)

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn successor_follows_all_keys_with_the_prefix() {
+    fn successor_is_greater_than_all_keys_with_the_prefix() {
         assert_eq!(successor(vec![1, 2]), Some(vec![1, 3]));
         assert_eq!(successor(vec![1, 0xff]), Some(vec![2]));
         assert_eq!(successor(vec![0xff]), None);

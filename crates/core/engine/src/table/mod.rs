@@ -61,7 +61,7 @@ impl Row {
         }
     }
 
-    /// Decoding cannot fail: `new` has encoded the item.
+    /// Decodes the item. This cannot fail, because `new` encoded it.
     fn read(&self) -> Item {
         decode_item(&self.item).unwrap_or_default()
     }
@@ -71,7 +71,7 @@ impl Row {
 pub(crate) struct Change {
     key: Vec<u8>,
     before: Option<Row>,
-    /// `None`: there is no row afterwards.
+    /// The row after the write; `None` if it is deleted or does not exist.
     after: Option<Row>,
     checks_only: bool,
     returned: Bytes,
@@ -235,7 +235,7 @@ impl Table {
         })
     }
 
-    /// Whether an item is valid as the row with this key.
+    /// Checks that an item has the key `row_key`, and is within the limits on size, nesting and index keys.
     fn check(&self, row_key: &[u8], item: &Item) -> Result<(), WriteError> {
         if key::of_item(&self.schema(), item).as_deref() != Some(row_key) {
             return Err(WriteStatus::KeyChanged.into());

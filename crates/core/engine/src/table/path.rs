@@ -21,7 +21,7 @@ pub(super) fn find<'a>(item: &'a Item, path: &AttributePath) -> Option<&'a Attri
     })
 }
 
-/// Projects an item onto `paths`. The selected elements of a list become adjacent.
+/// Projects an item onto `paths`. Unselected list elements are omitted, so the selected ones are renumbered.
 pub(super) fn project<'a>(item: &Item, paths: impl IntoIterator<Item = &'a AttributePath>) -> Item {
     let paths: Vec<&[PathStep]> = paths.into_iter().map(|p| p.steps.as_slice()).collect();
     select_of_map(item, &paths)
@@ -75,7 +75,7 @@ fn select(value: &AttributeValue, paths: &[&[PathStep]]) -> Option<AttributeValu
 pub(super) mod tests {
     use super::*;
 
-    /// `a.b[2].c` as a path.
+    /// Parses a path such as `a.b[2].c`.
     pub(crate) fn path(text: &str) -> AttributePath {
         let dotted = text.replace('[', ".[");
         let steps = dotted.split('.').map(|component| {

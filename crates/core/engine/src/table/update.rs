@@ -13,7 +13,8 @@ use crate::proto::{
     AddAction, AttributePath, SetOperator, SetStep, Update, WriteStatus, path_step, set_step,
 };
 
-/// Once the values set outside lists exceed this size, the item is certainly too large, and no more are copied.
+/// Once the values that `SET` assigns outside lists exceed this size, the item is certainly too large, so no more
+/// values are copied.
 const SET_BYTES_MAX: usize = 2 * ITEM_BYTES_MAX;
 
 /// The value of a `SET` operand, not yet copied out of the item: a single value, or lists to concatenate.
@@ -26,7 +27,8 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
     for action in &update.set {
         let fragments = evaluate(&action.value, before)?;
         let path = path_of(action.path.as_ref())?;
-        // A later action can discard a value in a list under another index, so its size proves nothing. The gateway bounds those.
+        // Only paths without list indexes count toward the size: a later action can overwrite a value in a list through
+        // another index, so that value may not end up in the item. The gateway limits the size of such values.
         let mut steps = path.steps.iter();
         if steps.all(|step| matches!(step.kind, Some(path_step::Kind::Name(_)))) {
             for fragment in &fragments {

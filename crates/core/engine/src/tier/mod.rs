@@ -1,8 +1,8 @@
 //! The replicated state of tiered storage (ADR 65).
 //!
 //! Every object that may exist in the store is listed in one of: a shard's pending upload, a shard's index, or the
-//! partition's deletion queue. An object never returns from the queue, so any node may delete what the queue lists,
-//! however stale its replica is. A shard's objects precede its blocks without a gap.
+//! partition's deletion queue. A queued object is never used again, so any node may delete it, however stale that
+//! node's replica is. In a shard's log, objects cover the oldest positions and blocks follow without a gap.
 
 mod pages;
 
@@ -28,7 +28,7 @@ const DELETE_AGAIN_DELAY_MS: u64 = 3_600_000;
 pub type ObjectKey = [u8; 32];
 
 impl TieredObject {
-    /// Identifies the object's content, regardless of its owner.
+    /// The object's name, which is the same whichever cluster owns it.
     pub fn name(&self) -> String {
         format!(
             "{}/{}/{:017}-{:016x}",

@@ -124,7 +124,7 @@ impl ObjectIndex {
         self.pages.iter().flat_map(Page::iter)
     }
 
-    /// Counts the objects that `cluster` does not own. They precede its own.
+    /// Counts the objects that another cluster owns. They precede all objects that `cluster` owns.
     pub(crate) fn inherited(&self, cluster: u64) -> u64 {
         let pages = self
             .pages()

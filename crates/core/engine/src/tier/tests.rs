@@ -178,7 +178,7 @@ fn invalid_uploads_are_rejected() {
 }
 
 #[test]
-fn an_abandoned_upload_cannot_complete_and_is_deleted_twice() {
+fn abandoned_upload_is_queued_for_deletion_twice() {
     let mut f = Fixture::new(4, 3);
     assert!(f.start(object(1, 1, 1), b"") && f.start(object(2, 1, 2), b""));
     assert!(!f.complete(1) && f.complete(2));
@@ -191,7 +191,7 @@ fn an_abandoned_upload_cannot_complete_and_is_deleted_twice() {
 }
 
 #[test]
-fn an_object_expires_with_its_last_record() {
+fn object_is_deleted_after_its_last_record_expires() {
     let mut f = Fixture::new(4, 5);
     f.upload(1, 2);
     assert!(f.start(object(3, 3, 4), b""));
@@ -213,7 +213,7 @@ fn an_object_expires_with_its_last_record() {
 }
 
 #[test]
-fn the_index_spans_pages() {
+fn expiry_and_lookup_work_across_index_pages() {
     let mut f = Fixture::new(4, 300);
     (1..=300).for_each(|position| f.upload(position, position));
     f.expire_through(260);
@@ -224,7 +224,7 @@ fn the_index_spans_pages() {
 }
 
 #[test]
-fn a_restore_adopts_expires_or_localizes_objects() {
+fn restore_can_take_over_objects_and_convert_them_to_local_blocks() {
     let mut f = Fixture::new(4, 5);
     f.upload(1, 1);
     f.upload(2, 4);
@@ -243,7 +243,7 @@ fn a_restore_adopts_expires_or_localizes_objects() {
 }
 
 #[test]
-fn an_uncounted_receive_creates_no_dead_letter() {
+fn uncounted_receive_does_not_count_toward_dead_letter_limit() {
     for timeout_ms in [0, 10] {
         let mut f = Fixture::new(4, 2);
         f.apply(Kind::Receive(proto::Receive {

@@ -1,4 +1,5 @@
-//! Stored fan-outs, implicit queues and the payloads that blocks refer to. `support` restores a snapshot after each command.
+//! Tests paged topic fan-outs, on-demand delivery queues and the payloads that blocks refer to. `support` restores a
+//! snapshot after each command.
 
 use bytes::Bytes;
 use levada_engine::proto::{self, PublishStatus, command::Kind, outcome};
@@ -23,7 +24,7 @@ fn message(subscriptions: &[u64]) -> proto::PublishedMessage {
     }
 }
 
-/// A topic with two stored messages for the subscriptions up to 20.
+/// A topic with two messages whose fan-out to the subscriptions with IDs up to 20 is still pending.
 fn published() -> Node {
     let mut node = Node::new(1);
     let config = Some(proto::TopicConfig {
@@ -95,7 +96,7 @@ fn receive(node: &mut Node, subscription: u64) -> Kind {
 }
 
 #[test]
-fn each_fan_out_page_is_sent_once_and_the_message_is_released() {
+fn repeated_or_out_of_order_fan_out_page_is_rejected_as_stale() {
     let mut node = published();
     for position in [1, 2] {
         assert_eq!(page(&mut node, position, 10, 20), PublishStatus::Stale);
@@ -126,7 +127,7 @@ fn each_fan_out_page_is_sent_once_and_the_message_is_released() {
 }
 
 #[test]
-fn an_old_receipt_does_not_match_a_recreated_queue() {
+fn old_receipt_does_not_delete_message_in_recreated_delivery_queue() {
     let mut node = published();
     page(&mut node, 1, 0, 10);
     let delete = receive(&mut node, 10);
@@ -147,7 +148,7 @@ fn an_old_receipt_does_not_match_a_recreated_queue() {
 }
 
 #[test]
-fn a_stream_record_ends_with_its_reported_payload() {
+fn encoded_stream_record_ends_with_the_payload_listed_in_effects() {
     let mut node = Node::new(1);
     let config = Some(proto::ShardConfig {
         log: 1,

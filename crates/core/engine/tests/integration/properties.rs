@@ -1,4 +1,5 @@
-//! Random commands at random times, against the naive model: outcomes, counts, content, wakes.
+//! Compares the engine with the naive model under random commands at random times: outcomes, counts, content and
+//! wake-ups.
 //!
 //! Queue 1 in partition 1 sends its dead letters to queue 2 in partition 2, from which they are moved back. Each
 //! partition is compared with a copy restored after every proposal, which also tests snapshots (see `support`).
@@ -36,7 +37,7 @@ struct Side {
     queue: u64,
     /// Messages in transit to the other side, and whether each is a dead letter.
     outbox: VecDeque<(Message, bool)>,
-    /// How many of those the other side has received but not yet acknowledged.
+    /// The number of outbox messages that the other side has received but not yet acknowledged.
     shipped: usize,
 }
 
@@ -276,7 +277,8 @@ impl World {
         assert_eq!(got, &expected);
     }
 
-    /// Returns how many messages or dead letters there were.
+    /// Receives from both the engine and the model, and returns the number of messages that were claimed or
+    /// dead-lettered.
     fn receive(&mut self, index: usize, request: ReceiveRequest) -> usize {
         let attempt = if request.attempt == 0 {
             vec![]
@@ -395,7 +397,7 @@ impl World {
         assert_eq!(changed.results, [expected as i32]);
     }
 
-    /// One of the latest receipts, which is often still valid.
+    /// Picks one of the latest receipts, because those are often still valid.
     fn pick(&self, pick: usize) -> Option<(usize, u64, u32)> {
         let len = self.receipts.len();
         self.receipts
@@ -409,7 +411,7 @@ impl World {
         model!(&mut self.sides[index].model, purge());
     }
 
-    /// Returns whether a receiver was woken at the destination.
+    /// Delivers the outbox of `from` to `to`, and returns whether a receiver was woken there.
     fn ship(&mut self, from: usize, to: usize, settle: bool) -> bool {
         let destination = self.sides[to].node.id;
         let items = self.sides[from].node.outbox(destination);

@@ -159,7 +159,7 @@ impl Harness {
 
 #[test]
 #[ignore = "measures"]
-fn standard_queue_throughput() {
+fn benchmark_standard_queue_throughput() {
     let mut harness = Harness::new(false);
     harness.spent = Duration::ZERO;
     harness.send(20_000, 0);
@@ -180,7 +180,7 @@ fn standard_queue_throughput() {
 
 #[test]
 #[ignore = "measures"]
-fn fifo_queue_throughput() {
+fn benchmark_fifo_queue_throughput() {
     let mut harness = Harness::new(true);
     harness.spent = Duration::ZERO;
     harness.send(20_000, 1_000);
@@ -198,7 +198,7 @@ fn fifo_queue_throughput() {
 
 #[test]
 #[ignore = "measures"]
-fn fair_queue_throughput() {
+fn benchmark_fair_queue_throughput() {
     let mut harness = Harness::new(false);
     harness.spent = Duration::ZERO;
     harness.send(100_000, 1_000);

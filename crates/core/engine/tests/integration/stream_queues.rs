@@ -62,7 +62,7 @@ struct Record {
     dead: bool,
     is_acknowledged: bool,
     receives: u32,
-    /// Receives up to the last restore.
+    /// The receive count when the record was last restored from the dead-letter queue.
     restored_receives: u32,
     first: u64,
     hidden_until: Option<u64>,
@@ -345,7 +345,7 @@ impl World {
             assert_eq!(view.counts.in_flight, hidden, "in flight in {id}");
             let known = &before[usize::from(dead)];
             let new = visible.iter().filter(|r| !known.contains(r)).count();
-            // Only the effects of the last command are known here.
+            // Only the last command's effects are available, so steps with several commands skip this check.
             assert!(
                 is_of_several || self.node.woken(id) as usize >= new,
                 "waiting receivers are woken"

@@ -73,7 +73,7 @@ enum Op {
     Create(Key, Option<u8>),
     /// Puts a row with this owner, replacing any existing row.
     Put(Key, Option<u8>),
-    /// Changes the owner from the first to the second, if it is the first.
+    /// Sets the owner to the second value, on condition that it equals the first.
     Steal(Key, u8, u8),
     /// Adds one to the counter.
     Count(Key),

@@ -17,7 +17,7 @@ use crate::support::Node;
 const TOPIC: u64 = 9;
 /// Queue, partition, whether it is FIFO.
 const QUEUES: [(u64, u32, bool); 3] = [(11, 1, false), (12, 2, false), (13, 2, true)];
-/// The queue whose copies end with the message's position in the topic.
+/// The queue whose message bodies end with the message's position in the topic.
 const NUMBERED: u64 = 13;
 /// The subscription that has replays.
 const SUBSCRIPTION: u64 = NUMBERED + 100;
@@ -45,8 +45,8 @@ enum Op {
     Archive {
         minutes: Option<u64>,
     },
-    /// Requests a replay, which publishers know of from then on: of the whole archive, or only of messages that an
-    /// earlier replay still had to send.
+    /// Requests a replay, which later publishes take into account. It covers the whole archive if `everything` is set,
+    /// and otherwise only the messages that an earlier replay had not sent yet.
     RequestReplay {
         everything: bool,
     },
@@ -180,7 +180,7 @@ impl World {
         self.expire();
     }
 
-    /// Expires messages by whole minutes, when the last of the minute is due.
+    /// Expires archived messages a minute at a time, once the retention has passed since the end of their minute.
     fn expire(&mut self) {
         let (at_ms, archive_ms) = (self.at_ms, self.archive_ms);
         let minute_ends = |at_ms: u64| (at_ms / MINUTE_MS + 1) * MINUTE_MS;

@@ -79,7 +79,7 @@ fn subscription(n: u64) -> catalog::Kind {
 
 #[test]
 #[ignore = "takes a gigabyte"]
-fn memory_usage_of_a_million_subscriptions() {
+fn measure_memory_of_a_million_subscriptions() {
     let mut partition = Partition::new(PartitionId::CATALOG);
     let before = resident_bytes();
     for first in (0..TOPICS).step_by(BATCH as usize) {

@@ -1,6 +1,6 @@
 //! Delivery queues, which buffer the messages that are pushed to a subscription's endpoint. They are ordinary queues
-//! that cannot be looked up by name. From format 6 on, a new subscription uses its implicit queue, which has no stored
-//! row.
+//! that cannot be looked up by name. From format 6 on, a new subscription uses an implicit queue: a delivery queue that
+//! has no catalog row, and that partitions create on demand.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use crate::effects::Effects;
 use crate::proto::{DeliveryQueue, QueueRow, SubscriptionRow};
 
 impl Catalog {
-    /// The attributes of every implicit queue.
+    /// The attributes of every implicit queue (a subscription's on-demand delivery queue).
     pub fn implicit_attributes() -> BTreeMap<String, String> {
         [(
             "MessageRetentionPeriod".to_owned(),
@@ -21,14 +21,16 @@ impl Catalog {
         .into()
     }
 
-    /// The row of a queue. For an implicit queue, the row is derived from its subscription.
+    /// The row of a queue. For a subscription's on-demand (implicit) delivery queue, the row is derived from the
+    /// subscription.
     pub fn any_queue(&self, id: QueueId) -> Option<Cow<'_, QueueRow>> {
         self.queue(id)
             .map(Cow::Borrowed)
             .or_else(|| self.implicit_queue(id).map(Cow::Owned))
     }
 
-    /// An implicit queue belongs to the topic's owner, and is stored in the topic's partitions.
+    /// Derives the row of a subscription's on-demand delivery queue, which belongs to the topic's owner and is stored
+    /// in the topic's partitions.
     pub(crate) fn implicit_queue(&self, id: QueueId) -> Option<QueueRow> {
         let subscription = self.subscription(id.subscription()?)?;
         let topic = self.topic(subscription.topic)?;

@@ -66,7 +66,7 @@ impl Catalog {
         Some(&found.row).filter(|row| !row.dropped)
     }
 
-    /// The topic that has this name now.
+    /// Looks up a topic by name.
     pub fn topic_by_name(&self, account: &str, region: &str, name: &str) -> Option<&TopicRow> {
         let id = self.topics.by_name.get(&Name::new(account, region, name))?;
         self.topic(*id)
@@ -109,7 +109,7 @@ impl Catalog {
         }
     }
 
-    /// The number of a topic's subscriptions that get every message.
+    /// The number of a topic's confirmed subscriptions that have no filter policy.
     pub fn unfiltered_subscriptions(&self, topic: u64) -> usize {
         self.topics
             .rows

@@ -3,7 +3,7 @@
 use levada_engine::{Partition, Selection};
 use levada_types::QueueId;
 
-/// Small enough that pages end inside runs of messages.
+/// Small enough that page boundaries fall between consecutive messages.
 const PAGE_SIZE: usize = 2;
 
 /// Every message must be listed once, in order, with a deadline unless it is available.

@@ -7,7 +7,7 @@ use super::{
     change, counts, ended, expiry, next_change,
 };
 
-/// Five minutes.
+/// How long deduplication IDs and receive attempt IDs stay valid.
 const WINDOW_MS: u64 = 300_000;
 
 /// A deduplication id that was used.
@@ -38,7 +38,7 @@ pub(crate) struct Fifo {
     used: Vec<Used>,
     attempts: Vec<Attempt>,
     rank_allocator: RankAllocator,
-    /// The ranks of the groups that were served and are free again.
+    /// The delivery rank of each group that was received from and has no in-flight messages now.
     ranks: BTreeMap<String, DeliveryRank>,
 }
 

@@ -9,10 +9,10 @@ mod standard;
 pub(crate) use fifo::Fifo;
 pub(crate) use standard::Standard;
 
-/// Twelve hours.
+/// The maximum time that a message can stay in flight after a receive: 12 hours.
 const CLAIM_MS_MAX: u64 = 12 * 3_600 * 1_000;
 
-/// The configuration of a queue for one run.
+/// The configuration of a modelled queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) visibility_ms: u64,
@@ -58,7 +58,7 @@ pub(crate) struct RankAllocator {
 }
 
 impl RankAllocator {
-    /// The rank of a message that returns now; `None` in format 1.
+    /// The rank of a message that becomes visible again now; `None` in format 1.
     fn next(&mut self, last_position: u64) -> Option<DeliveryRank> {
         self.last += 1;
         self.is_enabled.then_some((last_position, self.last))
@@ -79,7 +79,7 @@ pub(crate) struct Claim {
 pub(crate) struct ReceiveRequest {
     pub(crate) max: usize,
     pub(crate) visibility_ms: Option<u64>,
-    /// 0: none.
+    /// The receive attempt ID; 0 if there is none.
     pub(crate) attempt: u8,
 }
 
@@ -114,7 +114,7 @@ fn ended(messages: &[Message], at: u64) -> Vec<u64> {
     ended.into_iter().map(|(_, position)| position).collect()
 }
 
-/// (ready, in flight, delayed).
+/// The numbers of ready, in-flight and delayed messages.
 fn counts(messages: &[Message], at: u64) -> (u64, u64, u64) {
     let in_flight = messages.iter().filter(|m| m.claim.is_some()).count() as u64;
     let delayed = messages

@@ -82,7 +82,8 @@ impl Standard {
             .unwrap_or((0, 0));
         for m in self.messages.iter_mut().filter(|m| m.position == position) {
             m.claim = None;
-            // The next receive dead-letters it, regardless of the backlog.
+            // A message at the receive limit goes to the front, so that the next receive dead-letters it regardless of
+            // the backlog.
             m.rank = if self.settings.is_at_receive_limit(m) {
                 (0, 0)
             } else {

@@ -136,7 +136,6 @@ fn send() -> BoxedStrategy<command::Kind> {
         .boxed()
 }
 
-/// Absent, malformed or valid.
 fn span_context() -> BoxedStrategy<Bytes> {
     prop_oneof![
         bytes(),
@@ -506,7 +505,7 @@ fn seeded(id: PartitionId) -> Partition {
     partition
 }
 
-/// Calls every read.
+/// Calls every read-only method of the partition.
 fn read(partition: &Partition) {
     for queue in partition.queues().collect::<Vec<_>>() {
         let _ = (partition.queue(queue), partition.peek_ready(queue, 10));

@@ -58,7 +58,8 @@ impl Script {
             None => "no such shard".into(),
             Some(view) => {
                 let closed = if view.closed { ", closed" } else { "" };
-                // Counts all shards of the partition: no script has queues on two of them.
+                // Includes all shards of the partition, which is correct because no script has stream queues on two
+                // shards.
                 let expired: String = partition
                     .expired_in_stream_queues()
                     .filter(|(_, count)| *count > 0)

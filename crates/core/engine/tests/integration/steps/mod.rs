@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use crate::model::Settings;
 
-/// One step. Queues are `false` for the source and `true` for its dead-letter queue.
+/// One random test step. A boolean selects the queue: `false` for the source, `true` for its dead-letter queue.
 #[derive(Clone, Debug)]
 pub(crate) enum Op {
     Wait(u64),

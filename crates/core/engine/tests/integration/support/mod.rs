@@ -12,7 +12,7 @@ use prost::Message;
 /// Blocks as a disk would hold them.
 type Blocks = BTreeMap<BlockRef, BTreeMap<u64, Bytes>>;
 
-/// A partition, its shadow and its blocks.
+/// A partition, its blocks, and a shadow copy that tests snapshots.
 pub(crate) struct Node {
     pub(crate) id: PartitionId,
     pub(crate) partition: Partition,
@@ -46,8 +46,8 @@ impl Node {
         self.apply(at, vec![kind]).remove(0)
     }
 
-    /// Confirms the held claims of the last receive, as a node does after delivering them. Retains the receive's
-    /// wake-ups.
+    /// Confirms delivery of the last receive's messages, which ends their holds (see `hold.rs`), as a node does.
+    /// Retains the receive's wake-ups.
     pub(crate) fn confirm(&mut self, at: Timestamp, received: &proto::ReceiveOutcome) {
         let held = received.claimed.iter().filter(|c| c.hold.is_some());
         let claims = held.map(|claimed| proto::ClaimResolution {

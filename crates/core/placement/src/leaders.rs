@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn draining_a_node_moves_only_its_own_leaderships() {
+    fn draining_a_node_does_not_move_leaderships_of_other_nodes() {
         assert_eq!(leaders(&[]), [1, 2, 3, 1, 2, 3, 1, 2, 3, 1, 2, 3]);
         assert_eq!(leaders(&[2]), [1, 1, 3, 1, 3, 3, 1, 1, 3, 1, 3, 3]);
         assert_eq!(leaders(&[2, 3]), [1; 12]);

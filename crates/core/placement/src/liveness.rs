@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use levada_types::NodeId;
 
-/// A member is [`Liveness::Down`] after this time, which exceeds an ordinary restart.
+/// A member is [`Liveness::Down`] once it has been unreachable for this long, which exceeds an ordinary restart.
 const DOWN_AFTER: Duration = Duration::from_secs(10);
-/// A dead member must respond for this long, or for the repair delay if that is shorter, before replicas move back.
+/// The probation: how long a member that was dead must respond before it receives replicas again. The repair delay
+/// applies instead if it is shorter.
 const PROBATION_MAX: Duration = Duration::from_secs(30);
 /// The most downtime that one probe cycle adds. A longer cycle means that the observer itself was suspended.
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(4);
@@ -18,20 +19,20 @@ const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(4);
 /// The state of a member that is not healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Liveness {
-    /// Unreachable, but not for the repair delay yet. Moves to it are cancelled.
+    /// Unreachable for less than the repair delay. Replica moves to this member are cancelled.
     Down,
     /// Unreachable for the repair delay. Its replicas are replaced.
     Dead,
-    /// Was dead and responds again, but is still on probation.
+    /// Was dead and responds again, but not yet for long enough to receive replicas.
     Returning,
 }
 
 /// One node's observation of a member that is not healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Observation {
-    /// It has not responded for this long.
+    /// The member has not responded for this long.
     Unreachable(Duration),
-    /// It was dead, and has responded for this long.
+    /// The member was dead, and has been responding again for this long.
     Returning(Duration),
 }
 
@@ -51,7 +52,7 @@ pub struct FailureDetector {
 }
 
 impl FailureDetector {
-    /// Without `repair_after`, no member is ever dead.
+    /// Creates a detector. `repair_after` is the downtime after which a member is dead; with `None`, no member ever is.
     pub fn new(repair_after: Option<Duration>) -> Self {
         Self {
             repair_after,
@@ -62,7 +63,7 @@ impl FailureDetector {
         }
     }
 
-    /// This node's observations, to be shared.
+    /// This node's observations, which it sends to the other members.
     pub fn observations(&self) -> &Observations {
         &self.local
     }
@@ -78,7 +79,7 @@ impl FailureDetector {
         self.member_count = peers.len() + 1;
         self.seen.retain(|node| peers.contains(node));
         self.seen.extend(responses.keys());
-        // A node without a majority may be the isolated one, so it counts no downtime.
+        // A node that cannot reach a majority may itself be the isolated one, so it adds no downtime to its peers.
         let elapsed = if self.is_majority(responses.len() + 1) {
             elapsed.min(PROBE_INTERVAL_MAX)
         } else {
@@ -110,10 +111,11 @@ impl FailureDetector {
         let mut time = match previous {
             None => Duration::ZERO,
             Some(Observation::Unreachable(time)) => time.saturating_add(elapsed),
-            // A flapping member gets no second delay.
+            // A member that fails again during its probation is dead immediately, without a second repair delay.
             Some(Observation::Returning(_)) => delay,
         };
-        // After a restart, continue from the downtime that all responding peers confirm.
+        // This node's restart has reset its downtime counters, so resume from the lowest downtime that its peers
+        // report.
         if !self.seen.contains(&node) {
             let confirmed = responses.values().map(|peer| downtime(peer, node)).min();
             time = time.max(confirmed.flatten().unwrap_or_default());
@@ -207,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_dead_after_the_delay_and_returns_after_probation() {
+    fn unreachable_member_goes_through_down_dead_and_returning_states() {
         let mut cluster = Cluster::new(DELAY);
         let steps: [(u64, &[u64], _); 7] = [
             (5, &[4], None),
@@ -225,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn short_outages_do_not_add_up() {
+    fn repeated_short_outages_do_not_make_a_member_dead() {
         let mut cluster = Cluster::new(DELAY);
         for _ in 0..5 {
             cluster.run_without(50, &[4]);
@@ -235,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_cannot_declare_a_member_dead() {
+    fn minority_cannot_declare_a_member_dead() {
         let mut cluster = Cluster::new(DELAY);
         for _ in 0..200 {
             cluster.probe_all(1, &|a, b| a.max(b) != 4 || a.min(b) > 1);
@@ -244,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn time_without_a_majority_and_suspended_time_do_not_count() {
+    fn time_while_observer_is_isolated_or_suspended_is_not_counted_as_downtime() {
         let mut cluster = Cluster::new(DELAY);
         cluster.run_without(200, &[0, 1, 2, 3, 4]);
         cluster.probe_all(3_600, &|a, b| a.max(b) != 4);
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rolling_restart_of_the_observers_does_not_reset_the_delay() {
+    fn rolling_restart_of_observers_does_not_reset_the_repair_delay() {
         let mut cluster = Cluster::new(DELAY);
         for node in 0..4 {
             cluster.run_without(15, &[4]);

@@ -12,7 +12,7 @@ use crate::replica_sets::ReplicaSets;
 
 /// A node whose write load is below this many bytes per second never counts as busy.
 const BUSY_BYTES_MIN: u64 = 4 * 1024 * 1024;
-/// A busy node's load exceeds the mean by this factor.
+/// A node counts as busy if its load exceeds this multiple of the mean load of all nodes.
 const BUSY_TIMES_MEAN: u64 = 2;
 /// Consecutive calls of [`LoadBalancer::check`] that must find the same node busy: one minute, at one call every ten
 /// seconds.
@@ -37,7 +37,7 @@ pub struct Workload<'a> {
 pub struct LeaderSwap {
     /// The partition that the overloaded node leads.
     pub busy: PartitionId,
-    /// The partition of the node that will lead `busy`.
+    /// The less loaded partition. Its current leader takes over `busy` in exchange.
     pub quiet: PartitionId,
 }
 
@@ -135,7 +135,8 @@ mod tests {
 
     const MIB: u64 = 1024 * 1024;
 
-    /// Checks six partitions that are replicated on three nodes, with round-robin leaders.
+    /// Runs one check on six partitions that are replicated on three nodes, with round-robin leaders. `loads` are in
+    /// MiB/s.
     fn check(balancer: &mut LoadBalancer, loads: [u64; 6], may_lead: &[u64]) -> Option<LeaderSwap> {
         let nodes: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
         let partitions = || (1..=6).map(PartitionId);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn no_swap_for_low_even_indivisible_or_brief_load() {
+    fn leaders_are_not_swapped_when_a_swap_would_not_help() {
         let never = |loads: [u64; 6]| {
             let mut balancer = LoadBalancer::default();
             (0..50).all(|_| check(&mut balancer, loads, &[1, 2, 3]).is_none())

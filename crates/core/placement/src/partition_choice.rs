@@ -30,7 +30,7 @@ impl AvailablePartition {
 }
 
 /// Chooses the partitions of a new queue, preferring distinct leaders, then the lowest load, then the fewest queues.
-/// Ties are broken by the distance from the position that the queue's name hashes to.
+/// Ties go to the first partition at or after the index that the queue's name hashes to.
 pub fn choose_partitions(
     partitions: &[AvailablePartition],
     partition_count: usize,

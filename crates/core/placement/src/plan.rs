@@ -24,7 +24,7 @@ const CONCURRENT_MOVES_MAX: usize = 2;
 /// current, because a stale row could name a node that has left.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RowVersions {
-    /// The version of the members.
+    /// The version of the catalog's member list.
     pub members: u64,
     placement: u64,
 }
@@ -63,7 +63,7 @@ pub struct ObservedState {
     pub votes: BTreeMap<PartitionId, VoterStatus>,
     /// The members that responded.
     pub up: BTreeSet<NodeId>,
-    /// Each member's free space above the reserve, if known.
+    /// Each member's free disk space in bytes, excluding the reserved space, if known.
     pub usable_bytes: BTreeMap<NodeId, u64>,
     /// The size of each partition's replica at its leader.
     pub stored_bytes: BTreeMap<PartitionId, u64>,
@@ -264,7 +264,7 @@ impl Plan {
         Some(current)
     }
 
-    /// The current sets after the next few moves of the plan.
+    /// The replica sets after starting as many of the planned moves as the concurrency limit allows.
     fn moved_sets(&self, report: &ObservedState) -> ReplicaSets {
         let mut sets = self.sets();
         let planned = self.planned(&sets);
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn initial_rows_match_current_voters_and_later_moves_are_limited() {
+    fn new_member_receives_one_replica_at_a_time_after_initial_rows() {
         let old: &[u64] = &[1, 2, 3];
         let first = plan_of(4, &[None; 8]).next_rows(&report(4, &[old; 8]));
         assert_eq!(first.len(), 8);

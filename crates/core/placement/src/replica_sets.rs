@@ -139,7 +139,7 @@ pub(crate) fn swap(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet
     swapped
 }
 
-/// Moves replicas to other zones for as long as that reduces their crowding.
+/// Moves replicas of one set to other zones for as long as that spreads the set more evenly across zones.
 fn spread(
     candidates: &BTreeMap<NodeId, Candidate>,
     set: &mut BTreeSet<NodeId>,
@@ -282,7 +282,7 @@ mod tests {
 
     use super::*;
 
-    /// Members 1, 2, ... in these zones.
+    /// Creates members with the IDs 1, 2, ..., one for each element of `zones`.
     fn members(zones: &[u8]) -> BTreeMap<NodeId, Candidate> {
         let member = |zone: &u8| Candidate {
             zone: format!("z{zone}"),
@@ -307,7 +307,7 @@ mod tests {
         counts.iter().max().unwrap_or(&0) - counts.iter().min().unwrap_or(&0) <= 1
     }
 
-    /// The least crowding that a set of these members can have.
+    /// The lowest [`crowding`] (concentration in few zones) that a replica set of these members can have.
     fn least_crowding(members: &BTreeMap<NodeId, Candidate>, replica_count: usize) -> usize {
         let mut free: BTreeMap<&str, usize> = BTreeMap::new();
         for member in members.values().filter(|member| member.accepts_replicas) {
@@ -423,7 +423,7 @@ mod tests {
         }
 
         #[test]
-        fn leaders_are_in_their_replica_sets_balanced_and_stable(
+        fn planned_leaders_are_balanced_across_nodes_with_few_changes(
             count in 3usize..9, partitions in 1u32..60,
         ) {
             let mut members = members(&vec![0; count]);
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn drained_node_retains_its_replicas_and_gets_new_ones_only_as_last_resort() {
+    fn drained_node_gets_additional_replicas_only_as_last_resort() {
         let mut members = members(&[0; 5]);
         let before = plan(&members, &empty(15), 3);
         if let Some(drained) = members.get_mut(&NodeId(5)) {

@@ -6,8 +6,8 @@ use levada_types::NodeId;
 
 /// The number of replicas of a partition. A cluster with fewer members has one replica on each.
 pub const REPLICATION_FACTOR: usize = 3;
-/// Maximum number of voters in the catalog's group. Five tolerate the loss of two, and more would make each entry wait
-/// for more disks.
+/// Maximum number of voters in the catalog's Raft group. Five voters tolerate two failures; more would make each commit
+/// wait for more disks.
 pub const CATALOG_VOTERS_MAX: usize = 5;
 
 /// The nodes that should be voters in a Raft group.

@@ -31,7 +31,7 @@ pub struct FrozenState {
     pub(crate) _pin: PinGuard,
 }
 
-/// A log index at which a replica preserves its state, for as long as this value exists.
+/// A log index at which a replica preserves its state for a backup, for as long as this value exists.
 ///
 /// The state is serialized on demand, or else just before the next entry is applied, so an idle partition costs nothing.
 pub struct CutPoint {

@@ -1,4 +1,4 @@
-//! Cluster time: the time of day that a majority of the members' wall clocks support (ADR 11).
+//! Cluster time: the time of day on which the wall clocks of a majority of the members agree (ADR 11).
 //!
 //! It advances with the monotonic clock. [`ClusterClock::adjust`] moves it only as far as a majority's wall clocks
 //! require, so a minority's clocks cannot move it at all. The `cluster` crate collects the samples.
@@ -12,12 +12,13 @@ use tokio::time::Instant;
 
 /// The wall clock has jumped if it differs by more than this from the value predicted by the monotonic clock.
 const JUMP_MS_MIN: u64 = 100;
-/// If the majority's clocks are within this range, and this node's wall clock is among them, it is used as cluster
-/// time.
+/// This node's wall clock is used as cluster time if the clocks of a majority differ by at most this much, and it lies
+/// between them.
 const PRECISE_MS_MAX: u64 = 100;
 /// A cluster starts only if the clocks of a majority are this close together.
 const START_SPREAD_MS_MAX: u64 = 10_000;
-/// A wall clock counts as skewed beyond this distance from cluster time, until it is back within half of it.
+/// A wall clock counts as skewed once it differs from cluster time by more than this, and until the difference is at
+/// most half of this.
 const SKEW_MS_MAX: u64 = 2_000;
 
 /// One reading of another member's clocks.
@@ -33,7 +34,7 @@ pub struct ClockSample {
     pub received: Instant,
 }
 
-/// Readings of the three clocks at the latest adjustment.
+/// Cluster time, wall clock and monotonic clock, as read at the latest adjustment.
 #[derive(Clone, Copy, Debug)]
 struct Anchor {
     cluster: Timestamp,
@@ -52,7 +53,8 @@ struct State {
 
 enum Reading {
     Unknown,
-    /// The wall clock has jumped. Either it is wrong, or the machine was suspended and this time is stale.
+    /// The wall clock has jumped. Either the wall clock is wrong, or the machine was suspended and the contained
+    /// cluster time is stale.
     Unverified(Timestamp),
     Verified(Timestamp),
 }
@@ -200,8 +202,8 @@ impl ClusterClock {
     }
 }
 
-/// The latest time that a majority's clocks have certainly reached, and the earliest that a majority's have certainly
-/// not passed. None without samples of a majority.
+/// The range in which the majority's time lies: from the latest time that a majority's clocks have certainly reached,
+/// to the earliest that they have certainly not passed. `None` without samples from a majority.
 fn majority_range(
     members: usize,
     own: Timestamp,
@@ -295,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn starting_node_needs_agreeing_majority_or_running_peer() {
+    async fn starting_node_learns_cluster_time_only_from_agreeing_majority_or_running_peer() {
         let (clock, _) = clock(TRUE_TIME + WEEK, 3);
         clock.adjust(3, &[sample(TRUE_TIME)]);
         assert!(!clock.is_known() && clock.now().is_none());
@@ -308,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_responses_do_not_move_time() {
+    async fn slow_clock_sample_responses_do_not_move_cluster_time() {
         let (clock, wall) = clock(TRUE_TIME, 3);
         let mut slow = sample(TRUE_TIME);
         clock.adjust(3, &[slow]);

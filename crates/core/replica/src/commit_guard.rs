@@ -1,7 +1,7 @@
 //! Detects that a replica or its leader has lost committed entries, which Raft assumes to be impossible (ADR 83).
 //!
-//! Each replica stores its last known commit along with its next write. Raft never reads that value: it is only
-//! compared with what leaders send.
+//! Each replica stores the ID of the last entry that it knows to be committed, together with its next log write. Raft
+//! never reads that ID: it is only compared with the entries that leaders send.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ use crate::{proto, removed_replicas};
 /// The timeout of one request to a leader.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether no log can contain both entries. Terms never decrease along a log.
+/// Whether the two entries cannot be in the same log, given that terms never decrease as the index grows.
 pub(crate) fn conflicts(a: &LogId, b: &LogId) -> bool {
     (a.index <= b.index && a.leader_id > b.leader_id)
         || (a.index >= b.index && a.leader_id < b.leader_id)
@@ -36,7 +36,7 @@ fn read_state<M: prost::Message + Default>(
     M::decode(log.state(partition, key)?).ok()
 }
 
-/// Checks a leader's requests against the last commit that one replica knows.
+/// Checks that a leader's requests do not conflict with the last entry that this replica knows to be committed.
 pub(crate) struct CommitGuard {
     partition: PartitionId,
     log: Arc<LogStore>,
@@ -87,7 +87,7 @@ impl CommitGuard {
         if !committed.is_some_and(|committed| ids.any(|id| conflicts(id, &committed))) {
             return true;
         }
-        // A former leader may lack the entry, and Raft rejects its request.
+        // A deposed leader may legitimately lack the entry. Raft rejects its request because of its older term.
         let vote = read_state(&self.log, self.partition, StateKey::VOTE);
         if vote.is_some_and(|vote| request.vote.leader_id < codec::vote_from_proto(&vote).leader_id)
         {
@@ -98,7 +98,7 @@ impl CommitGuard {
     }
 }
 
-/// The last known commit of each replica in a log.
+/// For each replica in a node's log, the last entry that it knows to be committed.
 #[derive(Clone, Debug, Default)]
 pub struct KnownCommits(BTreeMap<PartitionId, Option<proto::LogId>>);
 
@@ -119,8 +119,8 @@ impl KnownCommits {
         self.0.keys().copied()
     }
 
-    /// Queries a peer about one partition. Returns `None` unless the peer is its leader and has just reached a
-    /// majority.
+    /// Checks whether a peer's log has the partition's last known committed entry. Returns `None` unless the peer is
+    /// the partition's leader and a majority has just confirmed that.
     pub async fn verify(&self, peer: &Peer, partition: PartitionId) -> Option<CommitStatus> {
         let committed = self.0.get(&partition).copied().flatten();
         let request = proto::ReadIndexRequest {

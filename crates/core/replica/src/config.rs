@@ -85,8 +85,8 @@ impl Default for ReplicaOptions {
     }
 }
 
-/// Timeout of a heartbeat, in milliseconds. openraft also derives its tick from it (13/64), so election timeouts are
-/// checked every 81 ms in each group that has received no heartbeat (`Group::update_election_timer`).
+/// Timeout of a heartbeat request, in milliseconds. openraft also uses 13/64 of it as its timer interval, so a group
+/// that has received no heartbeat checks its election timeout every 81 ms (`Group::update_election_timer`).
 const CALL_TIMEOUT_MS: u64 = 400;
 
 impl ReplicaOptions {
@@ -108,7 +108,7 @@ impl ReplicaOptions {
             install_snapshot_timeout: 600_000,
             enable_pre_vote: Some(true),
             // After a restart the state machine is behind the log, and the commit index is not stored. A restarted
-            // leader must win an election to learn it.
+            // leader must therefore win a new election to learn the commit index.
             enable_leader_restore: Some(false),
             // Calls to an unreachable peer fail immediately, so frequent retries are cheap. With exponential backoff, a
             // recovered peer would receive nothing for up to a second.

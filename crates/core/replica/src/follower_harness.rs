@@ -327,7 +327,7 @@ async fn snapshot_ending_within_the_log_does_not_discard_later_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_replica_purges_whole_log_and_restarts() {
+async fn idle_replica_restarts_after_purging_its_whole_log() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("data");
     let follower = Follower::start(&path).await;
@@ -340,7 +340,8 @@ async fn idle_replica_purges_whole_log_and_restarts() {
         wait.applied_index(Some(last), "all")
             .await
             .expect("applied");
-        // The second call has nothing to write, and must not count as a checkpoint.
+        // The second call has nothing new to write, so it must not create another checkpoint and advance the purge
+        // point.
         for _ in 0..2 {
             follower.group.checkpoint().await.expect("a checkpoint");
         }

@@ -46,7 +46,7 @@ pub enum ProposeError {
     #[error("this node is not the partition's leader")]
     NotLeader(Option<NodeId>),
     /// Leadership was lost before the entry was committed, so it may still be applied. Retry with the same origin and
-    /// sequence.
+    /// sequence number, so that the proposal is deduplicated.
     #[error(
         "this node lost leadership before the write was committed; the write may still be applied"
     )]
@@ -136,7 +136,7 @@ pub struct Group {
     commit_us_sum: AtomicU64,
     /// Whether a leader's heartbeat was accepted since this node's last heartbeat tick.
     received_heartbeat: AtomicBool,
-    /// A term whose leader is known to have been replaced; 0 for none.
+    /// A term in which this node is known to have been replaced as leader; 0 for none.
     replaced_term: AtomicU64,
     replaced: Notify,
     stopping: AtomicBool,
@@ -230,8 +230,9 @@ impl Group {
         committed.map_or(0, |id| id.index)
     }
 
-    /// The term and node of this replica's vote, if it considers itself the leader. Votes within a term are ordered by
-    /// node, so a second node can win an election in the same term. The first then commits nothing more.
+    /// The term and node ID of this replica's vote, if it considers itself the leader. The term alone does not identify
+    /// a leader: openraft orders votes within a term by node ID, so a second node can win the same term and depose the
+    /// first.
     pub fn leader_vote(&self) -> Option<(u64, NodeId)> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
@@ -247,7 +248,8 @@ impl Group {
                 || !self.is_replaced(self.leadership().term))
     }
 
-    /// Stops reporting this node as the leader of `term`. For a replica that cannot store the vote of a later term.
+    /// Stops reporting this node as the leader of `term`. Used when the replica cannot persist a later term's vote, and
+    /// so cannot step down normally.
     pub fn mark_replaced(&self, term: u64) {
         self.replaced_term.store(term, Ordering::Release);
         self.replaced.notify_waiters();
@@ -394,7 +396,7 @@ impl Group {
     }
 
     /// Returns the index that a reader must have applied to see every write acknowledged before this call. Contacts a
-    /// majority unless the lease is valid. Leader only.
+    /// majority unless the leader's lease is valid. Leader only.
     #[boxed]
     pub async fn read_index(&self) -> Result<u64, ProposeError> {
         match self.raft.get_read_log_id(ReadPolicy::LeaseRead).await {
@@ -540,8 +542,8 @@ impl Group {
         let reason = state
             .err()
             .map_or_else(|| "the Raft task exited".to_owned(), |e| e.to_string());
-        // A runtime that shuts down also cancels the Raft task, and an abort would then hide the process's own error and exit
-        // code. Such a runtime does not poll new tasks.
+        // A runtime that shuts down also cancels the Raft task, and an abort would then hide the process's own error
+        // and exit code. Aborting from a new task avoids that, because such a runtime does not poll new tasks.
         tokio::spawn(async move {
             tracing::error!(partition = %group.id, why = reason, "a replica stopped unexpectedly; aborting the process");
             (host.end_process)();

@@ -51,8 +51,8 @@ impl GroupLog {
         self
     }
 
-    /// Whether this log contains an entry. `None` if the entry is purged and the last purged ID does not settle the
-    /// question.
+    /// Whether this log contains an entry. `None` if the entry's index is purged, and the ID of the last purged entry
+    /// neither confirms nor rules out the entry.
     pub(crate) fn contains(&self, id: &LogId) -> io::Result<Option<bool>> {
         let entry = self
             .entries(id.index, id.index.saturating_add(1), usize::MAX)?
@@ -148,7 +148,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
             Bound::Excluded(i) => *i,
             Bound::Unbounded => u64::MAX,
         };
-        // The log store limits the size of a read, but openraft would treat any missing entries as applied.
+        // The log store limits the size of one read, so loop until the range is complete. openraft would treat any
+        // missing entries as applied.
         let mut entries = Vec::new();
         let mut next = start;
         while next < end {

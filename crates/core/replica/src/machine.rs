@@ -62,7 +62,8 @@ struct State {
     membership: RaftMembership,
     clock: PartitionClock,
     origins: Origins,
-    /// Retains the blocks that were tiered since the last checkpoint, which may still refer to them.
+    /// Pins the blocks that were moved to the blob store since the last checkpoint, because that checkpoint may still
+    /// refer to them.
     tiered: Vec<PinGuard>,
     /// The states that backups need and that have not been serialized yet.
     cut_points: Vec<Weak<CutPoint>>,
@@ -87,7 +88,8 @@ impl Applied {
             tiered: Vec::new(),
             cut_points: Vec::new(),
         };
-        // sled can silently open with an older state, so this fails if entries are missing between checkpoint and log.
+        // sled can silently open with an older checkpoint, so the load fails if there is a gap between the checkpoint
+        // and the start of the log.
         let found = checkpoints
             .load_for_log(id, log.floor(id))
             .map_err(|error| codec::load_error(error.is_damage(), error))?;
@@ -164,7 +166,8 @@ impl Applied {
         leader.map(|leader| (leader.term, NodeId(leader.node_id)))
     }
 
-    /// An error stops the replica and the process, because an entry that cannot be decoded must not be skipped.
+    /// Applies the proposals of one entry. An error stops the replica and the process, because an entry that cannot be
+    /// decoded must not be skipped.
     fn apply_command(
         &self,
         state: &mut State,
@@ -242,7 +245,7 @@ impl Applied {
         }
     }
 
-    /// Returns the running state as a checkpoint, without saving it. Blocks the thread.
+    /// Captures the current state in checkpoint form, without saving it. Blocks the thread.
     pub(crate) fn capture_checkpoint(&self) -> io::Result<(CheckpointMeta, Vec<(Bytes, Bytes)>)> {
         let captured = self.capture();
         let Some(last) = captured.last else {

@@ -62,7 +62,8 @@ const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;
 /// Timeout for one snapshot chunk. After a timeout the transfer is abandoned, and retried later.
 const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A running installation counts as progress at this interval, so that its learner is not removed as stalled.
+/// While the peer installs a snapshot, progress is reported at this interval, so that the leader does not remove the
+/// learner as stalled.
 const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before a node with a full disk is offered another snapshot. Each offer serializes the state.
 const DISK_FULL_DELAY: Duration = Duration::from_secs(4);
@@ -115,7 +116,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 impl Network {
     fn connection(&self, target: u64, node: &BasicNode, heartbeat: bool) -> Connection {
-        // The group's own addresses are outdated for a moment after the cluster has moved.
+        // Prefer the roster's address: after the members' addresses change, those in the Raft membership are briefly
+        // outdated.
         let address = self.peers.roster().address_of(NodeId(target));
         Connection {
             partition: self.partition,
@@ -208,8 +210,8 @@ impl Connection {
     }
 }
 
-/// A session to an unreachable peer. openraft implements its backoff in the request stream, so the session takes one
-/// request before it fails. Otherwise openraft would reopen sessions in a tight loop.
+/// Returns a replication session that fails, for an unreachable peer. It reads one request first, because openraft
+/// applies its backoff in the request stream. Otherwise openraft would reopen sessions in a tight loop.
 fn failed_session<'s, S>(
     mut requests: S,
     error: RpcError,
@@ -544,7 +546,7 @@ mod tests {
 
     /// openraft applies its backoff only when a request is taken from the stream.
     #[test]
-    fn failed_session_takes_a_request_before_returning_its_error() {
+    fn failed_session_reads_one_request_before_returning_its_error() {
         let request = AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
             prev_log_id: None,

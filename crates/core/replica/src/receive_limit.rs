@@ -1,4 +1,5 @@
-//! Limits the rate at which a node receives snapshots and the history of moved replicas, to protect client latency.
+//! Limits the rate at which a node receives snapshots, and the existing log entries of replicas that move to it, to
+//! protect client latency.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -15,11 +16,13 @@ use crate::config::TypeConfig;
 use crate::network;
 use crate::throttle::Throttle;
 
-/// The rate of snapshots for a starting node or a lagging voter. At this rate 100 GB take 12 minutes.
+/// The rate limit of snapshots for a starting node or a lagging voter. At this rate 100 GB take 12 minutes.
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
-/// The longest delay of one message, well below the time after which a leader drops a stalled learner.
+/// The longest time that one replication message is delayed, well below the time after which a leader drops a stalled
+/// learner.
 const DELAY_MAX: Duration = Duration::from_secs(4);
-/// A replica on a full disk may catch up by this much, so that a leader change does not exclude it.
+/// A request of at most this size that ends with an uncommitted entry does not count as catching up. A replica on a
+/// full disk can therefore accept the few entries that it missed during a leader change.
 const SMALL_BATCH_BYTES: usize = 256 * 1024;
 /// Snapshots pause while more bytes of blocks than this are only in memory. It is twice the block store's budget.
 const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -31,12 +34,14 @@ const DISK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct SpaceLimit {
     /// The partitions that have a healthy majority without this node.
     pub paused: BTreeSet<PartitionId>,
-    /// The reserve is nearly used up, so no replica may catch up. Up-to-date replicas still store deletes.
+    /// Whether the reserved disk space is nearly used up, so that no replica may catch up. Up-to-date replicas still
+    /// accept entries, so that deletes can free space.
     pub is_exhausted: bool,
 }
 
 impl SpaceLimit {
-    /// Whether the replica rejects data. `is_catching_up` means a snapshot, or entries that were committed without it.
+    /// Whether the partition's replica rejects data. `is_catching_up` is set for a snapshot, and for entries that the
+    /// other replicas have already committed.
     pub fn rejects(&self, partition: PartitionId, is_catching_up: bool) -> bool {
         partition != PartitionId::CATALOG
             && (self.paused.contains(&partition) || (self.is_exhausted && is_catching_up))
@@ -63,29 +68,31 @@ impl ReceiveLimit {
         }
     }
 
-    /// The current limit.
+    /// Which replicas currently reject data because the disk is full.
     pub fn space_limit(&self) -> SpaceLimit {
         self.space.borrow().clone()
     }
 
-    /// Replaces the limit.
+    /// Sets which replicas reject data because the disk is full.
     pub fn set_space_limit(&self, limit: SpaceLimit) {
         self.space.send_replace(limit);
     }
 
-    /// Returns false if the entries are still rejected after a delay, which limits the leader's retries.
+    /// Waits until the replica accepts entries, and returns false on timeout. Waiting instead of failing immediately
+    /// slows the leader's retries.
     async fn wait_for_space(&self, partition: PartitionId, is_catching_up: bool) -> bool {
         if !self.space.borrow().rejects(partition, is_catching_up) {
             return true;
         }
-        // The other replicas commit these entries meanwhile, and more are queued behind them.
+        // During the wait the other replicas commit these entries, so this replica will be catching up in any case.
         let accepts = |limit: &SpaceLimit| !limit.rejects(partition, true);
         tokio::time::timeout(DELAY_MAX, self.space.subscribe().wait_for(accepts))
             .await
             .is_ok()
     }
 
-    /// Limits the replicas that are opened from now on. Only the first call has an effect.
+    /// Sets the replication rate limit for replicas that are opened from now on, which are being moved here. Only the
+    /// first call has an effect.
     pub fn limit_moves(&self, bytes_per_s: u64) {
         self.moves.get_or_init(|| Throttle::new(bytes_per_s.max(1)));
     }
@@ -96,7 +103,8 @@ impl ReceiveLimit {
         }
     }
 
-    /// Ends the limit for a moved replica. It becomes a voter now, and must catch up with the writes since its snapshot.
+    /// Lifts the rate limit of a moved replica after its snapshot. The replica becomes a voter now, and must catch up
+    /// with the writes since the snapshot.
     pub(crate) fn installed(&self, partition: PartitionId) {
         self.moving().remove(&partition);
     }
@@ -119,7 +127,8 @@ impl ReceiveLimit {
         }
     }
 
-    /// Decodes a leader's requests to `node`, whose log ends at `log_end`, and delays the history of a moved replica.
+    /// Decodes a leader's AppendEntries requests to `node`, whose log ends at `log_end`. For a replica that is being
+    /// moved here, throttles the entries that were committed before the move.
     pub(crate) fn append_requests(
         self: Arc<Self>,
         node: NodeId,
@@ -135,13 +144,15 @@ impl ReceiveLimit {
                 .inspect_err(|error| tracing::warn!(%partition, %error, "closed a peer's replication stream after an invalid request"))
                 .ok()
                 .filter(|(_, to)| *to == node.0)?;
-            // A leader finds the end of this log by probes that are rejected. Delaying those would look like a stall.
+            // A leader searches for the end of this log with requests that start beyond it and are rejected. They are
+            // not delayed, because the leader would then consider the learner stalled.
             let is_probe = request.prev_log_id.is_some_and(|prev| prev.index > log_end);
             if !is_probe && let Some(last) = request.entries.last().map(|entry| entry.log_id.index)
             {
                 log_end = last;
                 let commit = request.leader_commit;
-                // A batch can end with a new entry and still consist mostly of history.
+                // A large batch can end with an uncommitted entry and still consist mostly of committed ones, so check
+                // its first entry.
                 let oldest = request
                     .entries
                     .first()
@@ -209,7 +220,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn move_rate_limit_applies_only_to_history_of_moved_replica() {
+    async fn move_rate_limit_applies_only_to_entries_committed_before_the_move() {
         let (limit, existing, moved) = (ReceiveLimit::new(), PartitionId(1), PartitionId(2));
         limit.opened(existing);
         limit.limit_moves(1_000);

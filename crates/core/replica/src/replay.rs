@@ -17,7 +17,7 @@ use crate::proto;
 /// Bytes of entries per read.
 const READ_BYTES: usize = 1 << 20;
 
-/// A stopped replica, starting at its checkpoint.
+/// Replays the log of a stopped replica on top of its checkpoint.
 pub struct Replay<'a> {
     stores: &'a OfflineStores,
     applied: Option<LogId>,

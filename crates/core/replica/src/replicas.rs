@@ -53,7 +53,7 @@ pub struct Replicas {
     required_log_id: RwLock<BTreeMap<PartitionId, LogId>>,
     /// Nodes whose process is known to have exited; see [`Replicas::peer_died`].
     dead: watch::Sender<BTreeSet<NodeId>>,
-    /// Nodes that should not become leaders.
+    /// Nodes that should not become leaders; see [`Replicas::set_passive`].
     passive: RwLock<BTreeSet<NodeId>>,
     incoming: IncomingSnapshots,
     /// Limits the rate at which replicas are copied to this node.
@@ -103,7 +103,7 @@ impl Replicas {
         let roster = self.peers.roster().clone();
         let guard = Arc::new(CommitGuard::new(partition, self.log.clone(), roster));
         let log = GroupLog::new(partition, self.log.clone()).with_guard(guard.clone());
-        // Must happen before the log's floor is read below.
+        // Must happen before `Applied::load` checks that the checkpoint reaches the start of the log.
         log.finish_purge()?;
         let events = Arc::new(Events::default());
         let (blocks, checkpoints) = (self.blocks.clone(), self.checkpoints.clone());
@@ -234,8 +234,9 @@ impl Replicas {
             .cloned()
     }
 
-    /// Returns the groups found since the last call whose old entries prevent log files from being recycled.
-    /// [`Group::release_log`] frees that space. The groups may be idle, because every node start adds an entry to each.
+    /// Returns the groups whose old entries have been found, since the last call, to prevent log files from being
+    /// recycled. [`Group::release_log`] frees that space. Even idle groups can be affected, because every node start
+    /// appends an entry to each group.
     pub fn take_checkpoint_requests(&self) -> Vec<Arc<Group>> {
         let purge_requests = self.log.take_purge_requests();
         purge_requests

@@ -53,7 +53,7 @@ struct InFlight {
     /// Requests taken from openraft that have no response yet, in order.
     pending: VecDeque<PendingRequest>,
     flow: FlowControl,
-    /// The latest commit that a request has carried.
+    /// The leader's commit ID in the most recent request.
     committed: Option<LogId>,
 }
 
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn commit_only_request_is_superseded_in_busy_group() {
+    async fn commit_only_request_is_superseded_by_next_request_in_busy_group() {
         let follow = futures::stream::iter([request(1, 0), request(2, 1), request(3, 0)]);
         let mut requests = follow.chain(futures::stream::pending()).boxed();
         assert_eq!(committed(next_request(&mut requests, busy).await), Some(2));

@@ -28,7 +28,7 @@ impl fmt::Debug for PartitionSnapshot {
     }
 }
 
-/// A captured state with its Raft metadata.
+/// A snapshot of a partition's state, with its last applied entry and Raft membership.
 pub(crate) struct Captured {
     pub(crate) last: Option<LogId>,
     pub(crate) membership: RaftMembership,

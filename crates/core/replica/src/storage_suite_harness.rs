@@ -64,7 +64,7 @@ async fn openraft_storage_suite_passes() {
 
 /// A restart may have to apply more entries than one read of the log store returns.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_range_is_read_completely() {
+async fn log_range_larger_than_one_store_read_is_returned_completely() {
     const ENTRIES: u64 = 10_000;
     let temp = tempfile::tempdir().expect("a temporary directory");
     let dir = DataDir::open(&temp.path().join("data")).expect("a new data directory");

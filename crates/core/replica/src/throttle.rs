@@ -11,7 +11,7 @@ const BURST: Duration = Duration::from_millis(50);
 /// A rate limit shared by all its callers.
 pub(crate) struct Throttle {
     bytes_per_s: u64,
-    /// The time at which the bytes counted so far are paid off at the configured rate.
+    /// The time at which all bytes counted so far would have been transferred at the configured rate.
     free_at: Mutex<Instant>,
 }
 
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn idle_time_does_not_accumulate_credit() {
+    async fn idle_time_does_not_allow_a_larger_burst() {
         let throttle = Throttle::new(100_000);
         tokio::time::sleep(Duration::from_secs(60)).await;
         let started = Instant::now();

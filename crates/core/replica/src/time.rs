@@ -32,8 +32,8 @@ impl PartitionClock {
     }
 
     fn observe_at(&mut self, timestamp: Timestamp, monotonic: Instant) {
-        // Only a timestamp ahead of the running time moves the base. An older one, such as that of a replayed entry,
-        // must not set the time back.
+        // Only a timestamp ahead of the clock's extrapolated time moves the clock. An older one, such as that of a
+        // replayed entry, must not set it back.
         if timestamp >= self.running(monotonic) {
             self.last = timestamp;
             self.seen = monotonic;

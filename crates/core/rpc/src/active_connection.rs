@@ -35,7 +35,7 @@ pub enum PeerState {
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentConnection {
     pub(crate) links: [Arc<Link>; 3],
-    /// The peer's run, unless it is an older version.
+    /// The node ID and process run at the other end. `None` if the peer's version is too old to send them.
     pub(crate) remote: Option<Remote>,
     pub(crate) relayed_since: Option<Instant>,
 }
@@ -48,7 +48,7 @@ pub(crate) struct PeerStatus {
     pub(crate) state: watch::Sender<PeerState>,
     /// Whether the first dial has finished, successfully or not. Until then, callers wait for it.
     pub(crate) dialled: AtomicBool,
-    /// The run that the last dial found and rejected.
+    /// The peer process that the last dial reached and rejected, and the reason.
     pub(crate) rejection: watch::Sender<Option<(Remote, Verdict)>>,
     current: RwLock<Option<CurrentConnection>>,
 }
@@ -164,7 +164,7 @@ impl ActiveConnection {
         (live, readers)
     }
 
-    /// Pings while nothing arrives. Returns when the peer was silent for too long.
+    /// Pings the peer whenever the connection is idle. Returns when the peer has been silent for too long.
     pub(crate) async fn watch(&self, ping_interval: Duration, silence: Duration) {
         let mut pinged: Option<Instant> = None;
         // Silence before this instant does not count, because this process was itself paused.
@@ -208,7 +208,7 @@ impl ActiveConnection {
     fn publish_silent(&self, last_received: Instant) {
         self.last_received.silent.store(true, Ordering::SeqCst);
         self.status.publish(PeerState::Silent);
-        // A frame may have arrived just before its reader could see the flag.
+        // A frame may have arrived just before the flag was set, in which case its reader did not end the silence.
         if self.last_received.last() > last_received {
             end_silence(&self.status, &self.last_received);
         }

@@ -45,7 +45,7 @@ impl ConnectionManager {
             // has exited.
             if !backoff.is_zero() {
                 sleep(BACKOFF_MIN).await;
-                // Either result starts the next dial.
+                // Dial again after the backoff, or as soon as a redial is requested.
                 let _ = timeout(backoff - BACKOFF_MIN, self.redial.notified()).await;
             }
             backoff = (backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
@@ -69,7 +69,8 @@ impl ConnectionManager {
         }
     }
 
-    /// Makes one attempt to connect, and publishes a failure. `is_overdue` is set after several failed attempts.
+    /// Makes one attempt to connect, and publishes the peer's state if it fails. `is_overdue` means that the backoff
+    /// has reached its maximum.
     async fn connect(&self, attempt: usize, is_overdue: bool) -> Option<OpenedConnection> {
         let relayed = async {
             sleep(self.options.silence).await;
@@ -84,7 +85,7 @@ impl ConnectionManager {
             opened = relayed => return Some(opened),
         };
         let (state, has_responded) = match &error {
-            // Normal after startup, until the peer has dialled back.
+            // Expected after startup: the peer rejects this node until it has reached it at its member address.
             DialError::Rejected(Verdict::Unconfirmed, _) if !is_overdue => return None,
             DialError::Rejected(..) | DialError::Reverted(..) => (PeerState::Unreachable, true),
             DialError::Refused => (PeerState::Refused, false),
@@ -178,7 +179,7 @@ impl ConnectionManager {
     async fn bypass_silence(&self) -> OpenedConnection {
         let mut state = self.status.state.subscribe();
         loop {
-            // The sender lives in `self`.
+            // Cannot fail: `self` holds the sender.
             let _ = state.wait_for(|state| *state == PeerState::Silent).await;
             tokio::select! {
                 biased;
@@ -200,7 +201,8 @@ impl ConnectionManager {
         }
     }
 
-    /// Resolves when the peer is silent and a process with its ID calls, as after a restart at a new IP address.
+    /// Resolves when the peer is silent and a process with its ID connects to this node, as after a restart at a new IP
+    /// address.
     async fn restarted(&self) {
         loop {
             self.redial.notified().await;
@@ -252,7 +254,7 @@ impl ConnectionManager {
             if self.status.is(PeerState::Up) {
                 draining.shutdown().await;
                 draining.spawn(async move {
-                    // A link that breaks ends the connection early.
+                    // Let calls in flight on the replaced connection finish. Close it early if one of its links breaks.
                     let _ = timeout(RELAY_DRAIN, readers.join_next()).await;
                     drop(live);
                 });

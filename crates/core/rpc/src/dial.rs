@@ -52,7 +52,7 @@ pub(crate) enum DialError {
 pub(crate) struct OpenedConnection {
     /// The links and the frames that arrive on each, in the order of [`Class::ALL`].
     pub(crate) links: [(Arc<Link>, Streaming<Frames>); 3],
-    /// The peer's run, unless it is an older version.
+    /// The node ID and process run at the other end. `None` if the peer's version is too old to send them.
     pub(crate) remote: Option<Remote>,
     pub(crate) is_relayed: bool,
 }
@@ -83,7 +83,8 @@ pub(crate) async fn connect(
     }
 }
 
-/// Opens the links to the peer at `address`, and verifies its timeline. `metadata` carries this node's greeting.
+/// Opens the links to the peer at `address`, and verifies that the peer has lost no writes. `metadata` carries this
+/// node's handshake greeting.
 pub(crate) async fn open(
     channel: Channel,
     address: &str,

@@ -20,7 +20,7 @@ pub(crate) fn read(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
     metadata.get_bin(GREETING_KEY).map(decode).transpose()
 }
 
-/// The metadata that carries this node's greeting, with its verdict on the receiver.
+/// Builds the gRPC metadata that carries this node's greeting, including whether this node accepts the receiver.
 pub(crate) fn greet(peers: &Peers, verdict: Option<(Remote, Verdict)>) -> MetadataMap {
     let mut metadata = MetadataMap::new();
     if let Some(mut greeting) = peers.roster().greeting() {
@@ -35,10 +35,11 @@ pub(crate) fn greet(peers: &Peers, verdict: Option<(Remote, Verdict)>) -> Metada
     metadata
 }
 
-/// Admits or rejects the caller with the ID `node`. Returns its run, and the metadata of the response.
+/// Admits or rejects the caller with the ID `node`. Returns the identity of the caller's process, and the metadata of
+/// the response.
 ///
-/// It never waits for this node's own dial, which may in turn be waiting for the caller's. A rejection carries this node's
-/// greeting, so the caller can confirm this node, and one of the next attempts succeeds.
+/// This never waits for this node's own dial to the caller, which could in turn be waiting for the caller's dial.
+/// Instead, a rejection carries this node's greeting, so the caller can verify this node, and a later attempt succeeds.
 pub(crate) fn admit(
     peers: &Peers,
     node: NodeId,

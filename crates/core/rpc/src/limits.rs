@@ -43,13 +43,14 @@ pub const FIRST_LINK_TIMEOUT: Duration = Duration::from_secs(10);
 pub const STREAM_WINDOW_UNITS: u32 = 256;
 /// Bytes of an item that count as one unit.
 pub const STREAM_UNIT_BYTES: usize = 16 * 1024;
-/// Maximum number of units charged for one item. At most two of the largest items are in flight, and one still fits in
-/// the window while the receiver withholds [`STREAM_CREDIT_UNITS`].
+/// Maximum number of window units charged for one stream item. At most two of the largest items are in flight, and one
+/// still fits in the window while the receiver has not yet returned [`STREAM_CREDIT_UNITS`].
 pub const STREAM_ITEM_UNITS_MAX: u32 = STREAM_WINDOW_UNITS / 2;
 /// A receiver returns credit to the sender once it has consumed this many units.
 pub const STREAM_CREDIT_UNITS: u32 = STREAM_WINDOW_UNITS / 4;
 
-/// HTTP/2 window of one link, in bytes. A reader never waits, so it only has to cover the round trip.
+/// HTTP/2 flow control window of one link, in bytes. The frame reader never waits for consumers, so the window only has
+/// to cover one round trip.
 pub const LINK_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// HTTP/2 window of a connection, in bytes: more than all links together, so that none starves another.
 pub const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
@@ -77,23 +78,25 @@ pub const SERVER_KEEPALIVE: Duration = Duration::from_secs(10);
 /// The delay after a failed `accept`. Without it, a process that is out of file descriptors would spin.
 pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Maximum number of runs in a timeline. A peer that has missed more restarts compares only the write counts.
+/// Maximum number of process runs recorded in a timeline. A peer that has missed more restarts than this compares only
+/// the write counts.
 pub const RUNS_MAX: usize = 16;
 /// Maximum number of peers whose timelines are retained: all members, and some former ones.
 pub const TIMELINES_MAX: usize = 48;
-/// How long a diverged member must report a majority before this node yields. It exceeds the time in which that member
-/// notices lost connections.
+/// How long a member with a diverged history must report the support of a majority before this node fences itself. It
+/// exceeds the time that the member needs to notice lost connections.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_millis(1_500);
 /// The minimum interval between two warnings about a duplicate process.
 pub const DUPLICATE_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Maximum number of tunnels that a node relays concurrently: more than one for each ordered pair of 15 members.
 pub const RELAYS_MAX: usize = 256;
-/// The largest item of a tunnel's stream.
+/// Maximum bytes of a relayed connection that are sent in one stream item.
 pub const RELAY_CHUNK_BYTES: usize = 256 * 1024;
 /// The first delay before a relayed peer is dialled directly again. It doubles each time that the direct path fails early.
 pub const DIRECT_RETRY_MIN: Duration = Duration::from_secs(1);
-/// The longest such delay. A direct connection that lasts this long resets the delay.
+/// The longest delay before a relayed peer is dialled directly again. A direct connection that lasts this long resets
+/// the delay.
 pub const DIRECT_RETRY_MAX: Duration = Duration::from_secs(30);
 /// How long a relayed connection stays open for its calls in flight after a direct one has replaced it. It is not
 /// pinged meanwhile, so this also limits how long its streams hang if it fails.

@@ -48,7 +48,8 @@ struct OpenStream {
     /// The channel to the local receiver, until the peer closes the stream or the receiver is dropped. Its capacity
     /// equals the window, because each item takes at least one unit.
     inbound: Option<mpsc::Sender<Bytes>>,
-    /// The peer's window, until the peer stops or this side's sender is dropped.
+    /// The flow control credit for sending to the peer. `None` once the peer has stopped the stream or the local sender
+    /// is dropped.
     credit: Option<Arc<Semaphore>>,
 }
 
@@ -249,7 +250,7 @@ impl Link {
     }
 }
 
-/// The outgoing messages of a link, each with this node's current write count.
+/// The outgoing messages of a link. Each carries this node's current count of synced log writes.
 pub(crate) struct Outgoing {
     pub(crate) source: Source<Link>,
     pub(crate) roster: Option<Arc<Roster>>,
@@ -367,7 +368,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn stream_window_is_enforced_and_excess_credit_is_ignored() {
+    async fn stream_window_is_enforced_despite_excess_credit() {
         let link = Link::new();
         let source = Source(Arc::clone(&link));
         let (sender, mut receiver) = link.open_stream(5).expect("opened");

@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn capacity_is_bounded_and_released_after_sending() {
+    async fn reserved_capacity_is_released_after_frames_are_sent() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         for iteration in 0..3 {
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn finish_sends_queued_frames_and_end_returns_them() {
+    async fn queued_frames_are_sent_after_finish_but_returned_by_end() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         add(&outbox, 1, 1);

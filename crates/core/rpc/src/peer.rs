@@ -224,7 +224,7 @@ impl Peer {
         self.rejection().is_some()
     }
 
-    /// Whether the peer has lost writes and has made progress since, so that a majority must decide whose data is
+    /// Whether the peer has lost writes and then accepted new ones, so that a majority must decide whose data is
     /// retained.
     pub fn has_diverged(&self) -> bool {
         matches!(self.rejection(), Some((_, Verdict::Diverged)))
@@ -234,7 +234,7 @@ impl Peer {
         *self.inner.status.rejection.borrow()
     }
 
-    /// The run that currently responds at this address.
+    /// The identity of the process that currently responds at this address.
     pub(crate) fn connected_to(&self) -> Option<Remote> {
         let status = &self.inner.status;
         let remote = status.current(|current| current.remote).flatten();

@@ -35,7 +35,7 @@ pub enum Fence {
     Overwritten(PartitionId),
 }
 
-/// Identifies the node and the run at the other end of a connection.
+/// Identifies the process at the other end of a connection: its node ID, and the random ID of this run of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Remote {
     pub(crate) node: NodeId,
@@ -62,14 +62,14 @@ pub struct Roster {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Empty if this node sends no greetings.
+    /// The recent runs of this node's process, oldest first. Empty for a roster that is [`Roster::unchecked`].
     own_runs: Vec<Run>,
     members: BTreeMap<NodeId, String>,
     /// The last accepted timeline of each peer. Former members are retained, because their old volumes may return.
     known: BTreeMap<u64, Timeline>,
-    /// The peers that consider this node diverged.
+    /// The peers that have reported that this node lost writes.
     rejected_by: BTreeSet<NodeId>,
-    /// The members that have diverged and report a majority, and since when.
+    /// The members whose history has diverged and that report the support of a majority, and since when.
     superseding: BTreeMap<NodeId, Instant>,
 }
 
@@ -81,7 +81,8 @@ impl State {
         if known.run() != now.run() {
             return now.compare(known);
         }
-        // Messages on other links can have overtaken the greeting.
+        // Compare with the write count from before the request, because later messages on other links can have
+        // overtaken the greeting.
         now.compare(&Timeline {
             writes: floor,
             ..known.clone()
@@ -113,8 +114,9 @@ impl Roster {
         }
     }
 
-    /// Starts the run with the random ID `run`. `stored` is the last stored result of [`Self::encode`], and `writes` is the
-    /// log's count of synced writes. The caller must store the roster before it uses the network.
+    /// Creates the roster for a new run of this process, with the random ID `run`. `stored` is the last stored result
+    /// of [`Self::encode`], and `writes` is the log's count of synced writes. The caller must store the roster before
+    /// it uses the network.
     pub fn start(
         me: Identity,
         stored: Bytes,
@@ -178,7 +180,7 @@ impl Roster {
         self.lock().members.get(&node).cloned()
     }
 
-    /// Records that this run has appended entries of an elected leader.
+    /// Records that this process has appended entries from an elected leader since it started.
     pub fn set_replicated(&self) {
         if let Some(run) = self.lock().own_runs.last_mut() {
             run.has_replicated = true;
@@ -206,7 +208,7 @@ impl Roster {
             if let Some(reason) = *changes.borrow_and_update() {
                 return reason;
             }
-            // The sender lives in `self`.
+            // Cannot fail: `self` holds the sender.
             let _ = changes.changed().await;
         }
     }
@@ -229,13 +231,14 @@ impl Roster {
         })
     }
 
-    /// Whether a greeting concerns this roster. The handler rejects the calls of other clusters.
+    /// Whether a greeting must be checked against this roster. Greetings from other clusters are not: the handler
+    /// rejects their calls.
     pub(crate) fn applies_to(&self, greeting: &Greeting) -> bool {
         let own = self.me.cluster.load(Ordering::Acquire);
         self.is_checked() && (own == 0 || greeting.cluster == 0 || greeting.cluster == own)
     }
 
-    /// The write count of each peer. A response to a later request must not report less.
+    /// The highest write count that each peer has reported so far. A response to a later request must not report less.
     pub(crate) fn floors(&self) -> BTreeMap<u64, u64> {
         let state = self.lock();
         let known = state.known.iter();
@@ -272,14 +275,14 @@ impl Roster {
         verdict
     }
 
-    /// Checks a caller, which may be anywhere on the network. `is_connected` means that its run responds at its
-    /// address.
+    /// Checks a process that has connected to this node, possibly from another address. `is_connected` means that this
+    /// node has reached the same process at the member's address.
     pub(crate) fn check_caller(&self, greeting: &Greeting, is_connected: bool) -> Verdict {
         let state = self.lock();
         let Remote { node, run } = greeting.sender();
         let writes = greeting.timeline.as_ref().map_or(0, |now| now.writes);
-        // A lower count means either a delayed greeting or lost writes. Only a response to this node's own dial can
-        // distinguish them.
+        // A write count below the known one means either a delayed greeting or lost writes. Only a response to this
+        // node's own dial can distinguish them.
         let is_current = |known: &Timeline| known.run() == run && known.writes <= writes;
         let is_confirmed = is_connected || state.known.get(&node.0).is_some_and(is_current);
         match state.compare(greeting, 0) {
@@ -290,7 +293,7 @@ impl Roster {
         }
     }
 
-    /// Acts on a peer's verdict on this run.
+    /// Handles a peer's verdict on this process, and fences this node if the verdict shows that its data is invalid.
     pub(crate) fn receive_verdict(&self, greeting: &Greeting) {
         let mut state = self.lock();
         let peer = NodeId(greeting.node);
@@ -300,7 +303,8 @@ impl Roster {
         };
         let is_fenced = match greeting.verdict() {
             Verdict::Reverted if !run.has_replicated => true,
-            // The side that has a majority continues. A paused peer may have judged a greeting from before this node replicated.
+            // Fence only if at least half of the members reject this node. One rejection is not enough, because a
+            // paused peer may have judged a greeting that was sent before this node replicated.
             Verdict::Reverted | Verdict::Diverged => {
                 state.rejected_by.insert(peer);
                 2 * state.rejected_by.len() >= state.members.len()
@@ -312,7 +316,7 @@ impl Roster {
         }
     }
 
-    /// Records the write count of a message. Returns false if the message must not be processed.
+    /// Records the sender's write count from an incoming message. Returns false if the message must not be processed.
     pub(crate) fn observe(&self, from: Option<Remote>, writes: u64) -> bool {
         if self.fence_reason().is_some() {
             return false;

@@ -32,7 +32,7 @@ pub(crate) type Replies = Map<Outgoing, fn(Frames) -> Result<Frames, Status>>;
 
 pub(crate) struct ServedLink {
     from: Caller,
-    /// The caller's run, unless it is an older version.
+    /// The caller's node ID and process run. `None` if its version is too old to send them.
     remote: Option<Remote>,
     peers: Option<Peers>,
     handler: Arc<dyn PeerHandler>,

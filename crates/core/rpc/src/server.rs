@@ -94,7 +94,7 @@ impl TransportServer {
         Ok(Self { incoming })
     }
 
-    /// As [`PeerServer::serve`].
+    /// Serves peers until `shutdown` completes, like [`PeerServer::serve`].
     pub fn serve(
         self,
         handler: Arc<dyn PeerHandler>,

@@ -4,7 +4,7 @@ use crate::limits::RUNS_MAX;
 use crate::proto::{Run, Timeline, Verdict};
 
 impl Timeline {
-    /// The ID of the last run; 0 if there is none.
+    /// The ID of the latest run of the node's process; 0 if there is none.
     pub(crate) fn run(&self) -> u64 {
         self.runs.last().map_or(0, |run| run.id)
     }
@@ -27,11 +27,12 @@ impl Timeline {
             return Verdict::Accepted;
         }
         if known.run() == self.run() {
-            // A virtual machine was restored with its memory.
+            // The write count decreased within one run, so a virtual machine was restored together with its memory.
             return Verdict::Reverted;
         }
         let mut later = self.runs.iter().rev().take_while(|run| run.id != common.id);
-        // If the common run is still running, `known` may be the history of a clone of the directory.
+        // If the last common run is this timeline's current run, `known` may be the history of a clone of the data
+        // directory.
         if end > known_end || common.id == self.run() || later.any(|run| run.has_replicated) {
             Verdict::Diverged
         } else {
@@ -39,7 +40,8 @@ impl Timeline {
         }
     }
 
-    /// Without a common run, either the directory is very old, or the node has restarted very often.
+    /// Compares timelines that share no run. Either the data directory is very old, or the node has restarted so often
+    /// that the common runs were dropped.
     fn compare_unrelated(&self, known: &Self) -> Verdict {
         match &self.runs[..] {
             [first, ..] if self.runs.len() >= RUNS_MAX && first.first_write >= known.writes => {
@@ -51,7 +53,8 @@ impl Timeline {
     }
 }
 
-/// Adds a run that starts at `writes`, and drops the oldest ones beyond the limit.
+/// Records a new run of the process that starts at the write count `writes`, and drops the oldest runs beyond the
+/// limit.
 pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
     runs.push(Run {
         id,
@@ -65,14 +68,14 @@ pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
 mod tests {
     use super::*;
 
-    /// Extends a timeline with a run that replicates and ends at `writes`.
+    /// Extends a timeline with a run that appends a leader's entries and ends at the write count `writes`.
     fn run(mut timeline: Timeline, id: u64, writes: u64) -> Timeline {
         start_run(&mut timeline.runs, id, timeline.writes);
         timeline.runs.last_mut().unwrap().has_replicated = true;
         Timeline { writes, ..timeline }
     }
 
-    /// Extends a timeline with a run whose only write is its own record.
+    /// Extends a timeline with a run that writes nothing except the record of its own start.
     fn start(mut timeline: Timeline, id: u64) -> Timeline {
         start_run(&mut timeline.runs, id, timeline.writes);
         timeline.writes += 1;
@@ -84,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn continuing_or_restarted_node_is_accepted() {
+    fn timeline_without_lost_writes_is_accepted() {
         let known = first(100);
         let restarted_often = (2..50).fold(first(100), start);
         for now in [
@@ -108,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_from_earlier_run_is_reverted() {
+    fn data_directory_restored_from_old_snapshot_is_detected_as_reverted() {
         let known = (2..50).fold(first(100), |known, id| run(known, id, id * 100));
         let recent = Timeline {
             runs: known.runs[..RUNS_MAX - 1].to_vec(),
@@ -120,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn reverted_directory_with_new_progress_is_diverged() {
+    fn restored_data_directory_with_new_writes_is_detected_as_diverged() {
         let known = first(100);
         let served = run(first(50), 2, 500);
         assert_eq!(served.compare(&known), Verdict::Diverged);
@@ -131,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn process_restored_from_vm_snapshot_is_reverted() {
+    fn process_restored_from_vm_snapshot_is_detected_as_reverted() {
         assert_eq!(first(60).compare(&first(100)), Verdict::Reverted);
     }
 }

@@ -45,7 +45,8 @@ impl ObservedState {
         usable.is_none_or(|usable| *usable >= bytes.saturating_add(HEADROOM_BYTES))
     }
 
-    /// Whether a node has space for a replica. Every member already stores the catalog.
+    /// Whether a node has disk space for a replica of the partition. Always true for the catalog, which every member
+    /// already stores.
     pub(super) fn fits(&self, partition: PartitionId, node: NodeId) -> bool {
         let bytes = self.stored_bytes.get(&partition).copied().unwrap_or(0);
         partition == PartitionId::CATALOG || self.has_space(node, bytes)
@@ -69,8 +70,9 @@ impl Plan {
         self
     }
 
-    /// Excludes from rebalancing the members that have no space for the largest partition, and unreachable members without
-    /// replicas: after a restart of the whole cluster, the failure detector does not remember that those were dead.
+    /// Stops rebalancing from adding replicas to members that lack space for the largest partition, or that are
+    /// unreachable and have no replicas. The latter may be dead, which the failure detector no longer knows after a
+    /// restart of the whole cluster.
     pub fn with_report(mut self, report: &ObservedState) -> Self {
         let largest = report.stored_bytes.values().copied().max().unwrap_or(0);
         let mut in_use: BTreeSet<NodeId> = self.rows().flat_map(replica_set).collect();
@@ -98,7 +100,8 @@ impl Plan {
         repairs.collect()
     }
 
-    /// Whether the member is dead. The report is more recent than the failure detector.
+    /// Whether the member is dead. A member that has responded in `report` is not, because `report` is more recent than
+    /// the failure detector's state.
     pub fn is_dead(&self, node: NodeId, report: &ObservedState) -> bool {
         self.unhealthy.get(&node) == Some(&Liveness::Dead) && !report.up.contains(&node)
     }
@@ -125,7 +128,8 @@ impl Plan {
         Ok(targets)
     }
 
-    /// The sets after cancelling the moves whose target is down or full; `None` if there is no such move.
+    /// Reverts the replica moves whose target node is down or full. Returns the resulting replica sets, or `None` if
+    /// there is no such move.
     pub(super) fn cancelled_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let (mut sets, mut cancelled) = (self.sets(), false);
         for (partition, set) in &mut sets {
@@ -147,7 +151,7 @@ impl Plan {
         cancelled.then_some(sets)
     }
 
-    /// The sets after starting the next few repairs; `None` if nothing can be repaired.
+    /// The replica sets after starting the next few repairs; `None` if nothing can be repaired.
     pub(super) fn repaired_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let mut repairs = self.repairs(report);
         repairs.retain(|_, repair| repair.is_ok());
@@ -155,7 +159,8 @@ impl Plan {
             return None;
         }
         let mut sets = self.sets();
-        // The target of each move in flight. A move that cannot make progress does not occupy a slot.
+        // The target node of each move in flight. Moves that cannot make progress are omitted, so that they do not
+        // count towards `CONCURRENT_MOVES_MAX`.
         let mut moves: BTreeMap<PartitionId, NodeId> = BTreeMap::new();
         for (partition, set) in sets.iter().filter(|(p, _)| report.has_majority(**p)) {
             let mut added = set.difference(&report.votes.get(partition)?.voters);
@@ -249,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_unchanged_without_a_spare_node_or_a_majority() {
+    fn repair_is_blocked_without_a_spare_node_or_a_majority() {
         let (plan, report) = cluster(3, &[1, 2, 3], &[1, 2, 3]);
         assert_eq!(plan.repairs(&report)[&P1], Err(Blocked::NoSpareNode));
         assert!(plan.next_rows(&report).is_empty());
@@ -260,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_is_redirected_when_its_target_is_down_or_full() {
+    fn replica_move_is_redirected_when_its_target_is_down_or_full() {
         for is_full in [false, true] {
             let (mut plan, mut report) = cluster(5, &[2, 3, 4], &[1, 2, 3]);
             if is_full {
@@ -274,14 +279,14 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_node_that_dies_before_it_votes_is_replaced() {
+    fn replacement_node_that_dies_before_becoming_a_voter_is_replaced() {
         let (plan, report) = cluster(4, &[1, 2, 3], &[9, 2, 3]);
         assert_eq!(plan.next_rows(&report)[0].nodes, [2, 3, 4]);
     }
 
     proptest! {
         #[test]
-        fn deaths_in_sequence_leave_three_live_replicas_across_zones(
+        fn successive_node_failures_leave_three_live_replicas_spread_across_zones(
             zones in prop::collection::vec(0..3_u8, 5..9),
             partitions in 1..25_usize,
         ) {

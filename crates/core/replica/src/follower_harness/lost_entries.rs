@@ -17,7 +17,7 @@ fn fence_reason(follower: &Follower) -> Option<Fence> {
     follower.replicas.peers.roster().fence_reason()
 }
 
-/// A leader of version 0.3.0 provides no other evidence of the loss.
+/// With a leader of version 0.3.0, such a heartbeat is the only evidence that the follower has lost entries.
 #[tokio::test(flavor = "multi_thread")]
 async fn heartbeat_for_missing_entry_fences_the_follower() {
     let dir = tempfile::tempdir().unwrap();
@@ -36,7 +36,7 @@ async fn heartbeat_for_missing_entry_fences_the_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn snapshot_conflicting_with_a_commit_is_not_installed() {
+async fn snapshot_conflicting_with_a_committed_entry_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
     assert!(follower.install(2, id(2, 8)).await.is_err());

@@ -35,7 +35,7 @@ fn runtime_shutdown_does_not_abort_the_process() {
     };
     let handle = runtime.handle().clone();
     drop(runtime);
-    // Like a worker thread that still polls the watchdog after another has cancelled the Raft task.
+    // Simulates a worker thread that still polls the watchdog after another thread has cancelled the Raft task.
     handle.block_on(Group::abort_on_unexpected_exit(
         follower.group.clone(),
         host,

@@ -23,8 +23,8 @@ pub(super) const BATCHED_PROPOSAL_BYTES_MAX: usize = 64 * 1024;
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of queued proposals. Each proposal queue has one in flight, plus one for each retry.
 const QUEUED_MAX: usize = 1_024;
-/// How long an entry waits for as many proposals as the previous one had. This is the resolution of the runtime's
-/// timers.
+/// The longest time that a batch waits to reach the size of the previous batch. It equals the resolution of the
+/// runtime's timers.
 const BATCH_LINGER: Duration = Duration::from_millis(1);
 
 pub(super) type ProposeResult = Result<Vec<Outcome>, ProposeError>;
@@ -107,7 +107,8 @@ impl Batches {
             match written {
                 Ok(outcomes) => {
                     for (reply, outcomes) in replies.into_iter().zip(outcomes) {
-                        // A caller that has timed out retries, and gets the same outcomes.
+                        // The send fails if the caller has timed out. Its retry is deduplicated and returns the same
+                        // outcomes.
                         let _ = reply.send(Ok(outcomes));
                     }
                 }
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn entry_lingers_briefly_for_the_previous_batch_size() {
+    async fn batch_smaller_than_the_previous_one_lingers_before_it_is_written() {
         let mut harness = Harness::new();
         harness.write_permits.add_permits(9);
         let started = Instant::now();
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queue_length_and_entry_size_are_bounded() {
+    async fn proposal_queue_length_and_entry_size_are_bounded() {
         let batches = Batches::default();
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX / 2 + 1]);
         let retained: Vec<_> = (0..QUEUED_MAX)

@@ -28,7 +28,8 @@ impl Group {
         self.save_until(|saved| saved.newest >= applied).await
     }
 
-    /// Like [`Self::checkpoint`], but an idle partition is checkpointed twice, so that its whole log can be purged.
+    /// Like [`Self::checkpoint`], but writes a second checkpoint of an idle partition. The log is purged up to the
+    /// second-newest checkpoint, so this frees the whole log.
     #[boxed]
     pub async fn release_log(&self) -> io::Result<()> {
         self.checkpoint().await?;
@@ -47,8 +48,8 @@ impl Group {
         self.save_until(|saved| saved.previous >= applied).await
     }
 
-    /// Purges the start of a long log, so that a new member receives a snapshot. Replaying the log would delay clients:
-    /// it shares their Raft connection, and the member writes every message twice.
+    /// Purges the start of a long log, so that a new member receives a snapshot instead of the log. Sending the log
+    /// would delay client writes, which use the same Raft link, and the member would write every message to disk twice.
     pub(super) async fn compact_for_learner(&self) -> io::Result<()> {
         let has_checkpoint = self.applied.saved().borrow().newest.is_some();
         if has_checkpoint || self.bytes_since_checkpoint() > LEARNER_REPLAY_BYTES_MAX {

@@ -22,7 +22,8 @@ impl Group {
             let barrier = WriteBarrier {
                 _guard: self.writes.clone().write_owned().await,
             };
-            // A cancelled write releases the lock before it is applied.
+            // A cancelled write releases the lock before its entry is applied, so also wait until the whole log is
+            // applied.
             self.wait_applied(self.status().last_log_index, timeout)
                 .await
                 .then_some(barrier)
@@ -30,7 +31,8 @@ impl Group {
         tokio::time::timeout(timeout, pause).await.ok()?
     }
 
-    /// Preserves the state at `index`, or the current state if the replica is past that.
+    /// Preserves the state at log index `index` for a backup, or the current state if the replica has already applied
+    /// later entries.
     pub fn cut_point(&self, index: u64) -> Arc<CutPoint> {
         self.applied.add_cut_point(index)
     }

@@ -13,7 +13,7 @@ use super::row_changes::{RowChanges, RowKey};
 
 /// Maximum number of unreadable blocks queued for repair from a peer. Any others are reported again on their next read.
 const UNREADABLE_MAX: usize = 64;
-/// Maximum number of arrivals queued for the listener. Further arrivals are omitted from their traces.
+/// Maximum number of traced message arrivals queued for the listener. Further arrivals are omitted from their traces.
 const ARRIVALS_MAX: usize = 16_384;
 
 /// Accumulates the effects of applied entries until the listener takes them.
@@ -42,7 +42,7 @@ pub struct PendingEvents {
     pub catalog_queues: BTreeSet<QueueId>,
     /// Partitions whose catalog row changed.
     pub catalog_partitions: BTreeSet<PartitionId>,
-    /// Whether a member or a move task changed.
+    /// Whether a member or a message move task changed in the catalog.
     pub catalog_other: bool,
     /// Whether the whole state was replaced by a snapshot.
     pub replaced: bool,
@@ -63,7 +63,8 @@ impl Default for Events {
 }
 
 impl Events {
-    /// Sets when the listener's own timer fires. Only an earlier due time notifies the listener.
+    /// Records when the listener's own timer will fire. Applying an entry then wakes the listener only if work becomes
+    /// due before that time.
     pub fn arm(&self, due: Option<Timestamp>) {
         self.armed_ms.store(
             due.map_or(u64::MAX, Timestamp::as_millis),

@@ -1,4 +1,5 @@
-//! Publishes changes of catalog rows. A feed receives all changes, and a watch those of one row.
+//! Publishes changes of catalog rows to two kinds of subscribers: a feed receives all changes, and a watch only those
+//! of one row.
 //!
 //! Changes are published while the entry is applied, so a subscriber's view is as recent as the local catalog. Applying an
 //! entry never waits for a subscriber.
@@ -14,19 +15,19 @@ const BACKLOG_MAX: usize = 4_096;
 /// Identifies a row of the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RowKey {
-    /// The ID of a queue, stream, table or topic. They share one sequence.
+    /// The ID of a queue, stream, table or topic. These IDs come from one sequence, so they never collide.
     Id(u64),
-    /// The kind and name of a value.
+    /// The kind and name of an entry in the catalog's key-value store.
     Value(Arc<str>, Arc<str>),
 }
 
 impl RowKey {
-    /// The key of a value.
+    /// The key of an entry in the catalog's key-value store.
     pub fn value(kind: &str, name: &str) -> Self {
         Self::Value(kind.into(), name.into())
     }
 
-    /// The row's ID, unless it is a value.
+    /// The row's ID, or `None` for a key-value entry.
     pub fn id(&self) -> Option<u64> {
         match self {
             Self::Id(id) => Some(*id),
@@ -34,7 +35,7 @@ impl RowKey {
         }
     }
 
-    /// The row's name, if it is a value of this kind.
+    /// The row's name, if it is a key-value entry of this kind.
     pub fn name_of(&self, kind: &str) -> Option<&str> {
         match self {
             Self::Value(own, name) if **own == *kind => Some(name),
@@ -84,7 +85,7 @@ impl RowChanges {
         self.request_rescan();
     }
 
-    /// Makes every feed rescan the catalog, because the owners of rows may have changed.
+    /// Makes every feed rescan the catalog. Used when the nodes that own rows may have changed.
     pub fn request_rescan(&self) {
         self.send(None);
     }
@@ -137,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn watch_wakes_only_for_its_row_or_a_snapshot() {
+    fn row_watch_wakes_only_when_its_row_or_all_rows_change() {
         let changes = Arc::new(RowChanges::default());
         let mut watch = changes.watch(RowKey::Id(1));
         drop(changes.watch(RowKey::Id(1)));

@@ -20,7 +20,7 @@ impl State {
 }
 
 impl Applied {
-    /// Registers `index`, or the current index if that is higher.
+    /// Registers a cut point at `index`, or at the last applied index if that is higher.
     pub(crate) fn add_cut_point(&self, index: u64) -> Arc<CutPoint> {
         let mut state = self.lock();
         let point = Arc::new(CutPoint {
@@ -56,7 +56,8 @@ impl Applied {
         }
     }
 
-    /// Locks the state once no cut point needs its current version.
+    /// Locks the state in order to apply an entry. First serializes the state if a cut point refers to the current
+    /// index.
     pub(super) async fn lock_for_apply(self: &Arc<Self>) -> io::Result<MutexGuard<'_, State>> {
         loop {
             {

@@ -1,7 +1,8 @@
 //! Tracks which log entries hold the payloads of stream records that are not yet in a block, so that the block need not
 //! copy them.
 //!
-//! This is local to a node and optional: a record without an origin is stored in its block.
+//! An origin is the location of a record's payload in the log. Origins are local to a node and optional: a record
+//! without one is stored in its block.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,7 @@ impl Origins {
         }
     }
 
-    /// Removes and returns the origins up to the end of a block.
+    /// Removes and returns the origins of a shard's records up to the last record of the sealed block.
     pub(super) fn take(&mut self, sealed: &SealedBlock) -> Vec<Origin> {
         let Some((origins, (last, _))) = self
             .0
@@ -37,7 +38,7 @@ impl Origins {
         origins.drain(..count).collect()
     }
 
-    /// Called at each checkpoint, which bounds what idle and deleted shards retain.
+    /// Discards all origins. Called at each checkpoint, so that those of idle and deleted shards do not accumulate.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }

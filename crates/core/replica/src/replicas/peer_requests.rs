@@ -130,8 +130,8 @@ impl Replicas {
         match reply {
             AppendEntriesResponse::HigherVote(_) => {}
             // A heartbeat refers to the last entry that this replica has acknowledged, so a conflict means that the log
-            // has lost entries. This also works with older leaders that have no timelines. A delayed heartbeat may be
-            // meant for a removed replica, however.
+            // has lost entries. This check also works with older leaders, which exchange no timelines. It is skipped if
+            // a replica was removed from this node, because a delayed heartbeat may be meant for that replica.
             AppendEntriesResponse::Conflict
                 if self.peers.roster().is_checked() && !self.was_removed(group.id()) =>
             {
@@ -186,8 +186,8 @@ impl Replicas {
             codec::required_vote(request.vote).map_err(malformed)?,
             request.last.as_ref().map(codec::log_id_from_proto),
         );
-        // The lease of an exited process is void. This node does not trust the candidate on that: it must itself have
-        // seen the connection break, followed by "connection refused".
+        // A dead leader's lease can be ignored. This node does not take the candidate's word that the leader is dead:
+        // it must itself have seen the connection break, followed by "connection refused".
         let leader_is_dead = match group.leader() {
             Some(leader)
                 if leader != self.node

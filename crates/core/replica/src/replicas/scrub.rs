@@ -32,14 +32,15 @@ impl Replicas {
         })
     }
 
-    /// The value of the last [`Self::store_scrub_progress`].
+    /// The scrub progress that [`Self::store_scrub_progress`] last stored.
     pub fn scrub_progress(&self) -> Option<Bytes> {
         self.log.state(NODE_STATE, PROGRESS)
     }
 
     /// Stores the scrub progress in the log, in the background.
     pub fn store_scrub_progress(&self, value: Bytes) {
-        // Adding to a full queue would block.
+        // `put_state` blocks while the log's write queue is full, so use it only if the queue is empty. Otherwise the
+        // value is stored with the next write.
         if self.log.stats().queue_bytes.load(Ordering::Relaxed) == 0 {
             self.log
                 .put_state(NODE_STATE, PROGRESS, value, Box::new(drop));

@@ -22,27 +22,31 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(4);
 /// How long a commit-only request lingers in a busy group.
 const COMMIT_LINGER: Duration = Duration::from_millis(1);
 
-/// A group is heavily loaded after this many consecutive requests of [`HEAVY_LOAD_BYTES`], each within
-/// [`HEAVY_LOAD_INTERVAL`].
+/// A group is heavily loaded after this many consecutive requests whose size is in [`HEAVY_LOAD_BYTES`], each within
+/// [`HEAVY_LOAD_INTERVAL`] of the previous one.
 const HEAVY_LOAD_REQUESTS: u32 = 8;
-/// Smaller requests come from only a few callers. Larger ones amortize their cost, and a delay would limit throughput.
+/// The request sizes that count as heavy load. Smaller requests come from only a few callers. Larger ones already
+/// amortize their cost, and delaying them would limit throughput.
 const HEAVY_LOAD_BYTES: std::ops::Range<usize> = 4 * 1024..512 * 1024;
 const HEAVY_LOAD_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest that a commit-only request lingers in a heavily loaded group.
 const COMMIT_LINGER_MAX: Duration = Duration::from_millis(10);
 
-/// A follower is batched from this score up. Missing the quorum adds two, and any other response subtracts one.
+/// The slowness score at which requests to a follower are batched. A response that arrives after its entries were
+/// committed adds two, and any other response subtracts one.
 const SLOW_SCORE_MIN: u32 = 4;
 /// Target number of entries per request to a batched follower.
 const BATCH_ENTRIES: u32 = 4;
-/// The target for small entries, which together fill at most half of [`HEAVY_LOAD_BYTES`].
+/// Target number of entries per request if they are small: together at most half the upper bound of
+/// [`HEAVY_LOAD_BYTES`].
 const BATCH_SMALL_ENTRIES: u32 = 8;
 /// The longest delay between batches. It bounds the one-time commit latency if the other follower stalls.
 const BATCH_DELAY_MAX: Duration = Duration::from_millis(20);
 /// Batching stops after this time, because the follower may have become the faster one.
 const BATCHING_DURATION: Duration = Duration::from_secs(1);
 
-/// A group's single slot for a batched follower. With two batched followers, the quorum would wait for their delays.
+/// Allows at most one follower per group to receive batched requests. With two, every commit would wait for a batching
+/// delay.
 #[derive(Clone)]
 pub(crate) struct BatchingSlot {
     permit: Arc<Semaphore>,
@@ -56,7 +60,8 @@ impl BatchingSlot {
         Self { permit, disk }
     }
 
-    /// Fails on a slow disk, where committing on the fastest two of three syncs gains more than batching saves.
+    /// Acquires the slot if it is free. Returns `None` if the leader's disk is slow: batching would then cost more than
+    /// it saves, because commits could no longer complete on the two fastest of the three disks.
     fn take(&self) -> Option<OwnedSemaphorePermit> {
         if self.disk.is_slow() {
             return None;
@@ -129,7 +134,8 @@ impl FlowControl {
                 *self = Self::new(self.batching_slot.clone());
             }
         } else if request.entries.is_empty() {
-            // Lingering saved nothing, and a client may be waiting for this commit before it sends more.
+            // No entries arrived while this commit-only request lingered. A client may be waiting for the commit before
+            // it sends more, so stop using the long linger time.
             if self.is_heavily_loaded() {
                 self.heavy_requests = 0;
             }
@@ -229,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn long_linger_that_saved_nothing_is_not_repeated() {
+    fn long_commit_linger_stops_after_no_entries_arrive_during_it() {
         let (mut flow, now) = after(5 * MS, HEAVY);
         flow.sent(&request(1, 0), now + 10 * MS);
         flow.sent(&request_with(1, 2..3, HEAVY), now + 11 * MS);

@@ -160,7 +160,7 @@ async fn invalid_frames_are_ignored() {
         })
     };
     raw.send(garbage(0).into()).await;
-    // For an open stream, and then for the same one after it was closed.
+    // Send the invalid frames to an open stream, and again after they have closed it.
     raw.send(vec![
         frame(1, FrameKind::StreamOpen),
         frame(1, FrameKind::StreamOpen),
@@ -201,7 +201,7 @@ async fn stream_exceeding_its_window_is_stopped() {
 }
 
 #[tokio::test]
-async fn oversized_body_returns_error_and_oversized_message_closes_link() {
+async fn oversized_body_fails_its_call_but_oversized_message_closes_the_link() {
     let (addr, _running) = serve().await;
     let mut raw = RawLink::good(addr).await;
     let large = |bytes: usize| Frame {

@@ -113,7 +113,7 @@ async fn idle(peer: &Peer) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "benchmark; takes half a minute"]
-async fn measure_throughput_and_latency() {
+async fn benchmark_prints_rpc_throughput_and_latency() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     calls(&peer, ECHO, 100, 1, 5_000).await;

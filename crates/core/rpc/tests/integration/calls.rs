@@ -10,7 +10,7 @@ use levada_rpc::limits::{BODY_BYTES_MAX, CALLS_MAX};
 use levada_rpc::{CallError, Class, RemoteError, code};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_succeed_in_every_class() {
+async fn calls_succeed_in_every_traffic_class() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     for class in Class::ALL {
@@ -46,7 +46,7 @@ async fn handler_errors_and_panics_return_remote_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn max_size_body_succeeds_and_larger_body_is_rejected() {
+async fn body_size_limit_rejects_only_larger_bodies() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let largest = Bytes::from(vec![5; BODY_BYTES_MAX]);

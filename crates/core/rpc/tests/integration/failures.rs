@@ -71,7 +71,7 @@ async fn first_call_to_closed_port_returns_unreachable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn server_that_accepts_but_never_responds_is_silent() {
+async fn server_that_accepts_but_never_responds_is_reported_as_silent() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
     let peer = peers().get(&listener.local_addr().expect("addr").to_string());
     let at = Instant::now();
@@ -83,7 +83,7 @@ async fn server_that_accepts_but_never_responds_is_silent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn paused_peer_is_silent_until_it_responds_again() {
+async fn paused_peer_is_reported_as_silent_until_it_responds_again() {
     let node = Node::new(Handler::new()).await;
     let proxy = Proxy::to(node.addr).await;
     let peer = peers().get(&proxy.addr.to_string());

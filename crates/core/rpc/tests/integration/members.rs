@@ -77,7 +77,7 @@ struct Process {
 }
 
 impl Process {
-    /// Starts the run `run` on a disk with the stored roster and write count.
+    /// Starts a process with the run ID `run`. `disk` holds its stored roster and write count.
     fn start(
         node: u64,
         run: u64,
@@ -131,7 +131,8 @@ async fn echo(peer: &Peer, body: Bytes) {
     assert!(reply.await.expect("a response") == body);
 }
 
-/// Two connected members, and the second one's disk before a write that it has reported to the first.
+/// Returns two connected members, and the second one's disk as it was before a write that it has since reported to the
+/// first.
 async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
     let (servers, members) = bind(2).await;
     let start = |node| {
@@ -157,7 +158,7 @@ async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
 #[tokio::test]
 async fn node_that_lost_one_reported_write_is_fenced() {
     let (first, second, old_disk, members) = connected_pair().await;
-    // This ends its connections, as a crash would.
+    // Fencing closes the second node's connections, as a crash would.
     second.peers.roster().fence(Fence::Superseded(NodeId(1)));
     let reverted = Process::start(2, 3, old_disk, &members, PeerOptions::default());
     let _state = reverted.peers.get(&members[&NodeId(1)]).state();
@@ -166,7 +167,7 @@ async fn node_that_lost_one_reported_write_is_fenced() {
     assert_eq!(first.peers.roster().fence_reason(), None);
 }
 
-/// A paused peer can respond to a greeting from before the node has replicated.
+/// A paused peer can respond late, to a greeting that the node sent before it replicated new entries.
 #[tokio::test]
 async fn one_rejection_does_not_fence_node_that_replicated_since_its_greeting() {
     let (first, second, old_disk, mut members) = connected_pair().await;
@@ -218,7 +219,7 @@ async fn third_member_relays_until_direct_path_recovers() {
     processes[1].connect(&link.to).await;
     let peer = processes[0].connect(&link.to).await;
     assert!(peer.relayed_for().is_some());
-    // More than the tunnel's flow control window.
+    // The body is larger than the tunnel's flow control window.
     echo(&peer, vec![7; 6 << 20].into()).await;
 
     link.is_cut.store(false, Ordering::Relaxed);

@@ -70,7 +70,7 @@ async fn stalled_receiver_blocks_only_its_own_sender() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn large_items_pass_through_the_window() {
+async fn large_stream_items_are_delivered_despite_flow_control_window() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let opened = peer.open(Class::Bulk, STREAM_ECHO, 0).await;
@@ -97,7 +97,7 @@ async fn large_items_pass_through_the_window() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dropping_a_half_closes_its_direction() {
+async fn dropping_stream_sender_or_receiver_closes_that_direction() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());

@@ -21,14 +21,14 @@ pub(crate) struct CommandContext<'a> {
 }
 
 impl CommandContext<'_> {
-    /// Reports that `count` messages became claimable.
+    /// Requests a wake-up of waiting receivers for `count` messages that became claimable.
     pub(crate) fn wake(&mut self, count: u32) {
         self.effects.add_wake(self.queue, count);
     }
 
-    /// The log position after which a message is redelivered when its claim ends without a delete. 0 puts it first.
-    /// That applies in format 1, and to a message at its receive limit, so that the next receive dead-letters it
-    /// regardless of the backlog.
+    /// The log position after which a message is redelivered when its claim ends without a delete; 0 means before all
+    /// others. It is 0 in data format 1. It is also 0 for a message at its receive limit, so that the next receive
+    /// dead-letters that message without first working through the backlog.
     pub(crate) fn requeue_position(&self, receive_count: u32) -> u64 {
         if self.format.requeues_at_back() && !self.is_at_receive_limit(receive_count) {
             self.log.next_position() - 1
@@ -37,7 +37,7 @@ impl CommandContext<'_> {
         }
     }
 
-    /// The hold that a new claim needs, if any.
+    /// The extension that a new claim needs if it is short and is the message's last before dead-lettering (`hold.rs`).
     pub(crate) fn hold(&self, receive_count: u32, visible_at: Timestamp) -> Option<Hold> {
         Hold::for_last_claim(self.format, self.at, visible_at)
             .filter(|_| self.is_at_receive_limit(receive_count))
@@ -83,14 +83,14 @@ pub(crate) struct Claim {
 }
 
 /// A message that a receive found at its receive limit. It has been removed from the index, but its record stays live
-/// in the log until the outbox releases it.
+/// in the log until it has been transferred to the dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DeadLetter {
     pub(crate) position: u64,
     /// The number of earlier receives.
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: Timestamp,
-    /// Chooses one of the target's partitions: `transfer::spread_of_position` or `spread_of_group`.
+    /// Selects a partition of the dead-letter queue: a hash of the position (standard) or the message group (FIFO).
     pub(crate) spread: u64,
 }
 

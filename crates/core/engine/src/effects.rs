@@ -37,11 +37,13 @@ pub struct Effects {
     /// Newly sealed blocks. Every replica stores them until they are dropped. A block can also appear in `dropped`, if
     /// it was sealed and then dropped.
     pub sealed: Vec<SealedBlock>,
-    /// The shard, position and payload of each new stream record. Its encoded `proto::Record` ends with the payload.
+    /// The shard, position and payload of each new stream record. The payload is also the suffix of the record's
+    /// encoded `proto::Record`.
     pub payloads: Vec<(QueueId, u64, Bytes)>,
     /// Blocks that no longer contain a live record.
     pub dropped: Vec<BlockRef>,
-    /// Blocks that an object has replaced. A replica retains them until its next checkpoint.
+    /// Blocks whose records have moved to an object in tiered storage. A replica retains them until its next
+    /// checkpoint.
     pub tiered: Vec<BlockRef>,
     /// Destination partitions that have new outbox items, without duplicates.
     pub outbox: Vec<PartitionId>,
@@ -49,7 +51,7 @@ pub struct Effects {
     pub catalog_queues: Vec<QueueId>,
     /// Partitions whose catalog row changed, each once.
     pub catalog_partitions: Vec<PartitionId>,
-    /// The kind and name of each value that was written or deleted.
+    /// The kind and name of each catalog value that was written or deleted.
     pub catalog_values: Vec<(String, String)>,
     /// Whether a member or a move task changed in the catalog.
     pub catalog_other: bool,

@@ -57,7 +57,7 @@ struct ClaimState {
     visible_at: Timestamp,
     /// The receive attempt that created the claim, as long as it can be retried.
     attempt: Option<attempts::Key>,
-    /// Its visibility was changed explicitly, so renewals do not override it.
+    /// Whether a client has set the visibility timeout explicitly. Automatic renewals then do not override it.
     is_explicit: bool,
     repeats: Repeats,
 }
@@ -70,11 +70,11 @@ struct Returned {
     repeats: Repeats,
 }
 
-/// What was claimable before a claim ended, used to compute how many receivers to wake.
+/// The claimable messages of a group before a claim ended, used to compute how many receivers to wake.
 #[derive(Clone, Copy, Debug)]
 struct Claimable {
     count: u32,
-    /// The in-flight limit was reached.
+    /// Whether the queue was at its in-flight limit.
     full: bool,
 }
 
@@ -112,7 +112,7 @@ impl FifoQueue {
         context.log.append(record, context.at, context.effects)
     }
 
-    /// Claims up to `messages_max`, at most 10. Messages at their receive limit are returned as dead letters.
+    /// Claims up to `messages_max` messages (at most 10). Messages at their receive limit become dead letters instead.
     pub(crate) fn receive(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -150,7 +150,7 @@ impl FifoQueue {
             .config
             .in_flight_max
             .saturating_sub(self.claims.len() as u64);
-        // At most 10, so it fits.
+        // `max` is at most 10, so the cast cannot truncate.
         let max = u64::from(messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(capacity) as usize;
         let mut received = Received::default();
         while received.claimed.len() < max
@@ -312,7 +312,7 @@ impl FifoQueue {
         VisibilityResult::Changed
     }
 
-    /// Ends the claim on `position` without a delete: the message waits again.
+    /// Ends the claim on `position` without a delete, which makes the message visible again.
     fn return_message(&mut self, context: &mut CommandContext<'_>, position: u64) {
         if let Some(claim) = self.claims.get(&position) {
             let after = context.requeue_position(claim.receive_count);
@@ -381,11 +381,11 @@ impl FifoQueue {
         Some(claim)
     }
 
-    /// Ends the claims, delays and retentions due by `context.at`, and evicts old deduplication IDs and attempts.
+    /// Ends the claims and delays due by `context.at`, and expires old messages, deduplication IDs and attempts.
     pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
         self.deduplication.evict_expired(context.at);
         self.attempts.evict_expired(context.at);
-        // Retention before claims, so that an expired message does not return to its group.
+        // Expire messages before ending claims, so that an expired message does not return to its group.
         if let Some(through) = context
             .log
             .expired_through(context.at, context.config.retention_ms)
@@ -474,8 +474,8 @@ impl FifoQueue {
         let claims = self.timers.first().map(|(visible_at, _)| *visible_at);
         let delays = self.delay.next_due(config.delay_ms);
         let expiry = log.next_expiry(config.retention_ms);
-        // Use the end of the last deduplication window, not the first. Each send evicts old IDs anyway, so the timer
-        // only has to free the table of an idle queue.
+        // Schedule a timer for the newest deduplication ID's expiry, not the oldest's. Each send evicts expired IDs
+        // anyway, so the timer only has to free the table of an idle queue.
         let idle = self.deduplication.last_end();
         [claims, delays, expiry, idle].into_iter().flatten().min()
     }
@@ -534,9 +534,9 @@ impl FifoQueue {
         waiting.collect()
     }
 
-    /// Removes a message from the index and leaves its record live. With `generation` 0 it must be ready, otherwise
-    /// claimed with that generation. Returns `false` if not. Only the first message of a free group counts as ready, so
-    /// a move task preserves the order within a group.
+    /// Removes a message from the index for a move, and leaves its record live. With `generation` 0 the message must be
+    /// ready, otherwise claimed with that generation; returns `false` if it is not. Only the first message of a free
+    /// group counts as ready, so a move task preserves the order within a group.
     pub(crate) fn take(
         &mut self,
         context: &mut CommandContext<'_>,

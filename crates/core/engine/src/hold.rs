@@ -1,20 +1,21 @@
-//! Holds: a short claim whose expiry would create a dead letter is extended until its node reports whether it was
-//! delivered.
+//! Holds: if a short claim is a message's last before dead-lettering, it is extended until the receiving node confirms
+//! or denies that the message reached a consumer.
 //!
-//! Without a hold, a visibility timeout could expire during an election, and the next receive would move the message to
-//! the dead-letter queue before its release arrived (ADR 84). A hold only postpones the end of the claim: the receive
-//! returns the requested end, and `ResolveClaims` restores it.
+//! Without a hold, the visibility timeout of an undelivered message could expire during an election. The next receive
+//! would then dead-letter the message before the node could release its claim (ADR 84). A hold only postpones the end
+//! of the claim: the receive's outcome includes the requested end, and `ResolveClaims` restores it.
 
 use levada_types::Timestamp;
 
 use crate::format::Format;
 use crate::proto::Hold;
 
-/// The duration of a hold, which exceeds a request's timeout. Workers lease messages for this long, so they need no holds.
+/// The duration of a hold, which exceeds a request's timeout. Workers' claims last this long, so they need no holds.
 const HOLD_MS: u64 = 15_000;
 
 impl Hold {
-    /// The hold for a claim that is created at `at` and reaches the message's receive limit.
+    /// The hold for a claim that is created at `at` and reaches the message's receive limit. `None` if the claim
+    /// already lasts as long as a hold, or if the data format has no holds.
     pub(crate) fn for_last_claim(
         format: Format,
         at: Timestamp,
@@ -32,8 +33,8 @@ impl Hold {
         hold.map_or(visible_at, |hold| Timestamp::from_millis(hold.until))
     }
 
-    /// Ends the hold of a claim that lasts until `end`, and returns its new end. Preserves a changed visibility
-    /// timeout.
+    /// Removes the hold from a claim that lasts until `end`, and returns the end that the receive requested. Returns
+    /// `end` if the visibility timeout has been changed since.
     pub(crate) fn lift(hold: Option<Self>, end: Timestamp) -> Timestamp {
         hold.filter(|hold| hold.until == end.as_millis())
             .map_or(end, |hold| Timestamp::from_millis(hold.visible_at).min(end))

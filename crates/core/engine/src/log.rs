@@ -5,7 +5,7 @@
 //! drops the block when that count reaches 0, and never reads its payloads again.
 //!
 //! A position is *live* from `append` until `mark_dead`, `expire_through` or `purge`, which the queue's index calls. An
-//! outbox item can `hold` a position, which then survives retention and purge until every hold is released.
+//! outbox item can `pin` a position, which then survives retention and purge until every pin is released.
 //!
 //! Retention uses a sparse time index: messages appended in the same second expire together (see [`expiry`]).
 
@@ -29,12 +29,13 @@ use crate::view::{Location, LogSlice};
 /// The live bytes beyond which the tail is sealed: large enough for a block to be a sequential write, and small enough
 /// for the tails of a thousand queues to fit in memory.
 const TAIL_BYTES_MAX: usize = 256 * 1024;
-/// Maximum number of positions in the tail, so that one old message cannot pin the slots of millions of deleted ones.
+/// Maximum number of positions in the tail, so that one old message cannot retain the slots of millions of deleted
+/// ones.
 const TAIL_SPAN_MAX: usize = 16 * 1024;
 /// Messages appended within this time expire together.
 const EXPIRY_QUANTUM_MS: u64 = 1_000;
 
-/// An upper bound that no real log reaches. A snapshot row beyond it is corrupt.
+/// An upper bound on positions that no real log reaches. A snapshot row with a higher position is corrupt.
 const POSITION_MAX: u64 = 1 << 56;
 
 /// Sections of the log's rows in a snapshot.
@@ -48,7 +49,7 @@ pub(crate) fn quantum_of(at: Timestamp) -> u64 {
     at.as_millis() / EXPIRY_QUANTUM_MS
 }
 
-/// When messages of this second expire: `retention_ms` after its end.
+/// When the messages appended in second `quantum` expire: `retention_ms` after that second ends.
 pub(crate) fn expiry(quantum: u64, retention_ms: u64) -> Timestamp {
     end_of(quantum, EXPIRY_QUANTUM_MS).plus_millis(retention_ms)
 }
@@ -64,14 +65,14 @@ struct BlockMeta {
     live: u32,
 }
 
-/// A queue's log, or a shard's.
+/// The log of a queue partition, topic partition or shard.
 pub(crate) struct Log {
     queue: QueueId,
     /// Records appended within this interval expire together.
     quantum_ms: u64,
     /// The position that the next record gets.
     next: u64,
-    /// The number of positions that restores have skipped.
+    /// The number of positions that `skip_to` has skipped. They do not count as appended records.
     skipped: u64,
     /// The position of `tail[0]`, which is live; `next` if the tail is empty.
     tail_first: u64,
@@ -81,8 +82,8 @@ pub(crate) struct Log {
     tail_bytes: usize,
     /// Sealed blocks with at least one live record, by first position.
     blocks: BTreeMap<u64, BlockMeta>,
-    /// The time index: (first position, quantum) for each time quantum with an append, both increasing. Leading entries
-    /// are trimmed once all their positions are dead.
+    /// The time index: (first position, quantum) for each interval of `quantum_ms` with an append, both increasing.
+    /// Leading entries are trimmed once all their positions are dead.
     times: VecDeque<(u64, u64)>,
     /// Reference counts of the live positions that outboxes refer to.
     held: BTreeMap<u64, u32>,
@@ -182,7 +183,7 @@ impl Log {
         let Some((last, _)) = records.last() else {
             return;
         };
-        // At most `TAIL_SPAN_MAX` records.
+        // A block has at most `TAIL_SPAN_MAX` records, so the cast cannot truncate.
         let meta = BlockMeta {
             last: *last,
             live: records.len() as u32,
@@ -275,20 +276,20 @@ impl Log {
             .unwrap_or(self.tail_first)
     }
 
-    /// Adds an outbox reference to `position`, which keeps it live.
+    /// Adds an outbox reference to `position`, which protects it from retention and purge.
     pub(crate) fn hold(&mut self, position: u64) {
         let count = self.held.entry(position).or_default();
         *count = count.saturating_add(1);
     }
 
-    /// Undoes one `hold`. The last one marks the position dead.
+    /// Removes one pin, and marks the position dead if that was its last pin.
     pub(crate) fn release(&mut self, position: u64, effects: &mut Effects) {
         if self.unhold(position) {
             self.mark_dead(position, effects);
         }
     }
 
-    /// Undoes one `hold` and leaves the position live; returns whether it was the last.
+    /// Removes one pin and leaves the position live. Returns whether that was its last pin.
     pub(crate) fn unhold(&mut self, position: u64) -> bool {
         match self.held.get_mut(&position) {
             Some(count) if *count > 1 => {
@@ -380,8 +381,8 @@ impl Log {
         }
     }
 
-    /// Marks everything up to `position` dead in whole blocks and the tail, except held positions. If a block extends
-    /// beyond `position`, returns its first position; the caller must `mark_dead` its live records up to `position`.
+    /// Marks the unpinned positions up to `position` dead, in the tail and in whole blocks. If a block extends beyond
+    /// `position`, returns its first position; the caller must `mark_dead` its live records up to `position`.
     #[must_use]
     pub(crate) fn expire_through(&mut self, position: u64, effects: &mut Effects) -> Option<u64> {
         let straddling = self.expire_prefix(position, effects);
@@ -389,7 +390,7 @@ impl Log {
         straddling
     }
 
-    /// Like `expire_through`, but retains the times of all later positions, which may be tiered.
+    /// Like `expire_through`, but retains the time index after `position`, because tiered records still need it.
     pub(crate) fn expire_prefix(&mut self, position: u64, effects: &mut Effects) -> Option<u64> {
         let mut straddling = None;
         let firsts: Vec<u64> = self
@@ -426,7 +427,7 @@ impl Log {
         straddling
     }
 
-    /// Marks everything dead except held positions.
+    /// Marks all unpinned positions dead.
     pub(crate) fn purge(&mut self, effects: &mut Effects) {
         let straddling = self.expire_through(self.next - 1, effects);
         debug_assert!(
@@ -435,7 +436,7 @@ impl Log {
         );
     }
 
-    /// Drops all blocks, even those with held positions. Called when the queue is dropped.
+    /// Drops all blocks, even those with pinned positions. Called when the queue is dropped.
     pub(crate) fn drop_all(self, effects: &mut Effects) {
         effects.dropped.extend(self.blocks());
     }
@@ -456,7 +457,7 @@ impl Log {
         sealed + self.tail.iter().flatten().count() as u64
     }
 
-    /// How many positions are held.
+    /// The number of pinned positions.
     #[cfg(test)]
     pub(crate) fn held_count(&self) -> u64 {
         self.held.len() as u64
@@ -565,7 +566,7 @@ impl Log {
         Ok(())
     }
 
-    /// Completes the log after its last row.
+    /// Validates the log and pads its tail, after the last snapshot row is loaded.
     pub(crate) fn finish_load(&mut self) -> Result<(), RestoreError> {
         let span = self
             .next

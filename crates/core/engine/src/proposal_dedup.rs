@@ -2,7 +2,7 @@
 //!
 //! A *proposer* is one process's proposal queue for this partition. It numbers its proposals from 1, and may retry them
 //! in any order until it has their outcomes. Outcomes are cached, without the messages' records, until the proposer
-//! acknowledges them or has been idle for [`IDLE_MS`].
+//! acknowledges them or has been idle for [`PROPOSER_IDLE_MS_MAX`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
 
 /// A proposer that is idle for this long is evicted. It far exceeds any caller's timeout.
 const IDLE_MS: u64 = 600_000;
-/// Maximum number of cached outcomes per proposer, which has far fewer proposals in flight. Beyond it, the oldest count
-/// as acknowledged.
+/// Maximum number of cached outcomes per proposer, far more than it has proposals in flight. Beyond the limit, the
+/// oldest outcomes are evicted as if the proposer had acknowledged them.
 const OUTCOMES_PER_PROPOSER_MAX: usize = 4_096;
 /// The approximate size of the outcome of a single-message send.
 const OUTCOME_BYTES: usize = 32;
@@ -32,7 +32,7 @@ struct Proposer {
 
 /// Whether a proposal was applied before.
 pub(crate) enum ProposalStatus {
-    /// Not applied yet. The caller applies it and then calls `remember`.
+    /// Not applied yet. The caller applies it and then calls `cache_outcomes`.
     New,
     /// Already applied, with these outcomes. Empty if the proposer has acknowledged them.
     Duplicate(Vec<Outcome>),

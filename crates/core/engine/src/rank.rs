@@ -10,7 +10,7 @@ pub(crate) struct DeliveryRank {
     /// All positions up to this one are delivered first.
     pub(crate) after: u64,
     /// Breaks ties between equal values of `after`, and increases with each returned message. 0 if the message was
-    /// never received, or was returned in format 1.
+    /// never received, or was returned in data format 1.
     pub(crate) sequence: u64,
 }
 
@@ -23,7 +23,7 @@ impl DeliveryRank {
         }
     }
 
-    /// This rank, or the rank of `position` if this is the default. Format 1 assigns no ranks.
+    /// This rank, or the rank of `position` if none was assigned. Data format 1 assigns no ranks.
     pub(crate) fn or_at(self, position: u64) -> Self {
         if self == Self::default() {
             Self::at(position)

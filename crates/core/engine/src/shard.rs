@@ -28,8 +28,8 @@ const EXPIRY_QUANTUM_MS: u64 = 60_000;
 pub(crate) const SECTION_SHARD: u8 = 0x01;
 pub(crate) const SECTION_SHARD_STATE: u8 = 0x06;
 
-/// The writes of the current second, for rate limiting. A record above the byte limit is accepted if the window is
-/// empty, and its bytes count against the following seconds.
+/// The writes of the current second, for rate limiting. A record larger than the byte limit is accepted if no bytes are
+/// counted yet, and its excess counts against the following seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct RateWindow {
     second: u64,
@@ -41,7 +41,7 @@ struct RateWindow {
 pub(crate) struct Shard {
     pub(crate) config: ShardConfig,
     pub(crate) log: Log,
-    /// The records that precede the blocks of `log`.
+    /// The shard's records in tiered storage, which precede the blocks of `log`.
     pub(crate) tier: ShardTier,
     /// Positions before this one have expired.
     horizon: u64,
@@ -50,7 +50,7 @@ pub(crate) struct Shard {
     bytes_written: u64,
     /// The stream queues that read this shard, by ID.
     pub(crate) queues: BTreeMap<u64, ShardQueue>,
-    /// Mirrors the partition's `due`.
+    /// The time of this shard's entry in the partition's `due` timer index.
     pub(crate) due: Option<Timestamp>,
 }
 
@@ -189,7 +189,7 @@ impl Shard {
         has_capacity && fits
     }
 
-    /// Expires records, and ends claims of the queues on the stream.
+    /// Expires old records, and ends the stream queues' claims that are due.
     pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
         if let Some(through) = self.log.expired_through(at, self.config.retention_ms) {
             self.expire_through(through, effects);
@@ -210,7 +210,7 @@ impl Shard {
         self.horizon = self.horizon.max(through + 1);
     }
 
-    /// Queues the objects before the horizon for deletion.
+    /// Schedules the deletion of tiered objects whose records have all expired.
     pub(crate) fn expire_objects(&mut self, at: Timestamp, deletions: &mut Deletions) {
         self.tier.expire(self.horizon, at, deletions);
     }
@@ -266,7 +266,7 @@ impl Shard {
             records: r.u64()?,
             bytes: r.u64()?,
         };
-        // Rows of earlier versions lack this value.
+        // Snapshots from earlier versions lack `bytes_written`.
         self.bytes_written = if r.is_empty() { 0 } else { r.u64()? };
         let is_valid = (1..=self.log.next_position()).contains(&self.horizon);
         is_valid.then_some(()).ok_or(RestoreError::Row("shard"))
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn positions_increase_and_closed_shard_rejects_records() {
+    fn closed_shard_rejects_records_permanently() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         assert_eq!(put(&mut shard, 5, &[10, 10], &mut fx), [1, 2]);
         assert_eq!(fx.wake, [(QueueId(3), 2)]);
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_advances_the_horizon_by_whole_minutes() {
+    fn retention_expires_records_by_whole_minutes() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         // Two records in one minute and one in the next. The second record fills a block.
         put(&mut shard, 1_000, &[200_000, 100_000], &mut fx);

@@ -2,7 +2,7 @@
 //!
 //! The backlog is stored as ranges of positions, regardless of its length. A message has its own entry only while it is
 //! claimed, or after its claim ended without a delete. Every position in `tenants`, `claims` or `delayed` is live in
-//! the log, and is in exactly one of them. Any other position is deleted, expired, or held by an outbox.
+//! the log, and is in exactly one of them. Any other position is deleted, expired, or pinned by an outbox.
 //!
 //! A receipt handle deletes its message even if the claim has ended, so a message is never received after its delete
 //! was acknowledged. A handle also changes the visibility of the message's current claim, even if a later receive
@@ -55,14 +55,14 @@ struct ClaimState {
     received_at: Timestamp,
     history: ReceiveHistory,
     tenant: TenantId,
-    /// Its visibility was changed explicitly, so renewals do not override it.
+    /// Whether a client has set the visibility timeout explicitly. Automatic renewals then do not override it.
     is_explicit: bool,
 }
 
 /// The index of a standard queue. Payloads are in the log.
 #[derive(Default)]
 pub(crate) struct StandardQueue {
-    /// The ready messages, by tenant.
+    /// The ready messages, by tenant (the message group, for fair queuing).
     tenants: TenantQueues,
     claims: BTreeMap<u64, ClaimState>,
     /// The claims by the time at which they end.
@@ -122,7 +122,7 @@ impl StandardQueue {
         context.wake(1);
     }
 
-    /// Claims up to `messages_max`, at most 10. Messages at their receive limit are returned as dead letters.
+    /// Claims up to `messages_max` messages (at most 10). Messages at their receive limit become dead letters instead.
     pub(crate) fn receive(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -142,7 +142,7 @@ impl StandardQueue {
                 break;
             }
             if received.dead.len() >= DEAD_LETTERS_PER_RECEIVE_MAX {
-                // Wakes a waiting receiver, because more messages may follow the dead letters.
+                // The receive stops at its dead-letter limit, so wake another receiver for the remaining messages.
                 context.wake(u32::from(self.has_claimable()));
                 break;
             }
@@ -195,7 +195,7 @@ impl StandardQueue {
             self.tenants
                 .return_message(claim.tenant, *position, claim.history, after);
         }
-        // At most 10.
+        // A receive claims at most 10 messages, so the cast cannot truncate.
         context.wake(zero_timeout.len() as u32);
         received
     }
@@ -224,7 +224,7 @@ impl StandardQueue {
         };
         let position = receipt.position;
         let Some(claim) = self.claims.get_mut(&position) else {
-            // A delayed message was never received, so there is no receipt for it.
+            // Only ready messages are checked: a delayed message was never received, so it has no receipt.
             let is_ready = self.tenants.holds(position);
             return if is_ready {
                 VisibilityResult::NotInFlight
@@ -261,7 +261,7 @@ impl StandardQueue {
         VisibilityResult::Changed
     }
 
-    /// Ends the claims, delays and retentions that are due by `context.at`.
+    /// Ends the claims and delays that are due by `context.at`, and expires old messages.
     pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
         let mut woken = 0;
         while let Some((visible_at, position)) = self.timers.first().copied()
@@ -301,7 +301,8 @@ impl StandardQueue {
         context.effects.add_expired(context.queue, expired);
     }
 
-    /// Removes every message up to `through`. If `from` is set, also marks the positions from `from` on as dead.
+    /// Removes every message up to `through` from the index. `from` is the start of a partly expired block, if any. The
+    /// log cannot expire that block's records itself, so they are marked dead here.
     fn remove_through(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -423,8 +424,8 @@ impl StandardQueue {
         waiting.collect()
     }
 
-    /// Removes a message from the index and leaves its record live. With `generation` 0 it must be ready, otherwise
-    /// claimed with that generation. Returns `false` if not.
+    /// Removes a message from the index for a move, and leaves its record live. With `generation` 0 the message must be
+    /// ready, otherwise claimed with that generation. Returns `false` if it is not.
     pub(crate) fn take(
         &mut self,
         context: &mut CommandContext<'_>,

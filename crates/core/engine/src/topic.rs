@@ -1,12 +1,13 @@
 //! A topic partition: a log of published messages, which outboxes ship to their destination queues.
 //!
 //! The publisher chooses a message's destinations from a version of the topic, which must match this partition's
-//! version. Each variant of a message is retained while an outbox item refers to it. The first variant is also retained
-//! for the archive's retention period. A message that needs neither only consumes a position.
+//! version. A message has one or more *variants*: payloads rendered for different destinations. Each variant is
+//! retained while an outbox item refers to it. The first variant is also retained for the archive's retention period. A
+//! message with no destination and no archive only consumes a position.
 //!
 //! A replay resends the archive to one subscription in steps. Until it reaches the end of the log, new messages are not
 //! sent to that subscription directly; the replay delivers them in order. A replay starts with its first step, or with
-//! the first message whose publisher knew of it, whichever comes first.
+//! the first published message whose `Destination::replay` names it, whichever comes first.
 //!
 //! Called by the partition, which owns the outboxes.
 
@@ -40,7 +41,7 @@ pub(crate) const SECTION_CONFIG: u8 = 0x00;
 pub(crate) const SECTION_STATE: u8 = 0x01;
 pub(crate) const SECTION_REPLAYS: u8 = 0x06;
 pub(crate) const SECTION_DEDUPLICATION: u8 = 0x07;
-/// Replaces the previous section if any ID has a group tag (format 6).
+/// Replaces `SECTION_DEDUPLICATION` if any deduplication ID is stored with a hash of its group (format 6).
 const SECTION_TAGGED_DEDUPLICATION: u8 = 0x08;
 const SECTION_FAN_OUTS: u8 = 0x09;
 
@@ -79,11 +80,11 @@ pub(crate) struct Topic {
     /// The first archived position. Earlier positions have expired or were never archived.
     archive_from: u64,
     deduplication: Deduplication,
-    /// By subscription.
+    /// The latest replay of each subscription, by subscription ID.
     replays: BTreeMap<u64, ReplayState>,
-    /// By position.
+    /// The unfinished fan-outs, by message position.
     pub(crate) fan_outs: BTreeMap<u64, FanOut>,
-    /// Mirrors the partition's `due`.
+    /// The time of this topic's entry in the partition's `due` timer index.
     pub(crate) due: Option<Timestamp>,
 }
 
@@ -120,7 +121,8 @@ impl Topic {
         self.config = config;
         if before && !now {
             self.log.purge(effects);
-            // Replays end here but are retained. Otherwise the next message would restart them.
+            // Mark the replays as done instead of removing them: a message that names an unknown replay starts it
+            // again.
             let end = self.log.next_position();
             for replaying in self.replays.values_mut() {
                 replaying.next = end;
@@ -133,7 +135,7 @@ impl Topic {
         self.advance(at, effects);
     }
 
-    /// Publishes one message, or returns the message that it duplicates.
+    /// Publishes one message. If it is a duplicate, returns the earlier message instead.
     pub(crate) fn publish(
         &mut self,
         at: Timestamp,
@@ -163,8 +165,8 @@ impl Topic {
         let message_id = message.message_id.clone();
         let position = self.log.next_position();
 
-        // Gateways create 16-byte message IDs. An ID of another length could not be returned for a duplicate, so its
-        // deduplication ID is not stored.
+        // Gateways create 16-byte message IDs, and the deduplication table can store only that length. A message with
+        // any other ID is not recorded for deduplication.
         if let (Some(key), Ok(id)) = (key, message_id[..].try_into()) {
             let first = dedup::FirstSend {
                 position,
@@ -252,7 +254,7 @@ impl Topic {
         }
     }
 
-    /// Undoes one `hold` of a position. The last one marks it dead, unless the archive retains it.
+    /// Removes one pin from a position. Removing the last marks the position dead, unless the archive retains it.
     pub(crate) fn release(&mut self, position: u64, is_original: bool, effects: &mut Effects) {
         let is_archived = is_original && self.archives() && position >= self.archive_from;
         if self.log.unhold(position) && !is_archived {
@@ -327,7 +329,8 @@ impl Topic {
 
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
         let expiry = self.log.next_expiry(self.config.retention_ms);
-        // Use the end of the last deduplication window, not the first, because each publish evicts old IDs anyway.
+        // Schedule a timer for the newest deduplication ID's expiry only, because each publish evicts expired IDs
+        // anyway.
         let idle = self.deduplication.last_end();
         expiry
             .filter(|_| self.archives())
@@ -440,7 +443,7 @@ impl Topic {
         Ok(())
     }
 
-    /// Completes the topic after its last row.
+    /// Validates the topic after its last snapshot row is loaded.
     pub(crate) fn finish_load(&mut self) -> Result<(), RestoreError> {
         self.log.finish_load()?;
         let ends = 1..=self.log.next_position();

@@ -6,14 +6,14 @@ use levada_types::{QueueId, SpanContext, Timestamp};
 use crate::proto::Record;
 use crate::transfer::spread_of_position;
 
-/// Why a message entered a queue without being sent to it.
+/// Why a message entered a queue through an outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ArrivalCause {
     /// It is a copy of a published message.
     Published,
     /// It reached the receive limit of its source queue.
     DeadLetter,
-    /// It was moved from this queue.
+    /// It was moved from the given queue.
     Moved(QueueId),
 }
 
@@ -30,7 +30,7 @@ pub struct Arrival {
     pub at: Timestamp,
     /// Why the message arrived.
     pub cause: ArrivalCause,
-    /// The context that the queue stores.
+    /// The span context that is stored with the message in the destination queue.
     pub context: SpanContext,
     /// The message's previous span.
     pub parent: u64,
@@ -43,7 +43,7 @@ impl Record {
         SpanContext::decode(&self.trace).or_else(|| SpanContext::decode(&self.message_id))
     }
 
-    /// Gives a traced record a new span, which is the same on every replica.
+    /// Gives a traced record a new span for its arrival in `queue`. The span ID is the same on every replica.
     pub(crate) fn arrive(
         &mut self,
         queue: QueueId,
@@ -60,7 +60,7 @@ impl Record {
             ..parent
         };
         self.trace = context.encode().into();
-        // A slice would retain the whole log entry.
+        // Copy the ID, because a `Bytes` slice would retain the whole Raft log entry in memory.
         let message_id = Bytes::copy_from_slice(&self.message_id);
         Some(Arrival {
             queue,

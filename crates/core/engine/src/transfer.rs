@@ -3,7 +3,7 @@
 //! The source numbers the items of each destination's outbox from 1. Its leader ships them (`Deliver`). The destination
 //! applies them and records the highest number applied from that source, so a repeated shipment has no effect. The
 //! source then drops the acknowledged items (`Delivered`). An item refers to a record in the log of the source queue or
-//! topic, which `Log::hold` keeps live. A shipment contains a published message's record once, however many items refer
+//! topic, which `Log::pin` keeps live. A shipment contains a published message's record once, however many items refer
 //! to it.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -50,16 +50,17 @@ pub enum OutboxKind {
     Publish {
         /// Appended to the payload at the destination.
         suffix: Bytes,
-        /// Whether the record is the message's first variant, which the archive retains.
+        /// Whether the record is the first of the message's payload variants, which is the one that the archive
+        /// retains.
         is_original: bool,
     },
 }
 
-/// Items that are shipped together.
+/// A batch of outbox items for one destination partition, which becomes one `Deliver` command.
 #[derive(Debug, Default)]
 pub struct Shipment {
     deliver: Deliver,
-    /// By log and position: a record's index in `deliver.shared`, from 1.
+    /// The 1-based index of each published record in `deliver.shared`, by source log and position.
     shared: BTreeMap<(QueueId, u64), u32>,
     payload_bytes: usize,
     arriving_bytes: usize,
@@ -88,8 +89,8 @@ impl Shipment {
         index.copied().filter(|_| is_published)
     }
 
-    /// Adds the next item. `record` is the record at the item's position in the source log. It may be omitted if `has`
-    /// returns true for the item.
+    /// Adds the next item. `record` is the record at the item's position in the source log. It may be omitted if
+    /// `has_record` returns true for the item.
     pub fn add(&mut self, item: OutboxItem, record: Option<Record>) {
         let index = self.shared_index(&item);
         let (from, number, queue) = (item.from_queue, item.number, item.to_queue.0);
@@ -166,7 +167,7 @@ impl Shipment {
         self.payload_bytes
     }
 
-    /// The payload bytes at the destination, where each item gets its own copy.
+    /// The payload bytes that the destination will store. A shared record counts once for each item that refers to it.
     pub fn arriving_bytes(&self) -> usize {
         self.arriving_bytes
     }
@@ -212,9 +213,9 @@ fn id_of_copy(message_id: &[u8], queue: u64) -> Bytes {
     Bytes::copy_from_slice(&id)
 }
 
-/// Hashes a position, so that consecutive positions go to different partitions.
+/// Hashes a position or other integer, so that consecutive values go to different partitions.
 pub(crate) fn spread_of_position(position: u64) -> u64 {
-    // Finalizer of SplitMix64: every bit of the input moves every bit of the result.
+    // The finalizer of SplitMix64: every input bit affects every output bit.
     let mut x = position.wrapping_add(0x9e37_79b9_7f4a_7c15);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -238,7 +239,7 @@ pub fn partition_of_group(group: &str, partitions: &[u32]) -> Option<PartitionId
     pick(spread_of_group(group), partitions)
 }
 
-/// Selects one of `partitions` by the hash `spread`.
+/// Selects one of `partitions` by `partition_hash`. `None` if `partitions` is empty.
 pub(crate) fn pick(spread: u64, partitions: &[u32]) -> Option<PartitionId> {
     let count = u64::try_from(partitions.len()).ok().filter(|n| *n > 0)?;
     partitions
@@ -247,12 +248,12 @@ pub(crate) fn pick(spread: u64, partitions: &[u32]) -> Option<PartitionId> {
         .map(PartitionId)
 }
 
-/// Items for one destination.
+/// The pending items for one destination partition.
 #[derive(Default)]
 struct Outbox {
     /// The last assigned item number.
     last: u64,
-    /// By number.
+    /// The pending items, ordered by number.
     items: VecDeque<OutboxItem>,
 }
 
@@ -262,12 +263,12 @@ pub(crate) struct Transfers {
     outboxes: BTreeMap<PartitionId, Outbox>,
     /// The number of items in all outboxes.
     waiting: usize,
-    /// By source: the highest number applied.
+    /// The highest item number that was applied from each source partition.
     inbox: BTreeMap<PartitionId, u64>,
 }
 
 impl Transfers {
-    /// Adds an item; its record must be held in the log.
+    /// Adds an item to the outbox for partition `to`. The caller must pin its record in the log.
     pub(crate) fn push(
         &mut self,
         to: PartitionId,
@@ -289,8 +290,7 @@ impl Transfers {
         self.waiting += 1;
     }
 
-    /// Drops the items that destination `to` has applied, and returns them: the caller releases their positions in the
-    /// logs.
+    /// Removes and returns the items that destination `to` has applied. The caller unpins their records.
     pub(crate) fn delivered(&mut self, to: PartitionId, through: u64) -> Vec<OutboxItem> {
         let Some(outbox) = self.outboxes.get_mut(&to) else {
             return Vec::new();
@@ -355,7 +355,7 @@ impl Transfers {
         items.map(|item| (item.from_queue, item.position))
     }
 
-    /// By destination: everything up to this number has left the outbox.
+    /// For each destination, the number up to which all items have been removed from the outbox.
     pub(crate) fn acknowledged(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
         self.outboxes.iter().map(|(to, outbox)| {
             let first = outbox.items.front();
@@ -366,7 +366,7 @@ impl Transfers {
         })
     }
 
-    /// By source: the highest number applied.
+    /// The highest item number that was applied from each source partition.
     pub(crate) fn marks(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
         self.inbox.iter().map(|(source, mark)| (*source, *mark))
     }

@@ -41,7 +41,7 @@ impl QueueView {
     }
 }
 
-/// Selects a queue's messages by their state. Peers exchange these numbers.
+/// Selects a queue's messages by their state. The discriminants are sent between nodes, so they must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Selection {
@@ -68,7 +68,7 @@ pub struct MessageView {
     pub first_received_at: Timestamp,
     /// The end of its visibility timeout, or of its delay if `receive_count` is 0.
     pub visible_at: Option<Timestamp>,
-    /// The messages of its FIFO group that wait for it.
+    /// The number of later messages in its FIFO group that this message blocks.
     pub blocked_messages: u64,
 }
 
@@ -86,7 +86,7 @@ pub enum Location {
 pub struct ShardView {
     /// The version of the current configuration.
     pub config_version: u64,
-    /// The first position that may be read; `next` if there is none.
+    /// The oldest position that may be read; `next` if there is none.
     pub horizon: u64,
     /// The position that the next record gets.
     pub next: u64,

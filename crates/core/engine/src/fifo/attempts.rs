@@ -10,7 +10,7 @@ use levada_types::{Timestamp, limits};
 
 use crate::snapshot::{Reader, RestoreError, Writer};
 
-/// A hash of an attempt id.
+/// A hash of a `ReceiveRequestAttemptId`.
 pub(super) type Key = [u8; 16];
 
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Attempts {
 
     /// Removes an attempt whose claim on `position` has ended or was changed.
     pub(super) fn invalidate(&mut self, key: &Key, position: u64) {
-        // After five minutes, a later attempt may reuse the ID.
+        // The ID may have expired and been reused by a later attempt, so check that the attempt includes the position.
         if self
             .by_key
             .get(key)
@@ -82,7 +82,7 @@ impl Attempts {
         self.by_key.iter()
     }
 
-    /// Writes one attempt.
+    /// Writes one attempt to a snapshot row.
     pub(super) fn write(w: &mut Writer, (key, attempt): (&Key, &Attempt)) {
         w.bytes(key);
         w.time(attempt.first_at);
@@ -93,7 +93,7 @@ impl Attempts {
             .for_each(|position| w.u64(*position));
     }
 
-    /// Reads the next attempt.
+    /// Reads the next attempt from a snapshot row.
     pub(super) fn restore(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         let key = r
             .bytes()?

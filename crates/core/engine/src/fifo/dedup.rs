@@ -1,7 +1,8 @@
 //! The deduplication IDs that were sent to a FIFO queue, or published to a FIFO topic, in the last five minutes.
 //!
-//! The window starts at the first send, and a duplicate does not extend it. Deleting the message does not end the
-//! window, but purging the queue does. A duplicate send returns the original message's ID and position.
+//! An ID's five-minute deduplication window starts at its first send, and a duplicate does not extend it. Deleting the
+//! message does not end the window, but purging the queue does. A duplicate send returns the first message's ID and
+//! position.
 //!
 //! A busy queue has millions of entries, so they are stored in one list in time order, with a hash table of indexes
 //! into that list. Nothing depends on the iteration order of the hash table.
@@ -15,10 +16,10 @@ use sha2::{Digest, Sha256};
 use crate::snapshot::{Reader, RestoreError, Writer};
 use crate::transfer::{spread_of_group, spread_of_position};
 
-/// A hash of a deduplication id, and of the group if the scope is the group.
+/// A hash of a deduplication ID. It also covers the message group if the `DeduplicationScope` is `messageGroup`.
 pub(crate) type Key = [u8; 16];
 
-/// The key of a send. `None` without a deduplication ID, which only transfers omit.
+/// The deduplication key of a send. `None` without a deduplication ID, which only messages from an outbox omit.
 pub(crate) fn key_of(deduplication: &[u8], group: Option<&str>) -> Option<Key> {
     let id: Key = deduplication.try_into().ok()?;
     let Some(group) = group else { return Some(id) };
@@ -48,7 +49,7 @@ fn tag_of(group: &str) -> u64 {
     spread_of_group(group).max(1)
 }
 
-/// How many entries were sent at one time.
+/// The number of consecutive entries that share one send time.
 #[derive(Debug)]
 struct TimeBucket {
     at: Timestamp,
@@ -64,26 +65,27 @@ pub(crate) struct Deduplication {
     buckets: VecDeque<TimeBucket>,
     /// The sequence numbers of the entries, truncated to 32 bits, which is enough to locate one.
     numbers: HashTable<u32>,
-    /// The number of `entries[0]`.
+    /// The sequence number of `entries[0]`.
     first_number: u32,
-    /// The number of entries that have a tag.
+    /// The number of entries with a nonzero `Entry::tag`.
     tagged: usize,
 }
 
 /// Keys are normally hashes already. Mixing the two halves also distributes other keys well.
 fn hash_of(key: &Key) -> u64 {
     let number = u128::from_le_bytes(*key);
-    // Truncated to the lower half on purpose.
+    // The casts truncate on purpose: they extract the upper and the lower half.
     spread_of_position((number >> 64) as u64 ^ number as u64)
 }
 
 impl Deduplication {
-    /// The message with this key, if it was sent less than five minutes ago.
+    /// The first message that was sent with this key, if that was less than five minutes ago.
     pub(crate) fn first(&self, key: &Key) -> Option<FirstSend> {
         Some(self.find(key)?.first)
     }
 
-    /// The message with this id and group that was sent before the scope changed. `by_group` is the current scope.
+    /// Finds a message with this ID and group that was sent before the `DeduplicationScope` changed. `by_group` is
+    /// whether the current scope is the message group.
     pub(crate) fn first_in_other_scope(
         &self,
         id: &[u8],
@@ -104,7 +106,7 @@ impl Deduplication {
         self.tagged > 0
     }
 
-    /// The tag of every entry, in the order of [`Self::iter`].
+    /// The group tag (`Entry::tag`) of every entry, in the order of [`Self::iter`].
     pub(crate) fn tags(&self) -> impl Iterator<Item = u64> {
         self.entries.iter().map(|entry| entry.tag)
     }
@@ -125,7 +127,8 @@ impl Deduplication {
         self.push(at, key, first, 0);
     }
 
-    /// As [`Self::insert`], for a key without the group. Records the group in case the scope changes.
+    /// Like [`Self::insert`], for a key that excludes the group. Also stores a hash of the group, so that duplicates
+    /// are still found if the `DeduplicationScope` changes.
     pub(crate) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: FirstSend, group: &str) {
         self.push(at, key, first, tag_of(group));
     }
@@ -178,7 +181,7 @@ impl Deduplication {
         self.first_number = first_number.wrapping_add(1);
     }
 
-    /// When the last window ends.
+    /// When the newest entry expires.
     pub(crate) fn last_end(&self) -> Option<Timestamp> {
         Some(
             self.buckets
@@ -199,7 +202,7 @@ impl Deduplication {
             .map(|(at, entry)| (at, &entry.key, &entry.first))
     }
 
-    /// Writes one entry.
+    /// Writes one entry to a snapshot row.
     pub(crate) fn write(w: &mut Writer, (at, key, first): (Timestamp, &Key, &FirstSend)) {
         w.time(at);
         w.bytes(key);
@@ -207,12 +210,12 @@ impl Deduplication {
         w.bytes(&first.message_id);
     }
 
-    /// Reads the next entry.
+    /// Reads the next entry from a snapshot row.
     pub(crate) fn restore(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         self.restore_tagged(0, r)
     }
 
-    /// Reads the next entry, whose tag the caller has read.
+    /// Reads the next entry from a snapshot row, after the caller has read its group tag.
     pub(crate) fn restore_tagged(
         &mut self,
         tag: u64,
@@ -255,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_works_across_eviction_and_index_wraparound() {
+    fn lookup_works_after_sequence_numbers_wrap_around() {
         let mut table = Deduplication {
             first_number: u32::MAX - 500,
             ..Default::default()

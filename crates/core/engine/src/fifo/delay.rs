@@ -4,8 +4,8 @@
 //! standard queues. Positions and send times increase together, so the delayed messages are always the newest: every
 //! position from [`Delay::visible_below`] on.
 //!
-//! Send times have millisecond precision for messages that were sent with a delay. Other messages use [`COARSE_MS`],
-//! because their times matter only if the queue gets a delay later.
+//! Send times have millisecond precision for messages that were sent with a delay. Other messages have only
+//! [`SEND_TIME_PRECISION_MS`], because their times matter only if the queue gets a delay later.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -19,7 +19,7 @@ const COARSE_MS: u64 = 1_000;
 /// The maximum delay. Older send times are not needed.
 const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
-/// Messages with the same send time: the positions from `first` up to the next run.
+/// Consecutive messages with the same send time: the positions from `first` up to the next run's `first`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     first: u64,
@@ -33,7 +33,7 @@ pub(super) struct Run {
 pub(super) struct Delay {
     runs: VecDeque<Run>,
     visible_below: u64,
-    /// Waiting messages from `visible_below` on.
+    /// The number of waiting messages from `visible_below` on.
     delayed: u64,
 }
 
@@ -79,7 +79,7 @@ impl Delay {
         self.add_waiting(position);
     }
 
-    /// Counts a message of an earlier `push` as waiting.
+    /// Increments the waiting counts for a position that was already added with `push`.
     pub(super) fn add_waiting(&mut self, position: u64) {
         if let Some(run) = self.run_of(position) {
             run.waiting += 1;
@@ -87,7 +87,7 @@ impl Delay {
         }
     }
 
-    /// Counts a message as not waiting.
+    /// Decrements the waiting counts for a message that was claimed or removed.
     pub(super) fn remove_waiting(&mut self, position: u64) {
         if let Some(run) = self.run_of(position) {
             run.waiting -= 1;
@@ -152,7 +152,7 @@ impl Delay {
         self.runs.get_mut(after.checked_sub(1)?)
     }
 
-    /// The runs, for a snapshot.
+    /// All recorded send times, for a snapshot.
     pub(super) fn runs(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter()
     }
@@ -162,7 +162,7 @@ impl Delay {
         self.visible_below = position;
     }
 
-    /// Reads the next run that [`Run::write`] wrote. Its messages are counted as they are restored.
+    /// Reads the next run that [`SendTimeRun::write`] wrote. Its `waiting` count is rebuilt as the groups are restored.
     pub(super) fn restore_run(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         let run = Run {
             first: r.u64()?,
@@ -182,7 +182,7 @@ impl Delay {
 }
 
 impl Run {
-    /// Writes the run, for a snapshot.
+    /// Writes the first position and the send time to a snapshot row.
     pub(super) fn write(&self, w: &mut Writer) {
         w.u64(self.first);
         w.time(self.sent_at);

@@ -1,14 +1,14 @@
 //! Fencing tokens by deduplication ID, which prevent two partitions of a queue from both accepting an ID (ADR 73).
 //!
-//! The fence of an id never decreases. A fence that is too high only causes a retry, so the lowest fences are evicted
-//! by merging them into one floor for all ids.
+//! An ID's fence is the highest token recorded for it, and never decreases. A fence that is too high only causes a
+//! retry, so memory is bounded by replacing the lowest fences with one default fence for all IDs without an entry.
 
 use std::collections::BTreeMap;
 
 use super::dedup::Key;
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
-/// Limit of individual fences. The half that survives an eviction should cover the sends in flight.
+/// Maximum number of per-ID fences. An eviction removes the lower half, and the rest should cover all sends in flight.
 const FENCES_MAX: usize = 16_384;
 
 pub(super) const SECTION_FENCE_FLOOR: u8 = 0x8a;
@@ -17,7 +17,7 @@ pub(super) const SECTION_FENCES: u8 = 0x8b;
 #[derive(Debug, Default)]
 pub(super) struct Fences {
     floor: u64,
-    /// Only fences above `floor`.
+    /// Only the fences above `default_fence`.
     by_id: BTreeMap<Key, u64>,
 }
 
@@ -38,7 +38,7 @@ impl Fences {
         }
     }
 
-    /// Writes no rows for a queue that was never fenced.
+    /// Writes the fences to a snapshot. Writes no rows for a queue that was never fenced.
     pub(super) fn encode(&self, rows: &mut QueueRows<'_>) {
         let floor = (self.floor > 0).then_some(self.floor);
         rows.put_all(SECTION_FENCE_FLOOR, floor, |w, floor| w.u64(floor));
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn eviction_limits_memory_and_never_lowers_a_fence() {
+    fn eviction_at_the_size_limit_never_lowers_a_fence() {
         let mut fences = Fences::default();
         let id = |n: u64| u128::from(n).to_be_bytes();
         let last = 2 * FENCES_MAX as u64;

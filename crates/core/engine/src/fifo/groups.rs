@@ -23,9 +23,10 @@ pub(super) struct GroupNumber(u32);
 struct Group {
     name: Arc<str>,
     waiting: VecDeque<u64>,
-    /// Sorted. Usually the few positions that one receive has claimed.
+    /// The in-flight positions, sorted. Usually just the few that one receive has claimed.
     in_flight: Vec<u64>,
-    /// Has the default value if the group is blocked or was never served, and always in format 1.
+    /// The group's delivery rank. It is the default if the group is blocked or was never served, and always in data
+    /// format 1.
     rank: DeliveryRank,
 }
 
@@ -143,12 +144,12 @@ impl Groups {
             .min()
     }
 
-    /// The free group whose first waiting message is at `position`.
+    /// The unblocked group whose first waiting message is at `position`.
     pub(super) fn free_at(&self, position: u64) -> Option<GroupNumber> {
         self.free.get(&position).copied()
     }
 
-    /// The free groups whose first waiting message lies in the range, oldest first.
+    /// The unblocked groups whose first waiting message lies in the range, oldest first.
     pub(super) fn free_in(
         &self,
         range: std::ops::Range<u64>,
@@ -156,8 +157,8 @@ impl Groups {
         self.free.range(range).map(|(_, group)| *group)
     }
 
-    /// The lowest `max` waiting positions in the range, blocked or not. Skips the groups whose first waiting position
-    /// is beyond the result.
+    /// The lowest `max` waiting positions in the range, blocked or not. Stops scanning at the first group that starts
+    /// after all positions found so far, once there are `max` of them.
     pub(super) fn waiting_in(&self, range: std::ops::Range<u64>, max: usize) -> BTreeSet<u64> {
         let mut found = BTreeSet::<u64>::new();
         for heads in [&self.free, &self.blocked] {
@@ -194,7 +195,7 @@ impl Groups {
         self.get(*self.by_name.get(name)?).waiting.back().copied()
     }
 
-    /// Only messages of the group below this position can be claimed now.
+    /// The group's first in-flight position, or `u64::MAX`. Only messages below it can be claimed.
     pub(super) fn end_of(&self, group: GroupNumber) -> u64 {
         self.get(group).end()
     }

@@ -1,4 +1,4 @@
-//! Removes a chosen message from any position in its group.
+//! Removes a specific ready message from a FIFO queue, even from the middle of its group.
 
 use super::FifoQueue;
 

@@ -1,4 +1,4 @@
-//! Confirms and releases the claims of a FIFO queue (ADR 84).
+//! Confirms the claims of a FIFO queue that reached a consumer, and releases those that did not (ADR 84).
 //!
 //! A retried receive attempt returns the same claims to another request. Such a claim is released only when every one
 //! of those requests has released it.
@@ -9,7 +9,7 @@ use super::FifoQueue;
 use crate::command_context::CommandContext;
 use crate::proto::{ClaimResolution, Hold, Resolution};
 
-/// The additional requests that got the claim of one generation, minus the releases of that claim.
+/// Counts the retried receives that share the claim of one generation and have not released it yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Repeats {
     pub(super) generation: u32,
@@ -38,14 +38,15 @@ impl Repeats {
 }
 
 impl FifoQueue {
-    /// Does nothing if the message was received again. The caller must `advance` afterwards, because the claim may be due.
+    /// Confirms or releases a claim, unless the message was received again. The caller must `advance` afterwards,
+    /// because the claim may now be due.
     pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
         let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {
             return;
         };
         let (position, generation) = (receipt.position, receipt.generation);
         let is_undelivered = change.resolution() != Resolution::Confirm;
-        // A shared claim retains its hold, because the other requests may be released too.
+        // Another request still shares the claim and may also fail to deliver it, so the claim and its hold remain.
         if is_undelivered
             && self
                 .repeats_mut(position)

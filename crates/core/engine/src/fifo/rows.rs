@@ -12,10 +12,10 @@
 //! 0x87  ranks of groups that were served and are free again, by name
 //! 0x88  one row: the last assigned rank sequence number, if any
 //! 0x89  replaces 0x85 if any id has a group tag: the tag, then the same fields (format 5)
-//! 0x8a  one row: the floor of the fences, if any (format 5)
+//! 0x8a  one row: the default fence, if any (format 5)
 //! 0x8b  fences, by deduplication id (format 5)
-//! 0x8c  the positions of claims that were changed explicitly (format 6)
-//! 0x8d  repeats of claims: position, generation, count (format 7)
+//! 0x8c  the positions of claims whose visibility timeout a client set explicitly (format 6)
+//! 0x8d  retried receives that share a claim: position, generation, count (format 7)
 //! ```
 //!
 //! Derived state (group heads, timers, counts) is rebuilt as the rows are read in this order.

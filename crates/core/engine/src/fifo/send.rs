@@ -9,7 +9,7 @@ use crate::command_context::CommandContext;
 use crate::proto::{NewMessage, QueueConfig, Record, Sent};
 
 impl FifoQueue {
-    /// Adds one message, or returns the one that it duplicates.
+    /// Adds one message. If it is a duplicate, returns the earlier message instead.
     pub(crate) fn send(&mut self, context: &mut CommandContext<'_>, message: NewMessage) -> Sent {
         self.deduplication.evict_expired(context.at);
         let by_group = context.config.deduplicate_by_group;
@@ -23,8 +23,8 @@ impl FifoQueue {
         if let Some(first) = first {
             return duplicate_of(first);
         }
-        // Gateways create 16-byte message IDs. An ID of another length could not be returned for a duplicate, so its
-        // deduplication ID is not stored.
+        // Gateways create 16-byte message IDs, and the deduplication table can store only that length. A message with
+        // any other ID is not recorded for deduplication.
         if let (Some(key), Ok(message_id)) = (key, message.message_id[..].try_into()) {
             let first = FirstSend {
                 position: context.log.next_position(),
@@ -53,7 +53,8 @@ impl FifoQueue {
         }
     }
 
-    /// Returns the message that has this queue-wide deduplication id, or else raises the id's fence to `token`.
+    /// Returns the message that was sent with this queue-wide deduplication ID. If there is none, raises the ID's fence
+    /// to `token` (`fences.rs`).
     pub(crate) fn fence(
         &mut self,
         at: Timestamp,

@@ -167,7 +167,7 @@ impl Harness {
 }
 
 #[test]
-fn one_group_is_exhausted_before_the_next() {
+fn receive_drains_one_group_before_the_next() {
     let mut harness = Harness::new();
     for group in ["a", "b", "a", "b", "a"] {
         harness.send(group);
@@ -218,7 +218,7 @@ fn extended_claim_blocks_later_messages_of_its_group() {
 }
 
 #[test]
-fn returned_head_of_batch_is_redelivered_alone() {
+fn returned_first_message_of_batch_is_redelivered_without_later_ones() {
     let mut harness = Harness::new();
     for group in ["a", "a", "a", "b"] {
         harness.send(group);
@@ -232,7 +232,7 @@ fn returned_head_of_batch_is_redelivered_alone() {
 }
 
 #[test]
-fn zero_visibility_returns_message_to_its_position() {
+fn zero_visibility_timeout_returns_message_to_the_front_of_its_group() {
     let mut harness = Harness::new();
     for group in ["a", "a", "b"] {
         harness.send(group);
@@ -264,7 +264,7 @@ fn stale_receipt_cannot_delete_or_change_a_message() {
 }
 
 #[test]
-fn twelve_hour_limit_counts_from_the_receive() {
+fn twelve_hour_visibility_limit_counts_from_the_receive() {
     let mut harness = Harness::new();
     harness.send("a");
     harness.receive(1);
@@ -279,7 +279,7 @@ fn twelve_hour_limit_counts_from_the_receive() {
 }
 
 #[test]
-fn duplicate_send_returns_the_original_message() {
+fn duplicate_send_returns_the_first_message_id() {
     let mut harness = Harness::new();
     let first = harness.send_as("a", [5; 16]);
     harness.receive(1);
@@ -326,7 +326,7 @@ fn purge_clears_deduplication_ids() {
 }
 
 #[test]
-fn retried_attempt_returns_the_same_receipts() {
+fn retried_receive_attempt_returns_the_same_receipts() {
     let mut harness = Harness::new();
     for group in ["a", "a", "b"] {
         harness.send(group);
@@ -352,7 +352,7 @@ fn retried_attempt_returns_the_same_receipts() {
 }
 
 #[test]
-fn attempt_is_invalidated_by_delete_release_or_five_minutes() {
+fn receive_attempt_id_is_invalid_after_a_delete_or_five_minutes() {
     let attempt = [8; 16];
     let mut harness = Harness::with(|config| config.visibility_timeout_ms = 43_200_000);
     harness.send("a");
@@ -373,7 +373,7 @@ fn attempt_is_invalidated_by_delete_release_or_five_minutes() {
 }
 
 #[test]
-fn delayed_head_blocks_only_its_group() {
+fn delayed_messages_do_not_block_earlier_ones() {
     let mut harness = Harness::with(|config| config.delay_ms = 5_000);
     harness.send("a");
     harness.at_ms = 3_000;
@@ -418,7 +418,7 @@ fn receive_at_in_flight_limit_returns_nothing() {
     harness.send("d");
     harness.send("b");
     harness.change(2, 1, 0);
-    assert_eq!(harness.woken, 2, "b's own");
+    assert_eq!(harness.woken, 2, "both messages of b");
     harness.receive(1);
     harness.change(3, 1, 43_000);
     harness.delete(2, 2);
@@ -444,7 +444,7 @@ fn dead_lettering_unblocks_the_next_message() {
     assert_eq!(harness.delete(1, 1), DeleteResult::Deleted);
     assert!(
         harness.partition.locate(QueueId(QUEUE), 1).is_some(),
-        "the outbox holds it"
+        "the outbox pins the record"
     );
 }
 
@@ -467,7 +467,7 @@ fn retention_expires_waiting_and_in_flight_messages() {
 }
 
 #[test]
-fn move_preserves_group_order() {
+fn moving_messages_out_preserves_group_order() {
     let mut harness = Harness::new();
     for group in ["a", "b", "a", "b"] {
         harness.send(group);
@@ -527,7 +527,7 @@ fn moving_a_claimed_message_unblocks_its_group() {
 }
 
 #[test]
-fn waiting_lists_blocked_and_free_messages_by_position() {
+fn waiting_list_includes_messages_of_blocked_groups() {
     let mut harness = Harness::new();
     for group in ["a", "b", "a", "c", "b"] {
         harness.send(group);
@@ -552,7 +552,7 @@ fn waiting_lists_blocked_and_free_messages_by_position() {
 }
 
 #[test]
-fn only_ready_messages_are_removed_from_a_blocked_group() {
+fn removal_from_a_blocked_group_skips_in_flight_messages() {
     let mut harness = Harness::new();
     for _ in 0..5 {
         harness.send("a");

@@ -7,7 +7,7 @@ use levada_types::LogId;
 use super::Log;
 use crate::BlockRef;
 
-/// The records of a log that are in memory, and its blocks. Only the block store knows the size of a block.
+/// The space used by a log's in-memory records, and the list of its blocks. Block sizes come from the block store.
 #[derive(Clone, Copy)]
 pub struct Footprint<'a>(pub(crate) &'a Log);
 
@@ -40,7 +40,8 @@ impl<'a> Footprint<'a> {
 }
 
 impl Log {
-    /// See `Partition::sparse_blocks`.
+    /// The blocks that have a dead record and at most `live_percent_max` percent live positions, with their live
+    /// counts.
     pub(crate) fn sparse_blocks(
         &self,
         live_percent_max: u64,

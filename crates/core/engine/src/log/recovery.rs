@@ -12,8 +12,8 @@ impl Log {
         self.tail_first = self.next;
     }
 
-    /// Continues at `position`, unless the log is past it. The tail is sealed first, because its positions must be
-    /// contiguous.
+    /// Advances the next position to `position`, unless it is already higher. The tail is sealed first, because its
+    /// positions must be contiguous.
     pub(crate) fn skip_to(&mut self, position: u64, effects: &mut Effects) {
         self.seal(effects);
         let next = position.min(POSITION_MAX / 2).max(self.next);
@@ -40,7 +40,8 @@ impl Log {
         Some((positions, meta.live.into()))
     }
 
-    /// If a block contains fewer records than its live count, marks the missing ones dead and returns their positions.
+    /// Reconciles a block with the positions that are `present` on disk. If these are fewer than its live count, marks
+    /// the missing positions dead and returns them.
     pub(crate) fn retain_in_block(&mut self, first: u64, present: &[u64]) -> Vec<Range<u64>> {
         let Some(meta) = self
             .blocks

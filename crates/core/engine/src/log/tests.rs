@@ -18,7 +18,7 @@ fn append(log: &mut Log, count: u64, bytes: usize, at_ms: u64, fx: &mut Effects)
     }
 }
 
-/// Sealed blocks of three records each: positions 1-3, 4-6, ...
+/// A log with sealed blocks of three records each: positions 1-3, 4-6, ...
 fn with_blocks(blocks: u64) -> Log {
     let mut log = Log::new(Q);
     for i in 0..blocks {
@@ -29,7 +29,7 @@ fn with_blocks(blocks: u64) -> Log {
 }
 
 #[test]
-fn a_consumed_tail_is_never_sealed() {
+fn tail_is_never_sealed_while_consumers_delete_every_message() {
     let (mut log, mut fx) = (Log::new(Q), Effects::default());
     for position in 1..=100_000 {
         append(&mut log, 1, 1_000, 0, &mut fx);
@@ -48,13 +48,13 @@ fn old_message_is_sealed_when_the_tail_span_limit_is_reached() {
         log.mark_dead(position, &mut fx);
     }
     let positions: Vec<_> = fx.sealed[0].records.iter().map(|(p, _)| *p).collect();
-    // The last one was sealed before it was marked dead.
+    // The last record is in the block because the tail was sealed before that record was marked dead.
     assert_eq!(positions, [1, TAIL_SPAN_MAX as u64]);
     assert_eq!(log.blocks[&1].live, 1);
 }
 
 #[test]
-fn whole_blocks_expire_and_a_straddling_one_is_left_to_the_queue() {
+fn expiry_drops_only_fully_expired_blocks() {
     let (mut log, mut fx) = (with_blocks(3), Effects::default());
     append(&mut log, 1, 10, 3_000, &mut fx);
     assert_eq!(log.expire_through(4, &mut fx), Some(4));
@@ -80,7 +80,7 @@ fn block_after_skips_dropped_blocks() {
 }
 
 #[test]
-fn held_positions_survive_purge_until_released() {
+fn pinned_positions_survive_purge_until_released() {
     let (mut log, mut fx) = (with_blocks(2), Effects::default());
     append(&mut log, 2, 10, 3_000, &mut fx);
     log.hold(2);

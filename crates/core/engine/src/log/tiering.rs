@@ -9,13 +9,13 @@ impl Log {
         self.blocks.iter().map(|(first, meta)| (*first, meta.last))
     }
 
-    /// Whether `first..=last` is exactly a run of the oldest blocks.
+    /// Whether `first..=last` starts at the oldest block and ends exactly at the end of a block.
     pub(crate) fn starts_with_blocks(&self, first: u64, last: u64) -> bool {
         let end = self.blocks.range(..=last).next_back();
         self.first_live_from() == first && end.is_some_and(|(_, meta)| meta.last == last)
     }
 
-    /// Removes the blocks up to `last`, which an object has replaced.
+    /// Removes the blocks up to position `last`, whose records are now in tiered storage.
     pub(crate) fn offload_through(&mut self, last: u64, effects: &mut Effects) {
         while let Some(block) = self
             .blocks
@@ -27,7 +27,7 @@ impl Log {
         }
     }
 
-    /// Adds a block that was restored from an object.
+    /// Adds a block that was restored from tiered storage.
     pub(crate) fn insert_block(&mut self, first: u64, last: u64) {
         let live = u32::try_from(last - first + 1).unwrap_or(u32::MAX);
         self.blocks.insert(first, BlockMeta { last, live });

@@ -5,8 +5,8 @@
 //! retains it until it expires. Expired records also leave the queue.
 //!
 //! A record becomes a dead letter when its last claim ends, not at the next receive, so dead letters appear even if the
-//! queue has no receivers. Any receipt handle issued since the record was last restored acknowledges it. Only the
-//! handle of the current claim can change the visibility timeout.
+//! queue has no receivers. A dead letter can be *restored*: moved back to the queue. Any receipt handle issued since
+//! the last restore acknowledges the record. Only the current claim's handle can change the visibility timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ use crate::view::Counts;
 
 /// Sections of a shard's rows in a snapshot. Each entry starts with its queue's ID.
 pub(crate) const SECTION_EXPIRED: u8 = 0xc0;
-/// Ranges never received: first, end.
+/// Ranges of positions that were never received: first, end.
 const SECTION_UNRECEIVED: u8 = 0xc1;
 /// Records whose claim ended: side, position, receive history.
 const SECTION_RETURNED: u8 = 0xc2;
@@ -57,8 +57,8 @@ impl Side {
 struct ReceiveHistory {
     /// The total number of receives, which is the generation of the latest receipt.
     generation: u32,
-    /// The generation at which the record was last restored. Receives up to it do not count, and their receipts are
-    /// invalid.
+    /// The generation at which the record was last restored from the dead-letter queue. Receives up to it do not count
+    /// toward the receive limit, and their receipts are invalid.
     restored_generation: u32,
     first_received_at: Timestamp,
 }
@@ -92,10 +92,10 @@ struct ClaimState {
     history: ReceiveHistory,
 }
 
-/// The records of one side. Each position is in at most one of `unreceived`, `returned` and `claims`.
+/// The records of the queue or of its dead-letter queue. Each is in one of `unreceived`, `returned` and `claims`.
 #[derive(Default)]
 struct Records {
-    /// Never received. Always empty for dead letters.
+    /// The positions that were never received. Always empty for dead letters.
     unreceived: Ranges,
     returned: BTreeMap<u64, ReceiveHistory>,
     claims: BTreeMap<u64, ClaimState>,
@@ -179,7 +179,7 @@ pub(crate) struct ShardQueue {
 }
 
 impl ShardQueue {
-    /// A queue without records.
+    /// Creates an empty queue.
     pub(crate) fn new(config: ShardQueueConfig) -> Self {
         Self {
             config,
@@ -206,7 +206,7 @@ impl ShardQueue {
         }
     }
 
-    /// Removes records that the log has lost.
+    /// Removes the records of a block that the log has discarded.
     pub(crate) fn discard(&mut self, positions: std::ops::Range<u64>) {
         for position in positions {
             self.live.unreceived.remove(position);
@@ -375,8 +375,8 @@ impl ShardQueue {
         DeleteResult::NotFound
     }
 
-    /// Subtracts a receive whose record could not be read, so that an outage of the object store creates no dead letters.
-    /// The claim runs to its end, which lets later records be received meanwhile.
+    /// Undoes the receive count of a record that could not be read, so that an outage of the object store creates no
+    /// dead letters. The claim still lasts until its timeout, so that receivers get later records instead of this one.
     pub(crate) fn uncount(&mut self, side: Side, receipt: &ReceiptRef, effects: &mut Effects) {
         let position = receipt.position;
         let undone = |history: ReceiveHistory| {

@@ -23,7 +23,7 @@ pub(super) struct Delayed {
 }
 
 impl Delayed {
-    /// Adds the newest message of the log.
+    /// Adds a delayed message, which must be the newest in the log.
     pub(super) fn push(&mut self, due: Timestamp, position: u64, tenant: TenantId) {
         let new = DelayedRun {
             first: position,
@@ -33,7 +33,8 @@ impl Delayed {
         self.insert(due, new);
     }
 
-    /// Adds a run, or merges it into the preceding run if they are adjacent and due together.
+    /// Adds a range of delayed positions, merging it into the preceding one if they are adjacent and have the same due
+    /// time and tenant.
     pub(super) fn insert(&mut self, due: Timestamp, run: DelayedRun) {
         self.len = self.len.saturating_add(run.end - run.first);
         let mut before = self.runs.range_mut((due, 0)..(due, run.first));
@@ -45,7 +46,7 @@ impl Delayed {
         }
     }
 
-    /// Removes the run that is due first, if it is due by `at`.
+    /// Removes the positions that are due first, if they are due by `at`.
     pub(super) fn pop_due(&mut self, at: Timestamp) -> Option<DelayedRun> {
         self.next_due().filter(|due| *due <= at)?;
         let (_, run) = self.runs.pop_first()?;

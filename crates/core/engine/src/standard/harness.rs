@@ -200,7 +200,7 @@ impl Harness {
         }
     }
 
-    /// Ships the outbox back to this same partition, twice.
+    /// Delivers the outbox to this same partition twice, to check that a repeated shipment has no effect.
     pub(super) fn ship(&mut self) {
         let mut shipment = Shipment::from(PARTITION);
         for item in self.partition.outbox(PARTITION, 100) {

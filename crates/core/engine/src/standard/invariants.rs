@@ -40,7 +40,7 @@ enum Step {
         to_queue: u64,
     },
     Ship,
-    /// Releases outbox items that were never shipped.
+    /// Acknowledges outbox items that were never shipped, which removes them.
     ReleaseUnshipped,
     AdvanceTime {
         ms: u64,
@@ -135,7 +135,7 @@ impl Harness {
     }
 }
 
-/// Checks that every live position is held or in exactly one state, and that the indexes match freshly rebuilt ones.
+/// Checks that every live position is pinned or in exactly one state, and that the indexes match freshly rebuilt ones.
 fn check(queue: &StandardQueue, log: &Log) {
     let counts = queue.counts();
     let known = counts.ready + counts.in_flight + counts.delayed;
@@ -169,7 +169,7 @@ fn check_tenants(tenants: &TenantQueues) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
     #[test]
-    fn indexes_and_counts_match_the_primary_state(
+    fn indexes_stay_consistent_under_random_commands(
         steps in proptest::collection::vec(step(), 1..60),
         restoring in any::<bool>(),
     ) {

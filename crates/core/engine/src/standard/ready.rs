@@ -60,7 +60,7 @@ pub(crate) struct Ranges {
 }
 
 impl Ranges {
-    /// Adds `[first, end)`. None of it may be in a range already.
+    /// Adds `[first, end)`, which must not overlap an existing range.
     pub(crate) fn add(&mut self, mut first: u64, mut end: u64) {
         self.len = self.len.saturating_add(end - first);
         if let Some((before, before_end)) = self.ranges.range_mut(..first).next_back()
@@ -134,7 +134,7 @@ impl Ranges {
         self.ranges.iter().map(|(first, end)| (*first, *end))
     }
 
-    /// Positions from `from` on.
+    /// The positions that are at least `from`, in order.
     pub(crate) fn positions_from(&self, from: u64) -> impl Iterator<Item = u64> + '_ {
         let spanning = self.around(from).map(|(_, end)| (from, end));
         let behind = self.ranges.range(from.saturating_add(1)..);
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_merge_and_split() {
+    fn adjacent_ranges_merge_and_removal_splits_them() {
         let mut r = Ranges::default();
         r.add(1, 4);
         r.add(6, 8);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn gather_retains_the_lowest_positions() {
+    fn collect_lowest_from_retains_only_the_lowest_positions() {
         let history = ReceiveHistory {
             receive_count: 2,
             first_received_at: Timestamp::from_millis(5),

@@ -1,11 +1,12 @@
-//! Confirms and releases the claims of a standard queue (ADR 84).
+//! Confirms the claims of a standard queue that reached a consumer, and releases those that did not (ADR 84).
 
 use super::StandardQueue;
 use crate::command_context::CommandContext;
 use crate::proto::{ClaimResolution, Hold, Resolution};
 
 impl StandardQueue {
-    /// Does nothing if the message was received again. The caller must `advance` afterwards, because the claim may be due.
+    /// Confirms or releases a claim, unless the message was received again. The caller must `advance` afterwards,
+    /// because the claim may now be due.
     pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
         let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {
             return;

@@ -9,7 +9,7 @@ use crate::rank::DeliveryRank;
 #[derive(Default)]
 pub(super) struct Returned {
     by_position: BTreeMap<u64, (ReceiveHistory, DeliveryRank)>,
-    /// (rank, position)
+    /// The delivery order: (rank, position) of each message.
     order: BTreeSet<(DeliveryRank, u64)>,
 }
 

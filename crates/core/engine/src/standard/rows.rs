@@ -12,17 +12,17 @@ use super::{ClaimState, StandardQueue};
 use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
-/// The id of the last tenant, if there ever was one.
+/// The last assigned tenant ID, if any.
 const SECTION_LAST_TENANT: u8 = 0x40;
 /// Tenants: id, group.
 const SECTION_TENANTS: u8 = 0x41;
-/// Ranges never received: tenant, first, end.
+/// Ranges of positions that were never received: tenant, first, end.
 const SECTION_UNRECEIVED: u8 = 0x42;
 /// Returned messages: tenant, position, receive history.
 const SECTION_RETURNED: u8 = 0x43;
 /// Claims: position, visible at, received at, receive history, tenant.
 const SECTION_CLAIMS: u8 = 0x44;
-/// Delayed runs: due, first, end, tenant.
+/// Ranges of delayed positions: due time, first, end, tenant.
 const SECTION_DELAYED: u8 = 0x45;
 /// Send times of dead letters: first, end, second, tenant.
 const SECTION_SEND_TIMES: u8 = 0x46;
@@ -30,7 +30,7 @@ const SECTION_SEND_TIMES: u8 = 0x46;
 const SECTION_RANKED: u8 = 0x47;
 /// The last assigned rank sequence number, if any.
 const SECTION_LAST_SEQUENCE: u8 = 0x48;
-/// The positions of claims that were changed explicitly (format 6).
+/// The positions of claims whose visibility timeout a client set explicitly (format 6).
 const SECTION_EXPLICIT: u8 = 0x49;
 
 impl StandardQueue {

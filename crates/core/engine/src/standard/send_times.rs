@@ -20,11 +20,11 @@ pub(super) struct SendTimeRun {
     pub(super) tenant: TenantId,
 }
 
-/// The runs, indexed by position and by time.
+/// The original send times of a queue's dead letters, indexed by position and by time.
 #[derive(Default)]
 pub(super) struct OriginalSendTimes {
     by_position: BTreeMap<u64, SendTimeRun>,
-    /// (second, first position)
+    /// (send second, first position) of each entry of `by_position`.
     by_time: BTreeSet<(u64, u64)>,
 }
 
@@ -51,7 +51,7 @@ impl OriginalSendTimes {
         self.by_position.insert(run.first, run);
     }
 
-    /// Removes the run that expires first, if its retention has ended at `at`.
+    /// Removes the positions that expire first, if their retention period has ended at `at`.
     pub(super) fn pop_expired(&mut self, at: Timestamp, retention_ms: u64) -> Option<SendTimeRun> {
         self.next_expiry(retention_ms).filter(|due| *due <= at)?;
         let (_, first) = self.by_time.pop_first()?;
@@ -64,7 +64,7 @@ impl OriginalSendTimes {
             .map(|(quantum, _)| expiry(*quantum, retention_ms))
     }
 
-    /// Removes the runs that lie entirely below `live_from`.
+    /// Removes the send times whose positions are all below `live_from`.
     pub(super) fn trim(&mut self, live_from: u64) {
         while let Some(run) = self.by_position.first_entry() {
             if run.get().end > live_from {

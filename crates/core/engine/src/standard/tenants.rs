@@ -16,7 +16,7 @@ pub(super) type TenantId = u64;
 /// The tenant of all messages without a group.
 pub(super) const UNGROUPED: TenantId = 0;
 
-/// The messages of a tenant with a group.
+/// The ready messages and message counts of one message group.
 pub(super) struct Tenant {
     pub(super) group: Box<str>,
     pub(super) ready: Ready,
@@ -62,7 +62,7 @@ impl GroupedTenants {
 pub(super) struct TenantQueues {
     pub(super) ungrouped: Ready,
     ungrouped_in_flight: u64,
-    /// Ready messages of all tenants.
+    /// The number of ready messages of all tenants.
     ready: u64,
     /// The last assigned tenant ID.
     pub(super) last_id: TenantId,
@@ -108,7 +108,7 @@ impl TenantQueues {
         tenant
     }
 
-    /// The keys of a tenant, if it has a ready message.
+    /// A tenant's index entries, if it has a ready message.
     pub(super) fn keys(&self, tenant: TenantId) -> Option<Keys> {
         let (in_flight, ready) = if tenant == UNGROUPED {
             (self.ungrouped_in_flight, &self.ungrouped)
@@ -210,14 +210,14 @@ impl TenantQueues {
         });
     }
 
-    /// Removes the next message to deliver. It counts as in flight until `ended` or `return_message`.
+    /// Removes the next message to deliver. It counts as in flight until `remove_in_flight` or `return_message`.
     pub(super) fn pick(&mut self) -> Option<Picked> {
         let grouped = self.grouped.as_ref();
         let tenant = match grouped {
             Some(grouped) => grouped.order.first()?.2,
             None => UNGROUPED,
         };
-        // Counted as in flight in the same step: a tenant without messages would be removed.
+        // Pop and count in one update. Otherwise the tenant could be empty in between, and would be removed.
         let (position, history) = self.change(tenant, |ready, in_flight, _| {
             let popped = ready.pop();
             *in_flight += u64::from(popped.is_some());
@@ -269,7 +269,7 @@ impl TenantQueues {
         self.index_returned(tenant, position);
     }
 
-    /// Counts a claim from a snapshot.
+    /// Increments the tenant's in-flight count for a claim that is restored from a snapshot.
     pub(super) fn restore_claim(&mut self, tenant: TenantId) {
         self.change(tenant, |_, in_flight, _| *in_flight += 1);
     }
@@ -293,7 +293,7 @@ impl TenantQueues {
         removed.unwrap_or(false)
     }
 
-    /// Subtracts the latest receive of a ready message, if it has this generation. The message is then served first.
+    /// Decrements the receive count of a returned message, if it equals `generation`. The message is then served first.
     pub(super) fn uncount_returned(&mut self, position: u64, generation: u32) {
         self.change(self.tenant_of_returned(position), |ready, _, _| {
             let history = ready.returned.history(position);
@@ -393,8 +393,8 @@ impl TenantQueues {
         positions
     }
 
-    /// The first `max` ready messages starting at `from`, by position. Skips the tenants whose lowest ready position is
-    /// beyond the result.
+    /// The first `max` ready messages starting at `from`, by position. Stops scanning at the first tenant that starts
+    /// after all positions found so far, once there are `max` of them.
     pub(super) fn ready_from(&self, from: u64, max: usize) -> BTreeMap<u64, ReceiveHistory> {
         let mut found = BTreeMap::new();
         let Some(grouped) = &self.grouped else {
@@ -418,7 +418,7 @@ impl TenantQueues {
         found
     }
 
-    /// Ready messages of all tenants.
+    /// The number of ready messages of all tenants.
     pub(super) fn ready(&self) -> u64 {
         self.ready
     }

@@ -12,7 +12,7 @@ use crate::proto::{
 use crate::{Location, OutboxKind};
 
 #[test]
-fn expired_claim_is_redelivered_first() {
+fn message_with_expired_claim_is_redelivered_first() {
     let mut harness = Harness::new(config(Q));
     harness.send(3);
     assert_eq!(harness.positions(2), [1, 2]);
@@ -36,7 +36,7 @@ fn expired_claim_is_redelivered_first() {
 }
 
 #[test]
-fn stale_receipt_deletes_the_message() {
+fn receipt_from_an_earlier_receive_still_deletes_the_message() {
     let mut harness = Harness::new(config(Q));
     harness.send(2);
     harness.receive(1);
@@ -74,7 +74,7 @@ fn visibility_can_be_changed_for_twelve_hours_from_the_receive() {
 }
 
 #[test]
-fn stale_receipt_changes_the_current_claim() {
+fn receipt_from_an_earlier_receive_changes_the_current_visibility_timeout() {
     let mut harness = Harness::new(config(Q));
     harness.send(1);
     harness.receive(1);
@@ -203,7 +203,7 @@ fn shorter_retention_applies_immediately() {
 }
 
 #[test]
-fn full_tail_is_sealed_and_block_is_dropped_after_last_delete() {
+fn sealed_block_is_dropped_after_its_last_message_is_deleted() {
     let mut harness = Harness::new(config(Q));
     let big = NewMessage {
         payload: vec![1; 100_000].into(),
@@ -263,7 +263,7 @@ fn purge_removes_all_messages_except_those_in_the_outbox() {
 }
 
 #[test]
-fn dead_letter_is_transferred_once_and_retains_its_send_time() {
+fn dead_letter_retains_its_original_send_time() {
     let redrive = Redrive {
         receive_count_max: 2,
         target_queue: DLQ.0,
@@ -321,7 +321,7 @@ fn dead_letter_is_transferred_once_and_retains_its_send_time() {
 }
 
 #[test]
-fn delivery_stops_at_unknown_queue_and_skips_dropped_queue() {
+fn delivery_to_unknown_queue_is_rejected_until_the_queue_is_dropped() {
     let mut harness = Harness::new(config(Q));
     let item = |number, queue: QueueId| TransferItem {
         number,
@@ -391,7 +391,7 @@ fn moving_a_claimed_message_requires_its_generation() {
 }
 
 #[test]
-fn dropping_a_queue_clears_its_outbox_and_rejects_late_configuration() {
+fn dropping_a_queue_clears_its_outbox_items() {
     let mut harness = Harness::new(config(Q));
     harness.send(2);
     let step = Move {
@@ -486,7 +486,7 @@ fn send_with_newer_config_version_returns_misconfigured() {
 }
 
 #[test]
-fn tail_is_sealed_at_its_span_limit() {
+fn tail_is_sealed_at_its_position_count_limit() {
     let mut harness = Harness::new(config(Q));
     let positions = harness.send_all(vec![message("", None); 16_383]);
     assert!(harness.fx.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
@@ -495,7 +495,7 @@ fn tail_is_sealed_at_its_span_limit() {
 }
 
 #[test]
-fn waiting_lists_messages_of_all_tenants_by_position() {
+fn waiting_list_orders_messages_of_all_tenants_by_position() {
     let mut harness = Harness::new(config(Q));
     harness.send(2);
     harness.send_all(vec![message("a", None), message("b", None)]);

@@ -1,4 +1,5 @@
-//! Messages that are acknowledged first, and then sent to their subscriptions page by page (ADR 76).
+//! Deferred fan-out: a publish is acknowledged once the message is stored, and the message is then sent to one page of
+//! subscriptions at a time (ADR 76).
 //!
 //! One command adds a page's outbox items and advances the cursor, so each subscription gets the message exactly once.
 
@@ -14,7 +15,7 @@ pub(crate) const FAN_OUTS_MAX: usize = 10_000;
 /// The progress of a stored message through its topic's subscriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FanOut {
-    /// The message's position in the topic's log, which is held until the fan-out finishes.
+    /// The message's position in the topic's log, which is pinned until the fan-out finishes.
     pub position: u64,
     /// The message has been sent to the subscriptions up to this ID.
     pub after: u64,

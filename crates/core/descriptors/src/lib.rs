@@ -14,13 +14,15 @@ use rustix::process::{Resource, getrlimit};
 
 /// Maximum number of data files that a node keeps open for reading. Each holds up to 64 MiB.
 pub const CACHED_FILES_MAX: usize = 512;
-/// Descriptors that are not given to clients: for storage, peers, deliveries and health checks, each at its own limit.
+/// Maximum number of descriptors withheld from clients. It covers storage, peers, deliveries and health checks, each at
+/// its own limit.
 pub const RESERVE_MAX: usize = 3_072;
 /// Descriptors for the Raft log, the checkpoints, the listeners and the runtime.
 const FIXED_FILES: usize = 64;
 /// Number of files that one storage operation has open at the same time.
 const OPERATION_FILES: usize = 4;
-/// How long storage waits for descriptors. After that, the operation fails, and the restart releases them.
+/// How long storage waits for free descriptors. After that, the operation fails and the node restarts, which closes all
+/// descriptors.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -71,7 +73,8 @@ pub fn is_exhausted(error: &io::Error) -> bool {
     )
 }
 
-/// Checks a new socket. The kernel assigns the lowest free descriptor, so a high one shows that all lower ones are in use.
+/// Checks that a new socket leaves enough descriptors for storage. The kernel assigns the lowest free descriptor
+/// number, so a high number shows that all lower ones are in use.
 ///
 /// # Errors
 /// If the socket has a descriptor that is reserved for storage. The caller must close it.
@@ -125,7 +128,7 @@ mod tests {
     fn sockets_at_their_limits_leave_storage_descriptors_free() {
         for limit in (512..70_000).chain([usize::MAX]) {
             let budget = Budget::for_limit(limit);
-            // The listeners have fixed limits as well.
+            // The listeners also cap health check connections at 64, and peer connections at 1,024.
             let sockets = budget.clients + budget.health_checks.min(64) + budget.peers.min(1_024);
             let files = budget.cached_files + FIXED_FILES;
             assert!(sockets + files <= budget.socket_ceiling(), "{budget:?}");

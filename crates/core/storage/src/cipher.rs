@@ -32,7 +32,7 @@ impl From<CipherError> for std::io::Error {
 /// Encrypts and decrypts with one key.
 pub struct Cipher(Aes256GcmSiv);
 
-/// Omits the key.
+/// Omits the key from debug output.
 impl std::fmt::Debug for Cipher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Cipher")

@@ -1,8 +1,8 @@
 //! Encrypts the existing plaintext data of a data directory.
 //!
-//! Encrypted copies are written next to the originals. After an interruption, the next start uses the originals unless
-//! `node.json` already contains the key, in which case it uses the copies. Used only by `identity`. Old files are
-//! deleted, not overwritten, so only disk encryption protects their remains.
+//! Encrypted copies are written next to the plaintext stores. After an interruption, the next start uses the plaintext
+//! stores unless `node.json` already contains the key, in which case it uses the copies. Used only by `identity`.
+//! Plaintext files are deleted, not overwritten, so their data may be recoverable unless the disk itself is encrypted.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ const MIB: u64 = 1 << 20;
 
 /// Creates encrypted copies of a directory's log, blocks and checkpoints.
 ///
-/// Calls `progress` with the percentage of blocks copied. They make up most of a large directory.
+/// Calls `progress` with the percentage of blocks copied, because blocks make up most of a large directory.
 pub(crate) fn copy(
     dir: &Path,
     stores: &[PathBuf; 3],
@@ -67,7 +67,8 @@ pub(crate) fn copy(
     sync_dir(&work)
 }
 
-/// Replaces the originals with their encrypted copies, if there are any. Can be called again after an interruption.
+/// Replaces the plaintext stores with their encrypted copies, if there are any. Can be called again after an
+/// interruption.
 pub(crate) fn install_copies(dir: &Path, stores: &[PathBuf; 3]) -> io::Result<()> {
     let work = dir.join(WORK_DIR);
     if !work.try_exists()? {
@@ -104,7 +105,7 @@ fn copy_log(from: &Path, to: &Path, cipher: &Arc<Cipher>) -> io::Result<()> {
         let failed = failed.clone();
         let report_error = move |result: io::Result<()>| {
             if let Err(error) = result {
-                // The receiver lives until the log is closed.
+                // The send cannot fail, because the receiver lives until the log is closed.
                 let _ = failed.send(error);
             }
         };

@@ -58,13 +58,13 @@ enum Call {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Power {
     On,
-    /// Every call fails.
+    /// Every disk operation fails.
     Off,
     /// Every change is ignored: the simulated process has died, and only its destructors still run.
     Discarding,
 }
 
-/// A change that is not synced, and what it replaced.
+/// An unsynced change to a file, with the bytes that it replaced.
 struct Change {
     offset: u64,
     new: Vec<u8>,
@@ -139,7 +139,7 @@ impl FaultDisk {
         })
     }
 
-    /// Injects a fault once, after `calls` eligible calls have succeeded.
+    /// Schedules a fault to be injected once, after `calls` operations of the affected kind have succeeded.
     pub fn arm(&self, fault: Fault, calls: u64) {
         lock(&self.state).armed = Some((fault, calls));
     }
@@ -192,7 +192,7 @@ impl FaultDisk {
         lock(&self.state).ignores_syncs = true;
     }
 
-    /// Makes syncs work again. The next one also covers the writes of the ignored ones.
+    /// Reverts [`Self::ignore_syncs`]. The next sync also covers the writes whose syncs were ignored.
     pub fn honor_syncs(&self) {
         lock(&self.state).ignores_syncs = false;
     }
@@ -240,7 +240,7 @@ pub fn flip_bit(path: &Path, bit: u64) -> io::Result<()> {
 }
 
 impl State {
-    /// splitmix64.
+    /// Returns the next number of a SplitMix64 generator.
     fn next_random(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.random;
@@ -253,7 +253,8 @@ impl State {
         self.next_random() % bound.max(1)
     }
 
-    /// Redoes the changes that reached the disk.
+    /// Reapplies a random selection of the unsynced changes, to simulate those that reached the disk before the power
+    /// cut.
     fn replay(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
         match self.random_below(3) {
             0 => Ok(()),
@@ -299,7 +300,7 @@ impl State {
         file.truncate(len)
     }
 
-    /// The armed fault, if it happens at this call.
+    /// Counts a call against the armed fault, and returns the fault if it is now due.
     fn take_due_fault(&mut self, call: Call) -> Option<Fault> {
         let (fault, calls) = self.armed?;
         if !fault.applies_to(call) {
@@ -511,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn power_cut_preserves_synced_data_and_may_tear_the_rest() {
+    fn power_cut_damages_only_unsynced_data() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let mut outcomes = std::collections::BTreeSet::new();

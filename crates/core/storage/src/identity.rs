@@ -29,8 +29,8 @@ pub(crate) const LOCK_FILE: &str = "LOCK";
 const LOG_DIR: &str = "log";
 const BLOCKS_DIR: &str = "blocks";
 const CHECKPOINTS_DIR: &str = "checkpoints";
-/// Holds the node's key for signing SNS messages. The server creates it; this module only deletes it or sets it aside
-/// with the rest.
+/// The subdirectory for the node's SNS signing key. The server creates it; this module only deletes or quarantines it
+/// with the node's other data.
 const SIGNING_DIR: &str = "sns";
 
 /// Entries of a data directory that other users must not read.
@@ -93,12 +93,12 @@ pub enum DataDirError {
         /// The format version in the file.
         found: u32,
     },
-    /// The directory is encrypted, and cannot be opened.
+    /// The directory is encrypted, and its data key cannot be decrypted.
     #[error("data directory {path}: {source}")]
     Locked {
         /// The directory.
         path: PathBuf,
-        /// Why, and what to do.
+        /// The master key error, whose message says what to do.
         source: MasterKeyError,
     },
     /// The directory belongs to another cluster.
@@ -108,7 +108,7 @@ pub enum DataDirError {
     OtherCluster {
         /// The directory.
         path: PathBuf,
-        /// The cluster that it belongs to.
+        /// The ID of the cluster that the directory belongs to.
         found: u64,
         /// The requested cluster ID.
         requested: u64,
@@ -243,11 +243,12 @@ impl DataDir {
                 path: path.to_owned(),
                 source,
             })?;
-        // While its content is being set aside, the directory belongs to no node.
+        // While its contents are being quarantined, the directory belongs to no node.
         if started { Ok(None) } else { owner(path) }
     }
 
-    /// The subdirectories that [`Self::set_aside`] has created, with their `node.json` if it is readable.
+    /// The subdirectories that [`Self::quarantine`] has created, each with its `node.json`. Those without a readable
+    /// `node.json` are skipped.
     pub fn list_set_aside(path: &Path) -> io::Result<Vec<(PathBuf, NodeFile)>> {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(path)? {
@@ -303,8 +304,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Moves all of the node's data into a subdirectory, and returns its path. The directory then belongs to a new
-    /// node. If this is interrupted, the next start resumes it.
+    /// Quarantines the node's data: moves all of it into a `damaged-N` subdirectory, and returns that path. The data
+    /// directory then belongs to a new node. If the move is interrupted, the next start resumes it.
     pub fn set_aside(self) -> Result<PathBuf, DataDirError> {
         set_aside::start(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: self.path.clone(),
@@ -386,7 +387,8 @@ fn take_lock(path: &Path) -> Result<File, DataDirError> {
     }
 }
 
-/// Holds the self-signed certificate of a node that serves TLS. It may be created before the node has an identity.
+/// The subdirectory for the self-signed certificate of a node that serves TLS. It may be created before the node has an
+/// identity.
 const TLS_DIR: &str = "tls";
 
 /// Operator credentials, which outlive the node: the cluster's root key and the operator token.
@@ -400,8 +402,8 @@ fn is_unowned(name: &OsStr) -> bool {
         || KEY_FILES.iter().any(|file| name == *file)
 }
 
-/// Whether the directory contains anything except unowned entries, leftovers of an interrupted first start, and data
-/// that was set aside.
+/// Whether the directory contains anything except unowned entries, leftovers of an interrupted first start, and
+/// quarantined data.
 fn holds_anything_else(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let name = entry?.file_name();

@@ -38,11 +38,11 @@ pub enum ObjectError {
 /// The header's description of one chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
-    /// The position of its first record.
+    /// The position of the chunk's first record.
     pub first: u64,
-    /// The number of its records.
+    /// The number of records in the chunk.
     pub records: u32,
-    /// Its byte range within the object.
+    /// The chunk's byte range within the object.
     pub range: Range<usize>,
     checksum: u32,
 }
@@ -116,7 +116,7 @@ pub fn decode_header(
 }
 
 impl Chunk {
-    /// Checks the chunk's bytes, which needs no key.
+    /// Verifies the chunk's length and checksum. No encryption key is needed.
     pub fn verify(&self, bytes: &[u8]) -> Result<(), ObjectError> {
         if bytes.len() < self.range.len() {
             return Err(ObjectError::Truncated);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_records_of_any_size() {
+    fn object_round_trips_records_of_any_size() {
         for sizes in [
             vec![0],
             vec![400_000; 7],
@@ -191,13 +191,13 @@ mod tests {
     }
 
     #[test]
-    fn stored_layout_is_stable() {
+    fn encoded_object_size_and_checksum_are_stable() {
         let (bytes, checksum) = encode(9, 5, &["one".into()], None);
         assert_eq!((bytes.len(), checksum), (655, 0x6db4_469d));
     }
 
     #[test]
-    fn encryption_is_deterministic_and_needs_the_key() {
+    fn object_encryption_is_deterministic() {
         let (cipher, records) = (Cipher::new(&[1; 32]), [Bytes::from("a secret")]);
         let encoded = encode(9, 5, &records, Some(&cipher));
         assert_eq!(encode(9, 5, &records, Some(&cipher)), encoded);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_every_truncation_and_changed_byte() {
+    fn any_truncation_or_changed_byte_in_an_object_is_detected() {
         let encoded = encode(9, 5, &["one".into(), "two".into()], None);
         for at in 0..encoded.0.len() {
             assert_eq!(

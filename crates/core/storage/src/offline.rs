@@ -30,7 +30,7 @@ pub struct OfflineStores {
     pub log: LogStore,
     /// A copy of the checkpoints.
     pub checkpoints: CheckpointStore,
-    /// Has no writer thread, and is never written to.
+    /// The block store, opened in place. It has no writer thread, and is never written to.
     blocks: BlockStore,
 }
 
@@ -134,14 +134,14 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
-        // raft-engine's reserved files hold no entries.
+        // Skip spare log files (`.reserved`), which hold no entries.
         if from.ends_with("lost+found") || from.extension().is_some_and(|end| end == "reserved") {
             continue;
         }
         if entry.file_type()?.is_dir() {
             copy_dir(&from, &to)?;
         } else {
-            // `std::fs::copy` would retain a read-only mode.
+            // Avoid `std::fs::copy`, which would preserve a read-only file mode.
             io::copy(
                 &mut File::open(&from)?,
                 &mut private::new_file(&to).create_new(true).open(&to)?,

@@ -1,5 +1,5 @@
-//! Moves the contents of a damaged data directory into a subdirectory. The directory itself cannot be renamed if it is
-//! a mount point, and its parent may not be writable.
+//! Quarantines the contents of a damaged data directory by moving them into a subdirectory. The directory itself is not
+//! renamed, because it may be a mount point, and its parent may not be writable.
 //!
 //! ```text
 //! set-aside/    while the contents are being moved
@@ -27,7 +27,7 @@ pub(crate) fn is_aside(name: &OsStr) -> bool {
     name == IN_PROGRESS_DIR || name.starts_with(DAMAGED_DIR_PREFIX)
 }
 
-/// Starts the move with `first`, the node's identity file.
+/// Starts the quarantine by moving `first`, the node's identity file.
 pub(crate) fn start(dir: &Path, first: &str) -> io::Result<()> {
     free_name(dir)?;
     private::create_dir_within(dir, IN_PROGRESS_DIR)?;
@@ -37,12 +37,12 @@ pub(crate) fn start(dir: &Path, first: &str) -> io::Result<()> {
     sync_dir(dir)
 }
 
-/// Whether a move was started and has not finished.
+/// Whether a quarantine was started and has not finished.
 pub(crate) fn is_started(dir: &Path, first: &str) -> io::Result<bool> {
     dir.join(IN_PROGRESS_DIR).join(first).try_exists()
 }
 
-/// Moves everything but the entries that `stays` accepts.
+/// Moves all entries into the quarantine directory, except those for which `stays` returns true.
 pub(crate) fn move_all(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
     let in_progress = dir.join(IN_PROGRESS_DIR);
     for name in names(dir, stays)? {
@@ -56,7 +56,7 @@ pub(crate) fn move_all(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result
     sync_dir(dir)
 }
 
-/// Finishes the move. Returns the subdirectory that holds the contents.
+/// Finishes the quarantine. Returns the `damaged-N` subdirectory that holds the contents.
 pub(crate) fn end(dir: &Path) -> io::Result<PathBuf> {
     let done = free_name(dir)?;
     std::fs::rename(dir.join(IN_PROGRESS_DIR), &done)?;
@@ -66,7 +66,7 @@ pub(crate) fn end(dir: &Path) -> io::Result<PathBuf> {
 
 /// Handles an entry that is itself a mount point: it stays, and its contents are moved into a subdirectory of it.
 fn set_mounted_aside(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
-    // A mounted file was not created by the node.
+    // Leave a mounted file alone, because the node did not create it. An empty directory has nothing to move.
     if !dir.is_dir() || names(dir, stays)?.is_empty() && !dir.join(IN_PROGRESS_DIR).try_exists()? {
         return Ok(());
     }

@@ -6,7 +6,7 @@
 use std::io;
 use std::path::Path;
 
-/// Below this much free space, a node spends disk writes to reclaim space.
+/// Below this much free space, compaction becomes more aggressive, at the cost of extra disk writes.
 pub const LOW_SPACE_BYTES: u64 = 1 << 30;
 
 /// Free and total bytes of a file system.
@@ -14,7 +14,7 @@ pub const LOW_SPACE_BYTES: u64 = 1 << 30;
 pub struct Space {
     /// Bytes that an unprivileged process can still write.
     pub free_bytes: u64,
-    /// Bytes of the whole file system.
+    /// The total size of the file system in bytes.
     pub total_bytes: u64,
 }
 
@@ -37,7 +37,7 @@ pub enum Pressure {
     None,
     /// Less than [`LOW_SPACE_BYTES`] is free.
     Low,
-    /// Writes are rejected.
+    /// The disk is so full that the node rejects writes.
     Full,
 }
 
@@ -53,7 +53,7 @@ impl Pressure {
     }
 }
 
-/// What compaction knows about the free space.
+/// The free disk space, as input to compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Headroom {
     /// How urgent compaction is.
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn space_is_reported_only_for_existing_paths() {
+    fn free_space_query_succeeds_only_for_existing_paths() {
         let dir = tempfile::tempdir().unwrap();
         let space = Space::for_path(dir.path()).unwrap();
         assert!(space.total_bytes >= space.free_bytes);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_resume_only_above_the_higher_threshold() {
+    fn rejected_writes_resume_only_with_25_percent_more_free_space() {
         let free = |free_bytes| Space {
             free_bytes,
             total_bytes: 10_000,

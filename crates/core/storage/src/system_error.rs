@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn system_errors_are_recognized_in_both_forms() {
+    fn system_errors_are_recognized_in_display_and_debug_text() {
         let errors = [Errno::MFILE, Errno::NOSPC, Errno::IO, Errno::ACCESS];
         for errno in errors.into_iter().chain([Errno::NOENT]) {
             let error = io::Error::from(errno);

@@ -46,8 +46,8 @@ fn verify(store: &CheckpointStore) -> Vec<u64> {
 }
 
 #[test]
-#[ignore = "the child of the other test"]
-fn child() {
+#[ignore = "run as a child process by the kill test"]
+fn child_process_saves_checkpoints_until_killed() {
     let Some(dir) = std::env::var_os(DIR) else {
         return;
     };
@@ -78,7 +78,8 @@ fn kill_during_save_loses_no_acknowledged_checkpoint() {
     let mut random = 0x9E37_79B9_7F4A_7C15_u64;
     for cycle in 0..cycles {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "child", "--ignored", "--nocapture"])
+            .args(["--exact", "child_process_saves_checkpoints_until_killed"])
+            .args(["--ignored", "--nocapture"])
             .env(DIR, dir.path())
             .stdout(Stdio::piped())
             .spawn()

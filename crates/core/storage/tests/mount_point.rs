@@ -6,14 +6,14 @@ use std::path::Path;
 use levada_storage::DataDir;
 
 const DATA_DIRS: [&str; 4] = ["log", "blocks", "checkpoints", "sns"];
-/// These stay in place, because clients and operators depend on them.
+/// Files that a quarantine leaves in place, because clients and operators depend on them.
 const RETAINED_FILES: [&str; 3] = ["tls/file", "root-key", "operator-token"];
 
 /// The test reruns itself in a new mount namespace, with the data directory and its log each bind-mounted on itself.
 #[test]
-fn set_aside_moves_the_contents_of_a_mount_point() {
+fn quarantine_moves_the_contents_of_a_mount_point() {
     const MOUNTED: &str = "LEVADA_TEST_MOUNTED";
-    const NAME: &str = "set_aside_moves_the_contents_of_a_mount_point";
+    const NAME: &str = "quarantine_moves_the_contents_of_a_mount_point";
     if let Some(path) = std::env::var_os(MOUNTED) {
         let path = Path::new(&path);
         let beside = path.with_file_name("beside");
@@ -21,7 +21,7 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
         assert_eq!(rename_error.kind(), io::ErrorKind::ResourceBusy);
         let old_id = DataDir::open(path).unwrap().node_id();
         let aside = DataDir::open(path).unwrap().set_aside().unwrap();
-        // The mounted log directory stays, and its contents were set aside inside it.
+        // The mounted log directory stays, and its contents were quarantined inside it.
         let log = path.join("log").join("damaged-1").join("file");
         std::fs::create_dir(aside.join("log")).unwrap();
         std::fs::copy(log, aside.join("log").join("file")).unwrap();

@@ -126,7 +126,7 @@ impl Harness {
         harness
     }
 
-    /// Writes and syncs a quarter of a segment. True if it stays in the page cache.
+    /// Writes and syncs a block of a quarter segment. Returns true if the store left it in the page cache.
     fn write(&mut self) -> bool {
         let (first, before) = (100 * self.blocks, self.watch.uncached.load(SeqCst));
         self.blocks += 1;
@@ -172,10 +172,10 @@ fn concurrent_readers_of_a_block_share_one_disk_read() {
     assert_eq!(harness.watch.reads.load(SeqCst), 1);
 }
 
-/// Syncs the blocks at 0 and 100, and puts the block at `first(n)` during the `n`th write. Returns the blocks found
-/// after a restart.
+/// Syncs the blocks at positions 0 and 100. During the `n`th disk write, puts another block at position `first(n)`.
+/// Returns the blocks found after a restart.
 fn synced_during_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
-    // More than half a segment, so that each is written alone.
+    // Makes a block larger than half a segment, so that each block needs its own disk write.
     const RECORD_BYTES: usize = 4_000;
     let dir = tempfile::tempdir().unwrap();
     let watch = Arc::new(Watch::default());
@@ -218,7 +218,7 @@ fn sync_includes_a_block_replaced_during_the_sync() {
 }
 
 #[test]
-fn syncs_are_small_unless_the_writer_is_behind() {
+fn writer_syncs_less_often_when_it_is_behind() {
     const MIB: usize = 1 << 20;
     // With the small budget, the writer is behind until four blocks remain: it syncs after 8, 16 and 20 blocks, and
     // then after each.
@@ -238,7 +238,7 @@ fn syncs_are_small_unless_the_writer_is_behind() {
     }
 }
 
-/// A store that treats two blocks of a log as a backlog.
+/// Opens a store in which a record log with more than two blocks has a backlog.
 fn with_backlogs(dir: &Path) -> BlockStore {
     let options = BlockOptions {
         backlog_blocks: 2,
@@ -294,12 +294,12 @@ fn backlog_blocks_are_cached_for_eight_segments_after_a_read() {
     }
     let is_cached = |id: &BlockId| {
         written_by_put(&store, *id);
-        // Uses the index directly, because the store's API would count a read.
+        // Uses the index directly, because the store's API would count as a read and so enable caching.
         store.shared.index().resident(*id).is_some()
     };
     assert!(!is_cached(&ids.next().unwrap()));
     assert_eq!(store.stats().cached_bytes.load(SeqCst), 0);
-    // The first is in memory, the other on the disk.
+    // Block 0 is in memory, and block 200 is on disk. Reading either one enables caching.
     for first in [0, 200] {
         let read = store.read_block(id(PARTITION, first)).unwrap();
         assert_eq!(*read, records(first, 1_600));

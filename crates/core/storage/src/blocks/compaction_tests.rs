@@ -28,7 +28,7 @@ fn open(dir: &Path, disk: Arc<dyn Disk>) -> BlockStore {
     BlockStore::open(dir, options).unwrap()
 }
 
-/// Stores blocks and drops one in every `period`. Returns the others.
+/// Stores blocks and drops one in every `period`. Returns the first positions of the remaining blocks.
 fn fill(store: &BlockStore, period: u64) -> Vec<u64> {
     for first in 0..BLOCKS {
         store.put(id(P1, first), records(first, RECORD_BYTES));
@@ -54,7 +54,7 @@ fn set_pressure(store: &BlockStore, pressure: Pressure) {
 }
 
 #[test]
-fn higher_pressure_compacts_segments_with_less_garbage() {
+fn higher_disk_pressure_compacts_segments_with_less_garbage() {
     use Pressure::{Full, Low, None};
 
     for (period, enough, too_low) in [(2, Low, None), (20, Full, Low)] {

@@ -151,7 +151,7 @@ fn synced_blocks_survive_power_cuts() {
 }
 
 #[test]
-fn full_disk_and_failed_sync_are_fatal() {
+fn full_disk_or_failed_sync_calls_the_fatal_hook() {
     for fault in [Fault::DiskFull, Fault::SyncError] {
         let dir = tempfile::tempdir().unwrap();
         let disk = FaultDisk::new(3);
@@ -205,7 +205,7 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn flipped_bit_damages_at_most_one_block_and_put_repairs_it() {
+fn flipped_bit_damages_at_most_one_block() {
     let dir = tempfile::tempdir().unwrap();
     let fill = || {
         let store = BlockStore::open(dir.path(), options()).unwrap();

@@ -6,8 +6,9 @@
 //! payload: count x { position u64, length u32 }, then the records, concatenated; encrypted as a whole if the store is
 //! ```
 //!
-//! In a [linked block](super::linked), the count has its highest bit set, and the payload follows { file id u64, bytes u32 }, which
-//! its length includes. The version is unchanged, because an older release would delete segments in which it finds no block.
+//! In a [linked block](super::linked), the count has its highest bit set, and the payload starts with a link { file id
+//! u64, bytes u32 }, which the payload length includes. Linked blocks use the same version number, because an older
+//! release would find no valid block in their segments, and delete them.
 //!
 //! Numbers are little endian. A block starts at a multiple of [`ALIGNMENT`], so that the next block can be found after
 //! a corrupt header. The salt is a random number per segment, stored in the file name, so that a message that mimics a
@@ -21,17 +22,17 @@ use crate::cipher::Cipher;
 
 /// Blocks start at multiples of this, the smallest disk sector size.
 pub(super) const ALIGNMENT: u64 = 512;
-/// Bytes of a header.
+/// The size of a block header in bytes.
 pub(super) const HEADER_LEN: usize = 72;
 const MAGIC: &[u8; 8] = b"LVDBLOCK";
 const VERSION: u32 = 1;
 const CRC_AT: usize = 64;
 const LINKED: u32 = 1 << 31;
-/// Bytes of an encoded [`Link`].
+/// The size of an encoded [`Link`] in bytes.
 pub(super) const LINK_LEN: usize = 12;
 pub(super) const TABLE_ROW_LEN: usize = 12;
 
-/// The log file that holds a linked block's payloads, and their size.
+/// The Raft log file that holds a linked block's payloads, and the total size of those payloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Link {
     pub(super) file: u64,
@@ -148,12 +149,13 @@ fn associated_data(id: BlockId) -> [u8; 20] {
     aad
 }
 
-/// The next multiple of [`ALIGNMENT`].
+/// Rounds `len` up to a multiple of [`ALIGNMENT`].
 pub(super) fn aligned(len: u64) -> u64 {
     len.next_multiple_of(ALIGNMENT)
 }
 
-/// Adds a block to `out`, whose length is a multiple of [`ALIGNMENT`] before and after. Returns the header.
+/// Appends an encoded block to `out`, and pads it to [`ALIGNMENT`]. The length of `out` must already be aligned.
+/// Returns the header.
 pub(super) fn encode(
     out: &mut Vec<u8>,
     salt: u64,
@@ -219,7 +221,7 @@ pub(super) fn decode_payload(
     let decrypted = cipher.map(|cipher| cipher.decrypt(&associated_data(header.id), payload));
     let decrypted = decrypted.transpose().map_err(|e| e.to_string())?;
     let payload = decrypted.as_ref().unwrap_or(payload);
-    // The checksum matches, so only a bug in the writer could make the rest invalid. It is still checked.
+    // The checksum matches, so only a bug in the writer could make the record table invalid. It is validated anyway.
     let mismatch = || "the block's record index does not match its length".to_owned();
     let count = header.count as usize;
     let mut at = count
@@ -274,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn encrypted_block_hides_plaintext_and_round_trips() {
+    fn encrypted_block_round_trips_without_exposing_plaintext() {
         let cipher = Cipher::new(&[1; 32]);
         let mut out = Vec::new();
         let records = [(100, Bytes::from_static(b"a secret"))];
@@ -294,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_detected() {
+    fn any_flipped_bit_in_a_block_is_detected() {
         let (bytes, header) = block();
         for at in 0..(HEADER_LEN + 27) * 8 {
             let mut bytes = bytes.clone();

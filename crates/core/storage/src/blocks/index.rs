@@ -28,13 +28,14 @@ const RECORD_OVERHEAD_BYTES: usize = 48;
 
 #[derive(Default)]
 struct Block {
-    /// The sequence number of its `put`, which distinguishes a write in flight from a later block with the same ID.
+    /// The put number: a counter value that is unique to each `put`. It distinguishes a write in flight from a later
+    /// block with the same ID.
     put: u64,
     memory_bytes: usize,
-    /// Its share of `Index::log_bytes`; 0 once it is dropped.
+    /// The block's share of `Index::log_bytes`; 0 once the block is dropped.
     payload_bytes: u64,
     records: Option<BlockRecords>,
-    /// Where its payloads are in the Raft log, until it is written.
+    /// The locations of the block's payloads in the Raft log. Cleared once the block is written.
     origins: Arc<[Origin]>,
     location: Option<BlockLocation>,
     /// The locations of earlier versions of the block, retained until this one is durable.
@@ -70,7 +71,7 @@ pub(super) struct PendingWrite {
 /// A request to make blocks durable.
 pub(super) struct SyncRequest {
     pub(super) partition: Option<PartitionId>,
-    /// The sequence number of the first put after the request.
+    /// The put number of the first `put` after the request.
     requested_at: u64,
     pub(super) done: SyncSender<io::Result<()>>,
 }
@@ -79,13 +80,13 @@ pub(super) struct SyncRequest {
 #[derive(Default)]
 pub(super) struct Index {
     blocks: BTreeMap<BlockId, Block>,
-    /// The size of each log's blocks.
+    /// The total size of the blocks of each record log.
     log_bytes: BTreeMap<(PartitionId, u64), u64>,
     pub(super) segments: BTreeMap<u64, Segment>,
     /// Blocks that are not on disk yet, by put number.
     unwritten: BTreeMap<u64, BlockId>,
     unwritten_bytes: usize,
-    /// The put numbers of the unwritten blocks whose log has a backlog.
+    /// The put numbers of the unwritten blocks whose record log has a backlog.
     backlog: BTreeSet<u64>,
     /// Written blocks in memory by their last use, the least recently used first.
     cached: BTreeMap<u64, BlockId>,
@@ -97,11 +98,11 @@ pub(super) struct Index {
     /// Whether a segment may have become empty or sparse since the last check.
     needs_compaction_check: bool,
     next_put: u64,
-    /// No put with this number or higher has replaced a block.
+    /// An upper bound (exclusive) on the put numbers of all puts that replaced a block.
     replaced_before: u64,
     /// Counts cache accesses, as the clock for LRU eviction.
     uses: u64,
-    /// The sequence of the next block to be written.
+    /// The sequence number for the header of the next block to be written.
     pub(super) next_sequence: u64,
     pub(super) syncs: Vec<SyncRequest>,
     /// Set when the writer has failed: nothing more will be written.
@@ -180,7 +181,7 @@ impl Index {
         put
     }
 
-    /// Subtracts a block from the size of its log.
+    /// Subtracts a block's size from the total of its record log.
     fn subtract_log_bytes(&mut self, id: BlockId) {
         let log = (id.partition, id.log);
         if let Some((block, bytes)) = self.blocks.get_mut(&id).zip(self.log_bytes.get_mut(&log)) {
@@ -360,7 +361,7 @@ impl Index {
         }
     }
 
-    /// Whether this is still the current location of its block.
+    /// Whether `location` is still the current location of its block.
     pub(super) fn is_at(&self, location: &BlockLocation) -> bool {
         let block = self.blocks.get(&location.header.id);
         let current = block.and_then(|block| block.location.as_ref());
@@ -443,8 +444,9 @@ impl Index {
         self.closed = true;
     }
 
-    /// The first put number that a sync request does not wait for. Waiting for all puts would never finish under
-    /// continuous load. The limit does cover later puts that may have replaced a block that the request waits for.
+    /// The first put number that a sync request does not wait for, because waiting for all puts would never finish
+    /// under continuous load. It is raised past the last put that replaced a block, since the request may cover that
+    /// block.
     pub(super) fn sync_put_limit(&self, request: &SyncRequest) -> u64 {
         request.requested_at.max(self.replaced_before)
     }
@@ -476,7 +478,7 @@ impl Index {
             .collect()
     }
 
-    /// The oldest unwritten block whose log has a backlog.
+    /// The oldest unwritten block whose record log has a backlog.
     pub(super) fn next_of_backlog(&self) -> Option<PendingWrite> {
         let put = *self.backlog.first()?;
         self.take_unwritten(put..=put, None, 0).pop()

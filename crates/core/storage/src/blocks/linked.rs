@@ -1,6 +1,6 @@
 //! Linked blocks: their payloads stay in a file of the Raft log, and are not written a second time (ADR 75).
 //!
-//! Such a block stores the start of each record, followed by one extra record that locates the rest:
+//! Such a block stores only the prefix of each record that precedes its payload. One extra record locates the payloads:
 //!
 //! ```text
 //! CRC32C of the payloads u32, number of spans u8
@@ -26,9 +26,11 @@ use crate::cipher::Cipher;
 use crate::log::location::{Location, LogFile};
 use crate::log::{LogEntry, Origin, decrypt_entry};
 
-/// Maximum number of spans. Each costs a read, so a more fragmented block is copied instead.
+/// Maximum number of spans in a linked block. Each span costs a disk read, so the payloads of a more fragmented block
+/// are copied instead.
 const SPANS_MAX: usize = 32;
-/// An encrypted entry must be read and decrypted as a whole, so the payloads of a larger one are copied instead.
+/// Maximum size of an encrypted log entry that a block links to. Such an entry must be read and decrypted as a whole,
+/// so the payloads of a larger one are copied instead.
 const ENCRYPTED_ENTRY_BYTES_MAX: u32 = 2 << 20;
 /// Capacity of the cache of decrypted entries. Consecutive blocks usually share an entry.
 const DECRYPTED_ENTRIES_MAX: usize = 8;
@@ -36,14 +38,15 @@ const DECRYPTED_ENTRIES_MAX: usize = 8;
 /// The stored form of a linked block.
 pub(super) struct LinkedBlock {
     pub(super) file: Arc<LogFile>,
-    /// The offset at which its last entry ends.
+    /// The offset in `file` at which the last linked log entry ends.
     pub(super) end: u64,
     pub(super) link: Link,
     pub(super) records: BlockRecords,
 }
 
 impl LinkedBlock {
-    /// `None` if copying the payloads is better. Waits up to `timeout` for the log to sync them.
+    /// Builds the linked form of a block, or returns `None` if its payloads should be copied instead. Waits up to
+    /// `timeout` for the Raft log to sync them.
     pub(super) fn new(
         records: &[(u64, Bytes)],
         origins: &[Origin],
@@ -81,7 +84,7 @@ impl LinkedBlock {
             table.put_u32(start);
             table.put_u32(run.last()?.range.end);
             for origin in run {
-                // A record can expire before its block is sealed.
+                // An origin has no record if the record expired before its block was sealed.
                 if let Ok(slot) =
                     records.binary_search_by_key(&origin.position, |(position, _)| *position)
                 {

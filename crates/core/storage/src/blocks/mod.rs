@@ -1,10 +1,10 @@
-//! The block store. A block is an immutable sequence of one log's records, held in memory at first and in a segment
-//! file later.
+//! The block store. A block is an immutable sequence of records from one record log (the records of a queue or shard).
+//! It is held in memory at first, and in a segment file later.
 //!
 //! `put` does no I/O. A writer thread writes blocks to disk when too many bytes are only in memory, or when a
 //! checkpoint calls `sync_partition`. A block that is dropped before then is never written. Written blocks stay in an
-//! LRU cache. A block whose log has a backlog is likely to live long, so it is written immediately, and cached only if
-//! there are readers (ADR 56).
+//! LRU cache. A block whose record log has a backlog is likely to live long, so it is written immediately, and cached
+//! only if there are readers (ADR 56).
 //!
 //! There is no index on disk: startup reads the headers of all blocks and skips their payloads. The store does not
 //! record which blocks are still needed. The checkpoint lists them, and `retain` drops the rest after recovery. Reading
@@ -56,11 +56,12 @@ use linked::EntryCache;
 use open_files::OpenFiles;
 use writer::Writer;
 
-/// A block on disk. Rewriting blocks in this order empties one segment after another.
+/// Describes a block on disk. Values sort by segment, so rewriting blocks in sorted order empties one segment after
+/// another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoredBlock {
     segment: u64,
-    /// The number of its records.
+    /// The number of records in the block.
     pub records: u32,
 }
 
@@ -101,7 +102,7 @@ pub enum BlockError {
 }
 
 impl BlockError {
-    /// Whether the file could not be opened for lack of descriptors, which says nothing about the block.
+    /// Whether the file could not be opened for lack of file descriptors. The block itself may be intact.
     pub fn is_out_of_descriptors(&self) -> bool {
         matches!(self, Self::Io { source, .. } if levada_descriptors::is_exhausted(source))
     }
@@ -112,7 +113,7 @@ impl BlockError {
 pub struct BlockOptions {
     /// Maximum bytes of blocks that are only in memory. Above this, the oldest are written.
     pub unwritten_bytes: usize,
-    /// A log with this many blocks counts as having a backlog.
+    /// A record log with more than this many blocks has a backlog, and its new blocks are written immediately.
     pub backlog_blocks: usize,
     /// Capacity of the cache of written blocks, in bytes.
     pub cache_bytes: usize,
@@ -251,8 +252,8 @@ impl BlockStore {
         self.put_logged(id, records, Vec::new());
     }
 
-    /// Like [`Self::put`], for records whose payloads are in the log. The block may refer to them there. `origins` must
-    /// be in order of position.
+    /// Like [`Self::put`], for records whose payloads are in the Raft log. The stored block may link to the payloads
+    /// instead of copying them. `origins` must be sorted by position.
     pub fn put_logged(&self, id: BlockId, records: Vec<(u64, Bytes)>, origins: Vec<Origin>) {
         debug_assert!(
             records.is_sorted_by(|a, b| a.0 < b.0),
@@ -273,10 +274,10 @@ impl BlockStore {
         self.shared.index().stored(id)
     }
 
-    /// Replaces a block with a subset of its records. Does nothing if the block was dropped, or is pinned for an older
-    /// state that may need the other records. The next sync releases the old version.
+    /// Replaces a block with a subset of its records. Does nothing if the block was dropped, or if it is pinned,
+    /// because the holder of the pin may need the other records. The next sync releases the old version.
     pub fn shrink(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
-        // A slice would retain the old block's memory.
+        // Copy the records, because slices would keep the old block's whole buffer allocated.
         let records = records
             .iter()
             .map(|(at, record)| (*at, Bytes::copy_from_slice(record)))
@@ -318,12 +319,12 @@ impl BlockStore {
         self.shared.index().ids(partition)
     }
 
-    /// The size of all blocks of a range of logs, without visiting the blocks.
+    /// The total size of the blocks of a range of record logs. Uses running totals, so it does not iterate over blocks.
     pub fn log_bytes(&self, partition: PartitionId, logs: RangeInclusive<u64>) -> u64 {
         self.shared.index().log_bytes(partition, logs)
     }
 
-    /// The size of a range of blocks.
+    /// The total size of the blocks in a range of IDs.
     pub fn bytes_in(&self, ids: RangeInclusive<BlockId>) -> u64 {
         self.shared.index().bytes_in(ids)
     }
@@ -345,25 +346,25 @@ impl BlockStore {
         self.shared.release(index);
     }
 
-    /// One record, if its block is in memory. Never does I/O.
+    /// Returns one record, if its block is in memory. Never does I/O.
     pub fn try_resident(&self, id: BlockId, position: u64) -> Option<Bytes> {
         find(&self.resident_block(id)?, position)
     }
 
-    /// All records of a block, if it is in memory. Never does I/O.
+    /// Returns all records of a block, if it is in memory. Never does I/O.
     pub fn resident_block(&self, id: BlockId) -> Option<BlockRecords> {
         let records = self.shared.index().resident(id)?;
         self.shared.stats.count_hit();
         Some(records)
     }
 
-    /// One record. Blocks the thread while the block is read, if it is not in memory.
+    /// Reads one record. If its block is not in memory, blocks the thread during the disk read.
     pub fn read(&self, id: BlockId, position: u64) -> Result<Bytes, BlockError> {
         let records = self.read_block(id)?;
         find(&records, position).ok_or(BlockError::NoRecord { id, position })
     }
 
-    /// All records of a block. Blocks the thread during a disk read. Concurrent callers share one read.
+    /// Reads all records of a block. Blocks the thread during a disk read. Concurrent callers share one read.
     pub fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         loop {
             if let Some(records) = self.try_read_block(id)? {
@@ -372,8 +373,8 @@ impl BlockStore {
         }
     }
 
-    /// Returns `None` if the block was moved or dropped during the read, because a failure then does not indicate
-    /// corruption.
+    /// Makes one attempt to read a block. Returns `None` if the read failed after the block was moved or dropped: that
+    /// is not corruption, and the caller should retry.
     fn try_read_block(&self, id: BlockId) -> Result<Option<BlockRecords>, BlockError> {
         let found = self.shared.index().find(id);
         let (put, location, read_lock) = match found {
@@ -449,7 +450,7 @@ impl BlockStore {
         self.shared.index().unwritten_bytes()
     }
 
-    /// The last value of [`Self::set_headroom`].
+    /// The value last passed to [`Self::set_headroom`].
     pub fn headroom(&self) -> Headroom {
         self.shared.index().headroom
     }
@@ -459,8 +460,8 @@ impl BlockStore {
         self.shared.index().headroom = headroom;
     }
 
-    /// Finds the linked files that the Raft log has deleted. Only compacting those frees space immediately. Blocks the
-    /// thread.
+    /// Finds the hard-linked files that the Raft log has deleted, and marks them as no longer shared. Compacting a file
+    /// that is still shared would free no space yet. Blocks the thread.
     pub fn find_released_files(&self) {
         let shared = self.shared.index().shared_files();
         for (number, path) in shared {
@@ -479,7 +480,7 @@ impl BlockStore {
 }
 
 impl Drop for BlockStore {
-    /// Stops the writer. Unwritten blocks are discarded, but the log still has their records.
+    /// Stops the writer. Unwritten blocks are discarded, but the Raft log still has their records.
     fn drop(&mut self) {
         self.shared.index().close();
         self.shared.work.notify_all();

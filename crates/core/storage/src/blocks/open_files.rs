@@ -51,7 +51,8 @@ impl OpenFiles {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Calls `read` with the open file. Blocks the thread while all handles are in use, so `read` must not open another.
+    /// Calls `read` with the open file. Blocks the thread while all handles are in use, so `read` must not open another
+    /// file through this cache, or it could deadlock.
     pub(super) fn with<T>(
         &self,
         path: &Path,
@@ -97,7 +98,7 @@ impl OpenFiles {
         }
     }
 
-    /// Closes a file that has no more readers. A deleted file retains its space until then.
+    /// Closes a file that has no more readers. The disk space of a deleted file is freed only once it is closed.
     pub(super) fn close(&self, path: &Path) {
         let entry = self.lock().files.remove(path);
         drop(entry);
@@ -110,7 +111,7 @@ mod tests {
     use crate::disk::RealDisk;
 
     #[test]
-    fn concurrent_readers_never_exceed_the_capacity() {
+    fn open_file_count_stays_within_capacity_under_concurrent_reads() {
         let dir = tempfile::tempdir().unwrap();
         let path = |n: u8| dir.path().join(n.to_string());
         for n in 0..16 {

@@ -4,13 +4,13 @@
 //! the store's cache holds, which shows up as disk reads. Caching a backlog that is not being read would only churn
 //! pages. See ADR 54 and 56.
 
-/// Number of segments that are still cached after the last read, for consumers that pause.
+/// After the last read, this many segments' worth of new blocks is still cached, in case a consumer has only paused.
 const SEGMENTS_CACHED: u64 = 8;
 
-/// Tracks whether there were reads recently, measured in bytes written since.
+/// Tracks whether blocks were read recently. Recency is measured in bytes written since the last read, not in time.
 pub(super) struct ReadActivity {
     cached_bytes_max: u64,
-    /// The read count at the last call.
+    /// The total read count at the last call of `expects_reads`.
     reads: u64,
     /// Bytes that can still be written and cached without another read.
     bytes_left: u64,

@@ -20,8 +20,8 @@ use crate::cipher::Cipher;
 
 /// Bytes per read while searching for the next block after a corrupt header.
 const RESYNC_BYTES: usize = 1 << 20;
-/// Maximum number of segments scanned in parallel. Each header gives the offset of the next, so a file has only one
-/// small read in flight, and a disk serves many such reads almost as fast as one.
+/// Maximum number of segments scanned in parallel. Each header gives the offset of the next, so one segment must be
+/// scanned with sequential small reads. A disk serves many concurrent small reads almost as fast as one.
 pub(super) const SCANNERS_MAX: usize = 16;
 const SUFFIX: &str = ".blocks";
 const LOG_SUFFIX: &str = ".payloads";
@@ -81,7 +81,8 @@ pub(super) fn scan(
                 .header
                 .link
                 .and_then(|link| logs.get(&link.file).cloned());
-            // A log file is deleted once its blocks are dropped or copied.
+            // Skip a linked block whose Raft log file is missing: the file is deleted only after the block was dropped
+            // or copied.
             if location.linked.is_some() == location.header.link.is_some() {
                 locations
                     .entry(location.header.id)
@@ -225,7 +226,7 @@ fn next_header(file: &SegmentFile, mut offset: u64, size: u64) -> io::Result<u64
     Ok(size)
 }
 
-/// Reads one block and checks it.
+/// Reads one block from disk and verifies its checksums.
 pub(super) fn read_block(
     id: BlockId,
     location: &BlockLocation,
@@ -255,7 +256,8 @@ pub(super) fn read_block(
     })
 }
 
-/// Like [`read_block`], but does not follow a link.
+/// Like [`read_block`], but returns a linked block in its stored form, without reading its payloads from the Raft log
+/// file.
 pub(super) fn read_stored(
     id: BlockId,
     location: &BlockLocation,

@@ -1,7 +1,8 @@
 //! Verifies the blocks of a running store by reading them from the disk (ADR 85).
 //!
-//! A scrub neither uses nor fills the store's cache. It evicts a file from the page cache when it reaches the file and when
-//! it leaves it. Evicting each block's range would discard the kernel's read-ahead, and would miss large folios.
+//! A scrub neither uses nor fills the store's cache. It evicts each whole file from the page cache before and after
+//! reading it. Evicting only each block's range would discard the kernel's read-ahead, and would not evict large folios
+//! (multi-page cache entries).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,10 +11,11 @@ use super::linked::EntryCache;
 use super::segment::BlockLocation;
 use super::{BlockError, BlockId, BlockStore, scan};
 
-/// The files that a sequence of verifications is reading.
+/// The state of one scrub, which is a sequence of [`BlockStore::verify_block`] calls.
 #[derive(Default)]
 pub struct ScrubReader {
-    /// At most a segment and a linked file. Their cached pages were read from the disk during this sequence.
+    /// The files being read: at most one segment and one linked file. They were evicted from the page cache first, so
+    /// reads reflect the disk.
     files: Vec<PathBuf>,
     decrypted: EntryCache,
 }
@@ -41,7 +43,7 @@ impl BlockStore {
         }
     }
 
-    /// Ends a sequence of verifications, and evicts its files from the page cache. Blocks the thread.
+    /// Ends a scrub, and evicts its files from the page cache. Blocks the thread.
     pub fn finish_scrub(&self, reader: ScrubReader) {
         for path in reader.files {
             // A failure only wastes page cache.
@@ -68,7 +70,8 @@ impl BlockStore {
             let (id, path) = (location.header.id, path.clone());
             match self.evict(&path) {
                 Ok(()) => reader.files.push(path),
-                // An open file stays readable, but the next start would not find it.
+                // A deleted file stays readable through an open handle, but would be missing after a restart, so report
+                // corruption.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
                     let reason = "the file does not exist".to_owned();
                     return Err(BlockError::Corrupt { id, path, reason });

@@ -38,7 +38,8 @@ impl BlockLocation {
 pub(super) struct SegmentFile {
     pub(super) path: PathBuf,
     pub(super) salt: u64,
-    /// Whether it is a hard link to a file of the Raft log. It then holds only payloads.
+    /// Whether the file is a hard link to a file of the Raft log. Such a file holds only payloads, and no block
+    /// headers.
     pub(super) is_log: bool,
     pub(super) open_files: Arc<OpenFiles>,
 }
@@ -58,10 +59,10 @@ impl SegmentFile {
         self.open_files.with(&self.path, read)
     }
 
-    /// Returns fewer than `len` bytes at the end of the file.
+    /// Reads `len` bytes at `offset`, or fewer at the end of the file.
     pub(super) fn read(&self, offset: u64, len: usize) -> io::Result<Bytes> {
-        // Not `vec![0; n]`: for that size the allocator returns the pages to the kernel to have them zeroed, and the page
-        // faults cost more than the read.
+        // Avoid `vec![0; n]`: at this size, the allocator gets zeroed pages from the kernel, and their page faults cost
+        // more than the read.
         let mut bytes = BytesMut::with_capacity(len);
         bytes.put_bytes(0, len);
         let read = self.with(|file| file.read_at(&mut bytes, offset))?;
@@ -73,11 +74,12 @@ impl SegmentFile {
 /// The index's record of a segment.
 pub(super) struct Segment {
     pub(super) file: Arc<SegmentFile>,
-    /// Bytes of the file.
+    /// The size of the file in bytes.
     pub(super) bytes: u64,
     /// Bytes of the blocks that can still be read.
     pub(super) live_bytes: u64,
-    /// The live blocks by offset, because two versions of a block can be in one segment. In a log file, by sequence.
+    /// The live blocks, keyed by offset because two versions of a block can be in one segment. In a linked Raft log
+    /// file, the key is the block's sequence number.
     pub(super) live: BTreeMap<u64, BlockId>,
     /// Whether the segment is closed to appends.
     pub(super) sealed: bool,
@@ -85,7 +87,7 @@ pub(super) struct Segment {
     pub(super) blocked_by: Option<u64>,
     /// Whether the Raft log may still have this file, so that deleting it would free nothing.
     pub(super) is_shared: bool,
-    /// When it was first found to be sparse.
+    /// When the segment was first found to be sparse.
     pub(super) sparse_since: Option<Instant>,
 }
 

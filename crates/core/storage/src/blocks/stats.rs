@@ -5,15 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Counters and gauges of one block store.
 #[derive(Debug, Default)]
 pub struct BlockStats {
-    /// Blocks that can be read.
+    /// Number of blocks in the store.
     pub blocks: AtomicU64,
     /// Bytes that are in memory only.
     pub unwritten_bytes: AtomicU64,
     /// Bytes of written blocks that are in memory too.
     pub cached_bytes: AtomicU64,
-    /// Segment files.
+    /// Number of segment files.
     pub segments: AtomicU64,
-    /// Bytes of the segment files.
+    /// Total size of the segment files, in bytes.
     pub disk_bytes: AtomicU64,
     /// Bytes of live blocks in the segment files.
     pub live_bytes: AtomicU64,

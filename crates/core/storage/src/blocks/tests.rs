@@ -31,7 +31,7 @@ pub(super) fn id(partition: PartitionId, first: u64) -> BlockId {
     }
 }
 
-/// Ten records at every third position.
+/// Creates ten records of `len` bytes, at every third position from `first`.
 pub(super) fn records(first: u64, len: usize) -> Vec<(u64, Bytes)> {
     (0..10)
         .map(|n| (first + 3 * n, Bytes::from(vec![(first + n) as u8; len])))
@@ -39,7 +39,7 @@ pub(super) fn records(first: u64, len: usize) -> Vec<(u64, Bytes)> {
 }
 
 #[test]
-fn block_is_readable_immediately_and_after_sync_and_restart() {
+fn block_is_readable_from_put_until_after_restart() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     store.put(id(P1, 100), records(100, 50));
@@ -84,7 +84,7 @@ fn block_dropped_before_sync_is_never_written() {
 }
 
 #[test]
-fn blocks_beyond_memory_budget_are_written_and_evicted() {
+fn blocks_beyond_the_memory_limit_are_evicted_to_disk() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     for first in 0..100 {
@@ -115,7 +115,7 @@ fn partition_sync_does_not_write_other_partitions() {
 }
 
 #[test]
-fn empty_segments_are_deleted_and_sparse_ones_compacted() {
+fn dropping_most_blocks_reclaims_disk_space() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     for first in 0..200 {
@@ -149,7 +149,7 @@ fn empty_segments_are_deleted_and_sparse_ones_compacted() {
     }
 }
 
-/// Two hundred blocks in more than a dozen segments.
+/// Creates a store with 200 blocks in more than a dozen segments.
 fn backlog(dir: &Path, compaction_delay: Duration, work: WorkMode) -> BlockStore {
     let options = BlockOptions {
         compaction_delay,
@@ -165,7 +165,7 @@ fn backlog(dir: &Path, compaction_delay: Duration, work: WorkMode) -> BlockStore
 }
 
 #[test]
-fn backlog_consumed_within_the_delay_is_not_compacted() {
+fn backlog_consumed_within_the_compaction_delay_is_not_copied() {
     let copied = |compaction_delay| {
         let dir = tempfile::tempdir().unwrap();
         let store = backlog(dir.path(), compaction_delay, WorkMode::Manual);
@@ -181,7 +181,7 @@ fn backlog_consumed_within_the_delay_is_not_compacted() {
 }
 
 #[test]
-fn idle_store_compacts_after_the_delay() {
+fn idle_store_compacts_sparse_segments_after_the_compaction_delay() {
     let dir = tempfile::tempdir().unwrap();
     let store = backlog(dir.path(), Duration::from_millis(200), WorkMode::OnThreads);
     for first in (0..200).filter(|first| first % 10 != 0) {
@@ -236,7 +236,7 @@ fn replaced_block_has_newer_version_after_restart() {
 }
 
 #[test]
-fn log_size_tracks_puts_drops_and_restarts() {
+fn log_bytes_counts_each_live_block_once() {
     let (dir, partition) = (tempfile::tempdir().unwrap(), PartitionId(1));
     let block = |log, first| BlockId {
         partition,

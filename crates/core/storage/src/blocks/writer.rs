@@ -21,15 +21,16 @@ use super::segment::{BlockLocation, Segment, SegmentFile};
 use super::{Index, Shared, scan};
 use crate::disk::{DiskFile, sync_dir};
 
-/// Bytes of one write.
+/// Target size of one disk write, in bytes.
 const WRITE_BYTES: usize = 1 << 20;
-/// The writer syncs after this many bytes. The Raft log shares the disk, and its next sync waits behind them (ADR 55).
+/// The writer syncs after this many bytes. The value is small, because the Raft log shares the disk, and its next sync
+/// waits for these bytes to be written (ADR 55).
 const SYNC_BYTES: u64 = 1 << 20;
 /// The sync threshold while the writer is behind. Fewer, larger syncs give more throughput on a disk with slow syncs.
 const SYNC_BYTES_BEHIND: u64 = 8 << 20;
-/// The writer is behind when unwritten blocks exceed their budget by the budget divided by this.
+/// The writer counts as behind when unwritten blocks exceed their memory limit by more than `limit / this`.
 const BEHIND_DIVISOR: usize = 4;
-/// When unwritten blocks exceed their budget, they are written until they take only the budget divided by this.
+/// Once unwritten blocks exceed their memory limit, they are written until only `limit / this` bytes remain.
 const BUDGET_LEFT_DIVISOR: usize = 2;
 /// How often an idle writer checks for a sparse segment whose compaction delay has passed.
 const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -59,7 +60,7 @@ pub(super) struct Writer {
 struct Current {
     number: u64,
     file: Arc<SegmentFile>,
-    /// Stays open until the sync, which must report the errors of its writes.
+    /// Stays open until the segment is synced, because a sync on a reopened file might not report earlier write errors.
     handle: Arc<dyn DiskFile>,
     offset: u64,
 }
@@ -200,7 +201,7 @@ impl Writer {
         result
     }
 
-    /// Writes every block that the request covers and that existed when it was made.
+    /// Writes the unwritten blocks that a sync request waits for (see `Index::sync_put_limit`).
     fn write_all(&mut self, request: &SyncRequest) -> io::Result<()> {
         let mut from = 0;
         loop {
@@ -222,7 +223,7 @@ impl Writer {
         loop {
             let chunk = {
                 let index = self.shared.index();
-                // Sync requests take priority.
+                // Stop early for a sync request, which takes priority.
                 if index.unwritten_bytes() <= left || !index.syncs.is_empty() || index.closed {
                     return Ok(());
                 }

@@ -5,7 +5,7 @@
 
 use sled::{IVec, Tree};
 
-/// With one extra access per this many scanned bytes, at most 64 MiB await eviction.
+/// A scan makes one extra cache access per this many bytes, so that at most 64 MiB await eviction.
 const BYTES_PER_ACCESS: usize = 4 << 10;
 
 /// Like [`Tree::scan_prefix`], with the additional lookups that make sled evict pages.

@@ -69,7 +69,7 @@ impl Difference {
         Ok(difference)
     }
 
-    /// Writes all batches but the last, and returns that one: the caller adds the manifest to it.
+    /// Writes all batches but the last, and returns the last one so that the caller can add the manifest to it.
     pub(super) fn write(&self, db: &Db, tree: &Tree, rows: &[Row]) -> sled::Result<Batch> {
         let mut batches = Batches::to(db, tree);
         for key in &self.removed {
@@ -98,7 +98,7 @@ struct Batches<'a> {
     last: Batch,
     rows: usize,
     bytes: usize,
-    /// Whether no batch was written yet.
+    /// True until the first batch is written.
     is_first: bool,
 }
 
@@ -114,7 +114,7 @@ impl<'a> Batches<'a> {
         }
     }
 
-    /// The batch for one more row of `bytes`. If the current one is full, it is written first.
+    /// Returns the batch to which a row of `bytes` should be added. If the current batch is full, it is written first.
     fn batch_for(&mut self, bytes: usize) -> sled::Result<&mut Batch> {
         if self.rows >= BATCH_ROWS_MAX || self.bytes >= BATCH_BYTES_MAX {
             if self.is_first {

@@ -7,8 +7,8 @@
 //! because a checkpoint captured earlier may be saved later.
 //!
 //! sled is beta software, so everything that it returns is verified, and a panic in any call is caught. After a panic
-//! the store reports that it is unusable, and the node can set its directory aside and replicate from its peers (ADR
-//! 3). All methods block the thread, so async callers must run them on a blocking thread.
+//! the store reports that it is unusable, and the node can quarantine its data and replicate from its peers (ADR 3).
+//! All methods block the thread, so async callers must run them on a blocking thread.
 
 mod cache;
 mod difference;
@@ -40,13 +40,13 @@ use sync::DirectorySync;
 
 use crate::cipher::{Cipher, CipherError};
 
-/// Size of sled's page cache. No client request reads from it.
+/// Size of sled's page cache. It is small, because client requests never read checkpoints.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
 const GENERATIONS: [u8; 2] = *b"AB";
 const TREE_PREFIX: u8 = b'p';
 
-/// How long to wait for sled's threads to release a store that this process has closed. They finish their writes after
-/// the close returns. No other process can have the store open; see `identity`.
+/// How long to wait for sled's background threads to release the file lock of a closed store. They finish their writes
+/// after the close returns. The data directory's lock rules out other processes (see `identity`).
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between checks whether sled has released the store.
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -99,7 +99,7 @@ pub struct Checkpoint {
     pub meta: CheckpointMeta,
     /// The checkpoint's rows, sorted by key.
     pub rows: Vec<(Bytes, Bytes)>,
-    /// The generation that it was loaded from.
+    /// The generation that the checkpoint was loaded from.
     pub generation: Generation,
 }
 
@@ -144,7 +144,7 @@ pub enum CheckpointError {
         partition: PartitionId,
         /// The last entry that the checkpoint contains, zero if there is none.
         applied_index: u64,
-        /// The first entry that the log can hold.
+        /// The lowest index that the Raft log can hold. Earlier entries were purged.
         floor: u64,
     },
     /// The partition has checkpoints, but none is intact.
@@ -168,7 +168,7 @@ impl CheckpointError {
         Self::Unusable { path, reason }
     }
 
-    /// Whether stored data has failed validation.
+    /// Whether the error means that stored data is damaged, as opposed to an operating system error.
     pub fn is_damage(&self) -> bool {
         !matches!(self, Self::System { .. })
     }
@@ -190,7 +190,8 @@ pub struct CheckpointStore {
     cipher: Option<Arc<Cipher>>,
     /// Tree names of the generations found to be damaged. A save overwrites these before an intact one.
     damaged: Mutex<BTreeSet<IVec>>,
-    /// The newest generation that was loaded or saved for each partition. A verification must find it on the disk.
+    /// The newest generation that was loaded or saved for each partition. [`Self::verify`] reports damage if the disk
+    /// has only an older one.
     newest: Mutex<BTreeMap<PartitionId, Recency>>,
 }
 
@@ -219,10 +220,11 @@ impl CheckpointStore {
             // Each save flushes explicitly, so no periodic flush is needed.
             .flush_every_ms(None);
         let unusable = |reason| CheckpointError::from_sled(dir, reason);
-        // sled's recovery discards everything after a file that it fails to open.
+        // Check for free descriptors first, because sled's recovery discards all data after a file that it fails to
+        // open.
         levada_descriptors::check_available().map_err(|e| unusable(e.to_string()))?;
         wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
-        // During recovery sled records the length of its file, which must not exceed what is durable.
+        // Sync before opening: sled's recovery records the length of its file, and that length must already be durable.
         let mut files = DirectorySync::new(dir);
         files.sync().map_err(|e| unusable(e.to_string()))?;
         // A corrupt file can trigger assertions in sled's recovery.
@@ -274,7 +276,7 @@ impl CheckpointStore {
     }
 
     /// Saves a checkpoint durably, unless a newer one exists. `rows` is the complete content; for a duplicate key, the
-    /// later row wins. sled may never evict values above 7 KiB from its cache.
+    /// later row wins. Values should not exceed 7 KiB, because sled may never evict larger ones from its cache.
     pub fn save(
         &self,
         partition: PartitionId,
@@ -314,7 +316,7 @@ impl CheckpointStore {
 
     /// Loads the newest intact checkpoint. Returns `None` if the partition has no checkpoint.
     pub fn load(&self, partition: PartitionId) -> Result<Option<Checkpoint>, CheckpointError> {
-        // The database must not be replaced while its trees are in use.
+        // The lock prevents the database from being replaced while its trees are in use.
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         let generations = self.with_db(|db| {
             let known: BTreeSet<_> = db.tree_names().into_iter().collect();
@@ -374,8 +376,8 @@ impl CheckpointStore {
         })
     }
 
-    /// Like [`Self::load`], but fails if entries are missing between the checkpoint and `floor`, the start of the log.
-    /// sled can silently open with an older state (ADR 3).
+    /// Like [`Self::load`], but fails if entries are missing between the checkpoint and `floor`, the start of the Raft
+    /// log. Such a gap can occur because sled may silently revert to an older state after damage (ADR 3).
     pub fn load_for_log(
         &self,
         partition: PartitionId,
@@ -446,7 +448,7 @@ impl CheckpointStore {
         Ok(manifest.as_ref().map(Recency::from_manifest))
     }
 
-    /// Makes everything durable, which sled's own flush does not.
+    /// Flushes sled and then syncs its files, because sled's own flush does not make everything durable.
     fn flush(&self, db: &Db) -> sled::Result<()> {
         db.flush()?;
         let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
@@ -454,7 +456,7 @@ impl CheckpointStore {
         Ok(())
     }
 
-    /// Calls sled. An error or a panic closes the store permanently.
+    /// Runs `call` on the sled database. An error or a panic closes the store permanently.
     fn with_db<T>(&self, call: impl FnOnce(&Db) -> sled::Result<T>) -> Result<T, CheckpointError> {
         let unusable = |reason| CheckpointError::from_sled(&self.path, reason);
         let reason = {

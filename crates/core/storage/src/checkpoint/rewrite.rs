@@ -1,6 +1,7 @@
 //! Removes corrupt generations and sled's unused space, by copying the other rows to a new database.
 //!
-//! sled never shrinks its main file, and leaks the blobs whose removal was pending when the process ended.
+//! sled never shrinks its main file, and leaks the blob files (one per large page) whose removal was pending when the
+//! process ended.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -19,11 +20,12 @@ use crate::disk::{remove_dir, sync_dir};
 /// Sizes of the blobs and of the main file below which a rewrite is not worthwhile.
 const BLOB_BYTES_MIN: u64 = 4 << 20;
 const FILE_BYTES_MIN: u64 = 64 << 20;
-/// The size of the whole database below which it is not rewritten while it is in use.
+/// Minimum size of a database that is rewritten while it is in use.
 const OPEN_BYTES_MIN: u64 = 32 << 20;
 /// The main file is normally up to this many times as large as its rows.
 const AMPLIFICATION_MAX: u64 = 8;
-/// Rows are copied at a few tens of MiB per second, and must not delay startup for long.
+/// Maximum size of the rows that a rewrite copies. Copying runs at a few tens of MiB per second, and must not delay
+/// startup for long.
 const COPIED_BYTES_MAX: u64 = 256 << 20;
 
 impl CheckpointStore {
@@ -81,7 +83,7 @@ impl CheckpointStore {
     }
 
     fn is_wasteful(&self, bytes_min: u64) -> io::Result<bool> {
-        // sled removes blobs in the background.
+        // Ignore blob files that disappear, because sled removes them in the background.
         let blobs =
             fs::read_dir(self.path.join("blobs"))?.filter_map(|entry| entry.ok()?.metadata().ok());
         let blob_bytes = blobs
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn orphaned_blobs_are_removed_and_the_checkpoint_is_retained() {
+    fn open_and_reclaim_removes_orphaned_blob_files() {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("checkpoints");
         let rows: Vec<_> = (0..40_u8)

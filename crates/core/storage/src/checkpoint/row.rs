@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn manifest_round_trips_and_rejects_corruption() {
+    fn manifest_decodes_only_if_intact() {
         let manifest = Manifest {
             save: 3,
             meta: CheckpointMeta {

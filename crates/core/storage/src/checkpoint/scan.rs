@@ -1,7 +1,7 @@
 //! Finds corrupt generations at startup.
 //!
-//! A load reads only the newest generation. Without this scan, a corrupt page of the other one would fail the next save,
-//! and again after every restart.
+//! A load reads only the newest generation. Without this scan, a corrupt page in the older generation would fail the
+//! next save, which overwrites that generation, and would do so again after every restart.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,12 @@ use sled::{Db, IVec, Tree};
 use super::row::MANIFEST_KEY;
 use super::{GENERATIONS, TREE_PREFIX, cache};
 
-/// Scans of one tree that may each fail at a different page before the tree counts as corrupt.
+/// Maximum number of scans of one tree. If all of them fail, even at different pages, the tree counts as corrupt.
 const SCANS_MAX: usize = 16;
 
 /// Returns the names of the trees that have a corrupt page, if all of them can be discarded.
 ///
-/// Returns none if a partition would be left without a checkpoint, so that its load reports the corruption.
+/// Returns an empty set if a partition would be left without a checkpoint, so that loading it reports the corruption.
 pub(super) fn discardable_corrupt_trees(db: &Db) -> sled::Result<BTreeSet<IVec>> {
     let mut corrupt = BTreeSet::new();
     for name in db.tree_names() {
@@ -31,7 +31,8 @@ pub(super) fn discardable_corrupt_trees(db: &Db) -> sled::Result<BTreeSet<IVec>>
     Ok(corrupt)
 }
 
-/// A read can make sled relocate a page of another tree, and fail if that page is corrupt. Such a failure does not repeat.
+/// Whether scanning the tree fails twice in a row at the same page. One failure is not proof: a read can make sled
+/// relocate a page of another tree, and fail because that page is corrupt.
 fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
     let mut previous = None;
     for _ in 0..SCANS_MAX {
@@ -44,7 +45,8 @@ fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
     Ok(true)
 }
 
-/// Returns `None` for sled's default tree, which is always empty.
+/// The tree name of the same partition's other generation. Returns `None` for sled's default tree, which is always
+/// empty.
 fn other_generation(name: &[u8]) -> Option<IVec> {
     let (generation, partition @ [TREE_PREFIX, ..]) = name.split_last()? else {
         return None;

@@ -25,12 +25,12 @@ use crate::fatal::panic_text;
 
 /// Bytes copied per [`Throttle`] call and per sync. Larger syncs would delay those of the Raft log.
 const CHUNK_BYTES: usize = 256 << 10;
-/// sled's cache for the copy, whose pages are read once.
+/// Size of sled's cache for the temporary copy. It is small, because each page is read only once.
 const COPY_CACHE_BYTES: u64 = 1 << 20;
 
 /// Called with the number of bytes read. It may sleep, and cancels the verification by returning an error.
 pub type Throttle<'a> = dyn Fn(u64) -> io::Result<()> + 'a;
-/// Returns a checkpoint of a partition's running state.
+/// A callback that creates a checkpoint from a partition's current in-memory state.
 pub type Capture<'a> = dyn Fn(PartitionId) -> io::Result<(CheckpointMeta, Vec<Row>)> + 'a;
 
 impl CheckpointStore {
@@ -50,7 +50,8 @@ impl CheckpointStore {
                 if_exists(uncache(&self.path.join(name)))?;
                 update_copy(&self.path.join(name), &copy.join(name), throttle)?;
             }
-            // Saves wait only while their own changes are copied, from the page cache.
+            // Copy again under the save lock, for a consistent result. This delays saves only briefly, because the
+            // files are in the page cache and only changed chunks are written.
             let expected = {
                 let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
                 for name in self.files_to_copy()? {
@@ -65,9 +66,11 @@ impl CheckpointStore {
         })
     }
 
-    /// Replaces the database with a new one that has two generations of each partition's running state. Saves wait for it.
+    /// Replaces the database with a new one, in which both generations of each partition come from `capture`. Saves
+    /// block until it finishes.
     ///
-    /// sled cannot overwrite a corrupt page. If the new database cannot be written, the old one stays in use.
+    /// The whole database is replaced, because sled cannot overwrite a corrupt page. If the new database cannot be
+    /// written, the old one stays in use.
     pub fn replace(&self, reserve_bytes: u64, capture: &Capture<'_>) -> io::Result<()> {
         self.with_scratch_dir(reserve_bytes, |scratch| {
             if fs::metadata(scratch)?.dev() != fs::metadata(&self.path)?.dev() {
@@ -80,7 +83,7 @@ impl CheckpointStore {
             let stored = self.newest().clone();
             for (partition, recency) in stored {
                 let (meta, rows) = capture(partition)?;
-                // The log may be purged up to the stored checkpoint.
+                // An older checkpoint would leave a gap, because the Raft log may be purged up to the stored one.
                 if meta.applied_index < recency.applied_index {
                     let reason = format!("{partition} is installing a snapshot");
                     return Err(io::Error::other(reason));
@@ -166,7 +169,8 @@ impl CheckpointStore {
     }
 }
 
-/// Makes `to` equal to `from` by writing the chunks that differ. sled removes obsolete files in the background.
+/// Makes `to` equal to `from` by writing the chunks that differ. A missing `from` is ignored, because sled removes
+/// obsolete files in the background.
 fn update_copy(from: &Path, to: &Path, throttle: &Throttle<'_>) -> io::Result<()> {
     let Some(source) = if_exists(RealDisk.open(from, false))? else {
         return Ok(());

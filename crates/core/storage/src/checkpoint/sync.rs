@@ -25,7 +25,7 @@ impl DirectorySync {
         }
     }
 
-    /// Must be called after the database in the directory has been replaced.
+    /// Clears the record of synced blob files. Must be called after the database in the directory has been replaced.
     pub(super) fn reset(&mut self) {
         self.synced_blobs.clear();
     }

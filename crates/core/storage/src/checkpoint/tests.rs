@@ -298,14 +298,14 @@ fn saving_an_older_checkpoint_after_a_newer_one_is_ignored() {
     assert_eq!(report, SaveReport::default());
     let loaded = store.load_for_log(P, 102).unwrap().unwrap();
     assert_eq!((loaded.meta, loaded.rows), (meta(101), rows(0..9, 2)));
-    // It has not overwritten the previous generation either.
+    // The ignored save has not overwritten the previous generation either.
     tamper(&store, b'B', |tree| {
         drop(tree.remove(MANIFEST_KEY).unwrap())
     });
     assert_eq!(store.load(P).unwrap().unwrap().meta, meta(40));
 }
 
-/// Earlier versions could save an older checkpoint after a newer one.
+/// Earlier releases could save an older checkpoint after a newer one, so the order of saves cannot be trusted.
 #[test]
 fn applied_index_determines_the_newest_generation() {
     let dir = tempfile::tempdir().unwrap();
@@ -326,7 +326,7 @@ fn applied_index_determines_the_newest_generation() {
     assert_eq!(store.load(P).unwrap().unwrap().meta, meta(101));
 }
 
-/// Otherwise a crash during that save would leave no intact generation.
+/// If a save overwrote the intact generation instead, a crash during the save would leave no intact generation.
 #[test]
 fn save_overwrites_the_damaged_generation_first() {
     let dir = tempfile::tempdir().unwrap();

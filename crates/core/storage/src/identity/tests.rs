@@ -1,4 +1,4 @@
-//! Tests of the data directory: node identity, file permissions, and setting damaged data aside.
+//! Tests of the data directory: node identity, file permissions, and the quarantine of damaged data.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -44,7 +44,7 @@ fn peek_does_not_create_or_lock_the_directory() {
 }
 
 #[test]
-fn cluster_id_is_persisted_and_cannot_change() {
+fn stored_cluster_id_cannot_be_changed() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.set_cluster(7, "a,b,c").unwrap();
@@ -137,7 +137,7 @@ fn used(path: &Path) -> NodeId {
     data.node_id()
 }
 
-/// Asserts that the directory belongs to a new node, and that all of the old node's data was set aside.
+/// Asserts that the directory belongs to a new node, and that all of the old node's data was moved to `aside`.
 fn expect_set_aside(path: &Path, old_id: NodeId, aside: &Path) {
     let new = DataDir::open(path).unwrap();
     assert_ne!(new.node_id(), old_id);
@@ -150,13 +150,13 @@ fn expect_set_aside(path: &Path, old_id: NodeId, aside: &Path) {
     let retained = std::fs::read_to_string(aside.join(NODE_FILE)).unwrap();
     assert!(retained.contains(&old_id.0.to_string()), "{retained}");
     assert!(aside.join("notes").exists());
-    assert!(path.join(TLS_DIR).join("file").exists(), "clients trust it");
+    assert!(path.join(TLS_DIR).join("file").exists(), "certificate lost");
     assert!(path.join("lost+found").exists());
     assert!(KEY_FILES.iter().all(|file| path.join(file).exists()));
 }
 
 #[test]
-fn set_aside_moves_data_to_subdirectory_and_creates_new_node() {
+fn quarantine_moves_the_old_nodes_data_to_a_subdirectory() {
     let dir = tempfile::tempdir().unwrap();
     for n in 1..3 {
         let old_id = used(dir.path());
@@ -166,9 +166,9 @@ fn set_aside_moves_data_to_subdirectory_and_creates_new_node() {
     }
 }
 
-/// The process can crash before any step, and the file system determines the order of the entries.
+/// Simulates a crash after each step of the move.
 #[test]
-fn open_resumes_an_interrupted_set_aside() {
+fn open_resumes_an_interrupted_quarantine() {
     const ENTRIES: [&str; 5] = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, "notes"];
     for moved in 0..=ENTRIES.len() + 1 {
         let dir = tempfile::tempdir().unwrap();
@@ -192,7 +192,7 @@ fn open_resumes_an_interrupted_set_aside() {
 }
 
 #[test]
-fn set_aside_that_fails_to_start_leaves_the_node_unchanged() {
+fn quarantine_that_fails_to_start_leaves_the_node_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let old_id = used(dir.path());
     std::fs::create_dir(dir.path().join("set-aside")).unwrap();

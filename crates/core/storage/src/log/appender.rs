@@ -19,7 +19,8 @@ const PAGE_BYTES: usize = 4_096;
 const WRITE_BYTES_MAX: usize = 2 << 20;
 /// Bytes that a small write to unwritten pages zeroes ahead of itself.
 const ZERO_AHEAD_BYTES: usize = 512 << 10;
-/// Larger writes do not zero ahead, because the saving would not offset writing each page twice.
+/// Maximum size of a write that also zeroes the pages ahead. For a larger one, the saving would not offset writing each
+/// page twice.
 const SMALL_BYTES_MAX: usize = ZERO_AHEAD_BYTES / 8;
 
 /// The writer of one file.
@@ -28,7 +29,7 @@ pub(super) struct Appender {
     /// The same file opened for direct I/O, if the file system supports it.
     direct: Option<Arc<dyn DiskFile>>,
     pages: Pages,
-    /// The end offset of the last write. `pages` starts with the bytes that precede it in its page.
+    /// The end offset of the last write. `pages` starts with the partial page that ends there.
     end: Option<u64>,
     /// A lower bound of the file's size.
     size: u64,
@@ -57,8 +58,8 @@ impl Appender {
         }
         while !bytes.is_empty() {
             let in_page = (offset % PAGE_BYTES as u64) as usize;
-            // The start of this page is unknown unless this appender wrote it, so the write may have to use the page
-            // cache.
+            // Direct I/O rewrites the whole page, so it needs the bytes before `offset`. If this appender did not write
+            // them, it writes the rest of the page through the page cache.
             let knows_page = self.end.take() == Some(offset) || in_page == 0;
             let until = if knows_page {
                 WRITE_BYTES_MAX
@@ -109,8 +110,8 @@ impl Appender {
         pages[before..len].copy_from_slice(bytes);
         pages[len..].fill(0);
         let whole = len - len % PAGE_BYTES;
-        // Padding that extends the file would be mistaken for corruption, and only a buffered write can cover a partial
-        // page.
+        // Padding must not extend the file, because recovery would mistake it for corruption. A partial last page is
+        // then written through the page cache.
         let (direct_bytes, buffered_bytes) = if padded_end <= self.size {
             (&*pages, &[][..])
         } else {

@@ -39,7 +39,7 @@ pub(super) struct EngineFile {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     writable: bool,
-    /// The end of the last write.
+    /// The end offset of the last write.
     written: AtomicU64,
     /// The error of the first read that failed.
     read_error: OnceLock<String>,
@@ -57,7 +57,7 @@ pub(super) struct Cursor {
 pub(super) struct WriteCursor {
     at: Cursor,
     appender: Appender,
-    /// Set for a file of the append queue.
+    /// The file's record for locating large entries. Set only for a file of raft-engine's append queue.
     tracked: Option<Arc<LogFile>>,
     files: Arc<LogFiles>,
 }
@@ -69,7 +69,7 @@ impl FileSystem for EngineDisk {
 
     fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<EngineFile> {
         let path = path.as_ref();
-        // raft-engine opens the directory next, and panics if that fails.
+        // Wait for free descriptors, because raft-engine opens the directory next, and panics if that fails.
         levada_descriptors::wait_until_available();
         if files::number_of(path, files::APPEND).is_some() {
             self.files.add(path);
@@ -88,7 +88,7 @@ impl FileSystem for EngineDisk {
         if files::number_of(path, files::APPEND).is_some() {
             return self.files.remove(&*self.disk, path);
         }
-        // At startup raft-engine mistakes the spare files for its own and tries to delete them.
+        // Do not delete spare files. At startup raft-engine mistakes them for its own, and tries to.
         if files::number_of(path, files::SPARE).is_some() {
             return Ok(());
         }
@@ -118,12 +118,12 @@ impl FileSystem for EngineDisk {
 
 impl Handle for EngineFile {
     fn truncate(&self, offset: usize) -> io::Result<()> {
-        // raft-engine mistakes a batch that it fails to read for a torn tail.
+        // Do not truncate after a read error: raft-engine mistakes a batch that it fails to read for a torn tail.
         if let Some(error) = self.read_error.get() {
             return Err(io::Error::other(error.clone()));
         }
-        // raft-engine truncates a corrupt last batch in any file. In the newest file that is a torn tail. In the
-        // others, which it opens read-only, it would silently lose entries.
+        // raft-engine truncates a corrupt last batch in any file. That is correct only for the newest file, whose tail
+        // may be torn. Older files are opened read-only, and truncating them would silently lose entries.
         if !self.writable {
             let words = format!("unreadable entries at byte {offset} of a completed Raft log file");
             return Err(io::Error::new(io::ErrorKind::InvalidData, words));

@@ -51,7 +51,7 @@ impl From<LogEntry> for Record {
 }
 
 impl Record {
-    /// Encrypts the payload, binding it to its region and index.
+    /// Encrypts the payload, binding it to its raft-engine region (the partition) and its index.
     pub(super) fn encrypt(&mut self, region: u64, cipher: &Cipher) {
         self.bytes = cipher.encrypt(&associated_data(region, self.index), &self.bytes);
     }
@@ -83,7 +83,7 @@ impl Clear for Record {
 
 impl Message for Record {
     fn descriptor(&self) -> &'static MessageDescriptor {
-        // Used only to name the type in errors about required fields, and there are none.
+        // A placeholder: the descriptor only names the type in errors about required fields, and this message has none.
         protobuf::well_known_types::BytesValue::descriptor_static()
     }
 
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn record_shorter_than_its_index_is_rejected() {
+    fn record_shorter_than_the_index_prefix_is_rejected() {
         assert!(Record::parse_from_bytes(b"\x07\0\0").is_err());
     }
 }

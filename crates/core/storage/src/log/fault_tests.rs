@@ -51,7 +51,7 @@ struct Driver {
     model: Model,
     /// The next index of each partition.
     next: [u64; PARTITIONS as usize],
-    /// The model before the first operation of this run, and after each one.
+    /// The expected contents when the log was last opened, and after each operation since.
     history: Vec<Model>,
     acknowledged: Arc<AtomicU64>,
 }
@@ -260,7 +260,7 @@ fn read_error_at_startup_loses_no_entries() {
 }
 
 #[test]
-fn full_disk_and_failed_sync_are_fatal() {
+fn full_disk_or_failed_sync_calls_the_fatal_hook() {
     for fault in [Fault::DiskFull, Fault::SyncError] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
@@ -306,7 +306,7 @@ fn faulty_reads_never_return_wrong_data() {
             }
             assert!(!disk.disarm());
             assert_eq!(log.read(P0, 1..2, 10).unwrap(), all[..1]);
-            // Reads another block, because raft-engine caches the last one.
+            // Reads a different entry, so that raft-engine's cache of the last read does not hide the next fault.
             log.read(P0, 2..3, 10).unwrap();
         }
         assert!(!dead.load(Ordering::SeqCst));

@@ -1,7 +1,7 @@
 //! Lists the numbered files of raft-engine's queues, and deletes leftover ones.
 //!
-//! A purged file can survive a power loss, or a kill of version 0.3.0. raft-engine ignores the files before a gap in
-//! the numbers and never deletes them, so a node that crashes often would fill its disk.
+//! A purged file can survive a power loss, or a kill of a node that runs version 0.3.0. raft-engine ignores the files
+//! before a gap in the numbers and never deletes them, so a node that crashes often would fill its disk.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +17,7 @@ pub(super) const SPARE: &str = ".raftlog.reserved";
 pub(super) const REWRITE: &str = ".rewrite";
 const NUMBER_LEN: usize = 16;
 
-/// The append queue's files; none if there is no directory.
+/// Lists the files of raft-engine's append queue by number. Empty if the directory does not exist.
 pub(super) fn numbered(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
     with_suffix(dir, APPEND)
 }
@@ -28,7 +28,7 @@ pub(super) fn number_of(path: &Path, suffix: &str) -> Option<u64> {
     digits.parse().ok().filter(|_| digits.len() == NUMBER_LEN)
 }
 
-/// The files of the queue with this suffix.
+/// Lists the files with this suffix by number.
 pub(super) fn with_suffix(dir: &Path, suffix: &str) -> io::Result<BTreeMap<u64, PathBuf>> {
     if !dir.try_exists()? {
         return Ok(BTreeMap::new());
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn files_before_the_last_gap_are_leftovers() {
+    fn files_before_the_last_numbering_gap_are_leftovers() {
         assert_eq!(left(&[]), [0; 0]);
         assert_eq!(left(&[7]), [0; 0]);
         assert_eq!(left(&[7, 8, 9]), [0; 0]);

@@ -12,13 +12,16 @@ use std::time::{Duration, Instant};
 
 use levada_types::PartitionId;
 
-/// A disk is slow if its syncs take this long. On a faster disk, alternating partitions use the CPUs better.
+/// A disk counts as slow if its syncs take at least this long. A faster disk needs no linger: partitions that alternate
+/// between batches use the CPUs better.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// One sample is capped at twice the estimate plus this, so that a single stall does not mark the disk as slow.
+/// A sync latency sample is capped at twice the moving average plus this margin, so that a single stall does not mark
+/// the disk as slow.
 const SYNC_STEP: Duration = Duration::from_micros(100);
-/// A larger batch may be slow because of its size, so it does not raise the estimate.
+/// Only batches up to this size can raise the average sync latency. A larger batch may be slow because of its size.
 const SMALL_BYTES_MAX: usize = 128 * 1024;
-/// A larger batch amortizes its sync, and lingering would limit throughput.
+/// The writer lingers only for a batch up to this size. A larger batch amortizes its sync, and lingering would limit
+/// throughput.
 const WAITING_BYTES_MAX: usize = 512 * 1024;
 /// The maximum linger time, however slow the disk is, because votes and heartbeats may be queued behind it.
 const WAIT_MAX: Duration = Duration::from_millis(20);
@@ -93,12 +96,13 @@ impl Linger {
                 completed_at: now,
                 pause: pause_max,
             });
-            // Only a partition's first operation in a batch ends a pause.
+            // Sample the pause only for a partition's first operation in the batch.
             if pattern.completed_at < now {
                 let pause = queued_at.saturating_duration_since(pattern.completed_at);
                 pattern.pause = (3 * pattern.pause + pause.min(pause_max)) / 4;
                 pattern.completed_at = now;
-                // Waiting longer would cost the others as much as it saves this one.
+                // Wait only for a partition that usually writes again well within one sync. A longer wait would delay
+                // the other partitions by as much as it saves this one.
                 if pattern.pause < (sync * 4 / 5).min(WAIT_MAX) {
                     self.expected.insert(partition);
                 }
@@ -139,7 +143,7 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
     const SYNC: Duration = Duration::from_millis(8);
-    /// Enough for every average to settle.
+    /// Enough simulated batches for the moving averages to converge.
     const ITERATIONS: usize = 200;
 
     /// Simulates partitions that each write again after their pause, on a disk whose syncs take `sync`. Returns the end
@@ -226,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_partition_is_awaited_once_and_then_evicted() {
+    fn idle_partition_is_no_longer_awaited_after_one_batch() {
         let (mut linger, mut now) = expecting_two(Instant::now());
         for _ in 0..EVICT_AFTER_SYNCS {
             linger.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);

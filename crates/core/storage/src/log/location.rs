@@ -15,7 +15,8 @@ use bytes::Bytes;
 use super::spares::Spares;
 use crate::disk::Disk;
 
-/// Smaller entries are not tracked: reading a block would take too many reads.
+/// Minimum size of an entry whose location is tracked. Linking to smaller entries would need too many disk reads per
+/// block.
 const ENTRY_BYTES_MIN: usize = 8 << 10;
 /// The share of a file, in percent, that payloads must fill for the file to be worth retaining.
 const PAYLOAD_PERCENT_MIN: u64 = 75;
@@ -30,7 +31,7 @@ pub(super) struct LogFiles {
     pub(super) spares: Spares,
     /// The number of files, without the spares.
     pub(super) count: AtomicU64,
-    /// Held while a file is linked or recycled.
+    /// Serializes hard-linking a file with recycling it, so that a linked file is never overwritten.
     names: Arc<Mutex<()>>,
     last_write: Mutex<Option<(Arc<LogFile>, Range<u64>)>>,
 }
@@ -61,18 +62,18 @@ impl LogFiles {
         *lock(&self.last_write) = Some((file.clone(), range));
     }
 
-    /// The file and offset of the last write, provided that it had this length.
+    /// The file and offset of the last write, provided that it was `len` bytes long.
     pub(super) fn last_write(&self, len: usize) -> Option<(Arc<LogFile>, u64)> {
         let (file, range) = lock(&self.last_write).take()?;
         (range.end - range.start == len as u64).then_some((file, range.start))
     }
 
-    /// The size of the files, counting each as full.
+    /// The total size of the log files, counting each at its target size.
     pub(super) fn bytes(&self) -> u64 {
         self.count.load(Relaxed).saturating_mul(self.file_bytes)
     }
 
-    /// Counts the next file, and renames a spare to its path if there is one.
+    /// Counts a new log file, and renames a spare file to its path if there is one.
     pub(super) fn add(&self, path: &Path) {
         self.spares.pop_to(path);
         self.count.fetch_add(1, Relaxed);
@@ -94,7 +95,7 @@ pub(crate) fn is_linked(path: &Path) -> io::Result<bool> {
     Ok(std::fs::metadata(path)?.nlink() > 1)
 }
 
-/// A file that this process has appended to.
+/// A Raft log file that this process has appended to.
 #[derive(Debug)]
 pub(crate) struct LogFile {
     pub(crate) id: u64,
@@ -135,7 +136,8 @@ pub(crate) struct Location {
     pub(crate) index: u64,
 }
 
-/// A large entry. It has a location once it is synced, which can be after it is applied.
+/// A large entry whose location on disk is tracked. The location is known once the entry is synced, which can be after
+/// it is applied.
 #[derive(Debug, Default)]
 pub(crate) struct TrackedEntry {
     state: Mutex<EntryState>,
@@ -213,7 +215,7 @@ impl CachedEntry {
     }
 }
 
-/// The byte range of a log entry that holds a record's payload, which is the end of the record.
+/// The byte range of a Raft log entry that holds a record's payload. The payload is the last field of the record.
 #[derive(Clone, Debug)]
 pub struct Origin {
     /// The record's position.

@@ -16,14 +16,14 @@ use super::location::{CachedEntry, TrackedEntry};
 
 /// Memory overhead per entry: its slot and the buffer's header.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
-/// Maximum length of [`Memory::aging`]. Without it, an idle partition's append at the front would make the others pile
-/// up behind it.
+/// Maximum length of [`Memory::eviction_queue`]. Without a limit, an idle partition's append at the front would block
+/// the queue, which would then grow indefinitely.
 const AGING_MARKS_MAX: usize = 65_536;
 
 /// One partition's bounds, state and newest entries.
 #[derive(Debug)]
 pub(super) struct PartitionLog {
-    /// Index of the first entry. The log is empty if it is above `last`.
+    /// Index of the first entry. The log is empty if `first > last`.
     first: u64,
     last: u64,
     /// Whether the disk holds a truncation marker, which the next append must remove.
@@ -267,8 +267,8 @@ impl Memory {
         while let Some(&(partition, last, seq)) = self.aging.front() {
             let over =
                 self.cache_bytes > self.cache_bytes_max || self.aging.len() > AGING_MARKS_MAX;
-            // Also remove appends whose entries are no longer cached, or they would pile up while the cache is within
-            // its budget.
+            // Also remove queue items whose entries are no longer cached, or the queue would keep growing while the
+            // cache is within its budget.
             let stale = self
                 .partitions
                 .get(&partition)

@@ -9,9 +9,9 @@
 //! - At startup, a torn tail (one write interrupted by power loss) is dropped. Any other damage is an error; see
 //!   [`tail`] and [`rewrite`].
 //!
-//! A partition's raft-engine region is its number plus one. The log reserves two state keys, for the end after a
-//! truncation and for the start after a purge, because raft-engine has no record for the first and may lose the second
-//! when it rewrites entries.
+//! raft-engine calls a Raft group a region; a partition's region is its number plus one. The log reserves two state
+//! keys. One stores the last index after a truncation, which raft-engine does not record. The other stores the first
+//! index after a purge, which raft-engine may lose when it rewrites entries.
 
 mod appender;
 mod engine_disk;
@@ -88,21 +88,22 @@ pub struct LogEntry {
 pub struct StateKey(u8);
 
 impl StateKey {
-    /// The vote of the partition's group.
+    /// The node's Raft vote in the partition.
     pub const VOTE: Self = Self(1);
-    /// The commit position.
+    /// The last committed entry.
     pub const COMMITTED: Self = Self(2);
     /// The ID of the last purged entry.
     pub const PURGED: Self = Self(3);
-    /// The membership or anything else that belongs to the group.
+    /// The Raft membership, or other metadata of the partition's Raft group.
     pub const MEMBERSHIP: Self = Self(4);
     /// Written only to test whether the disk responds.
     pub const PROBE: Self = Self(5);
     /// A recent entry that is known to be committed. The log may not contain it yet.
     pub const KNOWN_COMMIT: Self = Self(6);
-    /// In [`NODE_STATE`]: the histories of this node's data directory and of its peers'.
+    /// In [`NODE_STATE`]: the timelines of this node and its peers, which detect a data directory that has reverted to
+    /// an older state.
     pub const TIMELINES: Self = Self(7);
-    /// In [`NODE_STATE`]: see [`LogStore::count_writes`].
+    /// In [`NODE_STATE`]: the number of batches written; see [`LogStore::count_writes`].
     const WRITES: Self = Self(8);
 
     /// A key of the caller's choice, below `0xF0`.
@@ -155,7 +156,7 @@ impl Default for LogOptions {
     fn default() -> Self {
         Self {
             file_bytes: 32 << 20,
-            // Exceeds the log size at full load, which is twice the data between two checkpoints. With a lower
+            // Exceeds the log size at full load, which is twice the data written between two checkpoints. With a lower
             // threshold, raft-engine would rewrite entries that are about to be purged.
             purge_threshold_bytes: 384 << 20,
             prefill_bytes: 96 << 20,
@@ -180,7 +181,7 @@ struct Shared {
     files: Arc<LogFiles>,
     front: Mutex<Front>,
     purge_threshold_bytes: u64,
-    /// Makes the next purge ignore the threshold.
+    /// Makes the next purge ignore `purge_threshold_bytes`.
     must_shrink: AtomicBool,
     /// Held while old entries are rewritten and their files purged, and during reads. The writer also holds it for a
     /// batch that overwrites or removes entries, because raft-engine asserts that this never happens during a rewrite.
@@ -193,17 +194,17 @@ struct Shared {
     slow_disk: SlowDiskFlag,
     fatal: FatalHook,
     cipher: Option<Arc<Cipher>>,
-    /// Set by [`LogStore::count_writes`].
+    /// The number of the last synced batch. Set only once [`LogStore::count_writes`] is called.
     writes: OnceLock<Arc<AtomicU64>>,
     /// Set after the fatal hook was called: every later request fails.
     dead: AtomicBool,
 }
 
-/// The state that callers read and change. One lock keeps memory and the queue consistent with each other.
+/// The cache and the write queue. They share one lock, which keeps them consistent with each other.
 struct Front {
     memory: Memory,
     queue: VecDeque<Operation>,
-    /// Values that are written with the next batch.
+    /// State values from [`LogStore::defer_state`], which are written with the next batch.
     deferred: Deferred,
     queue_bytes: usize,
     next_seq: u64,
@@ -225,7 +226,7 @@ struct Operation {
 enum OperationKind {
     Append {
         records: Vec<Record>,
-        /// One element per record.
+        /// For each record, the tracker of its location on disk, if it is a large entry.
         tracked: Vec<Option<Arc<TrackedEntry>>>,
         /// Whether there may be entries at these indexes on the disk.
         overwrites: bool,
@@ -239,7 +240,7 @@ enum OperationKind {
         value: Bytes,
     },
     Remove,
-    /// See [`LogStore::shrink`].
+    /// Deletes emptied log files; see [`LogStore::shrink`].
     Shrink,
     /// Nothing to write. The callback is called when everything before it is written.
     Nothing,
@@ -302,7 +303,7 @@ impl LogStore {
         });
     }
 
-    /// An entry, if it is in memory and large enough for blocks to refer to.
+    /// Returns an entry, if it is in memory and large enough for blocks to link to.
     pub fn cached_entry(&self, partition: PartitionId, index: u64) -> Option<CachedEntry> {
         self.shared.front().memory.cached_entry(partition, index)
     }
@@ -340,8 +341,9 @@ impl LogStore {
         self.shared.files.spares.clear();
     }
 
-    /// Deletes in the background the files that earlier purges have emptied, however small the log is. A few remaining
-    /// entries of a partition are copied out of them first. The newest file stays.
+    /// Deletes the log files that earlier purges have emptied, in the background and regardless of the purge threshold.
+    /// If a partition has only a few entries left in a file, they are copied out first. The newest file is never
+    /// deleted.
     pub fn shrink(&self) {
         self.submit(NODE_STATE, 0, None, |_, _| Ok(OperationKind::Shrink));
     }
@@ -371,8 +373,9 @@ impl LogStore {
         front.deferred.insert((partition, key), value);
     }
 
-    /// Numbers the batches from now on, and returns the number of the last synced one. The number is stored in its batch,
-    /// and is updated before the batch's callbacks run. It decreases only if the disk loses a synced write.
+    /// Starts numbering the batches, and returns a counter that holds the number of the last synced one. The number is
+    /// stored in its batch, and the counter is updated before the batch's callbacks run. It decreases only if the disk
+    /// loses a synced write.
     pub fn count_writes(&self) -> Arc<AtomicU64> {
         let stored = || {
             let value = self.state(NODE_STATE, StateKey::WRITES);
@@ -469,8 +472,8 @@ impl LogStore {
         &self.shared.stats
     }
 
-    /// Whether the disk is slow. Always false with [`WorkMode::Manual`], because a simulation must not depend on the
-    /// real clock.
+    /// A flag that shows whether the disk is slow. Always false with [`WorkMode::Manual`], because a simulation must
+    /// not depend on the real clock.
     pub fn slow_disk(&self) -> SlowDiskFlag {
         self.shared.slow_disk.clone()
     }

@@ -26,7 +26,7 @@ use super::{
     SlowDiskFlag, files, tail, writer,
 };
 
-/// Number of recovery threads. The log is short, and the machine has other work at startup.
+/// Number of recovery threads. A few suffice, because the log is short, and the machine has other work at startup.
 const RECOVERY_THREADS: usize = 2;
 
 /// Maximum bytes and entries per read while the log is verified at startup.
@@ -47,10 +47,10 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         // entries (`location`).
         batch_compression_threshold: ReadableSize(0),
         target_file_size: ReadableSize(options.file_bytes),
-        // `threads` applies the real threshold, which a shrink ignores.
+        // The configured threshold is applied in `threads` instead, so that `LogStore::shrink` can bypass it.
         purge_threshold: ReadableSize(options.file_bytes),
         purge_rewrite_threshold: Some(ReadableSize(options.file_bytes)),
-        // See `spares`.
+        // The `spares` module recycles files instead.
         enable_log_recycle: false,
         ..Config::default()
     };
@@ -181,7 +181,7 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
     if first > disk_first && first <= last {
         compact(engine, region, first)?;
     } else if first > last {
-        // No entry is valid: clear the engine, so that the next entry may have any index.
+        // No entry is valid: remove all of the partition's entries, so that the next append may start at any index.
         compact(engine, region, disk_last + 1)?;
         return Ok(PartitionLog::new(first, first - 1, end.is_some(), state));
     }

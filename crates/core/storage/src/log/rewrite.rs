@@ -9,7 +9,8 @@
 //! rewrite.synced    file number u64, length u64, CRC32; little endian, overwritten within one sector
 //! ```
 //!
-//! The record is a lower bound, so it stays valid while a version that does not maintain it uses the directory.
+//! The recorded length is a lower bound, so it stays valid even if an older release, which does not update it, uses the
+//! directory.
 
 use std::io;
 use std::path::Path;
@@ -82,7 +83,7 @@ impl SyncedLength {
                 file,
                 len: len as u64,
             };
-            // Without a record, a valid batch after an invalid one is the only evidence.
+            // If `rewrite.synced` is missing, the only evidence of corruption is a valid batch after an invalid one.
             if valid < synced || (stored.is_none() && end.is_err()) {
                 let reason = format!("synced data is corrupt or missing at byte {len}");
                 return Err(LogOpenError::Damaged { path, reason });
@@ -108,7 +109,8 @@ impl SyncedLength {
     pub(super) fn advance(&self, file: u64, len: u64) -> io::Result<()> {
         let mut position = self.position.lock().unwrap_or_else(PoisonError::into_inner);
         let synced = Position { file, len };
-        // The header of a new file is synced before its directory entry.
+        // Do not record a file that has only a header: the header is synced before the directory entry, so a crash may
+        // still lose the file.
         if synced > *position && len > tail::FILE_HEADER_LEN as u64 {
             synced.write(&*self.record)?;
             *position = synced;
@@ -117,8 +119,8 @@ impl SyncedLength {
     }
 }
 
-/// Makes the valid bytes durable and removes the rest, whose originals still exist. raft-engine would accept a torn batch
-/// whose footer is intact.
+/// Truncates the file to its valid bytes and syncs it. No entry is lost, because raft-engine still has the sources of
+/// unsynced copies. Without this, raft-engine would accept a torn batch whose footer is intact.
 fn drop_torn_end(disk: &dyn Disk, path: &Path, valid_len: u64) -> io::Result<()> {
     let file = disk.open(path, true)?;
     if file.size()? > valid_len {
@@ -187,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_truncation_is_detected() {
+    fn bit_flip_or_truncation_in_the_rewrite_file_is_detected() {
         let (dir, path, bytes) = rewritten();
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_synced_record_is_recreated_after_verification() {
+    fn missing_synced_length_file_is_recreated_after_verification() {
         let (dir, path, bytes) = rewritten();
         std::fs::remove_file(dir.path().join(RECORD_FILE)).unwrap();
         crate::fault::flip_bit(&path, (tail::FILE_HEADER_LEN as u64 + 20) * 8).unwrap();

@@ -25,7 +25,7 @@ pub(super) struct Spares {
 }
 
 impl Spares {
-    /// An empty stack. See [`Self::load`].
+    /// Creates an empty stack. [`Self::load`] adds the existing spare files.
     pub(super) fn new(dir: &Path, disk: Arc<dyn Disk>, count_max: u64) -> Self {
         Self {
             dir: dir.to_owned(),
@@ -81,8 +81,8 @@ impl Spares {
 
     /// Retains a purged file as a spare. Returns false if the caller must delete it.
     pub(super) fn push(&self, path: &Path) -> bool {
-        // In a file whose checksums do not include its number, old entries would appear valid after a crash during
-        // reuse.
+        // Reuse only a file whose checksums include its file number. In any other file, old entries would appear valid
+        // after a crash during reuse.
         let signed = tail::file_header(tail::VERSION_SIGNED);
         let mut header = [0; tail::FILE_HEADER_LEN];
         let read = self.disk.open(path, false);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn purged_files_are_reused_after_restart_and_deleted_by_shrink() {
+    fn purged_files_are_reused_as_spares_until_shrink() {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
             work: WorkMode::Manual,

@@ -23,7 +23,7 @@ const MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-9986AB3E47F320B394C8E84916EB0ED5";
 pub(super) const FILE_HEADER_LEN: usize = MAGIC.len() + 16;
 const BATCH_HEADER_LEN: usize = 16;
 const CRC_LEN: usize = 4;
-/// Compression is never enabled.
+/// The compression type of every batch, because compression is never enabled.
 const UNCOMPRESSED: u8 = 0;
 /// The version of a file whose checksums include its number.
 pub(super) const VERSION_SIGNED: u64 = 2;
@@ -43,7 +43,7 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
     let bytes = read(disk, &path).map_err(io)?;
     match intact_end(&bytes, number as u32) {
         Ok(end) => {
-            // Without a header, what follows is preallocated or recycled space.
+            // Warn only if a batch header follows. Otherwise the rest of the file is preallocated or recycled space.
             if Batch::header_at(&bytes, end).is_some() {
                 tracing::warn!(file = %path.display(), offset = end,
                     "truncating the log at an incomplete batch; this is expected after a crash or power loss, and loses no acknowledged write unless the disk damaged synced data");
@@ -57,7 +57,8 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
     }
 }
 
-/// The newest file of a closed log, and the length of its valid part. Faults that are injected there hit live data.
+/// Returns the newest file of a closed log, and the length of its valid part, so that tests can inject faults into live
+/// data.
 #[cfg(feature = "fault")]
 pub fn newest_file(dir: &Path) -> io::Result<Option<(std::path::PathBuf, usize)>> {
     let Some((number, path)) = files::numbered(dir)?.pop_last() else {
@@ -80,7 +81,8 @@ pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The offset of the first byte that is not part of an intact batch. It is an error if an intact batch follows.
+/// Returns the offset of the first byte that is not part of an intact batch: as `Ok` for a torn tail, or as `Err` if an
+/// intact batch follows, which means corruption.
 pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
     let mut at = 0;
     let is_unsigned = bytes.starts_with(&file_header(VERSION_UNSIGNED));
@@ -117,7 +119,7 @@ fn batch_follows(bytes: &[u8], mut at: usize, signature: u32) -> bool {
     false
 }
 
-/// The extent of a batch.
+/// The offsets of a batch's entries, footer and end within its file.
 struct Batch {
     entries: usize,
     footer: usize,
@@ -131,7 +133,8 @@ impl Batch {
         crc_matches(bytes.get(batch.footer..batch.end)?, signature).then_some(batch)
     }
 
-    /// The extent that a plausible header declares. It may exceed the file.
+    /// Parses the batch header at this offset, if it is plausible. The resulting offsets may lie beyond the end of the
+    /// file.
     fn header_at(bytes: &[u8], at: usize) -> Option<Self> {
         let header = bytes.get(at..at + BATCH_HEADER_LEN)?;
         let (first, second) = header.split_at(8);
@@ -246,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_or_missing_directory_passes_the_check() {
+    fn tail_check_accepts_an_empty_or_missing_directory() {
         let dir = tempfile::tempdir().unwrap();
         check(dir.path(), &RealDisk).unwrap();
         check(&dir.path().join("absent"), &RealDisk).unwrap();

@@ -133,7 +133,7 @@ fn evicted_entries_are_read_from_disk() {
 }
 
 #[test]
-fn released_entries_are_read_from_disk() {
+fn entries_released_from_the_cache_are_read_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 1_000);
@@ -197,7 +197,7 @@ fn purge_beyond_last_entry_empties_the_log() {
 }
 
 #[test]
-fn delayed_purge_does_not_lower_the_floor() {
+fn delayed_purge_does_not_lower_the_first_valid_index() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 10);
@@ -237,7 +237,7 @@ fn truncated_entries_do_not_reappear_after_purge() {
 }
 
 #[test]
-fn append_with_gap_or_below_floor_is_rejected() {
+fn append_with_gap_or_at_purged_index_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 5..8, 10);
@@ -267,7 +267,7 @@ fn append_with_gap_or_below_floor_is_rejected() {
 }
 
 #[test]
-fn removed_partition_is_empty_and_can_be_reused() {
+fn removed_partition_can_be_reused_with_an_empty_log() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 10);
@@ -466,7 +466,7 @@ fn reads_are_correct_during_concurrent_purges_and_rewrites() {
                 };
                 match log.read(P7, first..last + 1, 1 << 20) {
                     Ok(found) => assert!(found.iter().all(|e| *e == entry(e.index, 100))),
-                    // Purged between the two calls.
+                    // The entries were purged between `bounds` and `read`.
                     Err(e) => assert_eq!(e.kind(), io::ErrorKind::NotFound, "{e}"),
                 }
                 reads += 1;

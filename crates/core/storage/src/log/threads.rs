@@ -56,7 +56,7 @@ impl Threads {
         let (reads, read_requests) = sync_channel(READS_WAITING_MAX);
         // One pending signal is enough, because a purge covers all partitions.
         let (purge, purge_signals) = sync_channel(1);
-        // Only used with `WorkMode::Manual`.
+        // Signals the end of a purge. Only used with `WorkMode::Manual`.
         let (done, purged) = sync_channel(1);
         let purge_requests = Arc::new(Mutex::new(BTreeSet::new()));
         let mut threads = Self {
@@ -207,13 +207,14 @@ fn read_error(e: raft_engine::Error) -> io::Error {
     use raft_engine::Error as E;
     match e {
         E::Io(e) => e,
-        // Purged after the read was planned.
+        // The entries were purged after the read was planned.
         E::EntryCompacted | E::EntryNotFound => io::Error::new(io::ErrorKind::NotFound, e),
         other => io::Error::new(io::ErrorKind::InvalidData, other),
     }
 }
 
-/// Returns the regions whose old entries retain files.
+/// Purges obsolete log files. Returns the raft-engine regions whose old entries prevent further files from being
+/// purged.
 fn purge(shared: &Shared) -> raft_engine::Result<Vec<u64>> {
     let must_shrink = shared.must_shrink.swap(false, Ordering::AcqRel);
     if !must_shrink && shared.files.bytes() <= shared.purge_threshold_bytes {
@@ -224,7 +225,7 @@ fn purge(shared: &Shared) -> raft_engine::Result<Vec<u64>> {
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
     loop {
-        // One call empties at most the oldest 70 % of the files.
+        // One raft-engine purge empties at most the oldest 70 % of the files, so a shrink repeats it.
         let before = shared.files.bytes();
         let regions = shared.engine.purge_expired_files()?;
         if !must_shrink {

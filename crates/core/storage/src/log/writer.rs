@@ -24,7 +24,7 @@ use crate::fatal::panic_text;
 
 /// Maximum bytes of entries in one batch. A larger batch would delay its first callers too much.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// Every batch is synced, even one without callbacks: `tail` relies on it.
+/// Every batch is synced, even one without callbacks, because `tail` assumes that only the last batch can be torn.
 pub(super) const SYNC: bool = true;
 
 /// raft-engine writes a header of this size, and then the batch's entries in order.
@@ -47,7 +47,7 @@ impl Layout {
             .extend(tracked.map(|entry| (entry, record.index, offset, record.bytes.len() as u32)));
     }
 
-    /// Sets the locations, once the batch is synced.
+    /// Records the disk location of each large entry. Must be called after the batch is synced.
     fn publish(self, shared: &Shared, batch_bytes: usize) {
         let Some((file, start)) = shared.files.last_write(batch_bytes) else {
             return;
@@ -268,8 +268,8 @@ fn add(
         OperationKind::Purge(Purged { first, empties }) => {
             batch.put(region, vec![KEY_FLOOR], first.to_le_bytes().to_vec())?;
             if *empties {
-                // Overwritten entries may still be in the rewrite queue. Recovery would treat them as valid again,
-                // because the entries that replaced them are purged.
+                // Also record the end of the log. Overwritten entries may still be in the rewrite queue, and recovery
+                // would treat them as valid again once the entries that replaced them are purged.
                 batch.put(region, vec![KEY_END], (*first - 1).to_le_bytes().to_vec())?;
             }
             batch.add_command(region, Command::Compact { index: *first });
@@ -288,7 +288,7 @@ fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
     if let Some(last) = operations.last() {
         front.memory.written(last.seq);
     }
-    // Notify only if needed, because it is a system call even without waiters.
+    // Notify only if the queue was full, because notifying costs a system call even without waiters.
     let was_full = front.queue_bytes > QUEUE_BYTES_MAX;
     front.queue_bytes -= operations.iter().map(|op| op.bytes).sum::<usize>();
     shared

@@ -41,13 +41,15 @@ fn assert_loads(store: &CheckpointStore, id: PartitionId, index: u64) {
     assert_eq!(checkpoint.rows, rows(index));
 }
 
-/// Saves checkpoints 1 and 2 of one partition and 3 of another, and flips bits in the pages of the specified ones.
+/// Saves checkpoints 1 and 2 of one partition and checkpoint 3 of another, and flips bits in the pages of those listed
+/// in `corrupt`.
 fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
     let store = CheckpointStore::open(dir).unwrap();
     for (id, index) in [(PARTITION, 1), (PARTITION, 2), (OTHER_PARTITION, 3)] {
         save(&store, id, index).unwrap();
     }
-    // sled's recovery verifies only the latest segment, and those that were written since the previous recovery.
+    // Add filler and reopen, so that sled's recovery does not notice the corruption: it verifies only the latest
+    // segment, and those written since the previous recovery.
     let filler: Vec<_> = (0..=u8::MAX)
         .map(|key| (vec![key].into(), vec![key; 2_000].into()))
         .collect();
@@ -87,7 +89,7 @@ fn corrupt_older_generation_does_not_fail_next_save() {
 }
 
 #[test]
-fn older_generation_replaces_corrupt_newer_one() {
+fn older_generation_is_loaded_if_the_newer_one_is_corrupt() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("checkpoints");
     create_corrupt_store(&dir, &[2]);

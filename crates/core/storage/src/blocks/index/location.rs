@@ -3,7 +3,7 @@
 use super::{BlockId, BlockLocation, Index};
 
 impl Index {
-    /// `None` if the block is dropped or not written yet.
+    /// The block's location on disk, or `None` if the block is dropped or not written yet.
     pub(in crate::blocks) fn current_location(&self, id: BlockId) -> Option<BlockLocation> {
         let block = self.blocks.get(&id).filter(|block| !block.dropped)?;
         block.location.clone()

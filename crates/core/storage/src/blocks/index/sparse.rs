@@ -7,13 +7,13 @@ use super::{BlockId, BlockOptions, Index};
 use crate::blocks::StoredBlock;
 use crate::blocks::segment::{BlockLocation, Segment};
 
-/// A segment is sparse if less than one in this many of its bytes is live.
+/// A segment is sparse if its live bytes are less than its size divided by this.
 const SPARSE_DIVISOR: u64 = 4;
-/// A linked log file is sparse if less than this percentage is live. Its other entries would otherwise stay for a
-/// stream's whole retention period.
+/// A linked Raft log file is sparse if less than this percentage of it is live. The threshold is high, because the
+/// file's other entries would otherwise occupy the disk for a stream's whole retention period.
 const LOG_LIVE_PERCENT_MIN: u64 = 60;
-/// Maximum number of small segments before they are merged, even if they are not sparse. Each restart creates a new
-/// one.
+/// Maximum number of small segments. Beyond it, they are merged even if they are not sparse. They accumulate because
+/// each restart creates a new segment.
 const SMALL_SEGMENTS_MAX: usize = 32;
 /// The open segment can count as sparse only once it has reached this size.
 const OPEN_SEGMENT_BYTES_MIN: u64 = 1 << 20;
@@ -48,7 +48,8 @@ impl Index {
         };
         let is_due = |since| now.duration_since(since) >= options.compaction_delay;
         let is_urgent = |s: &Segment| {
-            // The open segment is small at first, and would otherwise be compacted repeatedly.
+            // Count the open segment as full size. While it is small, a little garbage would otherwise trigger
+            // compaction repeatedly.
             let bytes = if s.sealed { s.bytes } else { segment_bytes };
             let dead_bytes = s.bytes.saturating_sub(s.live_bytes);
             !s.is_shared && headroom.pressure.justifies(dead_bytes, bytes)
@@ -98,7 +99,8 @@ impl Index {
         step
     }
 
-    /// Finishes a step whose blocks were copied. Returns the file's path if it should be truncated to `start`.
+    /// Finishes a compaction step whose blocks were copied. Returns the segment's path if its file should be truncated
+    /// to `start`.
     pub(in crate::blocks) fn end_step(&mut self, number: u64, start: u64) -> Option<PathBuf> {
         let segment = self.segments.get_mut(&number)?;
         segment.blocked_by = segment.live.range(start..).next_back().map(|(key, _)| *key);
@@ -110,7 +112,7 @@ impl Index {
         Some(segment.file.path.clone())
     }
 
-    /// The linked files that the Raft log may still have.
+    /// The segment number and path of each hard-linked file that the Raft log may not have deleted yet.
     pub(in crate::blocks) fn shared_files(&self) -> Vec<(u64, PathBuf)> {
         let shared = self.segments.iter().filter(|(_, s)| s.is_shared);
         shared.map(|(n, s)| (*n, s.file.path.clone())).collect()
@@ -122,11 +124,12 @@ impl Index {
 pub(in crate::blocks) struct Step {
     /// The put number and location of each block.
     pub(in crate::blocks) blocks: Vec<(u64, BlockLocation)>,
-    /// The offset from which the segment is unused afterwards.
+    /// The offset to which the segment can be truncated after the step.
     pub(in crate::blocks) start: u64,
 }
 
-/// The offsets of a linked file's blocks are not in the index, so such a file is copied in one step.
+/// The bytes to copy in one compaction step. A linked Raft log file is copied in a single step, because the index lacks
+/// the offsets needed to truncate it.
 fn step_bytes(segment: &Segment, options: &BlockOptions) -> u64 {
     if segment.file.is_log {
         return u64::MAX;

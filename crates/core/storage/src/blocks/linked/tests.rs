@@ -114,7 +114,7 @@ impl Stores {
         let entry = self.log.cached_entry(PARTITION, index)?;
         assert!(entry.origin(0, &records[0].1).is_none());
         let origins = records.iter().zip(bytes.chunks(PAYLOAD_BYTES + 1));
-        // The first record stays in the block.
+        // The first record gets no origin, so its payload is stored in the block itself.
         let origins = origins
             .skip(1)
             .map(|((position, _), chunk)| entry.origin(*position, &chunk[1..]).unwrap())
@@ -123,7 +123,7 @@ impl Stores {
         Some(index)
     }
 
-    /// Returns whether the block is durable.
+    /// Appends and syncs a block, then purges the earlier log entries. Returns whether the block is durable.
     fn store(&self, block: u64, other_bytes: usize) -> bool {
         let Some(index) = self.append(block, other_bytes) else {
             return false;
@@ -141,7 +141,7 @@ impl Stores {
 }
 
 #[test]
-fn payloads_are_written_once_and_outlive_the_log() {
+fn linked_payloads_stay_readable_after_the_raft_log_is_purged() {
     for is_encrypted in [false, true] {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
         let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER);
@@ -187,7 +187,7 @@ fn unsynced_or_sparse_payloads_are_copied_instead_of_linked() {
 }
 
 #[test]
-fn sparse_log_files_are_released() {
+fn sparse_linked_log_files_are_deleted_by_compaction() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
     let stores = Stores::open(dir.path(), &disk, false, NEVER);
     assert!((0..40).all(|block| stores.store(block, 10)));

@@ -13,13 +13,13 @@ use crate::blocks::segment::BlockLocation;
 use crate::blocks::{BlockError, scan};
 
 impl Writer {
-    /// Performs one step. A block that cannot be read stays where it is, so that its readers get the error.
+    /// Performs one compaction step. A block that cannot be read stays where it is, so that its readers get the error.
     pub(super) fn compact(&mut self, segment: u64) -> io::Result<()> {
         if let Some(current) = self.current.take_if(|current| current.number == segment) {
             let mut index = self.shared.index();
             index.extend_segment(segment, current.offset, true);
         }
-        // Releases the old versions of replaced blocks.
+        // The sync also releases the old versions of replaced blocks, so that the segment can be truncated past them.
         self.sync_dirty()?;
         let step = self.shared.index().next_step(segment, &self.shared.options);
         for (put, location) in step.blocks {
@@ -49,14 +49,15 @@ impl Writer {
         };
         self.shared.index().publish(&self.shared.stats);
         let file = self.shared.options.disk.open(&path, true);
-        // After a failure, the space is freed by a later step or after the next start.
+        // A failed truncation is not fatal: a later step or the next restart frees the space.
         if let Err(error) = file.and_then(|file| file.truncate(step.start)) {
             tracing::warn!(path = %path.display(), %error, "failed to truncate a segment file");
         }
         Ok(())
     }
 
-    /// Reads a block for compaction. It stays linked, unless `segment` is the log file that it links to.
+    /// Reads a block for compaction. A linked block stays linked, unless `segment` is the Raft log file that holds its
+    /// payloads.
     fn read_for_move(
         &self,
         segment: u64,

@@ -14,7 +14,8 @@ use crate::blocks::{BlockRecords, scan};
 use crate::disk::sync_dir;
 use crate::log::location::LogFile;
 
-/// How long a block waits for the log to sync its payloads. After that, they are copied.
+/// How long the writer waits for the Raft log to sync a block's payloads. After that, it copies them instead of linking
+/// to them.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The data that is written for a block: its full records, or a link to the log.
@@ -54,7 +55,8 @@ impl Writer {
         })
     }
 
-    /// Finds or creates the segment that retains a log file. `None` if the file cannot be retained.
+    /// Finds or creates the segment that is a hard link to a Raft log file. Returns `None` if blocks cannot link to the
+    /// file.
     fn link(&mut self, log: &LogFile) -> io::Result<Option<(u64, Arc<SegmentFile>)>> {
         let shared = &self.shared;
         if let Some((number, segment)) = shared
@@ -86,7 +88,7 @@ impl Writer {
             salt: log.id,
             is_log: true,
         });
-        // The log may still be filling the file.
+        // Use the file's target size, because the Raft log may still be appending to it.
         shared
             .index()
             .add_segment(number, Segment::new(file.clone(), log.target_bytes, true));

@@ -10,7 +10,7 @@ use crate::disk::RealDisk;
 /// The filler byte that simulates the old contents of a recycled file.
 const STALE: u8 = 0xEE;
 
-/// A file that rejects unaligned writes, like direct I/O, and records the lengths of the others.
+/// A file that rejects unaligned writes, like direct I/O, and records the lengths of the accepted writes.
 struct StrictFile {
     file: Arc<dyn DiskFile>,
     sector: usize,

@@ -174,10 +174,10 @@ mod tests {
             assert_eq!(lines.count(), 8);
         }
         let (headers, _) = encode_mail(Some("a \"b\" \\ <x@y>, c"), "=?utf-8?B?eA==?=", "x");
-        assert_eq!(
-            header(&headers, "From"),
-            "\"a \\\"b\\\" \\\\ <x@y>, c\" <no-reply@example.com>"
-        );
+        let from = header(&headers, "From");
+        let name = from.strip_suffix(" <no-reply@example.com>").unwrap();
+        assert!(!name.contains(['<', '"', ',']), "{name}");
+        assert_eq!(decoded(name), "a \"b\" \\ <x@y>, c");
         assert_eq!(decoded(&header(&headers, "Subject")), "=?utf-8?B?eA==?=");
     }
 }

@@ -66,7 +66,26 @@ const EXCEPTIONS: &[(&str, &[&str], &str)] = &[
     ),
     ("crates/cli/", &["home"], "a home directory"),
     ("crates/cli/", &["audience"], "a JWT's audience"),
-    ("crates/core/", &["refusal"], "the key of a log field"),
+    (
+        "crates/core/broker/src/topics/reconciler.rs",
+        &["refusal"],
+        "a log field",
+    ),
+    (
+        "crates/core/cluster/src/bootstrap.rs",
+        &["refusal"],
+        "a log field",
+    ),
+    (
+        "crates/core/cluster/src/replica_placement.rs",
+        &["refusal"],
+        "a log field",
+    ),
+    (
+        "crates/core/router/src/leader_query.rs",
+        &["refusal"],
+        "a log field",
+    ),
     (
         "crates/core/engine/",
         &["seal"],

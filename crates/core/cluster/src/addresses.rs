@@ -106,7 +106,7 @@ fn change_addresses(
     let member_at = |address: &String| before.iter().find(|(_, at)| *at == address);
     let mut changed = BTreeSet::new();
     for (old, new) in changes {
-        // A command that is run again must not move a member twice.
+        // Swaps and chains of addresses are rejected: if the operator repeated the command, a member would move twice.
         if changes.iter().any(|(other, to)| other == new && to != new) {
             return Err(format!(
                 "{new} is both an old and a new address; change the addresses in two steps, through unused ones"

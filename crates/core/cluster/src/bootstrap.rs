@@ -24,9 +24,10 @@ use tokio::sync::Notify;
 
 use crate::stored_membership::Membership;
 
-/// Timeout of one request.
+/// Timeout of a hello or adopt request to another node.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
-/// Delay between attempts. Polling is the only way to learn that another process has started to listen.
+/// Delay between attempts to reach the other initial members. Polling is the only way to learn that another process has
+/// started to listen.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Creates or joins a cluster, and owns the membership that is stored in the data directory.
@@ -63,7 +64,7 @@ impl Bootstrap {
         }
     }
 
-    /// This node.
+    /// This node's ID.
     pub fn node(&self) -> NodeId {
         self.node
     }
@@ -188,7 +189,7 @@ impl Bootstrap {
                 Some(reply) if reply.cluster != 0 => return Discovery::Cluster(address.clone()),
                 Some(reply) => {
                     members.insert(reply.node, address.clone());
-                    // None sorts first, so one unknown format makes the result unknown.
+                    // `None` sorts first, so if one node does not report its format, the common format is unknown.
                     format = format.min(reply.format);
                 }
                 None => complete = false,
@@ -359,14 +360,14 @@ impl Bootstrap {
     }
 }
 
-/// Requests a process's identity. No version reads the request's body.
+/// Sends a hello request, and returns the peer's identity. The body is empty, because no version reads it.
 pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
     let reply = peer.call(Class::Request, method::HELLO, 0, Bytes::new(), RPC_TIMEOUT);
     proto::HelloReply::decode(reply.await.ok()?).ok()
 }
 
 enum Discovery {
-    /// This node was adopted meanwhile.
+    /// The founder has meanwhile made this node a member.
     AlreadyMember,
     /// A member of a cluster lists this node as a member.
     ListedAsMember(proto::HelloReply),

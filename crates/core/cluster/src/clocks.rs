@@ -17,16 +17,16 @@ use crate::Cluster;
 use crate::health::Health;
 use crate::isolation::CONFIRMATION_DELAY;
 
-/// Interval between two sampling cycles.
+/// Interval between two cycles that sample all members' clocks.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest interval, used while this node has no verified time.
+/// The shortest interval between cycles, used until a majority has confirmed this node's cluster time.
 const INTERVAL_MIN: Duration = Duration::from_millis(25);
-/// Timeout of one request.
+/// Timeout of a request for one member's clock.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// A cycle is abandoned if the local wall clock jumps by more than this during it.
 const JUMP_MAX: Duration = Duration::from_secs(1);
 
-/// Runs as long as the node.
+/// Periodically compares this node's clock with the other members' clocks, until the node stops.
 pub async fn compare_clocks(cluster: Cluster) {
     let Cluster { router, state } = cluster;
     let clock = router.replicas().clock();
@@ -42,24 +42,26 @@ pub async fn compare_clocks(cluster: Cluster) {
             _ => {}
         }
         tokio::time::sleep(INTERVAL_MIN).await;
-        // A new verdict is rechecked immediately: the samples may predate a jump of all clocks.
+        // If the skew status has just changed, sample again immediately: the samples may predate a jump of all clocks.
         if clock.verified().is_some() && clock.is_skewed() == was_skewed {
             let interval = match state.health.is_undecided() {
                 true => CONFIRMATION_DELAY,
                 false => INTERVAL,
             };
-            // A jump and a timeout both start the next cycle.
+            // The next cycle starts after the interval, or as soon as the wall clock jumps.
             let _ = tokio::time::timeout(interval, clock.wait_for_jump()).await;
         }
     }
 }
 
-/// Adjusts the clock after each response, so that an unresponsive member delays nothing.
+/// Samples every member's clock once. Cluster time is adjusted after each response, so that an unresponsive member
+/// causes no delay.
 async fn sample_members(router: &Router, health: &Health) {
     let clock = router.replicas().clock();
     let mut others = router.members().all();
     others.remove(&router.node());
-    // A single node that is adding a second member must be able to cancel that while the new member is down.
+    // While a single node adds a second member, ignore that member's clock. Otherwise the node would have no clock
+    // majority while the member is down, and could not cancel the addition.
     if others.len() == 1 && router.catalog().group().status().voters == [router.node()].into() {
         others.clear();
     }
@@ -72,7 +74,8 @@ async fn sample_members(router: &Router, health: &Health) {
     let mut responders = BTreeSet::from([router.node()]);
     clock.adjust(members, &samples);
     while let Some(response) = requests.next().await {
-        // Samples from before a jump of the local clock could form a majority with it that never existed.
+        // If the local clock has jumped, the earlier samples are not comparable with it, and could form a false
+        // majority.
         if (clock.wall() - Timestamp::ZERO).abs_diff(wall_at_start + started.elapsed()) > JUMP_MAX {
             return;
         }
@@ -93,7 +96,8 @@ async fn sample_members(router: &Router, health: &Health) {
     health.record_probes(router, &gossip);
 }
 
-/// Uses the report request, because every released version includes its wall clock in the response.
+/// Reads one member's clock. Uses the `REPORT` request, because every released version includes its wall clock in that
+/// response.
 async fn sample(router: &Router, node: NodeId) -> Option<(proto::ReportReply, ClockSample)> {
     let peer = router.members().peer(node)?;
     let body = proto::ReportRequest { clock_only: true }.encode_to_vec();

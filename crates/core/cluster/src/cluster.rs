@@ -16,10 +16,10 @@ use crate::backup::{self, Cuts, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
-/// Reads for how many milliseconds each account's routes have waited for memory.
+/// A callback that returns, by account, how many milliseconds its deliveries have waited for memory.
 pub type ReadMemoryWaits = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
 
-/// Describes the time zone database that the node uses.
+/// A callback that describes the time zone database that the node uses.
 pub type ReadTimeZones = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
 
 /// A node's handle to its cluster; cheap to clone.
@@ -37,11 +37,11 @@ pub struct State {
     pub(crate) placement_changed: Notify,
     /// When this node was removed from the cluster, in milliseconds since the epoch.
     pub(crate) removed: watch::Sender<Option<u64>>,
-    /// Cancelled once the node was removed and has stored that fact.
+    /// Cancelled once this node has been removed from the cluster, and has recorded that on disk.
     pub(crate) removal_stored: CancellationToken,
-    /// Partitions that are being backed up.
+    /// The open sessions of full backups, one for each partition that is being read.
     pub(crate) backups: Sessions,
-    /// The consistent cuts of both kinds of backup.
+    /// The consistent cuts of full and incremental backups.
     pub(crate) cuts: Cuts,
     /// Incremental backups that use this node.
     pub(crate) backup_runs: incremental::Runs,
@@ -134,27 +134,27 @@ impl Watcher for State {
 }
 
 impl Cluster {
-    /// `router` must have been created with the hooks of `state`.
+    /// Creates the handle. `router` must have been created with the hooks of `state`.
     pub fn new(router: Router, state: Arc<State>) -> Self {
         Self { router, state }
     }
 
-    /// Includes the utilization of the signing threads in this node's reports.
+    /// Registers a callback for the utilization of the SNS signing threads, which `levada doctor` shows.
     pub fn report_signing_percent(&self, read: impl Fn() -> u32 + Send + Sync + 'static) {
         self.state.signing_percent.get_or_init(|| Box::new(read));
     }
 
-    /// Includes the accounts whose routes wait for memory in this node's reports.
+    /// Registers a callback for how long each account's deliveries have waited for memory, which `levada doctor` shows.
     pub fn report_memory_waits(&self, read: ReadMemoryWaits) {
         self.state.memory_waits.get_or_init(|| read);
     }
 
-    /// Includes the time zone database in this node's reports.
+    /// Registers a callback that describes the time zone database, for `levada doctor`.
     pub fn report_time_zones(&self, read: ReadTimeZones) {
         self.state.time_zones.get_or_init(|| read);
     }
 
-    /// Includes in this node's reports that its service workers are paused.
+    /// Records that this node's service workers are paused, for `levada doctor`.
     pub fn report_workers_paused(&self) {
         self.state.workers_paused.store(true, Ordering::Relaxed);
     }
@@ -169,7 +169,7 @@ impl Cluster {
         }
     }
 
-    /// Records the result of this node's periodic readiness check, for its reports and its log.
+    /// Records the result of this node's periodic readiness check, so that a lasting failure is logged and gossiped.
     pub fn record_readiness(&self, result: Result<(), String>) {
         self.state.health.local_health().record_readiness(result);
     }
@@ -179,7 +179,8 @@ impl Cluster {
         self.state.health.local_health().stuck()
     }
 
-    /// Scans for data that was set aside with acknowledged writes, and returns whether there is any. Blocks the thread.
+    /// Scans for quarantined data directories with acknowledged writes that the cluster lacks or may lack. Returns
+    /// whether there are any, or true if the scan fails. Blocks the thread.
     pub fn find_diverged_data(&self) -> bool {
         match rejoin::find_diverged(&self.state.data_dir) {
             Ok(diverged) => {
@@ -194,7 +195,7 @@ impl Cluster {
         }
     }
 
-    /// The state of automatic repair. It lags by up to a few seconds, and needs no request.
+    /// The state of automatic repair, from gossip that is up to a few seconds old. Sends no request.
     pub fn repair_status(&self) -> RepairStatus {
         self.state.health.repair_status(&self.router)
     }

@@ -12,19 +12,23 @@ use levada_router::{DiskHealth, Router};
 use levada_storage::{LogStore, StateKey};
 use levada_types::PartitionId;
 
-/// The interval between checks. Time is counted in checks, so that a suspended process does not blame its disk.
+/// The interval between disk checks. Time is counted in checks, so that a suspension of the process is not mistaken for
+/// a stalled disk.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// After this many checks without a sync the disk is too slow for an election. An idle node writes its probe at the first.
+/// After this many checks without a sync, the disk counts as too slow for an election. An idle node issues a test write
+/// after the first such check.
 const SLOW_CHECKS: u32 = 2;
-/// After this many checks the disk is stalled: a write has waited for 5 s, half of a request's timeout.
+/// After this many checks without a sync, the disk counts as stalled: a write has waited for 5 s, half of a request's
+/// timeout.
 const STALLED_CHECKS: u32 = 6;
-/// Timely syncs that a disk must complete to leave either state, so that an occasional sync does not make it flap.
+/// The number of timely syncs after which a slow or stalled disk counts as recovered. One occasional sync must not make
+/// the state flap.
 const RECOVERY_SYNCS: u32 = 3;
 
 #[derive(Default)]
 struct Detector {
     checks_without_sync: u32,
-    /// The syncs that are still needed to leave each state.
+    /// The timely syncs that are still needed to leave the slow state, and below, the stalled state.
     slow_for: u32,
     stalled_for: u32,
 }
@@ -54,14 +58,15 @@ impl Detector {
     }
 }
 
-/// Runs as long as the node.
+/// Monitors the Raft log's syncs and updates this node's disk health, until the node stops.
 pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
     let (mut detector, mut syncs) = (Detector::default(), 0);
     loop {
         tokio::time::sleep(INTERVAL).await;
         let before = std::mem::replace(&mut syncs, log.stats().syncs.load(Relaxed));
         let health = detector.check(syncs != before);
-        // A queued write serves as the probe, and adding to a full queue would block.
+        // Issue a test write only if the write queue is empty. A queued write already tests the disk, and adding to a
+        // full queue would block.
         if (syncs == before || health != DiskHealth::Healthy)
             && log.stats().queue_bytes.load(Relaxed) == 0
         {
@@ -90,7 +95,8 @@ pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
     }
 }
 
-/// Raft reports a new leader only after it has stored the vote. Until then this node's workers would continue to run.
+/// Marks the groups in which another node has taken over leadership, so that this node's workers stop. Raft itself
+/// reports a new leader only after storing the vote, which a stalled disk prevents.
 fn mark_replaced_leaders(router: &Router) {
     for route in router.routes() {
         let Some(group) = route.group() else { continue };
@@ -107,7 +113,8 @@ fn mark_replaced_leaders(router: &Router) {
 mod tests {
     use super::*;
 
-    /// `s` is a check after a sync. In the result, `w` is slow and `X` is stalled.
+    /// Runs the detector. In `checks`, `s` is a check after a sync and `.` one without. In the result, `w` is slow and
+    /// `X` is stalled.
     fn states(checks: &str) -> String {
         let mut detector = Detector::default();
         let state = |check| match detector.check(check == 's') {
@@ -119,18 +126,18 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_disk_is_healthy() {
+    fn idle_disk_that_syncs_every_second_check_is_healthy() {
         assert_eq!(states("s.s.s.s.s"), "---------");
     }
 
     #[test]
-    fn a_stalled_disk_recovers_after_several_syncs() {
+    fn stalled_disk_recovers_after_several_syncs() {
         assert_eq!(states("s.......ssss"), "--wwwwXXXX--");
         assert_eq!(states("......s..s..s..s"), "-wwwwXXXXXXXwwww");
     }
 
     #[test]
-    fn an_occasional_sync_does_not_end_a_stall() {
+    fn occasional_sync_does_not_end_a_disk_stall() {
         assert!(
             states(&"......s".repeat(9))[5..]
                 .chars()

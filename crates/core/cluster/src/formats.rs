@@ -25,14 +25,15 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until the process ends.
+/// Upgrades the data format once all members support a newer one. Runs until the process ends.
 pub async fn upgrade_formats(cluster: Cluster) {
     let router = cluster.router.clone();
     let (mut known_since, mut queried_at) = (None, None::<Instant>);
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let catalog = router.catalog().group();
-        // Revoking access keys is more urgent than the option to roll back.
+        // A full catalog in an old format may reject even IAM changes. Skip the rollback window then, because revoking
+        // access keys is more urgent.
         let is_frozen = catalog.read(|partition| partition.is_catalog_frozen());
         if format_of(catalog) >= FORMAT || !catalog.is_leader() {
             known_since = None;
@@ -101,7 +102,7 @@ mod tests {
     use crate::NodeReport;
 
     #[test]
-    fn common_format_is_the_minimum_and_requires_all_members() {
+    fn common_format_is_the_minimum_or_none_if_a_member_is_down() {
         let member = |format| {
             Ok(NodeReport {
                 format,

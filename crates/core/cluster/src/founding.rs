@@ -20,7 +20,7 @@ use crate::membership::adopt_members;
 use crate::stored_membership::Membership;
 use crate::{formats, report};
 
-/// The delay before a retry, unless the catalog changes first.
+/// The delay before a failed registration is retried, unless the catalog changes first.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The information that a node registers in the catalog, in addition to its peer address.
@@ -32,7 +32,8 @@ pub struct NodeInfo {
     pub zone: String,
 }
 
-/// Returns when the cluster exists and lists this node. `initial_values` are stored only if this node creates the cluster.
+/// Registers this node, and returns once the cluster exists and lists it. `initial_values` are stored only if this node
+/// creates the cluster.
 pub async fn register_node(
     cluster: Cluster,
     bootstrap: Arc<Bootstrap>,
@@ -50,7 +51,7 @@ pub async fn register_node(
                 Ok(false) => {}
                 Err(error) => tracing::debug!(%error, "failed to register this node; will retry"),
             }
-            // A timeout also leads to a retry.
+            // Retry when the catalog changes, or after the delay.
             let _ = tokio::time::timeout(RETRY_DELAY, router.catalog_changed(generation)).await;
         }
     };
@@ -64,7 +65,8 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
             .await;
         let members = membership.members();
         for group in router.local_groups() {
-            // A replica that was removed and later reassigned to this node belongs to an existing group.
+            // Initialize only the cluster's original groups. A replica that was removed and later reassigned to this
+            // node belongs to an existing group.
             if router.replicas().was_removed(group.id()) || is_added(router, group.id()) {
                 continue;
             }
@@ -88,7 +90,7 @@ fn is_added(router: &Router, partition: PartitionId) -> bool {
         .read(|catalog| catalog.placement_of(partition).is_some())
 }
 
-/// Returns whether this node is registered.
+/// Makes one attempt to create the cluster if needed and to register this node. Returns whether the node is registered.
 async fn try_register(
     cluster: &Cluster,
     membership: &Membership,
@@ -134,10 +136,11 @@ async fn create(
         }
     };
     let mut commands = Vec::new();
-    // A member that supports only the first format does not know the command.
+    // A member that supports only format 1 does not know the `RaiseFormat` command.
     if format > 1 {
         let raise = command::Kind::RaiseFormat(RaiseFormat { format });
-        // The data partitions go first, so that none is behind when clients are admitted.
+        // The data partitions are upgraded before the catalog, so that none has an older format when clients are
+        // admitted.
         let partitions = (1..membership.partitions).map(PartitionId);
         let writes = partitions.map(|partition| router.write(partition, raise.clone()));
         futures::future::try_join_all(writes).await?;
@@ -157,7 +160,8 @@ async fn create(
     }));
     let to_command = |kind| command::Kind::Catalog(Box::new(Catalog { kind: Some(kind) }));
     commands.extend(changes.into_iter().map(to_command));
-    // The catalog deduplicates only recent proposals, and this node may have been paused during the writes above.
+    // Check again that the cluster does not exist yet. This node may have been suspended during the writes above, and
+    // the catalog deduplicates only recent proposals.
     router.catch_up_catalog().await?;
     if router.is_created() {
         return Ok(());

@@ -15,7 +15,7 @@ use crate::membership::catalog_members;
 /// Delay before a failed change is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Runs as long as the node has a replica of the partition.
+/// While this node leads the partition, applies catalog changes to it. Runs as long as the node has a replica.
 pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
     loop {
         let pending = route.next_change().await;
@@ -247,7 +247,7 @@ async fn apply_step(
     step: &MembershipStep,
 ) -> Result<(), ProposeError> {
     let partition = group.id();
-    // First, so that the target of a cancelled move stops receiving data.
+    // The learner is removed first, so that the target of a cancelled move stops receiving data.
     if let Some(node) = step.remove_learner {
         group.remove_learner(node).await?;
     }
@@ -269,7 +269,8 @@ async fn apply_step(
     if voters == status.voters && !status.changing {
         return Ok(());
     }
-    // Copying may have taken hours, in which another voter can have failed.
+    // Check the majority again: replicating to the learner may have taken hours, in which another voter can have
+    // failed.
     if !preserves_majority(router, &status.voters, step) {
         return Err(ProposeError::Stalled);
     }

@@ -30,7 +30,7 @@ pub struct RepairStatus {
     pub members: BTreeMap<NodeId, proto::MemberHealth>,
 }
 
-/// The results of the probes.
+/// The members' health, as learned from the periodic clock probes.
 pub(crate) struct Health {
     repair_after: Option<Duration>,
     probes: Mutex<ProbeState>,
@@ -92,7 +92,7 @@ impl Health {
         unhealthy.into_keys().collect()
     }
 
-    /// This node's response to a probe.
+    /// The health information that this node returns in response to a peer's probe.
     pub(crate) fn gossip(&self, router: &Router) -> proto::HealthGossip {
         let members = router.members().all().into_keys();
         let unreachable = members.filter(|node| !router.is_healthy(Some(*node)));
@@ -191,7 +191,8 @@ impl Health {
             live.retain(|node| {
                 router.is_healthy(Some(*node)) && !is_stuck(node, route.partition())
             });
-            // A full node is paused only while the others form a majority.
+            // A node with a full disk stops replicating, and so does not count as live, only while the others form a
+            // majority.
             let paused = live.iter().filter(|node| full.contains(node)).count();
             if 2 * paused < live.len() {
                 live.retain(|node| !full.contains(node));
@@ -264,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_voter_needs_a_snapshot_only_if_its_next_entry_was_purged() {
+    fn voter_needs_a_snapshot_only_if_its_next_entry_was_purged() {
         assert!(needs_snapshot(Some(99), 100));
         for matched in [None, Some(0), Some(100), Some(101)] {
             assert!(!needs_snapshot(matched, 100), "{matched:?}");

@@ -23,7 +23,7 @@ use crate::{rejoin, removal};
 const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024 * 1024;
 /// The number of synced writes that are timed.
 const SYNC_SAMPLES: usize = 20;
-/// The size of one write: about that of a small log entry.
+/// The size of each timed write: about that of a small log entry.
 const SYNC_BYTES: usize = 4_096;
 /// Every acknowledged message waits for a sync. A median latency above the first limit is a warning, and above the
 /// second a problem.
@@ -87,7 +87,7 @@ impl Finding {
     }
 }
 
-/// Rates an amount of free space. `subject` is the prefix of the message.
+/// Returns the finding for an amount of free disk space. `subject` is the prefix of its message.
 pub fn check_free_space(free_bytes: u64, subject: &str) -> Finding {
     let mib = free_bytes / (1024 * 1024);
     if free_bytes < FREE_SPACE_RESERVE_BYTES {
@@ -372,7 +372,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_or_new_directory_has_no_problems_and_is_not_modified() {
+    fn inspecting_a_new_directory_finds_no_problems_and_leaves_no_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("data");
         assert_eq!(inspect(&path, None).len(), 1);
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_with_foreign_files_is_a_problem() {
+    fn directory_with_unrelated_files_is_reported_as_a_problem() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("holiday.jpg"), "x").unwrap();
         assert_eq!(inspect(dir.path(), None)[0].severity, Severity::Problem);

@@ -1,4 +1,5 @@
-//! Finds the members that must not lead, because their connections work in only one direction and no relay helps.
+//! Finds isolated members, which must not lead: their connections work in only one direction, and no other member can
+//! relay their traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,10 +8,11 @@ use levada_router::proto::HealthGossip;
 use levada_types::NodeId;
 use tokio::time::Instant;
 
-/// A member counts as isolated if two probe cycles this far apart agree. Setting up a relay takes less time.
+/// A member counts as isolated if two probe cycles this far apart both suspect it. The delay leaves time to set up a
+/// relay through another member.
 pub(crate) const CONFIRMATION_DELAY: Duration = Duration::from_millis(300);
 
-/// The suspects, each with the time at which it was first suspected.
+/// The members suspected of being isolated, each with the time at which it was first suspected.
 #[derive(Default)]
 pub(crate) struct Isolation(BTreeMap<NodeId, Instant>);
 
@@ -27,7 +29,8 @@ impl Isolation {
             .filter(|(_, gossip)| !has_majority(gossip))
             .map(|(node, _)| *node)
             .collect();
-        // This node remains eligible if no peer can take over.
+        // This node suspects itself if no peer can reach it, but only if some peer has a majority and could take over
+        // leadership.
         if responses.values().any(has_majority)
             && responses.values().all(|g| g.unreachable.contains(&me.0))
         {

@@ -11,7 +11,7 @@ use levada_types::{NodeId, PartitionId};
 
 use crate::leader_transfer;
 
-/// Interval between two checks.
+/// Interval between two checks for partitions that should have another leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A preferred leader regains its partitions after it has been up for this many checks.
 const UP_CHECKS_MIN: u32 = 3;
@@ -20,7 +20,7 @@ const LEADER_CHECKS_MIN: u32 = 2;
 /// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
 const TRANSFERS_PER_CHECK_MAX: usize = 4;
 
-/// Runs until the node stops.
+/// Periodically transfers partitions to their preferred leaders, until the node stops.
 pub async fn balance_leaders(router: Router) {
     let mut checks_up: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut checks_as_leader: BTreeMap<PartitionId, u32> = BTreeMap::new();
@@ -54,7 +54,8 @@ pub async fn balance_leaders(router: Router) {
                 )
             })
             .collect();
-        // The previous leader may be full or stopping, which this node learns only from its next probe.
+        // A new leader waits before it transfers a partition again. The previous leader may have a full disk or be
+        // stopping, which this node learns only from its next probe.
         let is_ineligible = router.ineligible_leaders().contains(&router.node());
         leader_groups
             .retain(|group| is_ineligible || checks_as_leader[&group.id()] >= LEADER_CHECKS_MIN);
@@ -86,7 +87,8 @@ fn successor(router: &Router, group: &Group, checks_up: &BTreeMap<NodeId, u32>) 
     if is_healthy && leader_transfer::can_lead(router, group, preferred).is_ok() {
         return Some(preferred);
     }
-    // An ineligible leader does not wait for the preferred leader.
+    // If this node is ineligible as a leader, it transfers to any suitable voter instead of waiting for the preferred
+    // one.
     let ineligible = router.ineligible_leaders();
     if !ineligible.contains(&router.node()) {
         return None;

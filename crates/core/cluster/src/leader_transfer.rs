@@ -18,7 +18,8 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long each attempt of a transfer waits for the current leader to change, and then for the next one.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A transfer is requested again if a concurrent transfer or election makes another node the leader.
+/// Maximum number of attempts at a transfer. It is retried if a concurrent transfer or election makes another node the
+/// leader.
 const TRANSFER_ATTEMPTS_MAX: usize = 3;
 
 /// On the leader: checks that `node` could lead the partition now. The error gives the reason why not.
@@ -71,7 +72,8 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
         .copied()
         .filter(|n| *n != router.node() && router.members().state(*n) == Some(PeerState::Up))
         .collect();
-    // A voter that is about to be removed would have to transfer the leadership again.
+    // Voters outside the replica set rank last: they are about to be removed, and would have to transfer the leadership
+    // again.
     let set = router.replica_set(group.id());
     successors.sort_by_key(|n| {
         let matched = status.matched.get(n).copied().unwrap_or(0);
@@ -118,7 +120,8 @@ pub(crate) async fn transfer_leadership(
             Some(group) if leader == router.node() => start_transfer(router, &group, to).await,
             _ => request_transfer(router, leader, partition, to).await,
         };
-        // A former leader rejects the request, but its successor may accept it.
+        // Fail only if the leader is unchanged. If it has changed, retry with the new leader, which may accept the
+        // request.
         if requested.is_err() && route.leader() == Some(leader) {
             return requested;
         }
@@ -139,7 +142,7 @@ pub(crate) async fn transfer_leadership(
     ))
 }
 
-/// A partition has no leader for a moment during every transfer, including those of the automatic balancing.
+/// Waits for the partition to have a leader. It briefly has none during every transfer, including automatic ones.
 async fn wait_for_leader(route: &Route) -> Result<NodeId, String> {
     let elected = tokio::time::timeout(TRANSFER_TIMEOUT, route.leader_changed(None)).await;
     elected.ok().flatten().ok_or_else(|| {

@@ -1,4 +1,5 @@
-//! What this node reports about itself: its readiness, its stuck replicas, its connections and diverged data.
+//! This node's own health: its readiness, stuck replicas, relayed connections, and quarantined data that the cluster
+//! lacks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,16 +11,18 @@ use tokio::time::Instant;
 
 /// A replica is stuck if it is behind another one and applies nothing for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
-/// Unreadiness is reported to the other members after this time. Elections take less.
+/// A failing readiness check is reported to the other members after this time, which is longer than an election takes.
 const UNREADY_AFTER: Duration = Duration::from_secs(5);
-/// It is logged after this time, and then at this interval.
+/// A failing readiness check is logged after this time, and then at this interval.
 const UNREADY_LOG_INTERVAL: Duration = Duration::from_secs(30);
-/// A relay is reported after this time. A short one only bridges the moment in which a peer reconnects.
+/// A connection that is relayed through another member is reported after this time. Brief relaying is normal while a
+/// peer reconnects.
 const RELAYED_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct LocalHealth {
-    /// The replicas that are behind, each with its applied index and the time since which it has not changed.
+    /// The replicas that lag behind a peer's, each with its applied index and the time at which that index last
+    /// changed.
     behind: BTreeMap<PartitionId, (u64, Instant)>,
     /// The applied indexes at the last probe cycle.
     pub(crate) applied: BTreeMap<u32, u64>,
@@ -117,7 +120,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_replica_is_stuck_only_while_it_is_behind_and_applies_nothing() {
+    async fn replica_is_stuck_only_while_it_lags_and_applies_nothing() {
         let peer = proto::HealthGossip {
             applied: (1..=3).map(|partition| (partition, 50)).collect(),
             ..proto::HealthGossip::default()

@@ -23,15 +23,16 @@ use prost::Message as _;
 use crate::Cluster;
 use crate::group_members::follow_catalog;
 
-/// Interval at which the leader is queried whether a replica may be deleted.
+/// Interval at which pending work on replicas is retried, such as querying the leader whether a replica may be deleted.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout of that request.
+/// Timeout of the query whether a replica may be deleted.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the tasks of a newly opened replica.
 pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
     let stop = router.stop().child_token();
-    // With replica sets, this replica may be the target of a move, or may have been replaced while the node was down.
+    // In a cluster with more members than replicas per partition, this replica may be stale: it may be the target of a
+    // move, or may have been replaced while the node was down.
     let may_be_stale =
         group.id() != PartitionId::CATALOG && router.members().count() > REPLICATION_FACTOR;
     route.set_catching_up(may_be_stale);
@@ -78,11 +79,11 @@ async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     route.set_catching_up(false);
-    // Long polls that waited at the leader must check the local replica once.
+    // Wake the long polls that were waiting at the leader, so that they check the local replica once.
     router.waiters().wake_all();
 }
 
-/// Runs until the node stops.
+/// Opens and removes local replicas whenever the placement changes, until the node stops.
 pub async fn reconcile_replicas(cluster: Cluster) {
     loop {
         let settled = reconcile(&cluster).await;
@@ -186,7 +187,7 @@ async fn remove_replica(router: &Router, route: &Arc<Route>) -> bool {
         return false;
     }
     route.detach_replica();
-    // Polls that waited on the local replica must now wait on another one.
+    // Wake the long polls that were waiting on the local replica, so that they wait on another one.
     router.waiters().wake_all();
     match router.replicas().remove_replica(partition).await {
         Ok(()) => {

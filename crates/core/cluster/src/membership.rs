@@ -18,19 +18,19 @@ use crate::cluster::State;
 use crate::report::{self, ClusterReport};
 use crate::{Cluster, replica_placement};
 
-/// Interval between two iterations.
+/// Interval between two iterations of [`drive_membership_changes`].
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The members' loads are compared after this many iterations, which is every ten seconds.
 const ITERATIONS_PER_LOAD_CHECK: u32 = 40;
-/// Blocked moves are planned again after this many iterations, because free space may have changed.
+/// Blocked replica moves are planned again after this many iterations, because free space may have changed.
 const ITERATIONS_PER_RETRY: u32 = 8;
 
-/// Runs until the process ends.
+/// Advances membership changes and replica placement while this node leads the catalog. Runs until the process ends.
 pub async fn drive_membership_changes(cluster: Cluster) {
     let router = cluster.router.clone();
     let (mut idle_with, mut iterations, mut balancer) = (None, 0_u32, LoadBalancer::default());
-    // While idle: some replicas should move, but cannot for now.
+    // Whether the last plan has replicas that should move, but cannot for now.
     let mut is_blocked = false;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -42,7 +42,7 @@ pub async fn drive_membership_changes(cluster: Cluster) {
                 .cloned()
                 .map(|change| (change, c.members_version()))
         });
-        // A finished plan is not computed again until its inputs change.
+        // Once a placement plan has no work left, it is not computed again until these inputs change.
         let rows = router
             .catalog()
             .read(|c| (c.members_version(), c.placement_version()));

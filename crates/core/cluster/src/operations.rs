@@ -66,12 +66,12 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// `bootstrap` is used to query nodes that are not members.
+    /// Creates the handle. `bootstrap` is used to query nodes that are not members.
     pub fn new(cluster: Cluster, bootstrap: Arc<Bootstrap>) -> Self {
         Self { cluster, bootstrap }
     }
 
-    /// Collects a report from every member.
+    /// Collects every member's status, and that of the partitions that it leads.
     #[boxed]
     pub async fn report(&self) -> ClusterReport {
         report::gather(&self.cluster).await
@@ -305,7 +305,8 @@ impl Operator {
         Ok(local_catalog.read(|catalog| catalog.members_version()))
     }
 
-    /// Returns a cluster report once all partitions are settled, or after [`SETTLE_TIMEOUT`] at the latest.
+    /// Returns a cluster report once no partition has an election or membership change pending, or after
+    /// [`SETTLE_TIMEOUT`] at the latest.
     async fn settled_report(&self) -> ClusterReport {
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
@@ -327,7 +328,8 @@ impl Operator {
             .is_some_and(|c| c.kind() == MembersChangeKind::Add && c.node == node.0)
     }
 
-    /// Fails while a membership change or an upgrade is in progress, or a partition is not settled.
+    /// Fails while a membership change or an upgrade is in progress, or a partition lacks its leader or its desired
+    /// voters.
     fn ensure_no_change(&self, report: &ClusterReport) -> Outcome<()> {
         self.ensure_no_operation(report)?;
         Self::ensure_settled(report)
@@ -516,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn members_must_have_the_same_version_and_format() {
+    fn release_check_rejects_a_member_with_another_version_or_format() {
         let is_accepted = |version: &str, format| {
             let member = NodeReport {
                 version: version.to_owned(),

@@ -1,7 +1,8 @@
-//! Replaces the data of a fenced node, once the cluster works without it (ADR 83).
+//! Replaces the data of a fenced node (one whose data is outdated or conflicts with the cluster's), once the cluster
+//! works without it (ADR 83).
 //!
-//! The directory is set aside, and its `node.json` records whether it has committed entries that the cluster lacks. Such a
-//! directory is reported until an operator moves or deletes it.
+//! The directory is quarantined, and its `node.json` records whether it has committed entries that the cluster lacks.
+//! Such a directory is reported until an operator moves or deletes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -51,8 +52,9 @@ impl Bootstrap {
     }
 }
 
-/// Waits until each of this node's partitions has a leader with a majority, and adds to `fenced` what those leaders lack.
-/// `anonymous` is a pool without this node's identity.
+/// Waits until each of this node's partitions has a leader with a majority. Records in `fenced` the partitions whose
+/// leaders lack, or may lack, entries that this node had committed. `anonymous` is a connection pool without this
+/// node's identity.
 #[boxed]
 pub async fn wait_for_majority(
     anonymous: &Peers,
@@ -90,7 +92,8 @@ pub async fn wait_for_majority(
         match status {
             _ if fenced.lost.contains(&partition.0) => {}
             CommitStatus::Lost => fenced.lost.push(partition.0),
-            // The commits of an old snapshot are usually purged by now.
+            // A directory that was reverted to an old disk snapshot is not flagged, because the leaders have usually
+            // purged entries that old and cannot verify them.
             CommitStatus::Unknown if !fenced.is_reverted => fenced.unverified.push(partition.0),
             CommitStatus::Unknown | CommitStatus::Retained => {}
         }
@@ -98,7 +101,8 @@ pub async fn wait_for_majority(
     fenced.lost.sort_unstable();
 }
 
-/// The seeds, and the members that they know. An old directory may not list today's leaders.
+/// Returns the seed addresses, plus those of the members that the seeds know. An old directory may not list the current
+/// leaders.
 async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<String> {
     let replies = seeds
         .iter()
@@ -109,7 +113,7 @@ async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<Strin
     addresses.chain(seeds.iter().cloned()).collect()
 }
 
-/// Sets the data of a fenced node aside, so that the directory belongs to a new node.
+/// Quarantines the data of a fenced node, so that the node restarts empty and rejoins as a new member.
 pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Result<(), String> {
     let stored = Membership::from_node_file(dir.node())?;
     let (cluster, mut membership) = stored.ok_or("the node has not joined a cluster")?;
@@ -144,7 +148,7 @@ fn discard_if_low_on_space(aside: &Path, space: &DiskSpaceProbe) -> io::Result<b
     Ok(is_low_on_space)
 }
 
-/// The directories in `data_dir` that were set aside with entries that the cluster lacks or may lack.
+/// The quarantined directories in `data_dir` that have entries that the cluster lacks or may lack.
 pub(crate) fn find_diverged(data_dir: &Path) -> io::Result<Vec<proto::DivergedData>> {
     let diverged = |(path, node): (PathBuf, _)| {
         let (_, membership) = Membership::from_node_file(&node).ok()??;
@@ -170,7 +174,8 @@ mod tests {
 
     use super::*;
 
-    /// Sets a member's data aside. Returns the number of retained directories, and of reported ones.
+    /// Quarantines a member's data. Returns how many quarantined directories remain, and how many are reported as
+    /// diverged.
     fn set_aside_with(fenced: Fenced, free_bytes: u64) -> (usize, usize) {
         let root = tempfile::tempdir().unwrap();
         let mut dir = DataDir::open(root.path()).unwrap();
@@ -187,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_volume_deletes_only_data_that_the_cluster_has() {
+    fn full_disk_discards_quarantined_data_only_if_the_cluster_has_it() {
         let fenced = |is_reverted, lost: &[u32], unverified: &[u32]| Fenced {
             is_reverted,
             lost: lost.to_vec(),

@@ -23,12 +23,13 @@ use crate::bootstrap::Bootstrap;
 use crate::stored_membership::Membership;
 use crate::{Cluster, StartError};
 
-/// The query interval while the catalog has no reachable leader, or after the node has learned of its removal.
+/// Interval at which the node queries its peers whether it was removed, while the catalog has no reachable leader or
+/// the local catalog shows the removal.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
-/// The query interval while the node appears healthy. After a restart, a leader that it only remembers appears
-/// reachable.
+/// The same interval while the node appears healthy. It must still query, because a restarted node can reach its former
+/// leader even after its removal.
 const HEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(10);
-/// Timeout of one request.
+/// Timeout of one membership status request.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message for the operator of a removed node.

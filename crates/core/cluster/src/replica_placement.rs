@@ -127,11 +127,13 @@ pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_member
     versions.placement_command(new().map(row).collect())
 }
 
-/// Writes the plan's next rows. Returns whether anything was written.
+/// Writes the plan's next placement rows to the catalog. Returns false if there are none, they must wait, or the write
+/// fails.
 pub(crate) async fn step(router: &Router, plan: Plan, report: &ClusterReport) -> bool {
     let observed = report.observed_state();
     let plan = plan.with_report(&observed);
-    // A member of another version may apply these commands differently.
+    // Missing placement rows are created only once all live members run this version, because another version may apply
+    // the commands differently.
     let local_version = node_version();
     let has_same_version =
         |r: &Result<NodeReport, String>| r.as_ref().is_ok_and(|r| r.version == local_version);

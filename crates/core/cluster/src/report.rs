@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::Cluster;
 use crate::replica_placement::placement_plan;
 
-/// Timeout of one request.
+/// Timeout of the request for one member's report.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of dropped-record counters in one member's report. `/metrics` has all of them.
 const DROPPED_MAX: usize = 50;
@@ -33,7 +33,7 @@ pub struct ClusterReport {
     pub partition_count: usize,
     /// The desired voters of the partitions that have a placement row. In other partitions, every member should vote.
     pub sets: BTreeMap<PartitionId, BTreeSet<NodeId>>,
-    /// A description of the placement work that remains, if any.
+    /// A description of the replica moves that remain, if any.
     pub pending_placement: Option<String>,
     /// The partitions whose replica set includes a dead member, and whether it can be replaced.
     pub repairs: BTreeMap<PartitionId, Result<(), Blocked>>,
@@ -54,13 +54,13 @@ pub struct NodeReport {
     pub clock_skewed: bool,
     /// Whether the disk has stopped completing syncs.
     pub disk_stalled: bool,
-    /// The records that it discarded. The most recent counter of each account comes first.
+    /// Counters of the records that it discarded. The most recent counter of each account comes first.
     pub dropped: Vec<proto::DroppedRecords>,
     /// Whether its service workers are paused.
     pub workers_paused: bool,
     /// The recent utilization of its SNS signing threads.
     pub signing_percent: u32,
-    /// By account: the age of the oldest request of a route that waits for memory.
+    /// By account: how long its oldest delivery has waited for memory, in milliseconds.
     pub memory_wait_ms: BTreeMap<u64, u64>,
     /// Its time zone database. Versions up to 0.3.0 report none.
     pub time_zones: Option<proto::TimeZoneDatabase>,
@@ -70,7 +70,7 @@ pub struct NodeReport {
     pub disk_free_bytes: u64,
     /// Size of that file system, in bytes.
     pub disk_total_bytes: u64,
-    /// Its readiness, stuck replicas, connections and diverged data.
+    /// Its readiness, stuck replicas, relayed connections, and quarantined data that the cluster lacks.
     pub health: proto::MemberHealth,
 }
 
@@ -99,7 +99,7 @@ impl ClusterReport {
     /// Describes the remaining work; `None` if every partition has a leader, exactly the desired voters, and no
     /// membership change in progress.
     pub fn pending_work(&self) -> Option<String> {
-        // A blocked repair does not count, or it would prevent adding the node that unblocks it.
+        // Blocked repairs are not pending work. Otherwise they would prevent adding the very node that unblocks them.
         let repairs = self.repairs.values().filter(|r| r.is_ok()).count();
         if repairs > 0 {
             return Some(format!("{repairs} partitions are waiting for repair"));
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn no_work_is_pending_only_when_all_members_vote_and_membership_is_settled() {
+    fn pending_work_names_a_missing_voter_extra_voter_or_missing_leader() {
         assert_eq!(report(&[1, 2], true).pending_work(), None);
         for (report, what) in [
             (report(&[1], true), "n2 has not yet received its replica"),

@@ -21,7 +21,8 @@ pub enum StartError {
     /// The stores cannot be opened, for a reason other than damage.
     #[error("{0}. The stored data was left in place; correct the cause and start the node again")]
     Storage(String),
-    /// Stored data has failed validation. A member of a cluster replaces its data.
+    /// Stored data has failed validation. A member of a multi-node cluster recovers by rejoining with an empty
+    /// directory.
     #[error(
         "{0}. In a cluster, move the data directory aside and restart: the node rejoins as a new member and replicates its data from the other nodes. Restore a single node from a backup"
     )]

@@ -27,7 +27,8 @@ pub struct Membership {
     /// The addresses that an operator has changed, by node ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub moved: BTreeMap<u64, String>,
-    /// Set when the node was fenced. It never participates with this data again.
+    /// Set once the node has learned that its data is outdated or conflicts with the cluster's. It never participates
+    /// with this data again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<Fenced>,
 }
@@ -38,11 +39,11 @@ pub struct Membership {
 pub struct Fenced {
     /// The reason, for the operator.
     pub reason: String,
-    /// The node's own data is outdated, as opposed to that of the other members.
+    /// Whether this node's directory was reverted to an older state, as opposed to the other members' directories.
     pub is_reverted: bool,
     /// The partitions whose leaders lack entries that this node had committed.
     pub lost: Vec<u32>,
-    /// The partitions for which that could not be determined.
+    /// The partitions for which it is unknown whether the leader has all entries that this node had committed.
     pub unverified: Vec<u32>,
 }
 
@@ -52,7 +53,7 @@ impl Membership {
         by_node(&self.members)
     }
 
-    /// The changed addresses by node.
+    /// The addresses that an operator has changed, by node.
     pub fn moved(&self) -> BTreeMap<NodeId, String> {
         by_node(&self.moved)
     }

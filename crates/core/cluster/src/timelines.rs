@@ -1,4 +1,5 @@
 //! Stores the timelines of this node and its peers in the log, and lets the peers verify this node at startup (ADR 83).
+//! A timeline is the recent history of a data directory, by which peers detect that it has lost writes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,14 +13,14 @@ use tokio::time::Instant;
 
 use crate::StartError;
 
-/// The interval at which the timelines are stored. Each write also advances this node's own count, so a snapshot of an idle
-/// node is detected, too.
+/// The interval at which the timelines are stored. Each store also advances this node's write count, so that peers
+/// detect a rollback to a disk snapshot even if the node was idle.
 const STORE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a starting node waits for members that do not respond. After a power failure, they start at about the same time.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Starts a new run on the log's timeline, and returns when that is on the disk.
+/// Appends this process start to the node's timeline, and returns once that is durable.
 #[boxed]
 pub async fn start_timeline(me: Identity, log: &LogStore) -> Result<Roster, StartError> {
     let stored = log.state(NODE_STATE, StateKey::TIMELINES);
@@ -37,7 +38,7 @@ pub async fn start_timeline(me: Identity, log: &LogStore) -> Result<Roster, Star
     }
 }
 
-/// Runs as long as the node.
+/// Periodically writes the timelines of this node and its peers to the log, until the node stops.
 pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
     loop {
         tokio::time::sleep(STORE_INTERVAL).await;
@@ -45,7 +46,7 @@ pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
             continue;
         }
         let value = peers.roster().encode();
-        // Adding to a full queue would block.
+        // Adding to a full write queue would block, so defer the write unless the queue is empty.
         if log.stats().queue_bytes.load(Ordering::Relaxed) == 0 {
             log.put_state(NODE_STATE, StateKey::TIMELINES, value, Box::new(drop));
         } else {
@@ -54,8 +55,8 @@ pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
     }
 }
 
-/// Returns when every member that responds has accepted this node, or when the node is fenced. It does not return while a
-/// member has diverged, because this node's replicas could overwrite that member's side of the cluster.
+/// Returns when every member that responds has accepted this node's timeline, or when the node is fenced. It does not
+/// return while a member has a conflicting history, because this node's replicas could overwrite that member's data.
 #[boxed]
 pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync)) {
     let deadline = Instant::now() + PEER_TIMEOUT;
@@ -63,7 +64,8 @@ pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync))
     while peers.roster().fence_reason().is_none() {
         let members = peers.members();
         let is_up = |peer: &Peer| *peer.state().borrow() == PeerState::Up;
-        // Not `all`, because reading the state starts the dial.
+        // Count instead of using `all`, which would stop early: reading a peer's state is what starts the connection to
+        // it.
         let up = members.iter().filter(|(_, peer)| is_up(peer)).count();
         let is_overdue = Instant::now() >= deadline;
         let has_divergence = members.iter().any(|(_, peer)| peer.has_diverged());

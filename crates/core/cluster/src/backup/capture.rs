@@ -23,7 +23,7 @@ pub struct Opened {
     pub rows: usize,
     /// The number of blocks.
     pub blocks: usize,
-    /// The partition's transfer watermarks.
+    /// How far the partition has sent and applied transfers (messages that move between partitions).
     pub watermarks: TransferWatermarks,
 }
 
@@ -36,12 +36,12 @@ pub(super) struct Capture {
     group: Arc<Group>,
     point: Arc<CutPoint>,
     outage: StoreOutage,
-    /// Empty for a cut.
+    /// Empty if the capture belongs to a cut, which is consistent without them.
     pub(super) watermarks: TransferWatermarks,
 }
 
 impl Capture {
-    /// Selects the partition's state in `cut`, or else its current state.
+    /// Selects the partition's state in the consistent cut with the ID `cut`, or else its current state.
     pub(super) async fn select(
         cluster: &Cluster,
         group: Arc<Group>,
@@ -57,7 +57,8 @@ impl Capture {
             });
         }
         catch_up(&cluster.router, &group).await?;
-        // With the reads in this order, a concurrent transfer can only cause an unnecessary recapture.
+        // `applied` is read before the state is selected and `acknowledged` after it, so a concurrent transfer can
+        // cause an unnecessary recapture, but is never missed.
         let applied = group.read(read_watermarks).applied;
         let point = group.cut_point(0);
         let watermarks = TransferWatermarks {
@@ -76,7 +77,8 @@ impl Capture {
         self.point.index
     }
 
-    /// Serializes the state. With `allows_gaps`, an unreadable tiered object does not fail the backup.
+    /// Serializes the selected state. With `allows_gaps`, an unreadable tiered object is recorded as a gap and does not
+    /// fail the backup.
     pub(super) async fn freeze(
         &self,
         router: &Router,

@@ -1,9 +1,9 @@
-//! The fallback for clusters with a 0.2.0 node, which cannot take a cut: checks that sequential captures are
-//! consistent. The captures of a cut report no transfers, so they need only one pass.
+//! Makes a backup consistent in a cluster with a 0.2.0 node, which cannot take a consistent cut. Partitions are
+//! captured (snapshotted) one after another, and again where needed. Captures from a cut need only one pass.
 //!
-//! A transfer is in its source's outbox until the destination has applied it. So if the destination is captured before
-//! a transfer and its source after it, both captures lack the transfer. Then the destination is captured again: a later
-//! capture can only have more of the transfers.
+//! A transfer is a message that moves between partitions. It stays in its source's outbox until the destination has
+//! applied it. If the destination is captured before a transfer and the source after it, both captures lack the
+//! transfer. The destination is then captured again, which can only add transfers.
 //!
 //! The catalog is captured last, so it can refer to a function package that was stored after its partition's capture. That
 //! partition and the catalog are then captured again.
@@ -18,12 +18,12 @@ use super::files::BackupError;
 /// Printed for a backup that is not a consistent cut.
 pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
 
-/// The initial pass, and ten repetitions.
+/// Maximum number of passes over the partitions: the initial one, and ten that recapture partitions.
 const PASSES_MAX: usize = 11;
 /// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
 const CATALOG_CAPTURES_MAX: usize = 5;
 
-/// A capture's progress of transfers from and to other partitions.
+/// How far a partition had sent and applied transfers when it was captured.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferWatermarks {
     /// By destination: the sequence number up to which transfers have left the outbox. The catalog has no outbox, and
@@ -107,7 +107,7 @@ impl Captures {
             );
             return true;
         }
-        // The new captures get a fresh budget of repetitions.
+        // The partitions that the catalog has made outdated get the full number of recapture passes again.
         self.pass = 1;
         false
     }
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn continuous_deployments_cause_a_warning() {
+    fn backup_completes_with_a_warning_if_deployments_never_stop() {
         let (order, has_warned) = back_up(8..100);
         assert_eq!(order.len(), 1 + 2 * CATALOG_CAPTURES_MAX);
         assert!(has_warned);

@@ -21,9 +21,9 @@ use levada_storage::{Cipher, WrappedKey, private};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
-/// The format that this version writes. A newer one is rejected.
+/// The format version of an unencrypted full backup.
 pub(super) const FORMAT_VERSION: u32 = 1;
-/// The format of an encrypted backup.
+/// The format version of an encrypted full backup. A backup with a higher version is rejected.
 const ENCRYPTED_FORMAT_VERSION: u32 = 2;
 /// Maximum size of a frame. A chunk is closed at 1 MiB, but its last block can exceed that.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn file_round_trips_and_corruption_or_truncation_is_detected() {
+    fn any_flipped_bit_or_truncation_of_a_partition_file_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = PartitionWriter::create(dir.path(), 3, 17, None).unwrap();
         writer.add(chunk("one").into()).unwrap();
@@ -525,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn manifest_must_exist_have_a_known_format_and_list_every_partition() {
+    fn missing_or_invalid_manifest_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let error = Manifest::read(&dir.path().to_owned()).unwrap_err();
         assert!(error.to_string().contains("manifest.json"), "{error}");

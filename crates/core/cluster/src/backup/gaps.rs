@@ -1,4 +1,4 @@
-//! The tiered objects of a partition that a backup could not read.
+//! Tracks a backup's gaps: the objects in tiered storage that it could not read.
 
 use levada_replica::proto::Block;
 use serde::{Deserialize, Serialize};
@@ -11,11 +11,11 @@ const REASONS_MAX: usize = 5;
 /// Counts the gaps among the payloads of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gaps {
-    /// The number of objects.
+    /// The number of tiered objects that could not be read.
     pub count: u64,
     #[serde(skip)]
     reasons: Vec<String>,
-    /// The log and first position of the last object, whose pieces are consecutive.
+    /// The log ID and first position of the last object counted, so that its consecutive pieces count as one gap.
     #[serde(skip)]
     last: Option<(u64, u64)>,
 }
@@ -32,7 +32,7 @@ impl Gaps {
         }
     }
 
-    /// Lines for the operator.
+    /// The warnings about these gaps, for the operator.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let others = self.count - self.reasons.len() as u64;
         let others =

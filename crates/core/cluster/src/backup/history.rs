@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::operations::{OperationError, Operator};
 
 const VALUE_KIND: &str = "backup";
-/// The first format in which the catalog has values.
+/// The first data format in which the catalog can store key-value entries.
 const VALUES_FORMAT: u32 = 3;
 const KINDS: [Kind; 3] = [Kind::Full, Kind::Incremental, Kind::Continuous];
 
@@ -38,7 +38,8 @@ impl Kind {
     }
 }
 
-/// A complete backup. It has an age instead of a time, so the clock of the command's machine does not matter.
+/// The record of a completed backup. It has an age instead of a start time, so that the clock of the machine that runs
+/// `levada backup` does not matter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Completion {
     /// The mode that created it.
@@ -54,7 +55,7 @@ pub struct Completion {
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
-    /// In cluster time.
+    /// When the backup started, in milliseconds of cluster time.
     #[serde(rename = "began_ms")]
     started_ms: u64,
     interval_ms: Option<u64>,
@@ -96,13 +97,13 @@ impl Operator {
             .await
     }
 
-    /// The key of incremental backups under a master key. It is stored here, and never accepted from a caller, so
-    /// that a backup token cannot be used to unwrap other keys.
+    /// The wrapped data key of incremental backups for the master key `master`. It is stored in the catalog, and never
+    /// accepted from a caller, so that a backup token cannot be used to unwrap other keys.
     pub fn backup_key(&self, master: &str) -> Option<WrappedKey> {
         self.backup_value(&key_name(master))
     }
 
-    /// Stores that key unless there is one already, and returns the stored key.
+    /// Stores the data key of incremental backups unless its master key already has one, and returns the stored key.
     #[boxed]
     pub async fn init_backup_key(&self, key: WrappedKey) -> Result<WrappedKey, OperationError> {
         let create = ValueWrite {

@@ -1,7 +1,7 @@
 //! Creates the data directory of a new one-node cluster from existing partitions, for a restore or a recovery.
 //!
 //! The directory is built in a subdirectory of the target, which may be a mount point, and then moved up. `node.json`
-//! moves last, so no node can start on the result of an interrupted run, and the next run starts over.
+//! moves last, so no node can start on the result of an interrupted restore, and the next restore starts over.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ pub(super) struct Created {
     pub(super) inconsistencies: Vec<(PartitionId, Inconsistency)>,
 }
 
-/// Adds every partition and its blocks.
+/// A callback that adds every partition and its blocks to the new cluster.
 type Fill<'a> = dyn FnMut(&mut NewCluster) -> Result<(), BackupError> + 'a;
 
 impl NewCluster {
@@ -140,7 +140,8 @@ pub(super) fn create_cluster(
 ) -> Result<Created, BackupError> {
     let existed = ensure_empty(to)?;
     let dir = to.join(WORK_DIR);
-    // This fails if a concurrent run holds the lock, whose files must not be deleted.
+    // Fails if a concurrent restore holds the lock. Return before the cleanup below, which would delete that restore's
+    // files.
     let mut data = DataDir::open(&dir).map_err(failed)?;
     let created = build(&mut data, peers_address, keys, fill)
         .and_then(|created| data.move_to(to).map_err(failed).map(|()| created));
@@ -182,7 +183,7 @@ pub(super) fn failed(error: impl std::fmt::Display) -> BackupError {
     BackupError::Failed(error.to_string())
 }
 
-/// Deletes the stores that a failed run has moved up, and the directory if that run created it.
+/// Deletes the stores that a failed restore has moved into `to`, and `to` itself unless it `existed` before.
 fn undo_move(to: &Path, existed: bool) -> std::io::Result<()> {
     for store_dir in DataDir::store_dirs(to) {
         remove_dir(&store_dir)?;
@@ -193,8 +194,8 @@ fn undo_move(to: &Path, existed: bool) -> std::io::Result<()> {
     std::fs::remove_dir(to)
 }
 
-/// Fails unless the target is absent or empty, apart from the files of an interrupted run, which are deleted. Returns
-/// whether the directory exists.
+/// Fails unless the target is absent or empty, apart from the files of an interrupted restore, which are deleted.
+/// Returns whether the directory exists.
 fn ensure_empty(to: &Path) -> Result<bool, BackupError> {
     let entries = match std::fs::read_dir(to) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(false),
@@ -226,7 +227,8 @@ fn set_sole_member(state: &mut Partition, new: &NewCluster) {
     };
     let old: Vec<u64> = catalog.members().map(|member| member.node).collect();
     if old.is_empty() {
-        // The source had not been created yet. Adding a member would skip the creation, and with it the auth mode.
+        // The source cluster had not finished its creation. With a member, the new one would count as created, and its
+        // auth mode would never be set.
         return;
     }
     let mut changes = Vec::new();

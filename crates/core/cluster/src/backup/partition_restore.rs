@@ -27,7 +27,8 @@ pub struct Target<'a> {
     pub peers_address: &'a str,
     /// The master keys, which decrypt the backup and encrypt the new directory.
     pub keys: Option<&'a MasterKeys>,
-    /// Receives tiered data, which is otherwise restored to the directory. Needs a Tokio runtime.
+    /// The object store to which tiered objects are restored. Without one, they become local blocks. Needs a Tokio
+    /// runtime.
     pub tier: Option<Arc<dyn TierStore>>,
     /// Receives progress messages.
     pub progress: &'a dyn Fn(&str),
@@ -87,16 +88,16 @@ impl Target<'_> {
 pub(super) struct PartitionRestore<'a> {
     new: &'a mut NewCluster,
     tier: Option<Arc<dyn TierStore>>,
-    /// The source, for errors.
+    /// The path of the backup file, for error messages.
     path: PathBuf,
     state: Partition,
     /// The pieces of the current tiered object.
     pieces: BytesMut,
     gaps: Gaps,
-    /// The log and first position of each gap.
+    /// The log ID and first position of each tiered object that the backup lacks.
     unreadable: BTreeSet<(u64, u64)>,
     progress: &'a dyn Fn(&str),
-    /// Restored objects, with the extents of the local blocks that replace them.
+    /// Restored tiered objects, each with the position ranges of the local blocks that replace it.
     objects: Vec<(TieredObject, Vec<(u64, u64)>)>,
 }
 
@@ -142,7 +143,8 @@ impl<'a> PartitionRestore<'a> {
         }
         let records = block.records.into_iter().map(|r| (r.position, r.record));
         let records: Vec<_> = records.collect();
-        // A block that was repaired from a peer during the backup can be compacted for a later state.
+        // If the block was repaired from a peer during the backup, the peer may already have compacted away records
+        // that this state references.
         self.new.lost_blobs += self.state.adopt_compacted_block(
             BlockRef {
                 queue: QueueId(name.queue),

@@ -18,17 +18,17 @@ use levada_storage::blocks::BlockId;
 use levada_types::QueueId;
 use tokio::sync::Mutex;
 
-/// Real positions start at 1.
+/// The record position that marks a piece of a tiered object. Real positions start at 1.
 pub(super) const PIECE_POSITION: u64 = 0;
 const GAP_POSITION: u64 = u64::MAX;
-/// Below the timeout of a request between nodes.
+/// Timeout of downloading a tiered object. It is below the timeout of a backup request between nodes.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(45);
-/// Small enough for one response between nodes.
+/// The size of one piece of a tiered object, which must fit in one response between nodes.
 const PIECE_BYTES: u32 = 2 << 20;
 
-/// The error of a tiering store that failed during this backup, which then does not wait for it again.
+/// The first outage error of the tiering store during this backup. Once it is set, later downloads fail immediately.
 pub(super) type StoreOutage = Arc<OnceLock<String>>;
-/// An object's content, which is empty if it has expired.
+/// A tiered object's content, which is empty if the object has expired.
 type Download = Result<Bytes, String>;
 
 /// Why a piece of a tiered object is missing, if it is.
@@ -55,7 +55,8 @@ pub(super) struct PayloadId {
 /// The payloads that a captured state references.
 pub(super) struct Payloads {
     pub(super) ids: Vec<PayloadId>,
-    /// Pins the blocks. Its objects are sorted by log and first position.
+    /// The captured state, which prevents the deletion of its blocks. Its tiered objects are sorted by log and first
+    /// position.
     frozen: Arc<FrozenState>,
     /// The object that was downloaded last.
     downloaded: Mutex<Option<(TieredObject, Download)>>,
@@ -142,7 +143,8 @@ impl Payloads {
     }
 }
 
-/// Objects are not pinned. Returns no bytes if retention has deleted this one since the capture.
+/// Downloads a tiered object. A capture does not protect objects from retention, so this returns no bytes if the object
+/// has expired since.
 async fn download(
     router: &Router,
     group: &Group,
@@ -207,7 +209,7 @@ async fn read_block(
     if let Ok(Ok(block)) = read().await {
         return Ok(block);
     }
-    // A regular read replaces a damaged block with a peer's.
+    // The local block is unreadable. A regular read repairs it from a peer, so do that and read it again.
     let _ = records.block_from(group, records.start_read(id), 0).await;
     let block = read().await.map_err(|error| error.to_string())?;
     let block =

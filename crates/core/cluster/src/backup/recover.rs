@@ -128,7 +128,8 @@ fn common_cluster(dirs: &[OfflineDir]) -> Result<(u64, u32), BackupError> {
     Ok((cluster, partitions))
 }
 
-/// A store aborts the process when a write fails, so a full disk must be detected earlier.
+/// Fails if the disk is nearly full. This must be detected in advance, because a store aborts the process when a write
+/// fails.
 fn ensure_space(dir: &Path) -> Result<(), BackupError> {
     if Space::for_path(dir)
         .map_err(BackupError::io(dir))?
@@ -227,7 +228,8 @@ impl Recovery<'_> {
         Ok((replay.state, report))
     }
 
-    /// Copies the blocks that predate the checkpoint. Returns a warning for each resource that lost some.
+    /// Copies the blocks that predate the checkpoint, which replay does not recreate. Returns a warning for each
+    /// resource that lost records.
     fn copy_blocks(
         &self,
         state: &mut Partition,
@@ -266,7 +268,8 @@ impl Recovery<'_> {
         Ok(warnings.collect())
     }
 
-    /// A stored block results from committed entries, so its versions on the survivors differ only in deleted messages.
+    /// Reads a block from the first survivor that has it intact. Any survivor will do: blocks result from committed
+    /// entries, so their versions differ only in deleted messages.
     fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         let mut failure = BlockError::Missing(id);
         for survivor in &self.survivors {

@@ -63,7 +63,7 @@ pub(super) async fn fetch_watermarks(
     Ok(watermarks_from_reply(&reply))
 }
 
-/// This node if its replica is current, or else the leader.
+/// The node to read a partition from: this node if its replica is current, or else the leader.
 pub(super) fn nearest_replica(router: &Router, route: &Route) -> Result<NodeId, OperationError> {
     route
         .serving_group()

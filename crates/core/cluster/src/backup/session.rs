@@ -35,15 +35,16 @@ impl Operator {
         Ok(all)
     }
 
-    /// Takes the cut of a full backup, and returns its ID. `None` if a node is too old for that.
+    /// Takes the consistent cut for a full backup, and returns its ID; `None` if a node's version does not support
+    /// cuts.
     #[boxed]
     pub async fn backup_cut(&self) -> Result<Option<u64>, OperationError> {
         let id = rand::random::<u32>().into();
         Ok(cut::take(&self.cluster, id).await?.then_some(id))
     }
 
-    /// Takes a cut for a 0.2.0 client, whose requests have no cut ID. Concurrent clients cannot be distinguished, so
-    /// they get no cut.
+    /// Takes a cut for a 0.2.0 client, whose requests have no cut ID, and stores it as the default for such requests.
+    /// Concurrent 0.2.0 clients cannot be distinguished, so they get no cut.
     #[boxed]
     pub async fn backup_implicit_cut(&self) -> Result<(), OperationError> {
         let (cut, state) = (self.backup_cut().await?, &self.cluster.state);
@@ -56,7 +57,8 @@ impl Operator {
         Ok(())
     }
 
-    /// Opens a snapshot of a partition at `cut`. The default is the implicit cut, or else the current state.
+    /// Opens a snapshot of a partition at `cut`. Without one, uses the cut from [`Self::backup_implicit_cut`], or else
+    /// the current state.
     #[boxed]
     pub async fn backup_open(
         &self,
@@ -232,7 +234,7 @@ pub(super) async fn read_session(
         bytes += block.encoded_len();
         chunk.blocks.push(block);
         if id.piece > 0 {
-            // One download for each request, which has a timeout.
+            // Stop after a piece of a tiered object, because a second download could exceed the request's timeout.
             break;
         }
     }

@@ -14,7 +14,7 @@ pub(super) const SESSIONS_MAX: usize = 4;
 /// A session without requests for this long is dropped.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// The open sessions.
+/// The open sessions of full backups.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<Table>);
 
@@ -22,7 +22,7 @@ pub(crate) struct Sessions(Mutex<Table>);
 pub(super) struct Table {
     last: u32,
     open: BTreeMap<u32, Session>,
-    /// The cut of a client that does not name one in its requests.
+    /// The cut for a 0.2.0 client, whose requests have no cut ID.
     pub(super) implicit_cut: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Finds the state that all partitions had at one instant (ADR 16).
+//! Takes a consistent cut: finds the state that all partitions had at one instant (ADR 16).
 //!
 //! Each leader reports its commit index twice, and the second phase starts after the first has ended. If no index has
 //! changed, all partitions were at those indexes between the phases. Leaders pause their writes meanwhile so that this
@@ -45,7 +45,8 @@ pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationEr
 async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failure> {
     let router = &cluster.router;
     let mut by_leader = BTreeMap::<NodeId, Vec<u32>>::new();
-    // A local replica holds its partition's state, so that the data need not cross the network.
+    // If this node has a replica, that replica preserves the partition's state for the cut, so that the data need not
+    // cross the network. Otherwise the leader does.
     let (mut local, mut holders) = (BTreeMap::new(), BTreeMap::new());
     for route in router.routes() {
         let (partition, leader) = (
@@ -124,7 +125,7 @@ async fn call_leaders(
     Ok(indexes)
 }
 
-/// Includes partitions that the catalog lists, but to which this node has no route yet.
+/// The number of partitions, including those that the catalog lists but to which this node has no route yet.
 pub(super) fn partition_count(cluster: &Cluster) -> usize {
     let router = &cluster.router;
     let placed = router.catalog().read(|catalog| {

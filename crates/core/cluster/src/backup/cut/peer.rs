@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::renewal;
 use crate::Cluster;
 
-/// Longer than the longest pause.
+/// Timeout of a request to a leader. It exceeds the longest pause of writes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Commit indexes by partition number.
@@ -25,7 +25,8 @@ pub(super) type Indexes = BTreeMap<u32, u64>;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Pauses the writes of `partitions`, and adds the states of `preserve` to the cut.
+    /// Pauses the writes of `partitions`. The leader retains the current state of those in `preserve` for the backup to
+    /// read.
     Pause {
         cut: u64,
         barrier: u64,

@@ -1,4 +1,5 @@
-//! The cuts that this node coordinates or holds states for. Each partition of a cut can be opened once.
+//! The consistent cuts that this node coordinates, or for which it retains partition states. A backup can open each
+//! partition of a cut once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,12 +12,12 @@ use tokio::time::Instant;
 use crate::backup::payloads::StoreOutage;
 use crate::operations::OperationError;
 
-/// Maximum number of cuts on a node. The least recently used one is evicted, so that a killed command cannot block its
-/// successor.
+/// Maximum number of cuts on a node. The least recently used one is evicted, so that a killed backup command cannot
+/// block the next backup.
 const CUTS_MAX: usize = 4;
 /// The coordinator releases a cut after this time without a request, which allows for a slow upload.
 const IDLE_MAX: Duration = Duration::from_secs(300);
-/// Other nodes release it after this time without a renewal from the coordinator.
+/// A node other than the coordinator releases a cut after this time without a renewal.
 const UNRENEWED_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
@@ -27,9 +28,9 @@ pub(crate) struct Cuts {
 
 struct Cut {
     used: Instant,
-    /// The unopened partitions that this node holds.
+    /// The states that this node retains, of partitions that the backup has not opened yet.
     points: BTreeMap<PartitionId, Arc<CutPoint>>,
-    /// On the coordinator: the node that holds each unopened partition.
+    /// On the coordinator: the node that retains the state of each partition that the backup has not opened yet.
     holders: BTreeMap<PartitionId, NodeId>,
     outage: StoreOutage,
 }
@@ -54,7 +55,7 @@ impl Cuts {
         }
     }
 
-    /// Returns whether the cut had unopened partitions.
+    /// Removes a cut. Returns whether it still had partitions that the backup had not opened.
     pub(in crate::backup) fn release(&self, id: u64) -> bool {
         self.lock().remove(&id).is_some()
     }
@@ -82,7 +83,7 @@ impl Cuts {
             .ok_or_else(expired)
     }
 
-    /// Returns whether the cut is new.
+    /// Registers or replaces a cut. Returns whether it is new.
     pub(super) fn insert(
         &self,
         id: u64,

@@ -1,4 +1,4 @@
-//! Retains a cut on the nodes that hold it, for as long as its coordinator does.
+//! Renews a cut on the nodes that retain its partition states, until the coordinator releases it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,11 +27,11 @@ pub(super) fn register(
     }
 }
 
-/// Also expires the cut, which happens when the registry is locked.
+/// Renews the cut on the other nodes until it is released. Each registry lookup here also removes expired cuts.
 async fn renew_until_released(cluster: Cluster, cut: u64) {
     while let Some(mut holders) = cluster.state.cuts.holders(cut) {
         holders.remove(&cluster.router.node());
-        // A node that has lost the cut fails the backup when one of its partitions is opened.
+        // Errors are ignored: if a node has lost the cut, the backup fails when it opens one of that node's partitions.
         join_all(
             holders
                 .into_iter()

@@ -11,12 +11,12 @@ use super::set::Set;
 use crate::backup::BackupError;
 use crate::backup::payloads::PayloadId;
 
-/// The newest links of a chain are merged at this length.
+/// When a chain has this many links (deltas), its newest links are merged into one.
 const LINKS_MAX: usize = 16;
 /// A delta is split into blobs of this size.
 const BLOB_BYTES: usize = 4 << 20;
 
-/// The result of applying a chain.
+/// A partition's state in a backup: the result of applying all deltas of its chain.
 #[derive(Message)]
 pub(super) struct State {
     /// An encoded [`Image`].
@@ -25,7 +25,7 @@ pub(super) struct State {
     /// The location of each of the image's payloads.
     #[prost(message, repeated, tag = "2")]
     pub(super) payloads: Vec<Blob>,
-    /// The payloads that only record a gap. The next backup requests them again.
+    /// The payloads that could not be read and are stored as gap markers. The next backup requests them again.
     #[prost(message, repeated, tag = "3")]
     pub(super) gaps: Vec<PayloadId>,
 }
@@ -42,7 +42,7 @@ impl State {
         Ok((state, image))
     }
 
-    /// The packs that this state and its chain reference.
+    /// The bytes that this state and its chain reference in each pack.
     pub(super) fn usage(&self, links: &[Link]) -> Usage {
         let mut usage = Usage::new();
         for blob in links
@@ -105,7 +105,8 @@ pub(super) fn extend(
     Ok([retained, &[Link { blobs }]].concat())
 }
 
-/// A link is replaced only when the later ones outweigh it, so merging costs a small multiple of the changes.
+/// The number of leading links to leave unchanged; the rest are merged. A link is merged only once the later links
+/// together are at least as large, so merging uploads only a small multiple of the changed bytes.
 fn links_to_retain(sizes: &[usize], state_bytes: usize) -> usize {
     let mut rest: usize = sizes.iter().sum();
     if rest > 2 * state_bytes {
@@ -130,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chain_stays_short_without_uploading_its_base_again() {
+    fn chain_length_stays_bounded_without_uploading_the_full_state_again() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let (set, mut packs) = (Set(&store), Packs::default());

@@ -30,7 +30,7 @@ pub(super) fn start(node: &dyn Node) -> Result<Started, BackupError> {
     serde_json::from_slice(&node.call("backup/start", &json!({}))?).map_err(invalid_response)
 }
 
-/// Releases the cut of an unfinished run. After a failure, the cut expires by itself.
+/// Releases the cut of an unfinished backup. If this request fails, the cut expires by itself.
 pub(super) fn abort(node: &dyn Node, run: u64) {
     let _ = Snapshot {
         node,
@@ -80,7 +80,7 @@ impl<'a> Snapshot<'a> {
         self.node.call("backup/fetch", &json!(request))
     }
 
-    /// The encoded image. Only chunks that are not in `previous` are fetched.
+    /// Downloads the partition's encoded image. Only chunks that are not in `previous` are fetched.
     pub(super) fn image(&self, info: ImageInfo, previous: &[u8]) -> Result<Bytes, BackupError> {
         let mut list = Vec::new();
         for offset in (0..info.chunk_list_bytes).step_by(READ_BYTES_MAX) {
@@ -123,7 +123,7 @@ impl<'a> Snapshot<'a> {
         Ok(())
     }
 
-    /// The payloads of a non-empty prefix of `indexes`.
+    /// Fetches the payloads at the first few of `indexes`, and at least one.
     pub(super) fn payloads(&self, indexes: &[usize]) -> Result<Vec<Block>, BackupError> {
         let batch = &indexes[..indexes.len().min(BATCH_MAX)];
         let chunk = SnapshotChunk::decode(self.fetch(Step::Payloads(batch.to_vec()))?)
@@ -138,7 +138,7 @@ impl<'a> Snapshot<'a> {
 impl Drop for Snapshot<'_> {
     fn drop(&mut self) {
         if self.holder.is_some() {
-            // After a failure the snapshot expires by itself.
+            // If the request fails, the snapshot expires by itself.
             let _ = self.fetch(Step::Close);
         }
     }

@@ -8,9 +8,9 @@
 
 use bytes::Bytes;
 
-/// The base is indexed in windows of this length.
+/// The base (the old version) is hashed in windows of this length, to find matches.
 const WINDOW: usize = 32;
-/// A shorter copy saves too little.
+/// The shortest match that is encoded as a copy from the base. A shorter one saves too little.
 const COPY_BYTES_MIN: usize = 16;
 /// After this many bytes without a match, the search advances by [`FAST_STEP`].
 const FAST_AFTER_BYTES: usize = 1024;
@@ -32,11 +32,11 @@ pub(super) struct Delta {
 }
 
 impl Delta {
-    /// Computes the delta in time that is linear in both lengths.
+    /// Computes the delta that turns `base` into `target`, in time that is linear in both lengths.
     pub(super) fn between(base: &[u8], target: &[u8]) -> Self {
         let windows = base.as_chunks::<WINDOW>().0;
         let mut index = vec![0_u32; windows.len() * 2];
-        // The first occurrence wins, because it has the longest match within a run of equal bytes.
+        // Of equal windows, the first one is indexed, because it has the longest match within a run of equal bytes.
         for (number, window) in windows.iter().enumerate().rev() {
             index[hash(window) % (windows.len() * 2)] = number as u32;
         }
@@ -64,7 +64,8 @@ impl Delta {
                     if copy_budget == 0 {
                         break;
                     }
-                    // Among similar items, only the windows that span the mismatch identify the right one.
+                    // Resume one window before the mismatch: among similar items, only a window that includes the
+                    // differing bytes finds the right item in the base.
                     at = end - WINDOW;
                 }
             }
@@ -84,7 +85,7 @@ impl Delta {
         }
     }
 
-    /// The target; `None` if the delta is malformed or has another base.
+    /// Applies the delta to `base`; `None` if the delta is malformed or was computed from another base.
     pub(super) fn apply(&self, base: &[u8]) -> Option<Bytes> {
         let length = usize::try_from(self.length).ok()?;
         if length > base.len() + self.literals.len() {
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn random_edits_round_trip_and_corruption_is_detected() {
+    fn delta_reproduces_randomly_edited_target_or_fails_if_corrupt() {
         for seed in 0..500 {
             let mut rng = StdRng::seed_from_u64(seed);
             let alphabet: u8 = [1, 2, 255][seed as usize % 3];
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_is_limited_to_the_size_of_its_inputs() {
+    fn delta_that_expands_beyond_base_plus_literals_is_rejected() {
         let base = [7_u8; 100];
         let target = base.repeat(50);
         let expanding = Delta {
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn scattered_insertions_among_similar_items_are_small() {
+    fn scattered_insertions_among_similar_items_yield_a_small_delta() {
         for filler in [10, 54, 200, 1000] {
             let item = |key: u32| format!("id{key:08}{}", "x".repeat(filler));
             let base: String = (0..5000).filter(|key| key % 100 != 7).map(item).collect();

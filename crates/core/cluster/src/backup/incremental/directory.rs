@@ -44,7 +44,8 @@ impl Store for PathBuf {
         let folder = path.parent().unwrap_or(self);
         if !folder.exists() {
             private::create_dir_all(self)?;
-            // Inherits the set's mode, from which `new_file` decides whether a group has access.
+            // The folder inherits the permissions of the backup set's directory, because `new_file` derives a file's
+            // group access from its folder.
             let mode = fs::metadata(self)?.mode();
             DirBuilder::new()
                 .recursive(true)

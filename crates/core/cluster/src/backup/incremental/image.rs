@@ -6,14 +6,15 @@ use sha2::{Digest as _, Sha256};
 
 use crate::backup::payloads::PayloadId;
 
-/// With chunks of this average size, the chunk list is 1 % of an image.
+/// The average size of a content-defined chunk. At this size, the list of chunk IDs is 1 % of an image.
 const CHUNK_BYTES: u32 = 2048;
 
 /// A chunk's length (4 bytes, little endian) and the first 16 bytes of its SHA-256.
 pub(super) type ChunkId = [u8; 20];
 
-/// Values are stored apart from keys. The engine splits long lists into rows of a fixed size, so one insertion moves
-/// every later row boundary, but leaves the concatenated values otherwise unchanged.
+/// A partition's rows and payload IDs. Values are concatenated apart from keys so that they deduplicate well: the
+/// engine splits long lists into rows of a fixed size, so one insertion moves every later row boundary, but changes the
+/// concatenated values at only one point.
 #[derive(prost::Message)]
 pub(super) struct Image {
     #[prost(bytes = "bytes", tag = "1")]

@@ -21,7 +21,7 @@ pub(super) struct Manifest {
     /// The oldest retained backup. It never decreases from one manifest to the next.
     #[prost(uint64, tag = "4")]
     pub(super) oldest: u64,
-    /// The number of backups to retain, for writers that specify none.
+    /// The number of backups to retain, for later backup commands that run without `--keep`.
     #[prost(uint32, tag = "5")]
     pub(super) keep: u32,
     #[prost(uint64, tag = "6")]
@@ -31,7 +31,7 @@ pub(super) struct Manifest {
     pub(super) master_key: String,
     #[prost(string, tag = "8")]
     pub(super) wrapped_key: String,
-    /// By partition number.
+    /// Each partition's chain of deltas, indexed by partition number.
     #[prost(message, repeated, tag = "9")]
     pub(super) partitions: Vec<Chain>,
     /// Every pack that the backup needs, by its random ID.
@@ -42,7 +42,7 @@ pub(super) struct Manifest {
     pub(super) is_cut: bool,
 }
 
-/// The deltas that produce a partition's state, starting from no bytes.
+/// The deltas that produce a partition's state when applied in order to an empty byte string.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Chain {
     #[prost(uint64, tag = "1")]
@@ -76,7 +76,7 @@ pub(super) struct Blob {
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct Pack {
-    /// The backup that uploaded it.
+    /// The ID of the backup that uploaded the pack.
     #[prost(uint64, tag = "1")]
     pub(super) backup: u64,
     #[prost(uint64, tag = "2")]
@@ -92,7 +92,7 @@ impl Manifest {
         bytes.into()
     }
 
-    /// `None` if the bytes are truncated or corrupt.
+    /// Decodes a manifest; `None` if the bytes are truncated or corrupt.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (message, checksum) = bytes.split_last_chunk()?;
         (crc32c::crc32c(message).to_le_bytes() == *checksum).then(|| Self::decode(message).ok())?

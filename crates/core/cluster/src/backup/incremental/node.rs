@@ -1,4 +1,5 @@
-//! The node's side of an incremental backup. Each run holds at most one partition's snapshot on a node.
+//! The node's side of an incremental backup. A *run* is one attempt to take a backup. It holds at most one partition's
+//! snapshot on a node at a time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,22 +25,24 @@ use crate::backup::payloads::Payloads;
 use crate::backup::{cut, remote};
 use crate::operations::{OperationError, Operator};
 
-/// Maximum number of runs on a node. The least recently used one is evicted.
+/// Maximum number of backup runs that a node tracks. The least recently used one is evicted.
 const RUNS_MAX: usize = 1_024;
-/// Maximum number of snapshots on a node. The oldest is evicted, so that a killed command cannot block its successor.
+/// Maximum number of snapshots on a node. The oldest is evicted, so that a killed backup command cannot block the next
+/// backup.
 const SNAPSHOTS_MAX: usize = 4;
 /// The snapshot of an idle run is released after this time, which allows for a slow upload.
 const IDLE_MAX: Duration = Duration::from_secs(300);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// The runs that use this node, by ID.
+/// The incremental backup runs that use this node, by ID.
 #[derive(Default)]
 pub(crate) struct Runs(Mutex<BTreeMap<u64, Run>>);
 
 #[derive(Clone)]
 struct Run {
     used: Instant,
-    /// Set when the first partition is opened, so that a run that fails earlier pauses no writes.
+    /// Whether the run has a consistent cut. The cut is taken only when the first partition is opened, so that a run
+    /// that fails earlier pauses no writes.
     has_cut: Arc<OnceCell<bool>>,
     snapshot: Option<Arc<Snapshot>>,
 }
@@ -56,7 +59,7 @@ impl Runs {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether the run is new.
+    /// Creates a run, or replaces its snapshot. Returns whether the run is new.
     fn set(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
         let mut runs = self.lock();
         let used = Instant::now();
@@ -244,9 +247,9 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
                     blocks: vec![block.map_err(rejected)?],
                     ..SnapshotChunk::default()
                 };
-                // Concatenated messages decode as one.
+                // Concatenated protobuf messages decode as one message with all blocks.
                 chunk.encode(&mut response).map_err(rejected)?;
-                // One download of a tiered object for each request, which has a timeout.
+                // Stop after a piece of a tiered object, because a second download could exceed the request's timeout.
                 if response.len() >= READ_BYTES_MAX || id.piece > 0 {
                     break;
                 }

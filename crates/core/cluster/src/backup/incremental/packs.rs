@@ -1,4 +1,4 @@
-//! Packs: objects that hold the blobs of all partitions, so that a small backup uploads only one.
+//! Packs: stored objects that each hold blobs of many partitions, so that a small backup uploads only one object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -34,7 +34,7 @@ pub(super) struct Packs {
     pub(super) uploaded_bytes: u64,
     /// The pack that is being filled.
     open: Option<(u64, Vec<u8>)>,
-    /// Closed packs. They survive a failed upload, so their blobs remain valid.
+    /// Closed packs that await upload. They stay here after a failed upload, so references to their blobs remain valid.
     unsent: Vec<(u64, Bytes)>,
     /// Stored packs in which a read found damage.
     damaged: Mutex<BTreeSet<u64>>,
@@ -49,7 +49,8 @@ impl Packs {
         }
     }
 
-    /// Switches to the packs of another writer's backup. That writer may not know of the damage found here.
+    /// Switches to the packs of another writer's backup. Packs marked as damaged stay marked, because that writer may
+    /// not have noticed the damage.
     pub(super) fn reset(&mut self, stored: BTreeMap<u64, Pack>, cipher: Option<Arc<Cipher>>) {
         let previous = std::mem::replace(self, Self::new(stored, cipher));
         let mut damaged = previous
@@ -112,7 +113,7 @@ impl Packs {
                 bytes: bytes.len() as u64,
                 crc32c: crc32c::crc32c(bytes),
             };
-            // If it exists, an earlier attempt created it.
+            // If the object already exists, an earlier attempt of this upload created it.
             set.create(&pack_name(*id, &pack), bytes.clone())?;
             Ok((*id, pack))
         })?;
@@ -175,7 +176,7 @@ impl Packs {
         Err(self.damage(set, id, "the backup object is corrupt"))
     }
 
-    /// One error for each stored pack that a listing lacks or shows with another size.
+    /// Returns one error for each pack that is missing from the store's `listing`, or has another size there.
     pub(super) fn check_listing(
         &self,
         set: Set<'_>,
@@ -236,8 +237,8 @@ impl Packs {
         Ok(())
     }
 
-    /// The packs to rewrite, emptiest first: small ones if there are too many, and those that are mostly garbage if
-    /// the backup as a whole is.
+    /// The packs to rewrite, emptiest first: small ones if there are too many, and mostly unreferenced ones if most
+    /// stored bytes are unreferenced.
     pub(super) fn to_compact(&self, usage: &Usage) -> BTreeSet<u64> {
         let mut packs: Vec<_> = usage
             .iter()
@@ -265,7 +266,7 @@ impl Packs {
     }
 }
 
-/// Binds an encrypted blob to its location.
+/// The associated data for encrypting a blob, which binds the ciphertext to its pack and offset.
 fn associated_data(pack: u64, offset: u32) -> Vec<u8> {
     [&pack.to_le_bytes()[..], &offset.to_le_bytes()].concat()
 }
@@ -275,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compaction_bounds_the_pack_count_at_a_bounded_cost() {
+    fn compaction_limits_pack_count_with_bounded_write_amplification() {
         const BACKUPS: u64 = 3_000;
         for added in [1_000, 300_000, 3_000_000] {
             let (mut packs, mut usage, mut uploaded) = (Packs::default(), Usage::new(), 0);

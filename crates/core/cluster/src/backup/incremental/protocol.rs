@@ -7,21 +7,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::TransferWatermarks;
 
-/// The bytes of ranges in one request. A response with payloads ends once it exceeds this.
+/// Maximum total bytes of the ranges in one request. A response with payloads ends once it reaches this size.
 pub(super) const READ_BYTES_MAX: usize = 4 << 20;
 
 /// The response to `backup/start`.
 #[derive(Serialize, Deserialize)]
 pub struct Started {
     pub(super) cluster: u64,
-    /// A random ID that this node requires in each `backup/fetch`.
+    /// The random ID of this backup run, which each `backup/fetch` must include.
     pub(super) run: u64,
     pub(super) partitions: BTreeMap<u32, TransferWatermarks>,
     /// The data key in hexadecimal, and wrapped by the master key.
     pub encryption: Option<(String, WrappedKey)>,
 }
 
-/// `backup/fetch`.
+/// The body of a `backup/fetch` request.
 #[derive(Serialize, Deserialize)]
 pub struct Fetch {
     pub(super) run: u64,
@@ -32,7 +32,7 @@ pub struct Fetch {
     /// Whether the client can record an unreadable tiered object as a gap.
     #[serde(default)]
     pub(super) allows_gaps: bool,
-    /// Set by the coordinator if the run has a cut, whose ID is that of the run.
+    /// Set by the coordinator if the run has a consistent cut. The cut has the same ID as the run.
     #[serde(default)]
     pub(super) has_cut: bool,
 }
@@ -40,7 +40,7 @@ pub struct Fetch {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Step {
-    /// Takes a snapshot, unless the partition is still at this entry. Returns [`Opened`].
+    /// Takes a snapshot, unless the partition's applied index is still `unless_index`. Returns [`Opened`].
     Open { unless_index: Option<u64> },
     /// Returns ranges, given by offset and length, of the image followed by its chunk list.
     Ranges(Vec<(usize, usize)>),
@@ -48,7 +48,7 @@ pub(super) enum Step {
     Payloads(Vec<usize>),
     /// Releases the snapshot.
     Close,
-    /// Releases the partitions that the run has not opened.
+    /// Ends an unfinished run, and releases its cut.
     Abort,
 }
 
@@ -69,7 +69,7 @@ pub(super) struct Opened {
     pub(super) watermarks: TransferWatermarks,
     #[serde(default)]
     pub(super) has_cut: bool,
-    /// Absent if the partition is unchanged.
+    /// The size and checksum of the snapshot's image; absent if the partition is unchanged.
     pub(super) image: Option<ImageInfo>,
 }
 

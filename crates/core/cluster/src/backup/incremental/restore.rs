@@ -13,12 +13,12 @@ use super::set::{Set, Store, backup_of, concurrently, manifest_name};
 use crate::backup::partition_restore::PartitionRestore;
 use crate::backup::{BackupError, Restored, Target};
 
-/// The payload bytes that are downloaded together.
+/// A restore downloads payloads in batches of about this size.
 const BATCH_BYTES: usize = 2 * PACK_BYTES;
-/// Missing manifests are reported among this many of the newest backups.
+/// Only this many of the newest backup IDs are checked for a missing manifest.
 const MISSING_MANIFESTS_MAX: u64 = 1_000;
 
-/// A complete backup.
+/// One completed backup in the listing of a backup set.
 #[derive(Debug, Default, Serialize)]
 pub struct Listed {
     /// The value for `levada restore --backup`.
@@ -85,7 +85,8 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
     Ok(backups)
 }
 
-/// Restores the backup `id`, or the newest. Damage is an error; only the operator may choose older data.
+/// Restores the backup `id`, or the newest. If it is damaged, the restore fails: only the operator may decide to use an
+/// older backup.
 pub fn restore(
     store: &dyn Store,
     id: Option<&str>,

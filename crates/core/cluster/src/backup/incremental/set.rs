@@ -27,7 +27,7 @@ const MANIFESTS: &str = "manifests";
 const PACKS: &str = "packs";
 /// The suffix of a file that is still being written to a directory.
 pub(super) const TEMPORARY: &str = ".tmp";
-/// Enough for two million packs.
+/// Maximum size of a manifest, which is enough for two million packs.
 const MANIFEST_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of deletions after one backup, so that a backlog of garbage does not delay the next backup.
 const DELETIONS_MAX: usize = 1_000;
@@ -154,7 +154,7 @@ impl Set<'_> {
                     "contains {name} and is not an incremental backup set; specify a new or empty destination"
                 )));
             }
-            // Without a marker, only a readable manifest proves ownership.
+            // The marker file is missing, so the newest manifest, if any, must show that this cluster owns the set.
             if let Some(newest) = self.backups()?.last() {
                 self.check_owner(self.manifest(*newest)?.cluster, cluster)?;
             }
@@ -225,7 +225,8 @@ impl Set<'_> {
         if !self.create(&name, bytes.clone())? && self.read(&name)? != bytes {
             return Ok(false);
         }
-        // A writer that was suspended may have reused the ID of a backup that has expired since.
+        // If this writer was suspended for long, another writer's backup with this ID may have been created and deleted
+        // meanwhile. This manifest has then already expired.
         match self.backups()?.last() {
             Some(newest) if *newest > manifest.id => {
                 Ok(self.manifest(*newest)?.oldest <= manifest.id)
@@ -242,7 +243,8 @@ impl Set<'_> {
     ) -> Result<bool, BackupError> {
         let oldest = self.manifest(newest.oldest)?;
         let manifests = self.objects(MANIFESTS)?;
-        // Checked after the read: once `oldest` has expired, a suspended writer can create another with its ID.
+        // Stop if a newer backup exists. This is checked after `oldest` is read, because once that backup has expired,
+        // a suspended writer can create a different manifest with its ID.
         if manifest_ids(&manifests).last() != Some(&newest.id) {
             return Ok(false);
         }
@@ -307,7 +309,7 @@ mod tests {
         manifest
     }
 
-    /// Returns the last digits of the remaining packs.
+    /// Collects garbage, and returns the last digit of each remaining pack's ID.
     fn collect(set: Set<'_>, newest: &Manifest) -> String {
         set.collect_garbage(newest, &mut set.packs().unwrap())
             .unwrap();
@@ -336,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn suspended_writer_neither_commits_nor_deletes() {
+    fn superseded_writer_cannot_commit_or_delete_packs() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let set = Set(&store);

@@ -21,7 +21,7 @@ use super::set::{Set, Store, pack_name};
 use crate::backup::payloads::{PayloadId, gap_reason};
 use crate::backup::{BackupError, Captures, Gaps, NO_CUT_WARNING};
 
-/// One hour of backups at the default interval.
+/// The default number of backups to retain: one hour's worth at the default interval.
 const RETAINED_BACKUPS_DEFAULT: u32 = 240;
 /// Maximum number of attempts for a backup that restarts because of another writer, damage or a change of the cluster.
 const ATTEMPTS_MAX: usize = 5;
@@ -54,7 +54,7 @@ impl Context<'_> {
         Set(self.store)
     }
 
-    /// Reports damage, which the backup repairs. Returns any other error.
+    /// Logs a warning if `error` is damage, which the new backup works around. Returns any other error.
     fn tolerate(&self, error: BackupError) -> Result<(), BackupError> {
         let BackupError::Damaged { path, reason } = error else {
             return Err(error);
@@ -99,13 +99,13 @@ pub struct Writer {
 #[derive(Default)]
 struct Tracked {
     chain: Chain,
-    /// Whether the chain lost links to damage, and is older than its applied index.
+    /// Whether the chain lost links to damage, so that it yields an older state than its applied index suggests.
     is_truncated: bool,
-    /// The chain's result, if it fits in the cache.
+    /// The encoded state that the chain produces, if it fits in the cache.
     cached: Option<Bytes>,
-    /// Absent until the chain has been read.
+    /// The bytes that the partition references in each pack; absent until the chain has been read.
     usage: Option<Usage>,
-    /// Payloads that an unfinished capture has copied.
+    /// Payloads that an unfinished attempt has already copied, so that a retry skips them.
     copied: BTreeMap<PayloadId, Blob>,
 }
 
@@ -118,7 +118,7 @@ impl Writer {
         }
     }
 
-    /// Adds a backup with everything that was acknowledged before the call, which is at `started_ms`.
+    /// Adds a backup that contains every write acknowledged before the call. `started_ms` is the time of the call.
     pub fn back_up(&mut self, cx: &Context<'_>, started_ms: u64) -> Result<Summary, BackupError> {
         let mut reason = "";
         for _ in 0..ATTEMPTS_MAX {
@@ -128,7 +128,7 @@ impl Writer {
                 Ok(Some(summary)) => return Ok(summary),
                 Ok(None) => {}
                 Err(error) if !self.packs.drop_damaged() => return Err(error),
-                // The other writer has deleted packs that this attempt was using.
+                // Another writer has completed a backup, and deleted packs that this attempt was using.
                 Err(_) if self.is_superseded(cx) => {}
                 Err(error) => {
                     reason = "too many objects are damaged; check the store, then run the backup with --verify";
@@ -158,7 +158,7 @@ impl Writer {
             .is_ok_and(|ids| ids.last() > Some(&self.base.id))
     }
 
-    /// Returns `None` if the backup must start over.
+    /// Makes one attempt at a backup. Returns `None` if the backup must start over.
     fn attempt(
         &mut self,
         cx: &Context<'_>,
@@ -176,13 +176,13 @@ impl Writer {
             .try_for_each(|error| cx.tolerate(error))?;
         self.packs.drop_damaged();
         if self.options.verify {
-            // This takes long, so the backup then starts over from the newest manifest.
+            // Verification is slow, so the backup starts over afterwards from what is then the newest manifest.
             self.verify(cx)?;
             self.options.verify = false;
             return Ok(None);
         }
         if self.read_chains(cx)? {
-            // The downloads may have outlasted the session.
+            // The backup session may have expired during the downloads, so start a new one.
             started = client::start(cx.node)?;
             cx.set().check_owner(self.base.cluster, started.cluster)?;
         }
@@ -196,7 +196,7 @@ impl Writer {
         self.commit(cx, started_ms, catalog.has_cut)
     }
 
-    /// Makes the set's newest backup the base.
+    /// Makes the set's newest backup the base on which the next one builds.
     fn read_base(&mut self, cx: &Context<'_>, started: &Started) -> Result<(), BackupError> {
         let set = cx.set();
         let ids = set.backups()?;
@@ -281,7 +281,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Truncates chains at their first lost link, and reads those whose usage is unknown. Returns whether there were any.
+    /// Truncates each chain at its first lost link, and downloads the chains whose pack usage is unknown. Returns
+    /// whether it downloaded any.
     fn read_chains(&mut self, cx: &Context<'_>) -> Result<bool, BackupError> {
         let mut unread = Vec::new();
         for (number, tracked) in &mut self.partitions {
@@ -335,7 +336,8 @@ impl Writer {
         total
     }
 
-    /// Captures the partitions until they are consistent, then the catalog. Returns that capture, or `None` to start over.
+    /// Captures the partitions until they are consistent, then the catalog. Returns the catalog's capture, or `None` if
+    /// the backup must start over.
     fn capture_all(
         &mut self,
         cx: &Context<'_>,
@@ -367,7 +369,7 @@ impl Writer {
         }
     }
 
-    /// Brings a partition up to date. Returns `None` to start over.
+    /// Copies a partition's changes into the backup. Returns `None` if the backup must start over.
     fn capture(
         &mut self,
         cx: &Context<'_>,
@@ -388,7 +390,7 @@ impl Writer {
         let (snapshot, opened) =
             Snapshot::open(cx.node, run, number, is_reusable.then_some(index))?;
         if opened.applied_index < index {
-            // The cluster may have reused payload IDs for other content.
+            // The cluster's data was rolled back, so it may have reused payload IDs for other content.
             (cx.warn)(
                 "the cluster's data is older than the last backup, as after a disk rollback; copying all data again",
             );
@@ -510,7 +512,7 @@ impl Writer {
             packs: self.packs.stored.clone(),
             is_cut,
         };
-        // Older backups must not expire in favor of one whose objects vanished while it was taken.
+        // Committing expires older backups, so first check that none of this backup's packs has disappeared meanwhile.
         self.listing = cx.set().packs()?;
         if let Some(error) = self.packs.check_listing(cx.set(), &self.listing).pop() {
             return Err(error);

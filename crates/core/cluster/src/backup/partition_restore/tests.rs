@@ -1,4 +1,4 @@
-//! Tests of backing up and restoring blocks that were compacted for a later state.
+//! Tests of backup and restore with a block from which compaction has removed records that the snapshot references.
 
 use levada_engine::Effects;
 use levada_engine::proto::{
@@ -40,7 +40,7 @@ fn nine_blobs() -> (Partition, BlockId, Vec<(u64, Bytes)>) {
     (source, id, sealed.records.to_vec())
 }
 
-/// Restores that block, of which the backup has the first `present` blobs.
+/// Restores the partition of `nine_blobs` from a backup that has only its first `present` blobs.
 fn restore_blobs(present: usize) -> Restored {
     let (source, id, records) = nine_blobs();
     let records = records.into_iter().take(present);
@@ -72,13 +72,13 @@ fn restore_blobs(present: usize) -> Restored {
 }
 
 #[test]
-fn a_restore_counts_the_blobs_that_a_compacted_block_lacks() {
+fn restore_counts_blobs_missing_from_a_compacted_block_as_lost() {
     assert_eq!(restore_blobs(9).lost_blobs, 0);
     assert_eq!(restore_blobs(2).lost_blobs, 7);
 }
 
 #[test]
-fn a_backup_rejects_a_repaired_block_that_lacks_blobs() {
+fn backup_rejects_a_repaired_block_that_lacks_blobs() {
     let (source, id, records) = nine_blobs();
     assert_eq!(
         verify_repaired_block(source.snapshot(), id, &records),

@@ -30,19 +30,19 @@ const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// Interval at which to check whether checkpoints are due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log starts
-/// a new file in this time, and after nine files it rewrites those entries.
+/// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log fills
+/// one file per interval, and after nine files it would have to rewrite those entries.
 const LOG_RELEASE_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum delay between two attempts to catch up with a partition's leader after startup.
 const CATCH_UP_DELAY_MAX: Duration = Duration::from_millis(100);
-/// The first delay is short, because a single node elects itself within milliseconds.
+/// The first delay between attempts to catch up. It is short, because a single node elects itself within milliseconds.
 const CATCH_UP_DELAY_MIN: Duration = Duration::from_millis(2);
 /// The interval at which the node checks its own readiness.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which the node checks whether diverged data still exists.
+/// The interval at which the node checks whether quarantined data that the cluster lacks still exists.
 const DIVERGED_DATA_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Starts all tasks.
+/// Starts all background tasks of a node.
 pub(crate) fn start(
     environment: &Environment,
     options: &NodeOptions,
@@ -136,7 +136,8 @@ async fn check_readiness((cluster, readiness): (Cluster, Readiness)) {
     }
 }
 
-/// Returns when there is no diverged data, because such data appears only at startup.
+/// Rescans the quarantined data that the cluster lacks, until none is left. Such data appears only at startup, so the
+/// task can then end.
 async fn watch_diverged_data((cluster, blocking): (Cluster, Blocking)) {
     loop {
         let cluster = cluster.clone();
@@ -174,7 +175,7 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
     while missing_replicas(&router) > 0 {
         tokio::time::sleep(CATCH_UP_DELAY_MAX).await;
     }
-    // The node serves clients from now on, so further replicas arrive at the repair rate.
+    // The node serves clients from now on, so replicas that move here later are limited to the repair rate.
     let bytes_per_s = u64::from(repair.mib_per_sec) << 20;
     router.replicas().receive_limit.limit_moves(bytes_per_s);
     caught_up.store(true, Ordering::Relaxed);

@@ -20,16 +20,16 @@ use crate::start_phase::StartPhase;
 const LOCK_ERROR_MESSAGES: [&str; 2] = ["Failed to lock file", "could not acquire lock"];
 /// Maximum number of attempts to acquire a lock, which take 10 s in total.
 pub(crate) const LOCK_ATTEMPTS_MAX: u32 = 200;
-/// Delay between two attempts.
+/// Delay between two attempts to acquire a lock.
 pub(crate) const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The stores of one data directory.
 pub struct Stores {
     /// The Raft log of all partitions.
     pub log: Arc<LogStore>,
-    /// Payloads that are no longer in memory.
+    /// The message payloads that have been written out of memory.
     pub blocks: Arc<BlockStore>,
-    /// The metadata of each partition.
+    /// The checkpoints of each partition's state, without payloads.
     pub checkpoints: Arc<CheckpointStore>,
 }
 
@@ -97,7 +97,7 @@ impl Default for Environment {
 }
 
 impl Environment {
-    /// For a short-lived node, which does not prepare log files in advance.
+    /// The environment of a short-lived node, which does not preallocate log files.
     pub fn disposable() -> Self {
         Self {
             open_stores: Arc::new(|paths| open_on_disk(paths, 0)),
@@ -145,9 +145,9 @@ pub(crate) fn storage_error(is_damage: bool, message: String) -> StartError {
     StartError::Storage(message)
 }
 
-/// Opens a store, and waits while its lock is held. A held lock never counts as damage: a directory must not be set
-/// aside while another process writes to it. A node that was stopped in this process releases the lock when its last
-/// task has ended.
+/// Opens a store, and waits while its lock is held. A held lock never counts as damage: a directory must not be
+/// quarantined while another process writes to it. A node that was stopped in this process releases the lock when its
+/// last task has ended.
 fn open_when_free<T, E: std::fmt::Display>(
     path: &Path,
     is_damage: impl Fn(&E) -> bool,

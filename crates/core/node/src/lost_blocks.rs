@@ -27,7 +27,7 @@ async fn single_node(dir: &Path) -> (Node, Arc<Queue>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peek_reports_messages_of_a_lost_block_as_unreadable_and_returns_the_rest() {
+async fn peek_marks_only_the_messages_of_a_lost_block_as_unreadable() {
     let dir = tempfile::tempdir().unwrap();
     let (node, queue) = single_node(dir.path()).await;
     let broker = node.broker();

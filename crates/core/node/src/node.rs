@@ -52,12 +52,12 @@ impl Node {
         start::start(&environment, options).await
     }
 
-    /// This node's replicas, for tests and tools that watch them.
+    /// This node's replicas, for tests and tools that inspect them.
     pub fn replicas(&self) -> &Replicas {
         self.router.replicas()
     }
 
-    /// Whether this process participated in creating its cluster, in which case it has not replaced an earlier process.
+    /// Whether this process helped to create its cluster, so that no earlier process can have run as this node.
     pub const fn is_first_run(&self) -> bool {
         self.is_first_run
     }
@@ -67,22 +67,22 @@ impl Node {
         self.broker.clone()
     }
 
-    /// Includes the utilization of the signing threads in this node's reports.
+    /// Registers a callback for the utilization of the SNS signing threads, which `levada doctor` shows.
     pub fn report_signing_percent(&self, read: impl Fn() -> u32 + Send + Sync + 'static) {
         self.cluster.report_signing_percent(read);
     }
 
-    /// Includes the accounts whose routes wait for memory in this node's reports.
+    /// Registers a callback for how long each account's deliveries have waited for memory, which `levada doctor` shows.
     pub fn report_memory_waits(&self, read: levada_cluster::ReadMemoryWaits) {
         self.cluster.report_memory_waits(read);
     }
 
-    /// Includes the time zone database in this node's reports.
+    /// Registers a callback that describes the time zone database, for `levada doctor`.
     pub fn report_time_zones(&self, read: levada_cluster::ReadTimeZones) {
         self.cluster.report_time_zones(read);
     }
 
-    /// Includes in this node's reports that its service workers are paused.
+    /// Records that this node's service workers are paused, for `levada doctor`.
     pub fn report_workers_paused(&self) {
         self.cluster.report_workers_paused();
     }
@@ -98,7 +98,8 @@ impl Node {
         self.cluster.removed()
     }
 
-    /// Resolves when this node was fenced, and has stored that. The process must be restarted, without a graceful shutdown.
+    /// Resolves once this node has learned that its data is outdated or conflicts with the cluster's, and has recorded
+    /// that on disk. The process must then be restarted, without a graceful shutdown.
     pub fn fenced(&self) -> impl Future<Output = String> + Send + 'static {
         let roster = self.router.members().peers().roster().clone();
         let bootstrap = self.bootstrap.clone();
@@ -111,8 +112,8 @@ impl Node {
         }
     }
 
-    /// Checks that the node can serve clients, and that the cluster could lose another node with its disk. The error
-    /// gives the reason why not.
+    /// Checks that the node can serve clients, and that the cluster would survive the loss of another node and its
+    /// disk. The error gives the reason why not.
     pub fn ready(&self) -> Result<(), String> {
         let result = self.readiness.ready();
         // Record the result now, so that other members do not report an earlier failure after a caller has seen a

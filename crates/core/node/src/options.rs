@@ -24,11 +24,11 @@ pub struct NodeOptions {
     pub zone: String,
     /// The number of partitions, if this node creates a new cluster.
     pub partitions: u32,
-    /// The catalog values that a new cluster is created with.
+    /// The key-value entries, such as the auth mode, that a new cluster's catalog starts with.
     pub initial_values: Vec<ValueWrite>,
     /// How long the load of a stream in on-demand mode is measured before its shards are split or merged.
     pub on_demand_window: Duration,
-    /// Automatic repair.
+    /// The settings of automatic replica repair.
     pub repair: RepairOptions,
     /// The background verification of stored data.
     pub scrub: ScrubOptions,
@@ -39,7 +39,7 @@ pub struct NodeOptions {
 pub struct RepairOptions {
     /// How long a member may be unreachable before its replicas are rebuilt on other nodes; 0 disables repair.
     pub after_secs: u32,
-    /// The rate at which a running node receives moved replicas.
+    /// The maximum rate at which a running node receives replicas that move to it.
     pub mib_per_sec: u32,
 }
 

@@ -51,10 +51,10 @@ impl Readiness {
         leader_group.is_some_and(|group| !self.router.has_majority(&group.status().voters))
     }
 
-    /// Checks that the node can serve clients, and that the cluster could lose another node with its disk. Every
-    /// partition must have a reachable leader; this node must have caught up since startup, and be a committed voter of
-    /// each of its partitions; and no partition may have a voter that was replaced or is not a member. The error gives
-    /// the reason why not.
+    /// Checks that the node can serve clients, and that the cluster would survive the loss of another node and its
+    /// disk. Every partition must have a reachable leader; this node must have caught up since startup, and be a
+    /// committed voter of each of its partitions; and no partition may have a voter that was replaced or is not a
+    /// member. The error gives the reason why not.
     pub(crate) fn ready(&self) -> Result<(), String> {
         let routes = self.router.routes();
         let leaderless = routes
@@ -92,7 +92,8 @@ impl Readiness {
                 names(&stuck)
             ));
         }
-        // Until it has caught up, a moved replica has no membership, or an outdated one from the log that it replays.
+        // Skip replicas that are still moving here: they have no membership, or an outdated one from the log that they
+        // replay.
         let groups: Vec<GroupStatus> = routes
             .iter()
             .filter_map(|route| Some(route.serving_group()?.status()))

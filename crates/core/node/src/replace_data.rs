@@ -1,4 +1,4 @@
-//! Sets aside the data of a member that is damaged or fenced, so that it can rejoin as a new member.
+//! Quarantines the data of a member that is damaged or fenced, so that it can rejoin as a new member.
 //!
 //! This happens only if the others have a majority without it, because otherwise its data may be needed.
 
@@ -22,9 +22,10 @@ use crate::start_phase::StartPhase;
 
 /// Timeout of querying another member whether the cluster has a majority without this node.
 const MAJORITY_RPC_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the query is retried. After a power failure, all members may be starting at the same time.
+/// How long the node waits for a member to confirm a majority. After a power failure, all members may be starting at
+/// the same time.
 const MAJORITY_WAIT_MAX: Duration = Duration::from_secs(60);
-/// Delay between two attempts.
+/// Delay between two queries for the majority.
 const MAJORITY_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 const CANNOT_OPEN: &str = "cannot open the data directory";
@@ -46,7 +47,8 @@ pub(crate) fn anonymous_peers(environment: &Environment, cluster: u64) -> Peers 
     Peers::new(me, environment.peer_options())
 }
 
-/// Waits without a limit, because the missing members may be down for long.
+/// Waits for the other members to have a majority, and then quarantines a fenced node's data. There is no timeout,
+/// because members may be down for long.
 pub(crate) async fn replace_fenced(
     environment: &Environment,
     options: &NodeOptions,

@@ -37,7 +37,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_millis(450);
 /// Why one attempt to start has failed.
 enum Interruption {
     Failed(StartError),
-    /// The node must replace its data.
+    /// The node's data is outdated or conflicts with the cluster's, and must be replaced.
     Fenced(Box<FencedNode>),
 }
 
@@ -188,7 +188,8 @@ async fn open_directory(
         .map_err(|e| StartError::DataDir(e.to_string()))
 }
 
-/// The stores are opened before the peer port, because every connection starts with the timeline that the log holds.
+/// Opens the directory, the stores and then the peer port. The order matters, because every peer handshake includes
+/// this node's timeline, which is read from the log.
 async fn open_early_components(
     environment: &Environment,
     options: &NodeOptions,
@@ -385,7 +386,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_single_node_reports_encryption_and_never_waits_for_peers() {
+    async fn single_node_start_reports_encrypting_and_loading_phases_only() {
         let dir = tempfile::tempdir().unwrap();
         let log_path = DataDir::open(dir.path()).unwrap().log_path();
         drop(LogStore::open(&log_path, LogOptions::default()).unwrap());

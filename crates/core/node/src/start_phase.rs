@@ -16,7 +16,8 @@ pub enum StartPhase {
     WaitingForPeers,
     /// Waiting for a majority to decide between this node's data and that of a member with a different history.
     Diverged,
-    /// Waiting to replace its data, for the given reason.
+    /// The node's data is outdated or conflicts with the cluster's, and it waits for a majority before replacing it.
+    /// Contains the message for the operator.
     Fenced(String),
 }
 

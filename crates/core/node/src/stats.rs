@@ -27,13 +27,13 @@ pub struct NodeStats {
     pub log_disk_bytes: u64,
     /// Bytes of the segment files.
     pub segment_disk_bytes: u64,
-    /// Writes synced to disk since the start.
+    /// The number of fsyncs of the log and the block store since the node started.
     pub fsyncs: u64,
-    /// Microseconds spent in those syncs.
+    /// Microseconds spent in the fsyncs of the Raft log.
     pub fsync_micros_sum: u64,
     /// The number of proposals that were committed on this node since it started.
     pub commits: u64,
-    /// The sum of their latencies, in microseconds.
+    /// The sum of the commit latencies, in microseconds.
     pub commit_micros_sum: u64,
 }
 

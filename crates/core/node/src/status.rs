@@ -51,7 +51,7 @@ pub struct MemberStatus {
     pub peer_address: String,
     /// The address for clients.
     pub http_address: String,
-    /// `up`, `refused`, `silent`, `unreachable`, or `self`.
+    /// The state of the connection to it: `up`, `connecting`, `refused`, `silent`, `unreachable`, or `self`.
     pub state: &'static str,
     /// The number of partitions that it leads.
     pub leads: u32,

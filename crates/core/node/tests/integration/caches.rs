@@ -1,4 +1,4 @@
-//! Tests a node's caches: settled log entries are evicted, and the block that receives need next is prefetched.
+//! Tests a node's caches: applied log entries are evicted, and the block that receives need next is prefetched.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
@@ -71,7 +71,7 @@ async fn send(broker: &Broker, queue: &Arc<Queue>, n: u8) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settled_entries_are_evicted_as_new_ones_are_written() {
+async fn old_log_entries_are_evicted_from_the_cache_as_new_ones_are_written() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (node, log, _) = start(&dir).await;
     let queue = create(&node.broker()).await;

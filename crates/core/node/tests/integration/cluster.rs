@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use levada_node::{Node, NodeOptions};
 
-/// Generous, for a busy machine.
+/// How long a test waits for the cluster to reach a state. It is generous, to allow for a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {

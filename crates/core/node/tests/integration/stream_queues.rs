@@ -16,7 +16,7 @@ use crate::cluster::{free_addresses, member_options, start_node};
 
 async fn start(dir: &tempfile::TempDir) -> Node {
     start_node(NodeOptions {
-        // Only the test splits shards.
+        // A long window prevents automatic resharding, so that only the test splits shards.
         on_demand_window: Duration::from_secs(3_600),
         ..member_options(dir.path(), &free_addresses(1), 0, 4)
     })

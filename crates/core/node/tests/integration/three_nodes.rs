@@ -164,9 +164,9 @@ async fn no_cluster_forms_while_one_node_responds_at_two_addresses() {
     let addresses = free_addresses(2);
     let misled = format!("localhost:{}", addresses[1].port());
     let of = |i: usize| {
-        let mut of = member_options(dir.path(), &addresses, i, PARTITIONS);
-        of.members.push(misled.clone());
-        of
+        let mut options = member_options(dir.path(), &addresses, i, PARTITIONS);
+        options.members.push(misled.clone());
+        options
     };
     let both = async { tokio::join!(Node::start(of(0)), Node::start(of(1))) };
     let formed = tokio::time::timeout(Duration::from_secs(5), both).await;
@@ -177,7 +177,7 @@ async fn no_cluster_forms_while_one_node_responds_at_two_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_parked_poll_wakes_for_a_message_sent_through_another_node() {
+async fn waiting_long_poll_wakes_for_a_message_sent_through_another_node() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let nodes = start_all(&dir, &addresses).await;
@@ -307,7 +307,7 @@ async fn assert_rejoins_as_new_member(damage: impl FnOnce(&Path)) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn current_read_on_a_lagging_replica_returns_every_acknowledged_record() {
+async fn consistent_shard_read_on_a_lagging_replica_returns_every_acknowledged_record() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_all(&dir, &free_addresses(3)).await;
     let (writer, region) = (nodes[0].broker(), Region::us_east_1());
@@ -350,9 +350,9 @@ async fn current_read_on_a_lagging_replica_returns_every_acknowledged_record() {
     }
 }
 
-/// One node leads the catalog, and the others forward their proposals.
+/// Writes through every node, so that both local and forwarded proposals are covered.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_leader_discards_expired_writes() {
+async fn leader_discards_a_write_that_arrives_after_its_expiry_time() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let nodes = start_all(&dir, &free_addresses(3)).await;
     for (index, broker) in nodes.iter().map(Node::broker).enumerate() {

@@ -16,7 +16,7 @@ use levada_types::{AccountId, PartitionId, Region};
 use crate::cluster::{free_addresses, member_options, start_node};
 
 const QUEUES: usize = 10;
-/// Fewer in a debug build, which serves only as a smoke test.
+/// The number of messages to publish. A debug build uses fewer, as it serves only as a smoke test.
 const MESSAGES: u64 = if cfg!(debug_assertions) {
     2_000
 } else {
@@ -48,7 +48,7 @@ async fn counted(broker: &Broker, queues: &[Arc<Queue>]) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "measures"]
-async fn fan_out_to_ten_queues() {
+async fn measure_fan_out_throughput_to_ten_queues() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = start_node(member_options(
         dir.path(),

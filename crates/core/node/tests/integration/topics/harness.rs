@@ -182,7 +182,7 @@ pub(crate) fn expected(queue: &Queue, numbers: impl Iterator<Item = u64>) -> Vec
         .collect()
 }
 
-/// Asserts that the messages of each of the three groups are in order.
+/// Asserts that the messages are in order within each message group. Message `n` belongs to group `n % 3`.
 pub(crate) fn assert_in_order(got: &[Bytes]) {
     let mut last: BTreeMap<u64, u64> = BTreeMap::new();
     for body in got {

@@ -4,12 +4,12 @@ use levada_broker::{Outgoing, PublishError};
 
 use crate::topics::harness::*;
 
-/// With `SUFFIX_BYTES` each, these exceed the largest message between nodes.
+/// With `SUFFIX_BYTES` each, this many destinations exceed the maximum size of an RPC message.
 const DESTINATIONS: usize = 34_000;
 const SUFFIX_BYTES: usize = 500;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_oversized_publish_is_split_or_rejected() {
+async fn oversized_publish_is_split_for_standard_topics_and_rejected_for_fifo() {
     let (_dir, nodes) = start(3).await;
     let broker = nodes[0].broker();
     for name in ["large.fifo", "large"] {

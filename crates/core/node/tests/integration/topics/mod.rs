@@ -126,7 +126,7 @@ async fn messages_arrive_exactly_once_despite_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_delivery() {
+async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() {
     let (_dir, nodes) = start(1).await;
     let broker = nodes[0].broker();
     let topic = create_topic(&broker, "pushed", &[]).await;
@@ -234,7 +234,7 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn publish_once_from_every_node_delivers_one_message() {
+async fn publish_once_repeated_on_every_node_delivers_each_message_once() {
     let (_dir, nodes) = start(3).await;
     let brokers: Vec<Broker> = nodes.iter().map(Node::broker).collect();
     let topic = create_topic(&brokers[0], "alarms", &[]).await;

@@ -13,7 +13,7 @@ use levada_node::Node;
 use super::harness::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn archive_is_read_and_replayed_to_a_subscription() {
+async fn replay_delivers_archived_then_new_messages_in_order() {
     let (_dir, nodes) = start(1).await;
     let broker = nodes[0].broker();
     let archive = [("ArchivePolicy", r#"{"MessageRetentionPeriod":30}"#)];
@@ -31,7 +31,7 @@ async fn archive_is_read_and_replayed_to_a_subscription() {
     let queue = create_queue(&broker, "late.fifo").await;
     let row = subscribe(&broker, &topic, &queue).await;
     assert!(broker.leads_archive(&topic));
-    // Replays from the sixth message on, three at a time, while another one is published.
+    // Replay from the sixth message on, three at a time. One more message is published during the replay.
     let mut step = Replay {
         subscription: row.subscription,
         replay: 1,
@@ -132,7 +132,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     let created = nodes[1].broker().subscribe(row, None).await;
     let row = created.expect("a leader").expect("the topic exists").row;
     assert_eq!(row.replay, row.version, "the catalog assigns the replay ID");
-    // The replay already covers what is published before its first step.
+    // A message that is published before the replay's first step must be delivered by the replay.
     publish(&nodes[2].broker(), &topic, 60, &group(60)).await;
     let number = row.subscription;
     let limit = Arc::new(AtomicU64::new(30));

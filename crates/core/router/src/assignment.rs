@@ -51,7 +51,8 @@ impl Router {
         let group = self
             .route(partition)
             .and_then(|route| route.serving_group());
-        // A removed replica may never receive the new membership, and is not deleted while its group lacks a majority.
+        // Ignore a replica that is no longer assigned to this node: it may never receive the new membership, and is not
+        // deleted while its group lacks a majority.
         match group.filter(|group| group.is_leader() || self.is_assigned(partition) != Some(false))
         {
             Some(group) => group.status().voters,
@@ -189,7 +190,8 @@ impl Router {
         choose_partitions(&available, partition_count, name)
     }
 
-    /// The partitions to add to `partitions` so that every member leads one of them, provided that there are enough.
+    /// The partitions to add to `partitions` so that every member leads one of them, as far as the cluster has such
+    /// partitions.
     pub fn partitions_to_add(&self, partitions: &[u32]) -> Vec<u32> {
         let mut leaders: BTreeSet<_> = partitions
             .iter()

@@ -17,7 +17,7 @@ pub struct CatalogLeaderLoop {
 }
 
 impl Router {
-    /// Creates the schedule for one such loop.
+    /// Creates a [`CatalogLeaderLoop`] for one background task.
     pub fn catalog_leader_loop(&self) -> CatalogLeaderLoop {
         CatalogLeaderLoop {
             router: self.clone(),

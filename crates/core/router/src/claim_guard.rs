@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::resolver::{Report, Resolver};
 
-/// How long a response with a visibility timeout of 0 waits for its confirmation.
+/// How long a receive with a visibility timeout of 0 waits for its confirmation to be applied.
 const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The claims of one receive. Dropping the guard releases them: the receive then does not count.
@@ -47,7 +47,8 @@ impl ClaimGuard {
 
     /// Counts the messages as received. Call it after the last step that can fail or be cancelled before the consumer has them.
     ///
-    /// It waits only for a held claim with a visibility timeout of 0, which must have ended when the consumer receives again.
+    /// It normally returns immediately. If a claim with a visibility timeout of 0 was extended by a hold, it waits
+    /// until the hold has ended, so that the consumer's next receive finds the message.
     pub async fn confirm(mut self) {
         let Some((resolver, mut report)) = self.0.take() else {
             return;
@@ -63,7 +64,8 @@ impl ClaimGuard {
         let _ = Box::pin(tokio::time::timeout(CONFIRMATION_WAIT_MAX, applied)).await;
     }
 
-    /// Resolves one claim immediately. `log` is the shard's log for a queue on a stream, and otherwise 0.
+    /// Resolves one claim immediately, and removes it from the guard. `log` is the shard's log for a queue on a stream,
+    /// and otherwise 0.
     pub fn resolve(&mut self, log: u64, position: u64, resolution: Resolution) {
         let Some((resolver, rest)) = &mut self.0 else {
             return;

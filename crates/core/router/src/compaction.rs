@@ -17,16 +17,18 @@ use tokio::time::Instant;
 
 use crate::Router;
 
-/// A block is compacted once it has not changed for this long. Consumers that are still deleting will probably empty it.
+/// The interval between compaction passes. A block is compacted only if it is unchanged since the previous pass,
+/// because consumers that are still deleting will probably empty it.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The interval while disk space is low.
+/// The interval between compaction passes while disk space is low.
 const URGENT_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of blocks that one pass reads: about 500 MiB.
 const PASS_BLOCKS_MAX: usize = 2_048;
 /// The maximum number of bytes that one pass writes before any space is released.
 const PASS_BYTES_MAX: u64 = 32 << 20;
 
-/// A stored block with deleted records. Compacting in this order empties one segment after another.
+/// A stored block with deleted records. Blocks sort by their location on disk, so that compaction empties one segment
+/// after another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
     stored: StoredBlock,
@@ -41,9 +43,10 @@ impl Candidate {
     }
 }
 
-/// Runs until the node stops.
+/// Compacts this node's sparse blocks until the node stops.
 pub async fn compact_blocks(router: Router) {
-    // The candidates of the last pass, and the pressure at which compacting each was found not to be worthwhile.
+    // The sparse blocks of the last pass, each with the disk space pressure at which compacting it was rejected as
+    // freeing too little.
     let mut previous = BTreeMap::<Candidate, Option<Pressure>>::new();
     let mut last_pass = Instant::now();
     loop {
@@ -102,8 +105,8 @@ fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {
     candidates
 }
 
-/// Returns the bytes written, which are 0 if too few would be freed. A damaged block is skipped; the next read repairs
-/// it.
+/// Compacts a block and returns the bytes written, or 0 if too few would be freed. A damaged block is skipped; the next
+/// read repairs it.
 async fn compact(router: &Router, candidate: Candidate, pressure: Pressure) -> Option<u64> {
     let (group, block) = (
         router.replicas().group(candidate.partition)?,
@@ -138,7 +141,7 @@ pub(crate) fn total_bytes(records: &[(u64, Bytes)]) -> u64 {
 
 pub(crate) async fn free_replaced_blocks(router: &Router) {
     let store = router.records().blocks.clone();
-    // A failed sync aborts the process.
+    // The result can be ignored, because a failed sync aborts the process.
     let _ = router
         .records()
         .blocking

@@ -10,12 +10,12 @@ use levada_types::{LogId, PartitionId, QueueId, boxed};
 use crate::route::PendingChanges;
 use crate::{RouteError, Router};
 
-/// Corrections that are proposed concurrently, so that they share a log entry and a sync.
+/// Maximum number of configuration commands that are proposed concurrently, so that they share a log entry and a sync.
 const CORRECTIONS_IN_FLIGHT_MAX: usize = 64;
 
 impl Router {
     /// On the leader: reconciles the partition with the catalog, either fully or only for the changed resources.
-    /// Returns false if a correction failed.
+    /// Returns false if a configuration command failed.
     #[boxed]
     pub async fn reconcile_partition(&self, group: &Group, pending: &PendingChanges) -> bool {
         let ids = if pending.all {

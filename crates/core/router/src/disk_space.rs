@@ -21,13 +21,14 @@ pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// The interval at which free space is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval below [`LOW_SPACE_BYTES`], which a replica that is catching up could use within a second.
+/// The check interval while free space is below [`LOW_SPACE_BYTES`]. A replica that is catching up could fill that
+/// space within a second.
 const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(100);
 /// The portion of the reserve that only deletes, checkpoints and the catalog may use.
 const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 /// The portion of the reserve that compaction leaves to the Raft log and the checkpoints.
 const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
-/// From this format on, all members stop replicating when they are full.
+/// The first partition format in which every member pauses replication when its disk is full.
 const PAUSE_FORMAT: u32 = 6;
 
 /// Returns the free and total space of a directory's file system.

@@ -7,7 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The maximum number of per-resource counters. Further resources share [`OTHER_RESOURCES`].
 const COUNTERS_MAX: usize = 1_000;
-/// An account's limit once half of the counters are used, so that one account cannot take them all.
+/// The number of counters that an account may still have once half of all counters are used, so that one account cannot
+/// take them all.
 const ACCOUNT_COUNTERS_MIN: usize = 10;
 /// The resource label used beyond these limits.
 const OTHER_RESOURCES: &str = "other";
@@ -82,7 +83,7 @@ impl Counters {
     }
 }
 
-/// A node's counters.
+/// A node's counters of discarded records.
 #[derive(Default)]
 pub struct DropCounters(Mutex<Counters>);
 
@@ -91,7 +92,7 @@ impl DropCounters {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds to a counter.
+    /// Adds discarded records to the counter of their resource and reason.
     pub fn add(&self, mut dropped: Dropped) {
         let key = |dropped: &Dropped| (dropped.service, dropped.resource.clone(), dropped.reason);
         let mut counters = self.lock();
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn one_account_leaves_counters_for_others() {
+    fn one_account_cannot_use_all_drop_counters() {
         let counters = DropCounters::default();
         for resource in (0..2 * COUNTERS_MAX).map(|n| arn(1, n)).chain([arn(2, 0)]) {
             counters.add(Dropped {

@@ -7,7 +7,8 @@ tokio::task_local! {
     static EXPIRES_AT_MS: u64;
 }
 
-/// Runs `poll`. The writes that it submits on this task fail unless they reach their leader by `expires_at_ms`, in cluster time.
+/// Runs `poll` with an expiry time for the writes that it submits on this task. They fail unless they reach their
+/// leader by `expires_at_ms`, in cluster time.
 pub fn with_write_expiry<T>(expires_at_ms: u64, poll: impl FnOnce() -> T) -> T {
     EXPIRES_AT_MS.sync_scope(expires_at_ms, poll)
 }

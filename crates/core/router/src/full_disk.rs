@@ -18,9 +18,9 @@ use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{PeerRequest, Route, RouteError, Router, method};
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The number of blocks in one request.
+/// The number of blocks whose record counts are requested from the leader at a time.
 const PAGE_BLOCKS: usize = 4_096;
-/// Limits the leader's work to about 80,000 lookups per second.
+/// The delay between two such requests, which limits the leader's work to about 80,000 lookups per second.
 const PAGE_DELAY: Duration = Duration::from_millis(50);
 
 impl Router {
@@ -45,7 +45,7 @@ impl Router {
         }
         self.replicas().receive_limit.set_space_limit(limit);
         if has_changed {
-            // Long polls must wait at the leader from now on.
+            // A paused replica wakes no long polls, so make them start waiting at the leader.
             self.waiters().wake_all();
         }
     }

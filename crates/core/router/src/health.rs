@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn health_follows_rapid_leader_changes_and_rechecks() {
+    async fn health_flag_is_correct_after_rapid_leader_changes() {
         let (tracker, recheck) = (LeaderTracker::new(PartitionId(1), None), Notify::new());
         let (healthy, is_up) = (watch::Sender::new(false), AtomicBool::new(true));
         let is_alive = |leader: Option<NodeId>| leader.is_some() && is_up.load(Ordering::Relaxed);

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn receiver_is_woken_once_at_requested_length_and_on_sender_drop() {
+    fn receiver_is_woken_only_at_requested_length_or_on_sender_drop() {
         let (sender, mut inbox) = bounded(8);
         let wakes = Arc::new(Wakes::default());
         let waker = Waker::from(wakes.clone());
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn items_are_ordered_and_limited_to_capacity() {
+    fn inbox_is_fifo_and_rejects_items_beyond_capacity() {
         let (sender, mut inbox) = bounded(3);
         let sent = [1, 2, 3, 4].map(|item| sender.try_send(item));
         assert_eq!(sent, [Ok(()), Ok(()), Ok(()), Err(4)]);

@@ -1,13 +1,14 @@
 //! Decides how long the next proposal waits for more commands, like Kafka's `linger.ms` but adaptive. A log entry costs
 //! every replica a sync and several thread wake-ups, however few commands it has.
 //!
-//! Most callers send again as soon as they get a response. Without a wait, they split into two alternating groups, and
-//! each waits for the other's commit before its own. So a proposal waits for the callers of the previous one. If they
-//! do not return, the other callers lose half a commit's latency. A single caller never waits.
+//! Most callers send their next command as soon as they get a response. Without a wait, they split into two alternating
+//! groups, and each waits for the other's commit before its own. So a proposal waits for the next commands of the
+//! previous proposal's callers. If none come, the other callers lose half a commit's latency. A single caller never
+//! waits.
 //!
-//! Callers are *in step* if no other command arrived while their proposal was in flight. On a busy machine they return
-//! late and in bursts, and those that miss the next proposal would wait for its whole commit. So the first of them
-//! waits for the others for the duration of one commit.
+//! Callers are *in lockstep* if they all shared one proposal, and no other command arrived while it was in flight. On a
+//! busy machine their next commands arrive late and in bursts, and those that miss the next proposal would wait for its
+//! whole commit. So the first of these commands waits for the others for the duration of one commit.
 
 use std::time::Duration;
 
@@ -17,20 +18,22 @@ use tokio::time::Instant;
 pub(crate) const LINGER_MIN: Duration = Duration::from_millis(1);
 /// The longest wait, regardless of the last commit's latency, which may have included an election.
 const LINGER_MAX: Duration = Duration::from_millis(10);
-/// With fewer callers than this, being in step is probably a coincidence.
+/// With fewer callers than this, a proposal that contains all of them is probably a coincidence rather than lockstep.
 const IN_STEP_CALLERS_MIN: usize = 4;
-/// The number of overlapping proposals on a single-node cluster: while one is written, the callers of the other get
-/// their responses and send again. With replication, a second entry costs more than the wait.
+/// Maximum number of proposals in flight on a single-node cluster: while one is written, the callers of the other get
+/// their responses and send again. With replication, a second entry costs more than waiting for the first.
 pub(crate) const OVERLAPPING_MAX: usize = 2;
-/// If even the fastest commit takes this long, a second sync costs more than the overlap gains.
+/// If even the fastest commit takes this long, proposals do not overlap, because the second sync would cost more than
+/// it gains.
 const SLOW_COMMIT: Duration = Duration::from_millis(2);
-/// The latency of a larger proposal reflects its size rather than the disk's sync latency.
+/// Only proposals up to this size are used to estimate sync latency. The latency of a larger one reflects its size.
 const SMALL_BYTES_MAX: usize = 128 * 1024;
-/// The estimates of the peak and the minimum decay by 1/16 with each proposal.
+/// The estimates of the number of callers and of the fastest commit decay in steps of 1/16, one step per proposal.
 const DECAY: u8 = 16;
-/// A queue that expects fewer commands is lightly loaded: a wait that times out costs more than an additional entry.
+/// A proposal queue that expects fewer commands than this is lightly loaded: a wait that times out costs more than an
+/// additional entry.
 const LIGHT_LOAD_COMMANDS: usize = 8;
-/// The most waits that are skipped after one has timed out.
+/// Maximum number of proposals that are sent without lingering after a wait has timed out.
 const SKIPPED_WAITS_MAX: u32 = 255;
 
 /// A proposal is sent when it has `commands` commands, or at the deadline `until`.
@@ -46,7 +49,8 @@ impl Wait {
     }
 }
 
-/// Skips the waits of a lightly loaded queue whose callers do not return in time, with exponential backoff.
+/// Stops a lightly loaded queue from lingering, with exponential backoff, when the expected commands do not arrive in
+/// time.
 #[derive(Default)]
 pub(crate) struct Backoff {
     length: u32,
@@ -78,7 +82,8 @@ impl Backoff {
 /// The callers of the last proposal, which are expected to send again.
 #[derive(Clone, Copy)]
 struct ExpectedCallers {
-    /// Their commands, plus those that were already queued when the proposal completed.
+    /// The expected number of commands: one per caller, plus those that were already queued when the proposal
+    /// completed.
     commands: usize,
     responded_at: Instant,
     latency: Duration,
@@ -89,7 +94,8 @@ impl ExpectedCallers {
     /// The wait of a proposal whose first command arrives at `now`.
     fn wait(self, now: Instant) -> Wait {
         let mut until = self.responded_at + (self.latency / 2).clamp(LINGER_MIN, LINGER_MAX);
-        // A later command is not treated as the first of the returning callers.
+        // A command that arrives after this deadline is assumed to come from a new caller, so it does not wait for the
+        // previous ones.
         let return_deadline =
             self.responded_at + (2 * self.latency).clamp(2 * LINGER_MIN, LINGER_MAX);
         if self.is_in_step && now < return_deadline {
@@ -169,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn proposal_waits_for_both_queued_and_returning_callers() {
+    async fn proposal_waits_for_queued_commands_plus_one_per_previous_caller() {
         let mut linger = Linger::default();
         linger.record_responses(12, 9, COMMIT);
         assert_eq!(waits(&linger), (21, COMMIT / 2));
@@ -181,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_wait_for_callers_that_completed_long_ago() {
+    async fn proposal_does_not_linger_long_after_previous_one_completed() {
         let mut linger = Linger::default();
         linger.record_responses(10, 0, COMMIT);
         tokio::time::advance(LINGER_MAX).await;
@@ -189,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_first_of_callers_in_step_waits_one_commit_for_the_others() {
+    async fn first_command_of_lockstep_callers_lingers_for_one_commit() {
         for (completed, waiting, wait) in [
             (IN_STEP_CALLERS_MIN, 0, COMMIT),
             (IN_STEP_CALLERS_MIN - 1, 0, Duration::ZERO),
@@ -216,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_proposal_waits_for_half_of_a_decaying_caller_estimate() {
+    fn overlapping_proposal_waits_for_half_of_estimated_callers() {
         let awaited = |linger: &Linger| linger.wait(true).commands;
         let mut linger = Linger::default();
         assert_eq!(awaited(&linger), 0);
@@ -235,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn backoff_skips_waits_only_after_timeouts_under_light_load() {
+    async fn lingering_backs_off_only_after_timeouts_under_light_load() {
         let until = Instant::now() + LINGER_MIN;
         for (commands, arrived, expected) in [(2, 1, 6), (2, 2, 100), (LIGHT_LOAD_COMMANDS, 1, 100)]
         {

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn load_ignores_first_sample_then_rises_and_decays() {
+    fn load_is_moving_average_of_applied_bytes_per_second() {
         let loads = Loads::default();
         let p = PartitionId(1);
         loads.measure(p, 1 << 40);

@@ -110,7 +110,7 @@ impl Members {
         stalled.map(|(node, _)| *node).collect()
     }
 
-    /// The other members that reported a nearly full disk in the latest probes.
+    /// The other members that reported a nearly full disk in the latest health checks.
     pub fn full_peers(&self) -> BTreeSet<NodeId> {
         self.full_peers
             .read()
@@ -154,7 +154,8 @@ impl Members {
         *self.isolated.write().unwrap_or_else(|e| e.into_inner()) = nodes;
     }
 
-    /// The addresses that an operator has changed. They override the catalog, whose older entries have the previous ones.
+    /// The member addresses that an operator has changed. They override the catalog, whose older log entries contain
+    /// the previous addresses.
     pub fn moved(&self) -> &BTreeMap<NodeId, String> {
         &self.moved
     }

@@ -29,7 +29,7 @@ pub const LEADERSHIP: u32 = 74;
 pub const RELEASE: u32 = 75;
 /// Waits until a queue has messages.
 pub const AWAIT_MESSAGES: u32 = 76;
-/// A step of a backup.
+/// Runs one step of a backup.
 pub const BACKUP: u32 = 77;
 /// Returns the statistics of queue partitions.
 pub const QUEUE_STATS: u32 = 78;
@@ -41,11 +41,11 @@ pub const READ_SHARD: u32 = 80;
 pub const SHARD_ENDS: u32 = 81;
 /// A consumer has subscribed to a shard on the calling node, so its older subscription on the called node must end.
 pub const SUBSCRIBE: u32 = 82;
-/// A step in taking the consistent cut of a backup.
+/// Runs one step of taking a backup's consistent cut.
 pub const BACKUP_CUT: u32 = 83;
 /// Returns the number of records that the leader stores in each of the given blocks.
 pub const BLOCK_COUNTS: u32 = 84;
-/// A step of an incremental backup.
+/// Runs one step of an incremental backup.
 pub const INCREMENTAL_BACKUP: u32 = 89;
 /// Returns table items by key.
 pub const READ_ITEMS: u32 = 90;
@@ -55,27 +55,27 @@ pub const QUERY_TABLE: u32 = 91;
 pub const TABLE_SIZE: u32 = 92;
 /// Calls the owner of in-memory state, which is the node that leads the state's partition.
 pub const CALL_OWNER: u32 = 93;
-/// A page of blobs.
+/// Returns a page of a blob store's blobs.
 pub const LIST_BLOBS: u32 = 100;
-/// A chunk of a blob.
+/// Returns a chunk of a blob.
 pub const READ_CHUNK: u32 = 101;
-/// The total size of blob stores.
+/// Returns the total size of the given blob stores.
 pub const MEASURE_BLOBS: u32 = 102;
-/// The bytes that each account stores in the partitions that a member leads.
+/// Returns the bytes that each account stores in the partitions that a member leads.
 pub const STORED_BYTES: u32 = 110;
 /// Reports a member's recent traffic by account.
 pub const TRAFFIC: u32 = 111;
-/// Reports the routes on which deliveries fail or have recovered.
+/// Reports the destinations to which deliveries are failing or have recovered.
 pub const DELIVERY_STATUS: u32 = 112;
 /// Searches the steps of traced messages that a member has recorded.
 pub const SEARCH_TRACES: u32 = 113;
 /// A replica that exceeds its limit of local bytes requests that the leader upload blocks.
 pub const TIER_LIMIT: u32 = 120;
-/// The state of tiered storage on a node.
+/// Returns the state of tiered storage on a node.
 pub const TIER_STATUS: u32 = 121;
-/// The state of a node's scrubbers; optionally starts a pass.
+/// Returns the state of a node's scrubbers, and optionally starts a pass.
 pub const SCRUB: u32 = 130;
-/// The next tiered object of a partition.
+/// Returns a partition's first tiered object at or after a position.
 pub const FIND_OBJECT: u32 = 131;
 /// Uploads a damaged tiered object again, from the blocks that replicas still have.
 pub const REPAIR_OBJECT: u32 = 132;

@@ -13,27 +13,30 @@ use tokio::time::Instant;
 use crate::route::Route;
 use crate::{CatalogChange, Router};
 
-/// Minimum time between two ticks of one partition. Claims that expire within it share one tick.
+/// Minimum time between two ticks (commands that apply expired timers) of one partition. Claims that expire within it
+/// share one tick.
 const TICK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// The longest sleep before the partition's time is read again: it jumps when a suspended machine resumes.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
 
-/// A former leader still reports arrivals for this long, because its last entries can be applied while no node leads.
+/// A former leader still reports the arrival of traced messages for this long, because its last entries can be applied
+/// while no node leads.
 const ARRIVALS_OVERLAP: Duration = Duration::from_secs(5);
 
-/// Runs as long as the node has a replica of the partition.
+/// Handles the events of the local replica, for as long as the node has one.
 pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let partition = group.id();
     let mut known = Leadership::default();
     let mut ticked = Instant::now();
     let mut overlap_ends = Instant::now();
-    // Runs concurrently with other events: a tick takes as long as a commit, or a second if there is no leader.
+    // The tick in flight is polled alongside other events, because it takes as long as a commit, or a second if there
+    // is no leader.
     let mut ticking = pin!(Fuse::terminated());
-    // Reused across iterations, because the loop runs once for each entry.
+    // This future is reused rather than recreated, because the loop runs once for each log entry.
     let mut leadership_changed = group.leadership_changed(known);
     loop {
-        // Read from the same watch as `leadership_changed`: the replica's own state may change a moment later, and
-        // nothing would wake this loop again.
+        // Use the same watch as `leadership_changed`. `is_leader` can lag behind that watch, and nothing would wake
+        // this loop when it catches up.
         let leading = group.leader() == Some(router.node());
         let due = leading.then(|| group.read(|p| p.next_due())).flatten();
         group.events().arm(due);
@@ -42,7 +45,8 @@ pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: A
                 for (queue, count) in &pending.wake {
                     router.waiters().wake(*queue, *count);
                     if leading {
-                        // A message that was in transit can recreate a deleted subscription's queue.
+                        // A message that was in transit can recreate a deleted subscription's queue, so have the
+                        // reconciler drop it again.
                         if queue.subscription().is_some() && router.catalog().is_deleted(*queue) {
                             route.changed.mark_resources(&[*queue].into());
                         }

@@ -97,7 +97,7 @@ async fn fetch_block(router: &Router, peer_request: PeerRequest) -> Result<Bytes
     let read = records.blocking.run(move || blocks.read_block(id)).await;
     let read = read.map_err(malformed)?;
     let records = read.map_err(|error| {
-        // Tells the caller's scrubber that waiting for this replica is futile.
+        // `UNREADABLE` tells the caller's scrubber that this replica's block is damaged too, so a retry cannot succeed.
         let is_lost = scrub::is_damage(&error) && router.needs_block(id);
         let code = if is_lost { UNREADABLE } else { NO_REPLICA };
         RemoteError::new(code, error.to_string())

@@ -49,7 +49,7 @@ pub struct PendingReceive<'a> {
 }
 
 impl PendingReceives {
-    /// Returns the ticket for all offers of a new poll.
+    /// Returns a new poll's position in line, which it uses for every receive that it offers.
     pub fn ticket(&self, queue: QueueId) -> Ticket {
         Ticket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
     }
@@ -81,7 +81,8 @@ impl PendingReceives {
         }
     }
 
-    /// Takes the oldest pending receives that together can receive `messages`, but at most `claims_max` of them.
+    /// Takes the oldest pending receives of a queue until they can receive `messages` messages in total, but at most
+    /// `claims_max` receives.
     pub(crate) fn take(
         &self,
         queue: QueueId,
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn take_returns_oldest_receives_that_cover_the_messages() {
+    fn take_returns_oldest_receives_needed_for_message_count() {
         let claims = PendingReceives::default();
         let [first, second, third] = [QUEUE; 3].map(|queue| claims.ticket(queue));
         let polls = [third, first, second].map(|ticket| offer(&claims, ticket));
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn take_respects_queue_partition_limit_and_cancellation() {
+    fn take_returns_only_uncancelled_receives_of_the_queue_partition_up_to_limit() {
         let claims = PendingReceives::default();
         let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.ticket(queue)));
         assert!(claims.take(QueueId(6), PARTITION, 100, 32).is_empty());

@@ -3,7 +3,7 @@
 //!
 //! Each proposal carries the queue's origin ID and a sequence number, so a partition applies it once however often it
 //! is sent. The partition discards the stored outcome when the queue has acknowledged it. If a proposal with claims
-//! fails, the queue acknowledges it only after the resolver has probed its result.
+//! fails, the queue acknowledges it only after the resolver has found out whether it was applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -37,7 +37,7 @@ const PROPOSAL_BYTES_MAX: usize = 1024 * 1024;
 const BULK_BYTES: usize = PROPOSAL_BYTES_MAX / 4 * 3;
 /// Maximum number of bulk proposals in flight: one being encoded, one being sent and one being written.
 const BULK_IN_FLIGHT_MAX: usize = 3;
-/// The number of deletes in a proposal without claims that indicates a backlog.
+/// With this many deletes and no claims, a proposal is assumed to come from consumers that are draining a backlog.
 const BACKLOG_DELETES_MIN: usize = 3;
 
 /// The result of a command.
@@ -118,8 +118,8 @@ struct InFlightProposal {
 
 impl InFlightProposal {
     fn from_jobs(jobs: &[Job]) -> Self {
-        // A consumer follows a claim with a delete, but a delete with a poll, which usually waits outside this queue.
-        // Many deletes without claims come from consumers of a backlog, which soon delete again.
+        // After a claim, a consumer soon submits a delete. After a delete, it usually waits in a long poll, so deletes
+        // are not counted. The exception is consumers of a backlog, which soon delete again.
         let deletes = jobs.iter().filter(|job| job.command.is_delete()).count();
         let has_backlog = deletes >= BACKLOG_DELETES_MIN && claims_in(jobs) == 0;
         Self {
@@ -214,7 +214,8 @@ async fn run(
                         sequencer.in_flight.remove(&sequence);
                     };
                     if wait.is_light() {
-                        // Requests that have already arrived join the proposal, without the delay of a timer.
+                        // Yield, so that requests that have already arrived join the proposal without the delay of a
+                        // timer.
                         tokio::task::yield_now().await;
                     }
                     if backoff.should_wait(wait, queue.len()) {
@@ -289,7 +290,7 @@ fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
     for (queue, messages) in jobs.iter().filter_map(|job| job.command.sends()) {
         *sent.entry(queue).or_insert(0) += messages;
     }
-    // During an election, polls must remain available for the queue's other partitions.
+    // Without a leader, take no pending receives: their polls must remain available to the queue's other partitions.
     if sent.is_empty() || !proposer.has_leader() {
         return;
     }
@@ -303,7 +304,7 @@ fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
         jobs.extend(offers.into_iter().map(|offer| Job {
             command: offer.command,
             claims_from: queue.0,
-            // The sends determine the proposal's deadline.
+            // A proposal uses the latest deadline of its jobs, so this one never extends that of the sends.
             deadline: Instant::now(),
             expires_at_ms: None,
             reply: offer.reply,
@@ -441,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_can_expire_share_no_proposal_with_other_commands() {
+    fn expiring_writes_get_a_separate_proposal() {
         let jobs = [None, Some(7), None, Some(9)].map(|expires_at_ms| Job {
             expires_at_ms,
             ..job(10)
@@ -545,7 +546,7 @@ mod tests {
         assert_eq!(
             sequencer.register(proposal()),
             (5, 3),
-            "the probe needs the result"
+            "the outcome is retained for the probe"
         );
         drop(probe);
         assert_eq!(sequencer.register(proposal()), (6, 4));

@@ -61,8 +61,8 @@ pub(crate) struct EncodedProposal {
 }
 
 impl EncodedProposal {
-    /// The proposal to send as a retry, which must go through Raft. The first attempt may have claimed every available
-    /// message, so the shortcut for empty queues would lose its result. Deduplication returns that result to the retry.
+    /// The proposal to send as a retry, with the shortcut for empty queues disabled. The first attempt may have claimed
+    /// every available message, and only a retry that goes through Raft gets that attempt's stored result.
     fn for_retry(&self) -> Self {
         Self {
             proposal: self.proposal.clone(),
@@ -208,8 +208,8 @@ pub(crate) async fn propose_at_leader(
 ) -> Result<(Vec<Outcome>, u64), ProposeError> {
     if !encoded.claims_from.is_empty()
         && group.is_caught_up_leader()
-        // A follower may apply an entry before the leader and wake a poll, which would get nothing here and not be
-        // woken again.
+        // The shortcut needs a fully applied log: a follower may apply a send before the leader and wake a poll, which
+        // would get nothing here and not be woken again.
         && group.has_applied_whole_log()
         && !any_claimable(group, &encoded.claims_from)
     {
@@ -228,8 +228,8 @@ pub(crate) async fn propose_at_leader(
     Ok((outcomes, group.applied_index()))
 }
 
-/// A queue that this replica does not know counts as claimable: the claim must go through Raft to get the outcome
-/// `Misconfigured`.
+/// Whether a claim on any of these queues must go through Raft. That includes a queue that this replica does not know,
+/// so that the caller gets the outcome `Misconfigured`.
 fn any_claimable(group: &Group, queues: &[u64]) -> bool {
     let now = group.now();
     group.read(|partition| {
@@ -248,7 +248,7 @@ fn empty_receive_outcome() -> Outcome {
     }
 }
 
-/// Reads the payloads that are no longer in memory.
+/// Adds to receive outcomes the claimed records that are no longer in memory, by reading them from disk.
 async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [Outcome]) {
     let mut bytes = 0;
     for outcome in outcomes {

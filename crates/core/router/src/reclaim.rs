@@ -17,16 +17,17 @@ use crate::Router;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A purge writes checkpoints of all partitions, so purges are at least this far apart.
 const PURGE_INTERVAL: Duration = Duration::from_secs(4);
-/// The interval at which the checkpoints are examined. A full node first renews them, which removes the deleted rows.
+/// The interval at which the checkpoints' unused space is reclaimed. A node with a full disk first writes new
+/// checkpoints, which omit the deleted rows.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
-/// Raft purges in the background, after the checkpoint has returned.
+/// How long to wait for Raft to purge its log, which it does in the background after a checkpoint.
 const PURGE_DELAY: Duration = Duration::from_millis(200);
-/// The maximum bytes that the log may copy out of old files: the entries since the last two checkpoints.
+/// The free space needed to shrink the log, which copies the entries since the last two checkpoints out of old files.
 const COPIED_BYTES_MAX: u64 = 128 << 20;
 /// A replica with more unapplied entries than this is still replaying its log.
 const UNAPPLIED_ENTRIES_MAX: u64 = 32;
 
-/// Runs until the node stops.
+/// Shrinks the Raft log and the checkpoints whenever disk space is low, until the node stops.
 pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
     let (mut next_purge, mut next_review) = (Instant::now(), Instant::now());
     loop {
@@ -79,7 +80,8 @@ async fn run_blocking(
     }
 }
 
-/// With `is_urgent`, the entries that a lagging member lacks are purged too.
+/// Purges the applied entries of all partitions, and shrinks the log's files. With `is_urgent`, the entries that a
+/// lagging member lacks are purged too.
 async fn purge_and_shrink(router: &Router, log: &LogStore, is_urgent: bool) {
     let mut is_purged = is_urgent;
     for group in router.replicas().groups() {

@@ -1,7 +1,8 @@
-//! Reports to a partition which claims were not delivered, and finds the claims of proposals whose result was lost (ADR 84).
+//! Tells a partition whether claimed messages were delivered or must be released, and finds the claims of proposals
+//! whose response was lost (ADR 84).
 //!
-//! A report must be applied at most once, because a later claim can have the same generation. The resolver therefore
-//! numbers its proposals like a proposal queue, and retries each with the same sequence number.
+//! Such a [`ClaimReport`] must be applied at most once, because a later claim can have the same generation. The
+//! resolver therefore numbers its proposals like a proposal queue, and retries each with the same sequence number.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,14 +22,15 @@ use crate::ClaimGuard;
 use crate::inbox::{self, Inbox};
 use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
 
-/// Maximum number of queued reports for one partition. Further claims end with their visibility timeout.
+/// Maximum number of queued claim reports for one partition. Beyond it, claims end with their visibility timeout.
 const REPORTS_MAX: usize = 16_384;
-/// Maximum number of reports in one proposal.
+/// Maximum number of claim reports in one proposal.
 const PROPOSAL_REPORTS_MAX: usize = 256;
-/// Maximum number of failed proposals that wait for a probe. During an outage, only the oldest are likely to have been
-/// applied.
+/// Maximum number of failed proposals that wait for an [`OutcomeProbe`]. Later ones are dropped: during an outage, only
+/// the oldest are likely to have been applied.
 const PROBES_MAX: usize = 256;
-/// How long a report or a probe is retried: well within the ten minutes for which a partition detects duplicates.
+/// How long a [`ClaimReport`] or an [`OutcomeProbe`] is retried: well within the ten minutes for which a partition
+/// detects duplicates.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
 /// The first format with `UncountReceives`.
 const UNCOUNT_FORMAT: u32 = 4;
@@ -37,16 +39,17 @@ const UNCOUNT_FORMAT: u32 = 4;
 #[doc(hidden)]
 pub static NO_RELEASE_CANARY: AtomicBool = AtomicBool::new(false);
 
-/// Claims of one queue, all with the same resolution.
+/// Tells a partition how claims of one queue have ended. All have the same resolution, such as confirm or release.
 pub(crate) struct Report {
     pub(crate) queue: u64,
-    /// Whether another request can get the same claims by repeating the receive attempt.
+    /// Whether the receive had an attempt ID, with which a retry can get the same claims.
     pub(crate) has_attempt: bool,
     pub(crate) claims: Vec<ClaimResolution>,
 }
 
 impl Report {
-    /// Sets the resolution of all claims. Only held claims need a confirmation.
+    /// Sets the resolution of all claims. A confirmation only ends a hold (the extension of a short claim), so claims
+    /// without one are omitted from it.
     pub(crate) fn set(&mut self, resolution: Resolution) {
         self.claims.retain_mut(|claim| {
             claim.set_resolution(resolution);
@@ -57,7 +60,8 @@ impl Report {
     /// The command that all members understand at the catalog's `format`, if there is one.
     fn command(&self, format: u32) -> Option<command::Kind> {
         let (queue, first) = (self.queue, self.claims.first()?);
-        // A hold proves the format, even if this node's catalog lags.
+        // Only partitions at `RELEASE_FORMAT` or later create holds, so a hold proves support even if this node's
+        // catalog lags.
         if format >= RELEASE_FORMAT || self.claims.iter().any(|claim| claim.hold.is_some()) {
             let claims = self.claims.clone();
             return Some(command::Kind::ResolveClaims(proto::ResolveClaims {
@@ -71,7 +75,8 @@ impl Report {
             let uncount = proto::UncountReceives { queue, receipts };
             return (format >= UNCOUNT_FORMAT).then_some(command::Kind::UncountReceives(uncount));
         }
-        // The receive still counts. Unlike an ordinary change of visibility, a renewal cannot affect a later claim.
+        // In older formats, the message can only be made visible, and its receive still counts. A renewal is used
+        // because, unlike an ordinary change of visibility, it cannot affect a later claim.
         let changes = receipts.map(|receipt| proto::NewVisibility {
             receipt: Some(receipt),
             visibility_timeout_ms: 0,
@@ -93,7 +98,8 @@ struct QueuedReport {
     _pending: TaskTrackerToken,
 }
 
-/// The sequence numbers of a proposal queue's failed proposals, whose results the partition must retain for a probe.
+/// The sequence numbers of a proposal queue's failed proposals, whose outcomes the partition must retain for an
+/// [`OutcomeProbe`].
 #[derive(Clone, Default)]
 pub(crate) struct Unresolved(Arc<Mutex<BTreeSet<u64>>>);
 
@@ -102,7 +108,8 @@ impl Unresolved {
         self.lock().first().copied()
     }
 
-    /// Retains a proposal's result until the probe is dropped.
+    /// Creates the probe for a failed proposal. The partition retains the proposal's outcome until the probe is
+    /// dropped.
     pub(crate) fn probe(&self, origin: u64, sequence: u64, attempts: Vec<bool>) -> Probe {
         self.lock().insert(sequence);
         Probe {
@@ -118,12 +125,13 @@ impl Unresolved {
     }
 }
 
-/// An empty proposal with the origin and sequence number of a failed one. If the failed proposal was applied, the probe
-/// returns its stored result. Otherwise the probe consumes its sequence number, so that it is never applied.
+/// Finds out whether a failed proposal was applied, by sending an empty one with the same origin and sequence number.
+/// If it was, the partition returns the stored outcome. Otherwise the probe consumes the sequence number, so that the
+/// failed proposal is never applied.
 pub(crate) struct Probe {
     origin: u64,
     sequence: u64,
-    /// For each command, whether it has an attempt id.
+    /// For each command, whether it has a receive attempt ID.
     attempts: Vec<bool>,
     unresolved: Unresolved,
 }
@@ -169,12 +177,12 @@ impl Resolver {
         )
     }
 
-    /// Delays a graceful shutdown, for work that can lead to a release.
+    /// Returns a token that delays a graceful shutdown, for work that may have to release messages.
     pub(crate) fn track(&self) -> TaskTrackerToken {
         self.0.pending.token()
     }
 
-    /// Queues a report. `waiter` is dropped when the report is finished.
+    /// Queues a claim report. `waiter` is dropped when the report has been applied, or has failed.
     pub(crate) fn report(&self, report: Report, waiter: Option<oneshot::Sender<()>>) {
         let Some(first) = report.claims.first() else {
             return;
@@ -194,7 +202,7 @@ impl Resolver {
         }
     }
 
-    /// Queues a probe, and releases the claims that it finds.
+    /// Queues a lookup of a failed proposal's outcome. Any messages that the proposal claimed are then released.
     pub(crate) fn probe(&self, probe: Probe) {
         if self
             .0
@@ -253,7 +261,7 @@ async fn send_probes(proposer: &Proposer, mut inbox: Inbox<(Probe, Resolver, Tas
     }
 }
 
-/// Returns no outcomes if the partition stays unavailable.
+/// Sends a proposal with retries, and returns its outcomes. There are none if the partition stays unavailable.
 async fn propose(proposer: &Proposer, proposal: &proto::Proposal) -> Vec<proto::Outcome> {
     let encoded = EncodedProposal {
         proposal: proposal.encode_to_vec().into(),
@@ -280,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn report_uses_only_commands_that_the_format_supports() {
+    fn claim_report_uses_only_commands_that_the_format_supports() {
         let command = |format, log, has_attempt, resolution| {
             let receipt = Some(proto::ReceiptRef {
                 position: 1,

@@ -3,7 +3,7 @@
 use levada_engine::Catalog;
 use levada_types::LogId;
 
-/// The start of the name of a bucket's blob store.
+/// The prefix of the names of the blob stores that back S3 buckets.
 const BUCKET_PREFIX: &str = ":s3:";
 
 /// The kind, account, region and name of the resource that owns a log.

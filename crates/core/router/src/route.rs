@@ -39,11 +39,11 @@ pub struct Route {
     stalled: AtomicBool,
     /// The local replica has stopped replicating for lack of space, and has not caught up since.
     pub(crate) paused: AtomicBool,
-    /// For all commands, including claims of recent messages.
+    /// The proposal queue for most commands, including claims of recent messages.
     pub(crate) writes: ProposalQueue,
-    /// Limits the claims in `writes`.
+    /// Limits the number of claims in `writes`.
     shared_claims: Semaphore,
-    /// For other claims, which skip Raft when there is nothing to claim.
+    /// The proposal queue for all other claims, which skip Raft when there is nothing to claim.
     claims: ProposalQueue,
     resolver: Resolver,
     /// Whether this node can reach the leader and a majority of the voters. Only [`crate::health`] writes it.
@@ -154,12 +154,12 @@ impl Route {
         self.group().filter(|group| !lags || group.is_leader())
     }
 
-    /// See [`Self::serving_group`].
+    /// Sets whether the local replica's disk has stalled; see [`Self::serving_group`].
     pub fn set_stalled(&self, stalled: bool) {
         self.stalled.store(stalled, Ordering::Release);
     }
 
-    /// See [`Self::serving_group`].
+    /// Sets whether the local replica is catching up; see [`Self::serving_group`].
     pub fn set_catching_up(&self, catching_up: bool) {
         self.catching_up.store(catching_up, Ordering::Release);
     }
@@ -226,8 +226,8 @@ impl Route {
         self.resolver.report(report, None);
     }
 
-    /// Whether a claim should share an entry with sends and deletes. A claim from a backlog would delay them by its disk
-    /// reads, and on a single node an entry costs less than the wait for it.
+    /// Whether a claim should share a log entry with sends and deletes. It should not if the queue has a backlog, whose
+    /// disk reads would delay them, or on a single node, where a separate entry is faster than waiting for the batch.
     fn shares_entry(&self, queue: QueueId) -> bool {
         let Some(group) = self
             .serving_group()

@@ -84,7 +84,8 @@ pub(crate) struct Shared {
     dropped: DropCounters,
     /// The disk is nearly full, so sends are rejected.
     pub(crate) disk_full: AtomicBool,
-    /// Set when a block was repaired, because the damaged file may also be part of the log.
+    /// Set when a block was repaired. Its damaged file may also be part of the Raft log, which must therefore be
+    /// purged.
     pub(crate) must_purge_log: AtomicBool,
     /// The node is shutting down, and must not regain any leadership.
     leaving: AtomicBool,
@@ -240,7 +241,8 @@ impl Router {
                 let (resolver, task) =
                     Resolver::new(proposer.clone(), catalog, self.shared.releases.clone());
                 self.spawn(task);
-                // The number of partitions determines the owner of each name.
+                // Resources are assigned to owner nodes by hashing over the partitions, so a new partition can change
+                // any owner.
                 self.catalog().row_changes().request_rescan();
                 Arc::new(Route::new(proposer, resolver))
             })
@@ -248,7 +250,7 @@ impl Router {
     }
 
     /// A partition's group, if the leadership watch names this node as its leader. Tasks that the watch wakes must use
-    /// this: the replica's own state may change a moment later, so they would skip the partition.
+    /// this instead of `Group::is_leader`, which can lag behind the watch and would make them skip the partition.
     pub fn leader_group_by_watch(&self, partition: PartitionId) -> Option<Arc<Group>> {
         let group = self.route(partition)?.group()?;
         (group.leader() == Some(self.node())).then_some(group)
@@ -353,7 +355,7 @@ impl Router {
         &self.shared.stop
     }
 
-    /// Restarts this node's background tasks.
+    /// The supervisor that restarts this node's background tasks.
     pub fn supervisor(&self) -> &Supervisor {
         &self.shared.supervisor
     }

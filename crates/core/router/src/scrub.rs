@@ -67,7 +67,8 @@ impl Router {
         let Some(group) = group.filter(|_| self.needs_block(id)) else {
             return Verdict::Intact;
         };
-        // A replica that is behind can lack blocks whose deletion it has yet to apply.
+        // A lagging replica can lack blocks whose deletion it has yet to apply, so catch up and verify again before
+        // reporting damage.
         if matches!(result, Ok(Err(BlockError::Missing(_)))) {
             let is_healthy = self.is_healthy(group.leader());
             if !is_healthy || self.is_replication_paused() || self.catch_up(&group).await.is_err() {
@@ -128,7 +129,7 @@ impl Router {
             }
             Err(None) => return Verdict::Lost(damage.to_string()),
         };
-        // The reserve is needed to reclaim space.
+        // Do not repair on a full disk: the remaining space is needed for compaction.
         if self.is_disk_full() {
             return Verdict::Damaged(format!("{damage}; the disk is full, so free up space"));
         }

@@ -9,7 +9,8 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-/// Limits the load of a task that panics at every start, which a stored record can cause.
+/// Delay before a task is restarted. It limits the load of a task that panics at every start, for example on a bad
+/// stored record.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// How long a failure is reported as a problem.
 const REPORT_DURATION: Duration = Duration::from_secs(600);
@@ -98,7 +99,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_task_is_restarted_until_it_returns_and_its_failures_are_reported() {
+    async fn panicking_task_is_restarted_and_each_failure_is_counted() {
         let (supervisor, starts) = (Supervisor::default(), AtomicU32::new(0));
         supervisor
             .run("flaky", &starts, |starts| async move {

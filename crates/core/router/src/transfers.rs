@@ -1,5 +1,6 @@
 //! Sends the contents of a partition's outboxes to their destination partitions: dead-lettered, moved and published
-//! messages. The engine numbers the items, so a repeated shipment is deduplicated.
+//! messages. Each batch of items is called a shipment. The engine numbers the items, so a repeated shipment is
+//! deduplicated.
 //!
 //! Each destination with pending items has its own loop, so that one destination cannot block another. The next
 //! shipment is sent while the previous one is being acknowledged to the source.
@@ -31,12 +32,13 @@ const CONCURRENT_DESTINATIONS_MAX: usize = 32;
 /// Delay before a failed shipment is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Runs as long as the node has a replica of the partition.
+/// Sends a partition's outbox items whenever this node leads it, for as long as the node has a replica.
 pub async fn run_transfers(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let mut in_flight = FuturesUnordered::new();
     let mut busy: BTreeSet<PartitionId> = BTreeSet::new();
     loop {
-        // Read from the same watch by which `partition_events` wakes this loop after an election.
+        // Use the leadership watch, on which `partition_events` wakes this loop after an election. `is_leader` can lag
+        // behind it.
         if group.leader() == Some(router.node()) {
             for destination in sorted_destinations(&router, &group) {
                 if busy.len() < CONCURRENT_DESTINATIONS_MAX && busy.insert(destination) {
@@ -69,7 +71,8 @@ async fn ship_to(router: &Router, group: &Group, destination: PartitionId) -> Pa
     let (mut arrived, mut acknowledged) = (0, 0);
     while group.leader() == Some(router.node()) {
         let needs_ack = arrived > acknowledged;
-        // The source still accepts sends, so shipping them would fill the destination's disk.
+        // Pause while only the destination is full: the source still accepts sends, and forwarding them would use up
+        // the destination's reserve.
         if !router.has_space(destination) && router.has_space(group.id()) {
             acknowledge(router, group.id(), destination, arrived, needs_ack).await;
             wait_before_retry().await;

@@ -88,7 +88,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes a poll if the caller's is not the only one, because the caller may not have claimed all messages.
+    /// Wakes one poll if any besides the caller's is waiting, because the caller may have left messages unclaimed.
     pub fn wake_another(&self, queue: QueueId) {
         if let Some(parked) = self.lock().get(&queue).filter(|p| p.count > 1) {
             parked.notify.notify_one();
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_message_wakes_one_poll_and_unused_wake_up_goes_to_next_poll() {
+    async fn wake_up_of_cancelled_poll_goes_to_next_poll() {
         let waiters = Waiters::default();
         let queue = QueueId(1);
         let (a, b) = (waiters.park(queue), waiters.park(queue));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancelled_claim_wakes_the_next_poll() {
+    fn poll_cancelled_while_claiming_wakes_next_poll() {
         let waiters = Waiters::default();
         let queue = QueueId(1);
         let (mut cancelled, next) = (waiters.park(queue), waiters.park(queue));

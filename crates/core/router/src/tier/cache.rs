@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long a prefetched entry is protected. After that its reader has probably stopped.
+/// How long a prefetched entry is protected from eviction. After that its reader has probably stopped.
 const PROTECTION: Duration = Duration::from_secs(10);
 
 /// An object's id, and an offset in the object.
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn prefetched_entries_are_limited_and_evicted_last() {
+    async fn unread_prefetched_entry_is_evicted_last_until_protection_expires() {
         let mut cache = Cache::new(40);
         cache.insert((0, 0), 'p', 20, true);
         assert!(!cache.can_prefetch(1));

@@ -74,7 +74,7 @@ pub fn verify(object: &TieredObject, bytes: &Bytes) -> Result<(), String> {
         .map_err(|error| error.to_string())
 }
 
-/// Decodes the records of an object, chunk by chunk. `key` is the shard's.
+/// Decodes the records of an object, chunk by chunk. `key` is the shard's encryption key.
 pub fn unpack(
     object: &TieredObject,
     key: Option<ObjectKey>,

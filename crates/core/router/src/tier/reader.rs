@@ -23,10 +23,10 @@ use super::objects::{TRANSFER_TIMEOUT, verified_chunks};
 use super::section::{Content, Section, Span};
 use super::store::{StoreError, TierError, TierStore};
 
-/// Range requests in flight on a node. Read-ahead may use half of them.
+/// Maximum number of range requests in flight on a node. Read-ahead may use half of them.
 const DOWNLOADS_MAX: usize = 32;
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(20);
-/// Chunks that are read ahead of one reader: a little more than the largest response.
+/// Maximum number of chunks that are read ahead of one reader: a little more than the largest response.
 const READ_AHEAD_CHUNKS_MAX: usize = 12;
 /// An object is prefetched in one request if it is at most this many times the size of the read-ahead. Some stores
 /// decompress much of an object for every range.
@@ -75,7 +75,7 @@ pub struct Tier {
 }
 
 impl Tier {
-    /// Starts with an empty cache.
+    /// Creates a node's tiered storage, with an empty cache.
     pub fn new(options: Option<TierOptions>, encrypts: bool, blocking: Blocking) -> Arc<Self> {
         Arc::new(Self {
             cache: Mutex::new(Cache::new(options.as_ref().map_or(0, |o| o.cache_bytes))),
@@ -137,7 +137,8 @@ impl Tier {
             let whole = lock(&self.cache).get(section(object, Span::Whole).cache_key());
             let content = match OptionFuture::from(whole).await {
                 Some(Ok(content)) => content,
-                // Also after a failure: the other chunks of a damaged object remain readable.
+                // Also fall back to single chunks if the whole object failed to load, because its undamaged chunks
+                // remain readable.
                 _ => self.fetch(section(object, Span::Header)).await?.await?,
             };
             let index = content

@@ -48,7 +48,7 @@ impl Section {
 
     pub(super) fn cache_key(&self) -> Key {
         let offset = match self.span {
-            // No other section starts at the end of the object.
+            // The whole object is keyed by its end offset, at which no other section starts.
             Span::Whole => self.range().end,
             _ => self.range().start,
         };

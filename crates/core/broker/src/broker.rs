@@ -20,7 +20,7 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// `router` must have been created with the hooks of `state`.
+    /// Creates a handle. `router` must have been created with the hooks of `state`.
     pub fn new(router: Router, state: Arc<State>) -> Self {
         Self {
             router,
@@ -97,12 +97,12 @@ impl Broker {
         Clock::new(move || clock.now_or_wall())
     }
 
-    /// Sets the observer of arrivals. Only the first call has an effect.
+    /// Sets the observer that is notified when traced messages enter a queue. Only the first call has an effect.
     pub fn set_arrival_observer(&self, observer: Weak<dyn ArrivalObserver>) {
         let _ = self.state.arrival_observer.set(observer);
     }
 
-    /// Drains the samples that were recorded since the previous call.
+    /// Drains the metric samples that were recorded since the previous call.
     pub fn take_counts(&self) -> Vec<((SampleKind, SampleSource), Samples)> {
         self.state.counts.take()
     }

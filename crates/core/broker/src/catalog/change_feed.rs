@@ -65,7 +65,8 @@ impl CatalogFeed {
         std::mem::replace(&mut self.pending, Changes::Rows(BTreeSet::new()))
     }
 
-    /// Waits for changes. Returns [`Changes::All`] if the last such batch is older than `rescan_interval`. It can be cancelled.
+    /// Waits for changes. Returns [`Changes::All`] if the last such batch is older than `rescan_interval`. It is cancel
+    /// safe.
     #[boxed]
     pub async fn next(&mut self, rescan_interval: Duration) -> Changes {
         if let Some(rescanned_at) = self.rescanned_at {

@@ -11,12 +11,12 @@ use crate::broker::Broker;
 
 /// Maximum number of attempts at an update that conflicts with concurrent updates.
 const ATTEMPTS_MAX: usize = 16;
-/// Number of rows that are read under one lock.
+/// Number of rows that a listing reads each time it locks the catalog.
 const PAGE_SIZE: usize = 1_000;
 
 /// A row that is stored as JSON in a catalog value.
 pub trait Document: Serialize + DeserializeOwned + PartialEq + Clone {
-    /// The value's kind.
+    /// The kind under which the catalog stores rows of this type.
     const KIND: &'static str;
 }
 
@@ -44,7 +44,7 @@ pub fn decode_row<T: DeserializeOwned>(
     value: &[u8],
 ) -> Result<T, RouteError> {
     serde_json::from_slice(value).map_err(|error| {
-        // The error's text can quote the row, which may hold a secret.
+        // The error's text is not logged, because it can quote the row, which may contain a secret.
         let (category, column) = (error.classify(), error.column());
         tracing::error!(
             kind,

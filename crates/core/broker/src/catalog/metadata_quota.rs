@@ -10,10 +10,12 @@ use crate::broker::Broker;
 use crate::state::metadata_quota::ledger::{Charge, Reserve};
 use crate::state::metadata_quota::{Admission, ConfiguredQuota, State};
 
-/// When all accounts together use this much, the built-in quota drops to [`REDUCED_BYTES`].
+/// When all accounts together use this much, the built-in quota drops to [`REDUCED_QUOTA_BYTES`]. Each account counts
+/// only up to the default quota.
 const SHARED_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
 const REDUCED_BYTES: u64 = 16 * 1024 * 1024;
-/// An update that adds at most this much may use the reserve. Disabling or stopping a resource can enlarge its row.
+/// An update that adds at most this much may use a reserve beyond the quota, because disabling or stopping a resource
+/// can enlarge its row.
 const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
 
 /// An account's metadata usage.
@@ -29,7 +31,7 @@ pub struct MetadataStatus {
 struct Reservation<'a> {
     state: &'a State,
     charge: Charge,
-    /// `None` while the result is unknown.
+    /// Whether the catalog applied the change; `None` while that is unknown.
     is_applied: Option<bool>,
 }
 
@@ -96,7 +98,7 @@ impl Broker {
         let mut reservation = match self.reserve_metadata(&command) {
             Ok(reservation) => reservation,
             Err(_) => {
-                // Another node may have just deleted resources.
+                // Another node may have just freed quota by deleting resources, so check again with a current catalog.
                 self.catch_up_catalog().await?;
                 self.reserve_metadata(&command).map_err(|account| {
                     self.state.metadata.ledger().count_rejection(account);
@@ -130,7 +132,8 @@ impl Broker {
             .get()
             .and_then(|configured| configured(charge.account));
         let quota = configured.unwrap_or_else(|| self.built_in_metadata_quota());
-        // Usage is read under the lock, so that a change cannot leave the ledger before it appears in the usage.
+        // Usage is read under the ledger's lock. Otherwise a change that completes meanwhile could be counted neither
+        // as in flight nor as usage.
         let mut ledger = state.ledger();
         let charge = ledger
             .admit(charge, self.metadata_bytes(charge.account), quota)
@@ -142,11 +145,12 @@ impl Broker {
         }))
     }
 
-    /// `None` if the command is exempt.
+    /// The quota that a command would consume, or `None` if the command is exempt.
     fn charge_for(&self, command: &catalog::Kind) -> Option<Charge> {
         let is_iam = match command {
             _ if self.admission == Admission::Always => return None,
-            // This includes the row of a user whose access keys change.
+            // A command that writes a cluster-wide value is exempt as a whole, including the row of a user whose access
+            // keys change.
             catalog::Kind::SetValues(set)
                 if set.writes.iter().any(|write| write.is_cluster_value()) =>
             {

@@ -61,7 +61,8 @@ impl Broker {
         }
     }
 
-    /// Whether every member supports catalog values. After an upgrade, this takes an hour.
+    /// Whether every member supports catalog values. It becomes true an hour after an upgrade from a version without
+    /// them.
     pub fn has_values(&self) -> bool {
         self.format() >= levada_engine::VALUES_FORMAT
     }
@@ -102,7 +103,7 @@ impl Broker {
         })
     }
 
-    /// Whether at least `count` values of a kind have a name that begins with `prefix`. It copies none of them.
+    /// Whether at least `count` values of a kind have a name that starts with `prefix`.
     pub fn has_value_count(&self, kind: &str, prefix: &str, count: usize) -> bool {
         self.router
             .catalog()

@@ -1,5 +1,5 @@
-//! The progress of shard readers, by reader and shard. It has a separate internal table, so that the write after each
-//! batch does not delay other writes.
+//! Checkpoints: the progress of shard readers, by reader and shard. They have their own internal table, so that the
+//! write after each batch does not delay other writes.
 
 use bytes::Bytes;
 use levada_router::RouteError;

@@ -20,9 +20,10 @@ use crate::state::metadata_quota::Admission;
 const KIND: &str = "kind";
 const NAME: &str = "name";
 const VALUE: &str = "value";
-/// Maximum size of a page, and of a value.
+/// Maximum size of a page of results, and of a single value.
 const PAGE_BYTES_MAX: u64 = 1024 * 1024;
-/// Writes up to this size may use the free-space reserve: workers must store checkpoints, or their records expire undelivered.
+/// Writes up to this size are accepted even on a nearly full disk. A worker that cannot store its checkpoint stops, and
+/// its records would expire undelivered.
 const RESERVE_WRITE_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of attempts to create a table that other nodes may be creating concurrently.
 const ATTEMPTS_MAX: usize = 4;
@@ -52,9 +53,9 @@ pub enum PutResult {
 /// One write in an [`InternalTable::write`] transaction.
 #[derive(Clone, Debug)]
 pub struct InternalWrite<'a> {
-    /// The group of values that can be listed together.
+    /// The value's kind. Values of the same kind can be listed together.
     pub kind: &'a str,
-    /// The key within that group.
+    /// The value's name, which is unique within its kind.
     pub name: &'a str,
     /// `None` deletes the value.
     pub value: Option<Bytes>,
@@ -213,8 +214,8 @@ impl<'a> InternalTable<'a> {
     }
 }
 
-/// Each internal table has a separate region. All tables of a region share a partition, so this makes its placement
-/// independent of other tables.
+/// The account, region and name of an internal table. All tables of a region share a partition, so each internal table
+/// gets its own region in order to be placed independently.
 fn catalog_key(table_name: &str) -> Result<(AccountId, Region, String), RouteError> {
     let region = table_name.parse().map_err(|_| RouteError::Unavailable)?;
     Ok((

@@ -37,7 +37,7 @@ pub struct Queue {
     pub purged_at: Timestamp,
     /// The parsed attributes that requests need.
     pub settings: QueueSettings,
-    /// For a delivery queue, the ID of its subscription. Delivery queues are hidden from users.
+    /// For a delivery queue (the hidden queue of messages to push to an SNS subscriber), the ID of its subscription.
     pub subscription: Option<u64>,
 }
 
@@ -168,7 +168,7 @@ pub struct ReceiveOptions {
     pub messages_max: u32,
     /// Overrides the queue's visibility timeout.
     pub visibility_timeout_ms: Option<u64>,
-    /// FIFO: 16 bytes of the hash of the receive attempt ID.
+    /// FIFO: 16 bytes of the hash of the `ReceiveRequestAttemptId`.
     pub attempt: Option<[u8; 16]>,
     /// How long to wait for the first message.
     pub wait_ms: u64,

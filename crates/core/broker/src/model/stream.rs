@@ -47,7 +47,7 @@ impl Stream {
         self.row.shards.get(*index)
     }
 
-    /// The shard with this number, unless it is still pending.
+    /// The shard with this number, unless it is pending: created by a split or merge that has not finished.
     pub fn shard(&self, number: u32) -> Option<&ShardRow> {
         self.shards().find(|shard| shard.number == number)
     }

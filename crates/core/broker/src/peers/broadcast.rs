@@ -18,7 +18,8 @@ impl Broker {
         send(&self.router, channel, message);
     }
 
-    /// Passes the peers' messages to `listener`, which must not own the broker. A channel retains its first listener.
+    /// Passes the peers' messages to `listener`, which must not own the broker. Only the first call for a channel has
+    /// an effect.
     pub fn on_broadcast(&self, channel: Channel, listener: Listener) {
         self.state.listeners.set(channel, listener);
     }

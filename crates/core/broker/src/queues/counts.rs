@@ -13,7 +13,8 @@ use crate::broker::Broker;
 use crate::model::QueueCounts;
 
 impl Broker {
-    /// The counts of a queue partition from its leader, or from the local replica if the leader does not respond.
+    /// The message counts of a queue partition from its leader, or from the local replica if the leader does not
+    /// respond.
     pub(crate) async fn partition_counts(
         &self,
         queue: QueueId,
@@ -51,8 +52,8 @@ impl Broker {
     }
 }
 
-/// The counts of a queue partition from the local replica. A leader first applies due timers, such as the ends of
-/// delays.
+/// The message counts of a queue partition from the local replica. A leader first applies expired timers, such as
+/// message delays.
 async fn local_counts(router: &Router, queue: QueueId, partition: PartitionId) -> QueueCounts {
     let Some(route) = router.route(partition) else {
         return QueueCounts::default();

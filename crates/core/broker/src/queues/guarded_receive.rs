@@ -11,9 +11,9 @@ use crate::model::{Received, ReceivedMessage};
 #[derive(Default)]
 #[must_use = "dropping it releases the messages"]
 pub struct GuardedReceive {
-    /// The messages.
+    /// The claimed messages.
     pub received: Received,
-    /// The guard of their claims.
+    /// Releases the messages when dropped, unless it is confirmed first.
     pub claims: ClaimGuard,
 }
 
@@ -28,14 +28,14 @@ impl GuardedReceive {
         let messages = outcome.claimed.into_iter().filter_map(|claimed| {
             let is_of_stream = claimed.log != 0;
             let record = match claimed.record {
-                // The caller reads the record from the shard.
+                // The response omits this stream record, so the caller reads it from the shard.
                 None if is_of_stream => Record::default(),
                 None => {
                     has_gap = true;
                     claims.resolve(0, claimed.position, Resolution::Uncount);
                     return None;
                 }
-                // This message could overtake an unreadable message of its group.
+                // Release this FIFO message, because it could overtake an unreadable message of its group.
                 Some(record) if has_gap && !record.group.is_empty() => {
                     claims.resolve(0, claimed.position, Resolution::Release);
                     return None;

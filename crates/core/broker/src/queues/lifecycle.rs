@@ -156,7 +156,8 @@ impl Broker {
     /// Deletes all messages. It is rejected within 60 s of the previous purge.
     #[boxed]
     pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
-        // The queue may have gained partitions since the caller found it.
+        // Purge the partitions in the returned row, because the queue may have gained some since the caller looked it
+        // up.
         let row = match self
             .change_catalog(catalog::Kind::RecordPurge(RecordPurge {
                 queue: queue.id.0,
@@ -201,7 +202,7 @@ impl Broker {
         Ok(sum)
     }
 
-    /// Starts a move task. The command's `to_move` field is overwritten.
+    /// Starts a message move task (`StartMessageMoveTask`). The command's `to_move` field is overwritten.
     #[boxed]
     pub async fn start_move_task(&self, mut command: StartMoveTask) -> Change<MoveTaskRow> {
         if let Some(source) = self.queue(QueueId(command.source)) {

@@ -1,8 +1,8 @@
 //! A receive that waits for its first message. It alternates between trying to claim in each partition and waiting for
 //! a wake-up.
 //!
-//! While it waits, a poll registers a pending receive, which a send through this node adds to its own proposal (ADR
-//! 71).
+//! While it waits, a poll registers its receive command as a pending receive. A send through this node adds that
+//! command to its own proposal, so that one log entry stores and claims the message (ADR 71).
 
 use std::pin::pin;
 use std::time::Duration;
@@ -61,7 +61,8 @@ impl Broker {
 
             let woken = timeout_at(query_at.unwrap_or(deadline), notified);
 
-            // A poll returns the messages of only one claim, and a receive attempt must be repeatable.
+            // No pending receive is registered while a late claim is in flight, because a poll can return the messages
+            // of only one claim. Nor is one registered with a receive attempt ID, whose result must be repeatable.
             let mut pending = (late.is_empty() && options.attempt.is_none()).then(|| {
                 let command = claim_command(id, partition_set.version, options);
                 claims.offer(
@@ -99,7 +100,8 @@ impl Broker {
                 // The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
                 return Ok(GuardedReceive::default());
             }
-            // The poll has ignored the wake-ups of a partition with a late claim.
+            // While a late claim was in flight, the poll ignored wake-ups for its partition, so the next pass must skip
+            // no partition.
             skip_empty = !matches!(event, Event::LateClaim | Event::TimedOut);
         }
     }

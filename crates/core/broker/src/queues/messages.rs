@@ -50,7 +50,8 @@ impl Source for Queue {
     }
 }
 
-/// A queue with its current partitions. A worker or a long poll can hold a [`Queue`] from before partitions were added.
+/// A message source that looks up a queue's current partitions. A worker or a long poll may still have a [`Queue`] from
+/// before partitions were added.
 pub(super) struct LatestQueue<'a>(pub(super) &'a Broker, pub(super) &'a Queue);
 
 impl Source for LatestQueue<'_> {
@@ -120,7 +121,8 @@ impl Broker {
         route.leader() == Some(self.router.node())
     }
 
-    /// Receives messages, for a caller that delivers them without a further step that can fail or be cancelled.
+    /// Receives messages and counts them as received. If a step before their delivery can fail or be cancelled, use
+    /// [`Self::receive_guarded`].
     #[boxed]
     pub async fn receive(
         &self,
@@ -211,8 +213,8 @@ impl Broker {
                 return Ok(received);
             }
         }
-        // The failed node may have led every partition. Then use the result of the first partition that has a leader
-        // again.
+        // If no partition has responded, the failed node may have led them all. Wait for the first claim that a new
+        // leader completes.
         while !has_response && !late.is_empty() {
             let (partition, result) = next_late_claim(late).await;
             match result {
@@ -237,7 +239,8 @@ impl Broker {
         options: &ReceiveOptions,
     ) -> Result<PartitionClaims, RouteError> {
         let command = claim_command(queue, version, options);
-        // A repeated receive attempt returns messages in flight, so it is proposed even when nothing is claimable.
+        // A retry with the same receive attempt ID returns messages that are already in flight, so it is proposed even
+        // when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
             0
         } else {
@@ -351,7 +354,8 @@ impl Broker {
         self.resolve(queue, receipts, Resolution::Release);
     }
 
-    /// Like [`Self::release`], but the messages stay hidden until their visibility timeout ends.
+    /// Undoes the receive count like [`Self::release`], but the messages stay hidden until their visibility timeout
+    /// ends.
     pub fn uncount(&self, queue: QueueId, receipts: &[Receipt]) {
         self.resolve(queue, receipts, Resolution::Uncount);
     }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::broker::Broker;
 
-/// Maximum number of messages in one step.
+/// Maximum number of messages that one command moves.
 const STEP_MESSAGES_MAX: usize = 64;
 /// The task pauses while the partition's outbox has this many items.
 const OUTBOX_MAX: usize = 1_000;
@@ -23,7 +23,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before the task list is read again, and before a step is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// Runs as long as the node has a replica of the partition.
+/// Runs the move tasks of a partition whenever this node leads it, for as long as the node has a replica.
 pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
     let partition = group.id();
     let mut generation = None;
@@ -214,7 +214,8 @@ impl Rate {
         }
     }
 
-    /// The size of the next step. It is what the rate allows in 200 ms, so that a cancellation takes effect quickly.
+    /// The number of messages to move next: what the rate allows in 200 ms, so that a cancellation takes effect
+    /// quickly.
     fn allowance(&self) -> usize {
         match self.per_second {
             None => STEP_MESSAGES_MAX,

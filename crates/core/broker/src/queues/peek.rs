@@ -23,7 +23,7 @@ use crate::state::queues::delivery_failures::DeliveryFailure;
 pub const PEEKED_MAX: usize = 100;
 /// Maximum number of messages in one sequential read of a partition.
 const SCANNED_MAX: usize = 4_096;
-/// Maximum size of one peek, unless a single message is larger.
+/// Maximum total size of the messages in one peek, unless a single message is larger.
 const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The share of a queue that one partition stores.
@@ -82,13 +82,13 @@ pub enum MessageState {
     BlockedBy(u64),
     /// Its delay ends at this time.
     Delayed(Timestamp),
-    /// It was received.
+    /// It was received, and its visibility timeout has not ended.
     InFlight {
         /// The end of its visibility timeout.
         until: Timestamp,
         /// The generation of its receipt.
         generation: u32,
-        /// The messages of its FIFO group that wait for it.
+        /// The number of messages of its FIFO group that wait for it.
         blocked_messages: u64,
     },
 }
@@ -106,7 +106,7 @@ pub struct PeekedMessage {
     pub first_received_at: Option<Timestamp>,
     /// The stored message; `None` if no replica can read it now.
     pub record: Option<Record>,
-    /// Its state.
+    /// Whether the message is available, blocked, delayed or in flight.
     pub state: MessageState,
 }
 
@@ -356,8 +356,8 @@ impl Page {
     }
 }
 
-/// Merges the partitions' messages, oldest first, preserving the order within each partition. Stops at the end of a
-/// page that has a continuation, because that partition's next message may be the oldest.
+/// Merges the partitions' messages, oldest first, preserving the order within each partition. Stops when a page is used
+/// up and its partition has more messages, because the next of those may be the oldest.
 fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
     let mut messages: Vec<PeekedMessage> = Vec::new();
     let mut bytes = 0;
@@ -458,7 +458,7 @@ pub(super) async fn handle_peek(
             .next_record(&group, queue, message.position)
             .await;
         if record.is_none() && group.read(|p| p.locate(queue, message.position).is_none()) {
-            // It was deleted meanwhile.
+            // The message was deleted after it was selected.
             continue;
         }
         let first_in_flight = record
@@ -538,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_stops_at_end_of_incomplete_page() {
+    fn merge_stops_when_partition_with_more_messages_is_exhausted() {
         let pages = vec![
             page(1, true, &[(1, 10)]),
             page(2, false, &[(1, 5), (2, 20)]),

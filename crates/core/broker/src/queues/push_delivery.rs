@@ -46,7 +46,7 @@ impl Broker {
             let ready = std::mem::take(&mut *ready_partitions.lock());
             let is_unknown = |(queue, _): &(QueueId, PartitionId)| self.queue(*queue).is_none();
             if ready.iter().any(is_unknown) && self.router.catch_up_catalog().await.is_err() {
-                // The catalog has no leader, so requeue the partitions.
+                // Catching up with the catalog failed, so requeue the partitions and try again.
                 ready_partitions.lock().extend(ready);
                 continue;
             }

@@ -20,7 +20,7 @@ use crate::model::PartitionSet;
 const WATCHED_MAX: usize = 8_192;
 /// The leader responds after this time even without a message. This also bounds the cost of abandoned polls.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
-/// Timeout of a request. It must exceed [`LEADER_WAIT_MAX`].
+/// Timeout of a request to the leader. It must exceed [`LEADER_WAIT_MAX`].
 const PEER_TIMEOUT: Duration = Duration::from_secs(7);
 /// Minimum interval between requests, which gives the woken polls time to claim.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
@@ -28,7 +28,8 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Broker {
-    /// Watches the partitions of a queue that have no local replica. The caller must have parked its poll already.
+    /// Watches the partitions of a queue that have no local replica. The caller's poll must already be in the wait
+    /// list.
     pub(super) fn watch_remote_partitions(&self, queue: &PartitionSet) -> Result<(), RouteError> {
         for partition in &queue.partitions {
             let Some(route) = self
@@ -53,7 +54,8 @@ impl Broker {
     }
 }
 
-/// Wakes the polls that are parked on one queue partition. Runs until none is left.
+/// Long-polls the leader of one queue partition, and wakes the local polls when it has messages. Runs until no poll is
+/// waiting.
 async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
     while is_needed(&broker, &route, queue) {
         let sent_at = Instant::now();

@@ -22,15 +22,16 @@ use crate::model::{Queue, ReceiveOptions};
 
 /// The first partition format whose nodes all route sends by group.
 const FORMAT: u32 = 5;
-/// Limits of the random backoff between sends that compete for a deduplication id.
+/// Limits of the random backoff between sends that compete for a deduplication ID.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// How long a receive waits for a partition that may have served its attempt. It is long enough for an election.
+/// How long a retried receive waits for a partition that may have served the same attempt ID before. It is long enough
+/// for an election.
 const ATTEMPT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 enum Stored {
     All(Vec<Sent>),
-    /// Nothing was stored, because the token did not exceed this fence.
+    /// Nothing was stored, because the send's fencing token did not exceed this value, which a competing send has set.
     Fenced(u64),
 }
 
@@ -50,7 +51,8 @@ impl Broker {
         messages: Vec<NewMessage>,
     ) -> Vec<Result<Sent, RouteError>> {
         let mut results = vec![Err(RouteError::Unavailable); messages.len()];
-        // Of two entries with the same id, the first must win.
+        // If two messages have the same deduplication ID, the first must be the one that is stored, so they are sent
+        // one at a time.
         let in_sequence = !queue.settings.deduplicate_by_group && repeats_an_id(&messages);
         let mut routed = Vec::with_capacity(messages.len());
         for message in messages {
@@ -92,7 +94,8 @@ impl Broker {
         messages: Vec<NewMessage>,
     ) -> Result<Vec<Sent>, RouteError> {
         self.router.check_capacity(partition)?;
-        // This node's settings may be stale. The partition rejects token 0 if deduplication has become queue-wide.
+        // With deduplication by group, no fencing is needed. If this node's settings are stale and deduplication has
+        // become queue-wide, the partition rejects token 0.
         if queue.settings.deduplicate_by_group
             && let Stored::All(sent) = self
                 .store_in_partition(queue, partition, messages.clone(), 0)
@@ -106,7 +109,8 @@ impl Broker {
             .unwrap_or(Err(RouteError::Unavailable))
     }
 
-    /// Stores the messages whose deduplication IDs no other partition has. Retries while competing sends fence it off.
+    /// Stores the messages whose deduplication IDs no other partition has. Retries while a competing send has a higher
+    /// fencing token.
     async fn send_fenced(
         &self,
         queue: &Queue,
@@ -116,7 +120,7 @@ impl Broker {
         let (mut fence, mut backoff) = (0_u64, BACKOFF_MIN);
         loop {
             let started = Instant::now();
-            // Any token is safe. The time is likely to exceed the fences of earlier sends.
+            // Any token is safe. The current time is used because it probably exceeds the tokens of earlier sends.
             let token = self.now_ms().max(fence.saturating_add(1));
             let duplicates = self
                 .fence_other_partitions(queue, partition, messages, token)
@@ -140,14 +144,15 @@ impl Broker {
                 }
                 Stored::Fenced(highest) => fence = highest,
             }
-            // The winner needs as long as this attempt took, and an earlier retry would fence it off.
+            // The competing send needs about as long as this attempt took. Retrying sooner would invalidate its token,
+            // and neither would finish.
             backoff = (backoff.max(started.elapsed()) * 2).min(BACKOFF_MAX);
             sleep(backoff.mul_f64(rand::random())).await;
         }
     }
 
-    /// Returns, for each message, the original that another partition has. Afterwards, those partitions accept the
-    /// remaining IDs only with a higher token.
+    /// Returns, for each message, the earlier message with the same deduplication ID in another partition, if any.
+    /// Afterwards, those partitions accept the remaining IDs only with a higher fencing token.
     async fn fence_other_partitions(
         &self,
         queue: &Queue,
@@ -203,8 +208,8 @@ impl Broker {
         }
     }
 
-    /// Repeats a receive attempt in the partition that served it, if any. An unavailable partition is skipped, so that
-    /// the other groups can still be received; its messages reappear after their visibility timeout.
+    /// Repeats a receive in the partition that has already served its attempt ID, if any. An unavailable partition is
+    /// skipped, so that the other groups can still be received; its messages reappear after their visibility timeout.
     #[boxed]
     pub(super) async fn repeat_attempt(
         &self,

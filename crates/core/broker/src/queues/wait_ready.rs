@@ -54,7 +54,8 @@ impl Broker {
             if partition_set.partitions.iter().copied().any(is_claimable) {
                 return Ok(());
             }
-            // A partition without a local replica cannot be checked, so the wake-up must be trusted.
+            // A partition without a local replica cannot be checked, so any wake-up is assumed to mean that it has a
+            // message.
             let is_remote = |partition| {
                 self.router
                     .route(partition)

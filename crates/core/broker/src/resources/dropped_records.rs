@@ -1,4 +1,4 @@
-//! Attributes discarded records to the resource that a user knows, and counts them.
+//! Counts discarded records under the user-visible resource that they belong to.
 
 use levada_router::{DropReason, Dropped, Router};
 use levada_types::{QueueId, Region};
@@ -38,7 +38,7 @@ fn count(router: &Router, service: &'static str, arn: &str, reason: DropReason, 
     }
 }
 
-/// Counts a queue's expired messages against its owner.
+/// Counts a queue's expired messages as dropped records of the resource that the queue serves.
 pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
     let add = move |router: &Router| {
         if let Some((service, arn)) = owner_of(router, queue) {

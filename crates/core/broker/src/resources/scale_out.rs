@@ -1,7 +1,7 @@
 //! Spreads busy standard queues and topics over more partitions, until every node leads one of their partitions (ADR
 //! 76).
 //!
-//! Each leader measures only its own partition, so a resource that was never busy has no extra cost.
+//! Each leader measures only its own partition, so monitoring needs no requests between nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,18 +15,19 @@ use levada_types::QueueId;
 use crate::broker::Broker;
 
 const WINDOW: Duration = Duration::from_secs(5);
-/// A resource is busy if it stores this many messages in one partition within one window.
+/// A queue or topic is busy if it stores this many messages in one partition within [`MEASURE_INTERVAL`].
 const BUSY_MESSAGES: u64 = 500;
 /// Lower bound of a message's size in the log. It lets a leader skip a partition that is too quiet to have a busy
 /// resource.
 const MESSAGE_BYTES_MIN: u64 = 16;
-/// Leadership moves, so one node can come to lead several partitions of a resource. This limits how many are added to
-/// compensate.
+/// Maximum number of partitions of a resource per node. Leadership moves, so one node can come to lead several of them,
+/// and without a limit more would be added each time.
 const PARTITIONS_PER_NODE_MAX: usize = 2;
 /// Maximum number of partitions of a resource, because a receive from an empty queue queries each of them.
 const PARTITIONS_MAX: usize = 64;
 
-/// Runs as long as the node has its replica of the partition.
+/// Adds partitions to the busy queues and topics of a partition while this node leads it. Runs as long as the node has
+/// a replica.
 pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
     let mut before = BTreeMap::new();
     loop {
@@ -54,7 +55,8 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
     }
 }
 
-/// Adds partitions to a resource. A failed attempt is repeated after the next busy window.
+/// Adds partitions to a resource. After a failure, it is called again if the resource is still busy at the next
+/// measurement.
 async fn grow(broker: &Broker, id: QueueId) {
     let router = &broker.router;
     let Some(current) = router

@@ -17,7 +17,7 @@ use crate::state::usage::{ByPartition, LocalUsage, StoredBytes};
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
-    /// Measures every partition on its leader.
+    /// Measures the bytes that each account stores, by querying the leaders of all partitions.
     #[boxed]
     pub async fn stored_bytes(&self) -> StoredBytes {
         let requests = reachable_peers(&self.router)

@@ -1,6 +1,7 @@
-//! The pass over a node's disk: its checkpoints, then the blocks that its replicas refer to, in the order of their IDs.
+//! Scrubs a node's disk: first its checkpoints, then the blocks that its replicas refer to, in the order of their IDs.
 //!
-//! The replicas list the blocks, so a pass also finds those that the block store skipped at startup for a damaged header.
+//! The list of blocks comes from the replicas rather than the block store, so it includes blocks that the store skipped
+//! at startup because of a damaged header.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::worker::{Target, run};
 use crate::broker::Broker;
 use crate::state::scrub::progress::Item;
 
-/// Runs until the node stops.
+/// Verifies and repairs this node's disk on a schedule, until the node stops.
 pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {
     let disk = Disk {
         router: &broker.router,

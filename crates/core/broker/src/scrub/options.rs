@@ -33,9 +33,9 @@ impl ScrubSchedule {
 /// The settings of a node's scrubbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubOptions {
-    /// For blocks, linked files and checkpoints.
+    /// The schedule for local blocks, linked files and checkpoints.
     pub disk: ScrubSchedule,
-    /// For tiered objects; `None` never verifies them.
+    /// The schedule for tiered objects; with `None`, they are never verified.
     pub tiered: Option<ScrubSchedule>,
 }
 

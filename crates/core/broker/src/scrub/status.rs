@@ -126,7 +126,7 @@ impl Broker {
         })
     }
 
-    /// `None` if the item has been deleted since it was checked.
+    /// The name of the resource that an item belongs to, or `None` if the item has been deleted since it was checked.
     fn affected_resource(&self, item: Item) -> Option<String> {
         let Some(log) = item.log().map(QueueId) else {
             return Some("checkpoints".to_owned());

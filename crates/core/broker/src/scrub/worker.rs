@@ -11,7 +11,7 @@ use crate::broker::Broker;
 use crate::state::scrub::progress::{Item, Progress};
 use crate::state::scrub::{Active, Shared};
 
-/// Minimum size that a check counts towards the rate limit, which bounds the number of requests.
+/// Each check counts as at least this many bytes towards the rate limit, which bounds the rate of small reads.
 const CHECK_BYTES_MIN: u64 = 64 << 10;
 /// Delay after a failure to list items.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -20,7 +20,7 @@ const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
 /// What a scrubber verifies.
 pub(crate) trait Target {
-    /// The longest delay before a finding is retried.
+    /// The longest delay before a damaged or unverified item is checked again.
     const RETRY_MAX: Duration;
     /// The interval at which a running pass stores its progress.
     const SAVE_INTERVAL: Duration;
@@ -110,7 +110,7 @@ impl<T: Target> Worker<'_, T> {
         } else if due.is_none() {
             let waits = [next_pass, retry.map(|(_, wait)| wait), save_in];
             let wait = waits.into_iter().flatten().fold(IDLE_MAX, Duration::min);
-            // Either outcome leads to the next step.
+            // Both a timeout and a request lead to the next step.
             let _ = timeout(wait, self.shared.requested.notified()).await;
         }
     }

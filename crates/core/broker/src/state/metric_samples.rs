@@ -62,13 +62,13 @@ pub enum SampleKind {
 /// The type of a delivery stream's destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DeliveredTo {
-    /// A bucket.
+    /// An S3 bucket.
     Bucket,
     /// An HTTP endpoint.
     HttpEndpoint,
-    /// `OpenSearch`.
+    /// An `OpenSearch` index.
     OpenSearch,
-    /// Splunk.
+    /// A Splunk HTTP Event Collector.
     Splunk,
     /// A data warehouse that loads from a bucket.
     Warehouse,

@@ -1,6 +1,6 @@
 //! A node's in-memory state: caches, registered handlers, and what the background workers share with requests.
 //!
-//! These types are below the [`crate::Broker`] handle, and never refer to it.
+//! [`crate::Broker`] depends on these types, so they must not refer to it.
 
 pub(crate) mod metadata_quota;
 pub(crate) mod metric_samples;

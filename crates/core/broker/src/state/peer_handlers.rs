@@ -46,7 +46,7 @@ impl OwnerHandlers {
 pub enum Channel {
     /// Recent requests by account.
     Traffic,
-    /// Routes on which deliveries fail or have recovered.
+    /// Reports that deliveries to a destination are failing or have recovered.
     DeliveryStatus,
 }
 

@@ -7,11 +7,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 pub use tokio_util::task::task_tracker::TaskTrackerToken as WorkGuard;
 
-/// Time for work in flight before leadership moves. Work that finishes within it is never repeated by the next owner.
+/// How long work in flight may take before leadership is transferred. Work that finishes in this time is never repeated
+/// by the next owner.
 const FINISH_MAX: Duration = Duration::from_secs(2);
-/// The time from the start of a shutdown until long work is released. The whole shutdown fits in Kubernetes' default 30 s.
+/// How long running invocations may continue after a shutdown starts. The whole shutdown fits in Kubernetes' default
+/// grace period of 30 s.
 const LONG_WORK_MAX: Duration = Duration::from_secs(20);
-/// Time to release that work, and to store the last results.
+/// How long workers may then take to release unfinished work and store their last results.
 const RELEASE_MAX: Duration = Duration::from_secs(1);
 
 /// The shutdown of one node's workers.
@@ -24,7 +26,7 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Whether workers must not take new work.
+    /// Whether the shutdown has started, so that workers must not take new work.
     pub fn has_started(&self) -> bool {
         self.started.is_cancelled()
     }
@@ -34,7 +36,7 @@ impl Shutdown {
         self.started.cancelled().await;
     }
 
-    /// Waits until workers must release what they still hold.
+    /// Waits until the grace period has ended and workers must release their unfinished work.
     pub async fn expired(&self) {
         self.expired.cancelled().await;
     }
@@ -44,12 +46,13 @@ impl Shutdown {
         self.deliveries.token()
     }
 
-    /// Delays the shutdown until it expires, for a running invocation or for received messages.
+    /// Delays the shutdown for up to the whole grace period, for a running invocation or for received messages.
     pub fn track_long_work(&self) -> WorkGuard {
         self.long_work.token()
     }
 
-    /// Stops new work and waits for the rest. If that takes long, `step_down` lets other nodes take new work meanwhile.
+    /// Stops new work and waits for work in flight. If that takes long, it awaits `step_down`, which lets other nodes
+    /// take new work meanwhile.
     pub async fn run(&self, step_down: impl Future<Output = ()>) {
         let deadline = Instant::now() + LONG_WORK_MAX;
         self.started.cancel();
@@ -59,7 +62,7 @@ impl Shutdown {
             self.deliveries.wait().await;
             self.long_work.wait().await;
         };
-        // Each timeout only starts the next phase.
+        // A timeout is not an error: it starts the next phase.
         let _ = timeout(FINISH_MAX, idle()).await;
         if self.long_work.is_empty() {
             return;

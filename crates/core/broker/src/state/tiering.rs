@@ -8,12 +8,13 @@ use levada_types::{NodeId, PartitionId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The size of a shard that each replica has requested, and when.
+/// The limit on a shard's local bytes that each replica has requested, and the time of the request.
 type Limits = BTreeMap<(PartitionId, NodeId), (u64, Instant)>;
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// The latest check found the cluster's marker in the store. Uploads and deletions wait for that.
+    /// Whether the latest check found the cluster's marker object in the store. Uploads and deletions run only while
+    /// this is set.
     pub(crate) is_verified: AtomicBool,
     pub(crate) local_bytes: AtomicU64,
     pub(crate) uploaded_bytes: AtomicU64,
@@ -31,7 +32,7 @@ impl State {
     }
 }
 
-/// The failures of one loop.
+/// The error count and current error of one loop of the tiering worker.
 #[derive(Default)]
 pub(crate) struct Health {
     pub(crate) errors: AtomicU64,

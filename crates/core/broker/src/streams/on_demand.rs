@@ -23,10 +23,10 @@ use crate::model::{hash_of, is_open};
 const DAY_MS: u64 = 86_400_000;
 /// Capacity is provisioned for this multiple of the load.
 const HEADROOM_FACTOR: u64 = 2;
-/// A day's peak is written to the catalog when it has grown by 1/`PEAK_STEP`.
+/// A day's peak is written to the catalog only when it has grown by more than the stored value divided by this.
 const PEAK_STEP: u64 = 8;
 
-/// A shard's load per second, on average over a window.
+/// A shard's write rate per second, averaged over one measurement window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Rate {
     bytes: u64,
@@ -53,7 +53,7 @@ struct Sample {
     bytes: u64,
 }
 
-/// The latest samples of the shards of all on-demand streams. A new catalog leader starts without samples, and has
+/// Measures the shards of on-demand streams once per `window`. A new catalog leader starts without samples, and has
 /// rates after one window.
 pub(super) struct Autoscaler {
     window: Duration,
@@ -76,7 +76,7 @@ impl Autoscaler {
         self.samples.clear();
     }
 
-    /// Time until the current window ends, or zero if none has started.
+    /// Time until the next measurement is due; zero before the first one.
     pub(super) fn due_in(&self) -> Duration {
         self.measured_at.map_or(Duration::ZERO, |at| {
             (at + self.window).saturating_duration_since(Instant::now())
@@ -131,7 +131,7 @@ impl Autoscaler {
             .collect()
     }
 
-    /// The rates of all open shards that have a sample from the last window, by log.
+    /// Samples all open shards, and returns the write rates, by log ID, of those that have an earlier sample.
     async fn measure(&mut self, broker: &Broker, rows: &[StreamRow]) -> HashMap<u64, Rate> {
         let shards = rows.iter().flat_map(|row| &row.shards);
         let shards: Vec<&ShardRow> = shards.filter(|shard| is_open(shard)).collect();
@@ -256,7 +256,7 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
         .collect()
 }
 
-/// The first hash key of the upper half.
+/// The first hash key of the upper half of a shard's range.
 fn middle(shard: &ShardRow) -> u128 {
     let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
     first + (last - first) / 2 + 1

@@ -1,5 +1,5 @@
-//! Queues on streams. Such a queue has state for every shard of its stream, in the shard's partition. Receives take the
-//! same path as those of other queues.
+//! Queues on streams, which deliver a stream's records with queue semantics. Such a queue has state for every shard of
+//! its stream, in the shard's partition. Receives take the same path as those of other queues.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ impl StreamQueue {
         &self.stream.row.queues[self.index]
     }
 
-    /// The ID under which records are claimed and polls wait.
+    /// The queue ID that claims and long polls use for this record set.
     fn id(&self, record_set: RecordSet) -> QueueId {
         QueueId(match record_set {
             RecordSet::Live => self.row().queue,

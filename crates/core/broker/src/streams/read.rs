@@ -77,7 +77,8 @@ impl Broker {
             match found.await {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
-                // This replica may lag behind a deletion, or this node may lack the settings or access to the store.
+                // Retry at the leader: this replica may not know that the object was deleted, or this node may lack the
+                // settings or access to the store.
                 Err(local @ RouteError::TierUnreadable(_)) if !group.is_leader() => {
                     let read = self.read_at_leader(shard, from, records_max, bytes_max, false);
                     return read.await.map_err(|remote| match remote {
@@ -92,7 +93,7 @@ impl Broker {
             .await
     }
 
-    /// Like [`Self::read_shard`], for a reader that must not miss records. It returns no progress only if the shard
+    /// Like [`Self::read_shard`], for a reader that must not miss records. It returns an empty read only if the shard
     /// ends at `from`, never because the local replica lags.
     #[boxed]
     pub async fn read_shard_current(
@@ -108,7 +109,7 @@ impl Broker {
             return Ok(read);
         }
         let read = self.read_at_leader(shard, from, records_max, bytes_max, false);
-        // A leader that was replaced may not know it yet.
+        // The shard has more records, so an empty response came from a deposed leader, and is an error.
         let read = Some(read.await?).filter(|read| read.next > from);
         read.ok_or(RouteError::Unavailable)
     }
@@ -411,7 +412,7 @@ async fn read_local(
                 read.ok_or_else(|| RouteError::Unreadable(format!("shard {log}, position {next}")))?
             }
             Some(LogSlice::Object(object)) => {
-                // The more a reader consumes in one call, the further the cache reads ahead.
+                // Read ahead in proportion to the bytes that this call has already read.
                 let ahead_bytes = if records_max > 1 { 2 * bytes + 1 } else { 0 };
                 let deadline = *deadline.get_or_insert_with(|| Instant::now() + TIER_TIMEOUT);
                 match read_object(reader, group, object, (next, max), ahead_bytes, deadline).await {
@@ -479,7 +480,7 @@ async fn read_object(
             Ok(None)
         }
         Err(error) => {
-            // A follower repeats the read at the leader, which counts it.
+            // Only the leader counts the error, because a follower repeats the failed read there.
             if group.is_leader() {
                 records.tier.count_error(&error);
             }
@@ -529,15 +530,15 @@ async fn first_since(
         .read(|p| p.position_bounds_at(log, just_before))
         .is_some_and(|(_, end)| end <= first)
     {
-        // `at` starts an interval of the index, so no record has to be read.
+        // `at` is the start of an interval of the time index, so the index gives the exact position.
         return Ok(first);
     }
     let deadline = Instant::now() + TIER_TIMEOUT;
     while first < upper {
         let middle = first + (upper - first) / 2;
         let record = record_at(records, group, log, middle, deadline).await?;
-        // An unreadable record is treated as late enough, so that the reader encounters the error instead of skipping
-        // it.
+        // An unreadable record is treated as having arrived at or after `at`, so that the reader encounters the error
+        // instead of skipping it.
         if record.is_some_and(|record| record.sent_at < at.as_millis()) {
             first = middle + 1;
         } else {

@@ -22,10 +22,10 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(30);
 /// Delay before a failed iteration is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Runs until the process ends. Streams in on-demand mode are measured once in each window.
+/// Reconciles streams until the process ends. On-demand streams are measured once per `on_demand_window`.
 #[boxed]
 pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
-    // A started resharding must finish. It was charged when it was requested.
+    // The metadata quota was checked when the resharding was requested, and must not keep it from finishing.
     let finisher = broker.with_admission(Admission::Always);
     let router = broker.router.clone();
     let (mut feed, mut delay) = (broker.catalog_feed(), SCAN_INTERVAL);
@@ -161,7 +161,8 @@ async fn starts(
     let ends = shards.map(|shard| async move {
         let at = from.map(Timestamp::from_millis);
         let ends = match broker.shard_ends(shard, at).await {
-            // The start of the minute needs no read and skips nothing. Waiting for the store would delay all streams' changes.
+            // Start at the whole minute instead, which the time index resolves without the object store and which skips
+            // no record. Waiting for the store would delay the changes of all streams.
             Err(RouteError::TierUnreadable(_)) => {
                 let minute = from.map(|ms| Timestamp::from_millis(ms - ms % 60_000));
                 broker.shard_ends(shard, minute).await?

@@ -7,9 +7,9 @@ use crate::model::{hash_of, is_open};
 /// One step that replaces shards by new ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resharding {
-    /// Splits a shard. The second child starts at the hash key.
+    /// Splits the shard with this number. The second child starts at the given hash key.
     Split(u32, u128),
-    /// Merges the first shard with an adjacent one.
+    /// Merges the two adjacent shards with these numbers.
     Merge(u32, u32),
 }
 
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_has_two_children_and_a_merge_has_two_parents() {
+    fn split_and_merge_record_parents_and_hash_ranges_of_children() {
         let row = settle(with_children(&stream(1), &[Resharding::Split(0, 7)], &[5]));
         assert_eq!(ranges(&row), [(0, 6), (7, u128::MAX)]);
         assert_eq!(
@@ -244,7 +244,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn resharding_reaches_any_count_from_any_count(from in 1_u32..40, to in 1_u32..40) {
+        fn resharding_converges_to_equal_ranges_for_any_shard_counts(from in 1_u32..40, to in 1_u32..40) {
             let mut row = stream(from);
             let mut iterations = 0;
             loop {

@@ -1,4 +1,4 @@
-//! Tracks where the shards of a stream end, once for all of its readers on this node.
+//! Tracks the end positions of a stream's shards, in one task that all of the stream's readers on this node share.
 //!
 //! A reader that waits here needs no task, timer or request for each shard. The ends are hints, because replicas can lag.
 
@@ -19,7 +19,7 @@ use crate::state::streams::watches::{ShardEnd, StreamView};
 /// The interval of requests to the leader of a shard without a local replica. It doubles while the shard is idle.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
-/// How soon a watcher notices that its local replica has stopped serving.
+/// The interval at which an idle shard's tracker checks whether the local replica still serves reads.
 const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A subscription to a [`StreamView`].

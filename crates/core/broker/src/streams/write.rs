@@ -100,7 +100,8 @@ impl Broker {
             if closed.is_empty() {
                 break;
             }
-            // The children take over as soon as the catalog has the parents' ends.
+            // A shard was closed by a split or merge. Its children accept the records once the stream's row has been
+            // updated.
             match tokio::time::timeout_at(deadline, self.wait_for_newer_version(&stream)).await {
                 Ok(newer) => stream = newer?,
                 Err(_) => {

@@ -21,16 +21,18 @@ use levada_types::{AccountId, PartitionId, QueueId, boxed};
 use crate::broker::Broker;
 use crate::model::Table;
 
-/// The size of the largest chunk, which is that of a full proposal.
+/// Maximum size of a blob chunk, which equals the size limit of a proposal.
 pub const BLOB_CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
 /// The first partition format with blobs.
 const FORMAT: u32 = 5;
-/// The region of the tables.
+/// The region name under which the catalog stores the tables of blob stores.
 const REGION: &str = "blobs";
-/// The first attempt may find that the partition has yet to be configured.
+/// Maximum number of attempts at a read or write. The first may find that the store is not configured in its partition
+/// yet.
 const ATTEMPTS_MAX: usize = 2;
-/// Writers of data pause while more bytes than this await the local disk. The block store holds 64 MiB before it writes.
+/// Blob writes pause while more bytes than this wait to be written to the local disk. The block store normally buffers
+/// up to 64 MiB.
 const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
 const DISK_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const DISK_POLLS_MAX: usize = 500;
@@ -44,12 +46,12 @@ impl BlobStore {
         Table::from_row(row.clone()).map(|table| Self(Arc::new(table)))
     }
 
-    /// The id, which is never reused.
+    /// The store's ID, which is never reused.
     pub fn id(&self) -> u64 {
         self.0.row.table
     }
 
-    /// The name.
+    /// The store's name, which is unique in the cluster.
     pub fn name(&self) -> &str {
         self.0.row.name.trim_start_matches(':')
     }
@@ -76,7 +78,7 @@ impl BlobStore {
 }
 
 impl Broker {
-    /// Whether every member supports blob stores. After an upgrade, this takes an hour.
+    /// Whether every member supports blob stores. It becomes true an hour after an upgrade from a version without them.
     pub fn has_blob_stores(&self) -> bool {
         self.format() >= FORMAT
     }

@@ -84,7 +84,7 @@ impl Broker {
         })
     }
 
-    /// Whether an account has at least `count` tables in a region. It copies none of them.
+    /// Whether an account has at least `count` user tables in a region.
     pub fn has_table_count(&self, account: AccountId, region: &Region, count: usize) -> bool {
         self.router.catalog().read(|catalog| {
             let rows =
@@ -128,7 +128,8 @@ impl Broker {
         // A partition whose leader is unreachable is configured later: when its leader sees the change in the catalog,
         // or by the first request that finds it out of date.
         let configured = self.configure_table(&table).await;
-        // Until then, a write through a node with an outdated catalog would bypass a new feed.
+        // The failure is returned if a change feed was added: until the partition is configured, writes through a node
+        // with a stale catalog would bypass the feed.
         if adds_feed && if_version != 0 {
             configured?;
         }

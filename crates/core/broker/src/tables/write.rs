@@ -25,8 +25,8 @@ impl Broker {
         let puts = |action: &Option<item_write::Action>| {
             matches!(action, Some(item_write::Action::Put(_)))
         };
-        // Only puts are checked: clients renew leases with updates, which must work as long as any space is left. With
-        // a change feed, every write stores a record.
+        // On a nearly full disk, only puts are rejected, because clients renew leases with updates. With a change feed,
+        // every write stores a record, so all are checked.
         let has_feeds = tables.iter().any(|table| !table.row.feeds.is_empty());
         if has_feeds || writes.writes.iter().any(|write| puts(&write.action)) {
             self.router.check_capacity(partition)?;

@@ -1,4 +1,4 @@
-//! Drains the deletion queues of the partitions that this node leads.
+//! Deletes the tiered objects that are queued for deletion in the partitions that this node leads.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -46,7 +46,7 @@ async fn delete_batch(
     partition: PartitionId,
     (complete, mut objects): (CompleteDeletion, Vec<TieredObject>),
 ) -> Result<(), String> {
-    // The cluster that this one was recovered from may still need its objects.
+    // Objects inherited through a recovery are not deleted, because the source cluster may still need them.
     objects.retain(|object| object.cluster == broker.cluster());
     let keys: Vec<_> = objects.iter().map(TieredObject::key).collect();
     for keys in keys.chunks(REQUESTS_MAX) {

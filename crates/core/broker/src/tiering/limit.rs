@@ -1,4 +1,4 @@
-//! Applies a node's limit of local bytes.
+//! Enforces a node's limit on the bytes of stream data that it stores locally.
 //!
 //! Only leaders upload, and a follower may have more replicas or a lower limit than they do. A node over its limit
 //! therefore computes the size to which shards must shrink, and sends it to the leaders of its partitions.
@@ -87,7 +87,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     }
 }
 
-/// Records a replica's request.
+/// Records the limit on a shard's local bytes that a replica has requested.
 pub(super) fn handle(state: &State, request: PeerRequest) -> Result<Bytes, RemoteError> {
     let limit = u64::decode(request.body).map_err(method::malformed)?;
     let (mut limits, now) = (state.limits(), Instant::now());

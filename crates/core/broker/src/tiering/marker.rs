@@ -14,11 +14,12 @@ use tokio::time::sleep;
 use super::timing::{INTERVAL, REQUEST_TIMEOUT};
 use crate::broker::Broker;
 
-/// The kind of the catalog value. Its name is the cluster's id, so a restored cluster writes its own marker.
+/// The kind of the catalog value that stores the marker's key. The value is named after the cluster's ID, so a restored
+/// cluster writes its own marker.
 pub(super) const KIND: &str = "tiering-marker";
 const CONTENT: &[u8] =
     b"This prefix holds stream data of a Levada cluster. Do not delete or modify its objects.\n";
-/// The interval of checks while they succeed.
+/// The interval at which the marker is read again after a successful check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
@@ -49,7 +50,7 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     }
 }
 
-/// Until the cluster has data to tier, its settings may change freely.
+/// Whether the cluster has data to tier. No marker is written before that, so the operator can still change the store.
 fn is_needed(broker: &Broker) -> bool {
     let status = broker.tiering_status();
     status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
@@ -70,7 +71,8 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
     let unrecorded = |cause: &str| {
         format!("failed to record the tiered storage location in the catalog: {cause}")
     };
-    // After a restart the local catalog may lack the marker, which must not be written to a second store.
+    // After a restart, the local catalog may not show an existing marker yet. Catch up first, so that no second marker
+    // is written to a different store.
     broker
         .catch_up_catalog()
         .await

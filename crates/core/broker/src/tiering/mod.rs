@@ -25,7 +25,7 @@ use crate::state::State;
 pub use scrub::scrub_tiered;
 pub use status::{TIERING_TASK, TieringStatus};
 
-/// Runs until the node stops. Returns immediately if tiered storage is not configured.
+/// Runs the tiering worker until the node stops. Returns immediately if tiered storage is not configured.
 pub async fn run_tiering(broker: Broker) {
     if let Some(options) = &broker.router.records().tier.options {
         futures::join!(

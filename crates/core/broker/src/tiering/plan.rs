@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-/// An object ends with the block that reaches this size.
+/// The target size of an object. The block that reaches it is the object's last.
 pub(super) const OBJECT_BYTES: u64 = 16 << 20;
-/// Blocks that are considered for one object. Blocks have about 256 KiB or more, so these always fill it.
+/// Maximum number of blocks in one object. Blocks have about 256 KiB or more, so this many always reach
+/// [`OBJECT_BYTES`].
 pub(super) const OBJECT_BLOCKS_MAX: usize = 128;
 /// How long old blocks of a slow shard wait for enough others to fill an object.
 const FILL_WAIT_MAX: Duration = Duration::from_secs(3_600);
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_largest_shards_shrink() {
+    fn local_byte_limit_shrinks_only_the_largest_shards() {
         assert_eq!(shard_limit(vec![], 0), None);
         assert_eq!(shard_limit(vec![90, 10], 100), None);
         assert_eq!(shard_limit(vec![500, 10, 0, 60], 100), Some(45));
@@ -69,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partial_object_waits_unless_it_is_overdue_or_over_the_limit() {
+    fn partial_object_is_uploaded_only_when_overdue_or_over_local_limit() {
         let count = |ages_min: &[u64], is_over_limit| {
             let block = |age: &u64| Block {
                 first: 0,

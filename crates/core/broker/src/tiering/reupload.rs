@@ -1,6 +1,6 @@
 //! Rebuilds a damaged tiered object on its partition's leader, with the same bytes under the same key.
 //!
-//! A replica retains an object's blocks until its first checkpoint after the upload.
+//! This is possible because a replica retains an object's blocks until its first checkpoint after the upload.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -33,7 +33,7 @@ pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &Tie
     }
 }
 
-/// Responds with `false` if no replica has the object's blocks.
+/// Handles a request to repair an object. Responds with `false` if no replica has the object's blocks.
 pub(super) async fn handle(broker: Broker, request: PeerRequest) -> Result<Bytes, RemoteError> {
     let failed = |reason: String| RemoteError::new(method::TIER_UNREADABLE, reason);
     let object = TieredObject::decode(request.body).map_err(method::malformed)?;
@@ -43,7 +43,8 @@ pub(super) async fn handle(broker: Broker, request: PeerRequest) -> Result<Bytes
         .await?;
     let permit = broker.state.tiering.reupload.clone().try_lock_owned();
     let permit = permit.map_err(|_| failed("a repair is in progress".to_owned()))?;
-    // An upload can take longer than the caller waits. The caller's retry then finds the object intact.
+    // The upload runs in its own task, because it can outlast the caller's timeout. The caller's retry then finds the
+    // object intact.
     let (sender, result) = oneshot::channel();
     broker.router.clone().spawn(async move {
         let result = reupload(&broker, &group, object).await;
@@ -87,7 +88,7 @@ async fn reupload(broker: &Broker, group: &Group, object: TieredObject) -> Resul
         .ok_or("the partition's leader cannot use tiered storage")?
         .store;
     let mut result = tier::upload(store, &object, bytes).await;
-    // If the object has expired meanwhile, this write may have followed its deletion.
+    // If the object has expired meanwhile, the upload may have recreated it after its deletion, so delete it again.
     if group.read(|p| p.tiered_object(log, object.first)) != Some(object) {
         result = delete(store, &object.key()).await;
     }

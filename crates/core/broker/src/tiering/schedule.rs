@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delay_after_upload_depends_on_each_shards_result() {
+    fn delay_before_next_upload_depends_on_result_of_previous_one() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         let logs = [0, 1, 2, 3].map(QueueId);
         for log in logs {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_reported_while_its_shard_is_retried() {
+    fn upload_error_is_reported_while_its_shard_is_retried() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         let (failing, later) = (QueueId(1), now + RETRY_DELAY);
         schedule.finish(failing, Err("denied".to_owned()), now);

@@ -1,4 +1,4 @@
-//! The pass over the cluster's tiered objects, which the catalog's leader downloads one at a time (ADR 85).
+//! Scrubs the cluster's tiered objects. The catalog's leader downloads and verifies them one at a time (ADR 85).
 //!
 //! The partitions' leaders list the objects. The progress is a catalog value, so that the next leader resumes the pass.
 
@@ -21,7 +21,8 @@ use crate::broker::Broker;
 use crate::scrub::{ScrubSchedule, Target, run};
 use crate::state::scrub::progress::Item;
 
-/// Without the marker, a missing object may only mean that the node has the wrong bucket.
+/// The error while the cluster's marker object is unreadable. Objects are not checked then, because a missing one may
+/// only mean that the node has the wrong bucket.
 const STORE_UNVERIFIED: &str = "tiered storage is unavailable; run `levada tiering status`";
 
 /// A request for a partition's first object at or after a position of a shard.
@@ -61,7 +62,8 @@ pub(super) async fn handle_find(
     Ok(response.unwrap_or_default().encode_to_vec().into())
 }
 
-/// Runs until the node stops. Returns immediately if tiered storage is not configured.
+/// Verifies tiered objects whenever this node leads the catalog, until the node stops. Returns immediately if tiered
+/// storage is not configured.
 pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
     if broker.router.records().tier.options.is_none() {
         return;
@@ -95,9 +97,11 @@ async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
 
 struct Objects<'a> {
     broker: &'a Broker,
-    /// The name of the catalog value. It has the cluster's ID, so that a restored cluster starts again.
+    /// The name of the catalog value that stores the progress. It contains the cluster's ID, so that a restored cluster
+    /// starts a new pass.
     name: String,
-    /// The current shard, and where its objects ended when the pass reached it. A shard can grow faster than it is read.
+    /// The current shard, and where its objects ended when the pass reached it. The pass stops there, because a shard
+    /// can grow faster than it is read.
     shard_end: Option<(u64, u64)>,
 }
 
@@ -111,7 +115,7 @@ impl Objects<'_> {
         })
     }
 
-    /// `None` if the object has expired, or its stream was deleted.
+    /// Looks up an item's object. Returns `None` if it has expired, or its stream was deleted.
     async fn resolve(&self, item: Item) -> Result<Option<TieredObject>, String> {
         let Item::Object {
             partition,
@@ -159,9 +163,9 @@ impl Objects<'_> {
 }
 
 impl Target for Objects<'_> {
-    // Every retry downloads the object, which may cost money.
+    // Retries are infrequent, because each downloads the object, which may cost money.
     const RETRY_MAX: Duration = Duration::from_secs(180);
-    // Every change of the catalog wakes tasks on all nodes.
+    // Progress is stored infrequently, because every change of the catalog wakes tasks on all nodes.
     const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
     async fn total_bytes(&self) -> u64 {

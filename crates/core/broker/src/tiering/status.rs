@@ -19,7 +19,8 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a damaged object is reported after a read last failed on it.
 const DAMAGE_REPORT_DURATION: Duration = Duration::from_secs(3_600);
 
-/// Tiered storage on one node. Objects are those of the partitions that it leads; counters start with the process.
+/// The state of tiered storage on one node. Object counts cover the partitions that it leads, and counters reset at a
+/// restart.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TieringStatus {
@@ -29,19 +30,19 @@ pub struct TieringStatus {
     pub is_supported: bool,
     /// Why uploads or deletions are failing.
     pub error: Option<String>,
-    /// A recent read of a missing, truncated or corrupt object.
+    /// The error of a recent read of a missing, truncated or corrupt object.
     pub damage: Option<String>,
     /// The size of the local blocks that tiering applies to.
     pub local_bytes: u64,
     /// The configured limit of `local_bytes`.
     pub local_bytes_limit: Option<u64>,
-    /// Objects with unexpired records.
+    /// The number of objects with unexpired records.
     pub objects: u64,
     /// The total size of `objects`.
     pub object_bytes: u64,
     /// The objects that belong to the cluster that this one was recovered from.
     pub inherited_objects: u64,
-    /// Entries of the deletion queues.
+    /// The number of objects that are queued for deletion.
     pub pending_deletes: u64,
     /// The current size of the read cache.
     pub cache_bytes: u64,
@@ -49,7 +50,7 @@ pub struct TieringStatus {
     pub uploaded_bytes: u64,
     /// Bytes downloaded for readers, backups and the scrubber.
     pub downloaded_bytes: u64,
-    /// Failed checks of the store.
+    /// The number of failed checks of the store.
     pub check_errors: u64,
     /// Failed uploads.
     pub upload_errors: u64,

@@ -27,7 +27,7 @@ use crate::broker::Broker;
 
 /// Maximum number of concurrent uploads on a node. Each holds an object in memory.
 const UPLOADS_MAX: usize = 3;
-/// Maximum number of uploads in one plan. The next plan starts with the largest shards again.
+/// Maximum number of uploads that are planned at a time. The next plan starts with the largest shards again.
 const QUEUED_MAX: usize = 24;
 
 /// Starts an upload whenever a slot is free, so a request that hangs occupies only its own slot.
@@ -60,7 +60,8 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     }
 }
 
-/// Concurrent uploads share the link, so on a slow one they would all time out.
+/// Adapts the number of concurrent uploads: one after a timeout, and one more after a fast upload. Uploads share the
+/// bandwidth, so on a slow link they would all time out.
 fn next_slots(slots: usize, elapsed: Duration, has_uploaded: bool) -> usize {
     if elapsed >= tier::TRANSFER_TIMEOUT {
         1
@@ -196,7 +197,8 @@ impl<'a> Upload<'a> {
         if self.commit(command::Kind::CompleteUpload(complete)).await? {
             return Ok(object.bytes.into());
         }
-        // Unless another leader completed the object, it was abandoned, and this write may have followed its deletion.
+        // Unless another leader completed the object, it was abandoned. The upload may have recreated it after its
+        // deletion, so delete it again.
         let in_use = group.read(|p| [p.pending_upload(log), p.tiered_object(log, object.first)]);
         if !in_use.contains(&Some(object)) {
             delete(store, &object.key())
@@ -232,7 +234,8 @@ impl<'a> Upload<'a> {
                     ));
                 }
             }
-            // The plan does not know the size of blocks that had to be fetched from a peer.
+            // Check the size again, because the plan did not know the size of blocks that had to be fetched from a
+            // peer.
             if bytes >= OBJECT_BYTES {
                 break;
             }
@@ -280,7 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_timeout_uploads_run_one_at_a_time_until_they_are_fast() {
+    fn upload_concurrency_drops_to_one_after_timeout_and_grows_after_fast_uploads() {
         let mut slots = UPLOADS_MAX;
         let history = [
             (120, false),

@@ -53,7 +53,7 @@ impl Broker {
     ) -> Result<ShardRead, RouteError> {
         let log = as_shard(topic)?;
         let mut read = self.read_shard(&log, from, messages_max, bytes_max).await?;
-        // Other variants are stored only until they are delivered.
+        // Skip the other variants (encodings) of a message, which are stored only until they are delivered.
         read.records.retain(|record| record.variant == 0);
         Ok(read)
     }
@@ -74,7 +74,8 @@ impl Broker {
         self.archive_leader_group(topic).is_some()
     }
 
-    /// Uses the leadership watch, so that a task that the watch has woken does not skip the topic.
+    /// The group of the archive's partition, if this node leads it according to the leadership watch. The replica's own
+    /// state can lag behind the watch, so a task that the watch has woken would skip the topic.
     fn archive_leader_group(&self, topic: &Topic) -> Option<Arc<Group>> {
         self.router
             .leader_group_by_watch(*topic.partitions().first()?)

@@ -1,5 +1,5 @@
-//! Stores a message for a large topic in one write. The leader of its partition then sends it to one page of subscriptions
-//! after another (ADR 76).
+//! Fan-outs: a message for a topic with many subscriptions is stored in one write. The leader of its partition then
+//! sends it to the subscriptions, one page at a time (ADR 76).
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub struct PendingFanOut {
 }
 
 impl PendingFanOut {
-    /// Whether no subscription has been served yet.
+    /// Whether the message has not been sent to any subscription yet.
     pub const fn is_at_start(&self) -> bool {
         self.progress.after == 0
     }
@@ -50,7 +50,8 @@ pub struct FanOutPage {
 }
 
 impl Broker {
-    /// Whether a topic can store fan-outs and hold back copies. A FIFO topic cannot, because both change the order.
+    /// Whether a topic may deliver a message later, in a fan-out or through a subscription's backlog. A FIFO topic may
+    /// not, because both reorder messages.
     pub fn can_defer(&self, topic: &Topic) -> bool {
         !topic.is_fifo() && self.format() >= FAN_OUT_FORMAT
     }
@@ -71,7 +72,8 @@ impl Broker {
         messages: &[Outgoing],
         is_once: bool,
     ) -> Result<Vec<Published>, PublishError> {
-        // This replaces the version check, which a topic that is subscribed to continuously would never pass.
+        // Catching up ensures that the fan-out includes every acknowledged subscription. The usual version check would
+        // never pass while subscriptions are added continuously.
         self.router.catch_up_catalog().await?;
         let through = self
             .router
@@ -112,7 +114,7 @@ impl Broker {
         pending
     }
 
-    /// Resolves when [`Self::pending_fan_outs`] may have gained an entry. For one caller only.
+    /// Resolves when [`Self::pending_fan_outs`] may have gained an entry. Only one task may call this.
     pub async fn fan_out_added(&self) {
         self.state.topics.fan_out_added.notified().await;
     }
@@ -133,7 +135,7 @@ impl Broker {
         }) < OUTBOX_ITEMS_MAX
     }
 
-    /// The stored message.
+    /// Reads the message that a fan-out delivers.
     #[boxed]
     pub async fn fan_out_record(&self, pending: &PendingFanOut) -> Result<Record, RouteError> {
         let group = self
@@ -147,7 +149,7 @@ impl Broker {
         record.await.ok_or(RouteError::Unavailable)
     }
 
-    /// Up to `max` subscriptions after the cursor.
+    /// The next page of a fan-out: up to `max` subscriptions that it has not served yet.
     #[boxed]
     pub async fn fan_out_page(
         &self,

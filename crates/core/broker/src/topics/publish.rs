@@ -21,10 +21,10 @@ use crate::model::{Queue, Topic};
 
 /// Maximum number of attempts at a publish. The partition is reconfigured between attempts.
 const ATTEMPTS_MAX: usize = 3;
-/// A publish to a standard topic with more destinations is split into commands of this many, of under 500 bytes each.
-/// From format 6 on, SNS stores a fan-out instead.
+/// Maximum number of destinations in one command, each under 500 bytes. A larger publish to a standard topic is split
+/// into several commands; from format 6 on, SNS stores a fan-out instead.
 const CHUNK_DESTINATIONS_MAX: usize = 16_384;
-/// The largest command. A log entry that exceeds one peer message could never be replicated.
+/// Maximum size of a publish command. A log entry that exceeds one RPC message could never be replicated.
 const COMMAND_BYTES_MAX: usize = levada_rpc::limits::BODY_BYTES_MAX / 8 * 7;
 /// Delay before a chunk is retried while the outboxes are full.
 const CHUNK_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -94,7 +94,8 @@ impl Broker {
         topic: &Topic,
         messages: &[Outgoing],
     ) -> Result<Vec<Published>, PublishError> {
-        // Once a partition may have the messages, the publish must finish there, like a send.
+        // Once a partition may have the messages, the publish must finish there, because duplicates are detected only
+        // within a partition.
         let partition = self.router.partition_for_send(topic.partitions())?;
         if needs_chunks(topic, messages) {
             return Box::pin(self.publish_in_chunks(topic, partition, messages)).await;
@@ -199,7 +200,7 @@ impl Broker {
         }
     }
 
-    /// `None` if the topic has rejected every attempt.
+    /// Publishes a message with deduplication by its ID. Returns `None` if the topic has rejected every attempt.
     pub(super) async fn try_once(
         &self,
         topic: &Topic,
@@ -215,7 +216,7 @@ impl Broker {
             .route(partition)
             .ok_or(RouteError::Unavailable)?;
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
-        // A rejection is cached like a success, so each attempt needs a separate sequence number.
+        // The partition stores the outcome of each sequence number, even a rejection, so each attempt needs a new one.
         for attempt in 1..=ATTEMPTS_MAX as u64 {
             let kind = command::Kind::Publish(self.publish_command(
                 topic,

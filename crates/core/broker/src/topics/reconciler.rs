@@ -17,7 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of unconfirmed subscriptions that one iteration deletes.
 const PENDING_MAX: usize = 256;
 
-/// Runs until the process ends.
+/// Cleans up deleted topics and expired unconfirmed subscriptions until the process ends.
 #[boxed]
 pub async fn run_topic_reconciler(broker: Broker) {
     let mut leader_loop = broker.router.catalog_leader_loop();

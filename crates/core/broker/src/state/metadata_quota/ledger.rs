@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use levada_types::AccountId;
 
-/// The bytes that a node admits from each reserve of an account. They are counted from the point at which the account is
-/// full, so that an account that is far above its quota has reserves too.
+/// The size of each reserve: the bytes that a node still admits for an account that has reached its quota. Only growth
+/// after that point counts, so an account that is far above its quota has reserves too.
 const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
 /// Maximum number of accounts whose rejections are counted.
 const COUNTERS_MAX: usize = 50_000;
 
-/// The reserves are separate, so that exhausting one cannot block the changes of another.
+/// An allowance beyond the quota for one kind of change. The reserves are separate, so that exhausting one cannot block
+/// other kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reserve {
     SmallUpdates,
@@ -22,7 +23,7 @@ pub(crate) enum Reserve {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Charge {
     pub(crate) account: AccountId,
-    /// Negative if the change frees memory.
+    /// The bytes that the change adds; negative if it frees memory.
     pub(crate) bytes: i64,
     /// The reserve that the change may use; after its admission, the one that it uses or refills.
     pub(crate) reserve: Option<Reserve>,
@@ -63,7 +64,8 @@ impl Ledger {
         })
     }
 
-    /// Ends a change. If its result is unknown, nothing is refunded.
+    /// Records that a change is no longer in flight. The reserve is refilled if growth was rejected or shrinking was
+    /// applied, but not if the result is unknown.
     pub(crate) fn settle(&mut self, charge: Charge, is_applied: Option<bool>) {
         let is_refunded = is_applied == Some(charge.bytes < 0);
         self.update(charge.account, |balance| {
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exhausted_reserve_blocks_neither_other_reserves_nor_shrinking() {
+    fn exhausted_reserve_blocks_neither_other_reserves_nor_shrinking() {
         let ledger = &mut Ledger::default();
         assert!(change(
             ledger,
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn only_failed_growth_and_applied_shrinking_refill_a_reserve() {
+    fn reserve_is_refilled_only_by_rejected_growth_or_applied_shrinking() {
         let ledger = &mut Ledger::default();
         assert!(change(ledger, WHOLE_RESERVE, Reserve::Workers, Some(false)));
         assert!(change(ledger, WHOLE_RESERVE, Reserve::Workers, None));

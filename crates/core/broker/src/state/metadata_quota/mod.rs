@@ -14,11 +14,11 @@ pub(crate) type ConfiguredQuota = Box<dyn Fn(AccountId) -> Option<u64> + Send + 
 /// How the metadata quota applies to the changes that are made through a `Broker`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// The default, for clients' requests.
+    /// Changes are rejected at the quota. This is the default, for clients' requests.
     Quota,
-    /// For the internal state of existing resources, which may exceed the quota by a limited amount.
+    /// Changes may exceed the quota by a limited amount. This is for the internal state of existing resources.
     Reserve,
-    /// For changes that must never fail, and whose size another limit bounds.
+    /// The quota is ignored. This is for changes that must never fail, and whose size another limit bounds.
     Always,
 }
 

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn partition_retains_last_failure_and_later_delivery_time() {
+    fn queue_partition_retains_last_failure_with_time_of_next_success() {
         let failures = Failures::default();
         let (queue, partition) = key(7, 1);
         // A delivery is not recorded unless the queue partition has a failure.
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_failure_is_evicted_and_clearing_removes_one_partition() {
+    fn oldest_failure_is_evicted_at_capacity() {
         let failures = Failures::default();
         let max = FAILURES_MAX as u64;
         for queue in 0..max {

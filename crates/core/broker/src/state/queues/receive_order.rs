@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Long enough for a few commits.
+/// How long one partition has priority: long enough for a few commits.
 const TIME_SLICE: Duration = Duration::from_millis(50);
 /// One in this many time slices prioritizes a partition. The others prefer the partitions that this node leads.
 const ROTATION_DIVISOR: u64 = 4;
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn every_partition_gets_its_share_at_any_poll_rate() {
+    async fn every_partition_is_tried_first_for_its_share_of_receives_at_any_poll_rate() {
         const POLLS: usize = 2_400;
         for (partition_count, pause_ms) in [(2, 7), (3, 50), (3, 1_000), (4, 200), (6, 20_000)] {
             let order = ReceiveOrder::default();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn concurrent_receives_agree_and_each_partition_is_first_about_every_second() {
+    async fn priority_is_stable_within_time_slice_and_reaches_each_partition_every_second() {
         let order = ReceiveOrder::default();
         let mut last = [Instant::now(); 3];
         for _ in 0..1_000 {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn partitions_at_equal_distance_rotate() {
+    async fn partitions_at_equal_distance_are_tried_round_robin() {
         let order = ReceiveOrder::default();
         tokio::time::advance(TIME_SLICE).await;
         let orders = [(); 3].map(|()| {

@@ -1,4 +1,5 @@
-//! The stored state of a scrubber: the position of its pass, and a bounded list of unresolved findings.
+//! The stored state of a scrubber: the position of its pass, and a bounded list of findings, which are the items that
+//! are still damaged, lost or unverified.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,7 +77,8 @@ pub(crate) struct Finding {
     retry: Option<(Duration, Instant)>,
 }
 
-/// Times are cluster time. Before the first pass, both are the time at which the scrubber first ran.
+/// The progress of a scrubber. `started_ms` and `ended_ms` are cluster time; before the first pass, both are the time
+/// at which the scrubber first ran.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Progress {
@@ -91,7 +93,7 @@ pub(crate) struct Progress {
     pub(crate) repaired: u64,
     pub(crate) repaired_total: u64,
     pub(crate) findings: Vec<Finding>,
-    /// Findings of the latest pass that did not fit in the list.
+    /// The number of findings of the latest pass that did not fit in the list.
     unlisted: u64,
     /// The unlisted findings of the previous pass, while a pass is running.
     previously_unlisted: u64,
@@ -143,7 +145,8 @@ impl Progress {
         if self.is_running {
             return None;
         }
-        // Only a pass finds the unlisted items again.
+        // Findings that did not fit in the list are not retried, so start a pass to find them again once the list has
+        // space.
         if self.unlisted > 0 && self.findings.len() <= FINDINGS_MAX / 2 {
             return Some(Duration::ZERO);
         }
@@ -154,13 +157,13 @@ impl Progress {
         (!interval.is_zero()).then(|| interval.saturating_sub(elapsed))
     }
 
-    /// Whether the pass must wait for retries to succeed.
+    /// Whether so many items are unverified that the pass must wait until retries succeed.
     pub(crate) fn is_blocked(&self) -> bool {
         let is_unverified = |finding: &&Finding| finding.condition == Condition::Unverified;
         self.findings.iter().filter(is_unverified).count() >= UNVERIFIED_MAX
     }
 
-    /// The finding whose retry is first, and the time until then.
+    /// The item that is due for a retry next, and the time until then.
     pub(crate) fn next_retry(&self, now: Instant) -> Option<(Item, Duration)> {
         let due = |finding: &&Finding| finding.retry.map(|(_, at)| at);
         let first = self.findings.iter().min_by_key(due)?;
@@ -203,8 +206,8 @@ impl Progress {
         finding.retry = Some((delay, Instant::now() + delay));
     }
 
-    /// Returns the new finding's index. If the list is full, a log's first finding replaces one of the log with the
-    /// most findings, so that every affected resource is named.
+    /// Adds a finding and returns its index. If the list is full and has no finding for the item's log, one from the
+    /// log with the most findings is evicted, so that every affected resource is reported.
     fn add(&mut self, item: Item) -> Option<usize> {
         if self.findings.len() >= FINDINGS_MAX {
             self.unlisted += 1;
@@ -268,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn full_finding_list_names_every_log_and_triggers_another_pass() {
+    fn overflowing_findings_are_counted_until_next_pass_finds_them_again() {
         let mut progress = Progress::load(None, 0);
         progress.start(0);
         for first in 0..300 {
@@ -294,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn retries_back_off_and_an_error_does_not_hide_damage() {
+    async fn damaged_item_stays_damaged_while_failed_retries_back_off() {
         let mut progress = Progress::default();
         progress.record(block(1, 0), Verdict::Damaged("bad".into()), RETRY_MAX);
         let delays = [(); 3].map(|()| {
@@ -307,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_waits_while_many_items_are_unverified() {
+    fn pass_pauses_while_many_items_are_unverified() {
         let mut progress = Progress::default();
         for first in 0..UNVERIFIED_MAX as u64 {
             assert!(!progress.is_blocked());
@@ -317,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_is_due_after_the_interval_or_a_clock_error() {
+    fn pass_is_due_after_interval_or_when_start_time_is_in_the_future() {
         let progress = Progress::load(None, 10_000_000);
         let due = |now_ms| progress.next_pass_in(HOUR, now_ms).unwrap().as_secs();
         assert_eq!([10_001_000, 13_600_000, 0].map(due), [3_599, 0, 0]);

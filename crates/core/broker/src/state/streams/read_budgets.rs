@@ -40,7 +40,7 @@ pub(crate) struct ReadBudgets {
 }
 
 impl ReadBudgets {
-    /// Counts a call. Returns false if it is over the limits.
+    /// Counts a read call. Returns false if the shard has reached its call or byte limit.
     pub(crate) fn admit_call(&self, log: LogId, at: Timestamp) -> bool {
         let second = at.as_millis() / 1_000;
         let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn five_calls_per_second_are_admitted_and_large_response_throttles_later_calls() {
+    fn reads_beyond_shard_call_or_byte_limit_are_throttled() {
         let budgets = ReadBudgets::default();
         let admits = |log, ms| budgets.admit_call(QueueId(log), Timestamp::from_millis(ms));
         let five: Vec<bool> = (0..7).map(|_| admits(1, 1_000)).collect();

@@ -19,7 +19,7 @@ const RESUBSCRIBE_INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// Maximum number of subscriptions that one node serves. Each may buffer a few frames.
 const SUBSCRIPTIONS_MAX: usize = 4_096;
 
-/// A consumer and a shard.
+/// Identifies a subscription by its consumer and shard.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SubscriptionKey {
     /// The stream's ID.
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn resubscribe_is_rejected_within_interval_and_replaces_after_it() {
+    async fn resubscribe_replaces_subscription_only_after_minimum_interval() {
         let subscriptions = Subscriptions::default();
         let mut first = subscriptions.register(key(0)).unwrap().ended;
         let error = subscriptions.register(key(0)).unwrap_err();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn concurrent_subscriptions_are_won_by_lower_node_id() {
+    async fn lower_node_id_wins_between_concurrent_subscriptions() {
         let subscriptions = Subscriptions::default();
         let registration = subscriptions.register(key(0)).unwrap();
         assert!(subscriptions.rejects(&key(0), LOCAL, HIGHER));
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ended_subscriptions_free_capacity() {
+    async fn ended_subscriptions_do_not_count_towards_node_limit() {
         let subscriptions = Subscriptions::default();
         let held: Vec<_> = (0..SUBSCRIPTIONS_MAX as u32)
             .map(|n| subscriptions.register(key(n)).unwrap())

@@ -13,10 +13,11 @@ use crate::model::Topic;
 
 /// Maximum number of cached subscriptions over all topics. A full cache is cleared.
 const CACHED_MAX: usize = 262_144;
-/// A topic counts as at most this many subscriptions. Otherwise a very large topic and any other would evict each other
-/// on every publish.
+/// A topic counts as at most this many subscriptions towards the cache's limit. Otherwise a very large topic and any
+/// other would evict each other on every publish.
 const WEIGHT_MAX: usize = CACHED_MAX / 16;
-/// Attributes, such as filter policies, count as one more subscription for this much memory.
+/// Each this many bytes of attributes, such as filter policies, count as one more subscription towards the cache's
+/// limit.
 const BYTES_PER_WEIGHT: u64 = 1_024;
 /// Maximum number of subscriptions that are read under one catalog lock, so that it is never held for long.
 const READ_MAX: usize = 4_096;
@@ -118,7 +119,8 @@ impl SubscriberCache {
 
     fn put(&self, subscribers: Arc<Subscribers>, version_of: impl Fn(u64) -> Option<u64>) {
         let mut by_topic = self.by_topic.write().unwrap_or_else(|e| e.into_inner());
-        // Deleted topics and replaced attributes must not retain more memory than their weight accounts for.
+        // A topic at the maximum weight can use far more memory than it counts for, so evict it once it is deleted or
+        // its large attributes are outdated.
         by_topic.retain(|topic, cached| {
             cached.weight() < WEIGHT_MAX
                 || version_of(*topic).is_some_and(|version| {

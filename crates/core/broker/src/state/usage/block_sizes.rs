@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_total_follows_appends_deletions_and_late_blocks() {
+    fn total_size_tracks_appended_deleted_and_initially_missing_blocks() {
         let mut sizes = BlockSizes::default();
         // A block's size equals its position.
         let mut measure = |blocks: &[u64], missing: u64| {

@@ -60,7 +60,8 @@ enum Owner {
 }
 
 impl LocalUsage {
-    /// None until the catalog has caught up, because a restarted node does not know the owners of recent resources.
+    /// Measures the partitions that this node leads. Returns `None` until the catalog has caught up, because a
+    /// restarted node does not know the owners of recent resources.
     pub(crate) async fn measure(&self, router: &Router) -> Option<ByPartition> {
         if !self.has_caught_up.load(Ordering::Relaxed) {
             timeout(CATCH_UP_TIMEOUT, router.catch_up_catalog())
@@ -142,7 +143,8 @@ impl Cache {
         }
     }
 
-    /// The sizes of the partition's logs and tables. A log can occur twice.
+    /// The sizes of the partition's logs and tables. A log can have two entries: one for its local blocks, and one for
+    /// the rest.
     fn resource_sizes(&mut self, router: &Router, group: &Group) -> Vec<(QueueId, u64)> {
         let mut previous = std::mem::take(&mut self.blocks);
         let mut sizes = Vec::new();
@@ -167,7 +169,7 @@ impl Cache {
             let id = |first| block_id(group.id(), BlockRef { queue, first });
             let store = &router.records().blocks;
             let original = blocks.total(|first| store.record_bytes(id(first)));
-            // The store's size includes headers, but is lower once blocks have been compacted.
+            // Use the smaller size: the record bytes ignore compaction, and the block store's size includes headers.
             sizes.push((
                 queue,
                 original.min(store.log_bytes(group.id(), queue.0..=queue.0)),
@@ -194,9 +196,10 @@ impl Cache {
     }
 }
 
-/// None for a deleted resource, and for data that all accounts share.
+/// The owner that a resource's bytes count against; `None` for a deleted resource, and for data that all accounts
+/// share.
 fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
-    // An implicit queue counts as its topic.
+    // A delivery queue without its own catalog row counts against the owner of its subscription's topic.
     let id = match id.subscription() {
         Some(number) => QueueId(catalog.subscription(number)?.topic),
         None => id,

@@ -1,7 +1,7 @@
 //! Spreads busy standard queues and topics over more partitions, until every node leads one of their partitions (ADR
 //! 76).
 //!
-//! Each leader measures only its own partition, so monitoring needs no requests between nodes.
+//! Each leader measures only its own partition, and sends no requests until a resource is busy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

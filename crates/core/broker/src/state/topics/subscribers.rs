@@ -16,7 +16,7 @@ const CACHED_MAX: usize = 262_144;
 /// A topic counts as at most this many subscriptions towards the cache's limit. Otherwise a very large topic and any
 /// other would evict each other on every publish.
 const WEIGHT_MAX: usize = CACHED_MAX / 16;
-/// Each this many bytes of attributes, such as filter policies, count as one more subscription towards the cache's
+/// This many bytes of attributes, such as filter policies, count as one more subscription towards the cache's
 /// limit.
 const BYTES_PER_WEIGHT: u64 = 1_024;
 /// Maximum number of subscriptions that are read under one catalog lock, so that it is never held for long.

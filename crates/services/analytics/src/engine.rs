@@ -22,7 +22,7 @@ pub(crate) const NO_GATEWAY: &str = "no Flink SQL gateway is configured: set fli
 /// The property group that is passed to Flink as configuration.
 const SETTINGS_GROUP: &str = "flink";
 
-/// Bounds the memory of applications that start at the same time.
+/// Limits concurrent code downloads, and thus the memory of applications that start at the same time.
 static DOWNLOADS: Semaphore = Semaphore::const_new(DOWNLOADS_MAX);
 
 /// Downloads an object of at most the given size. An error has a message, and whether it is retryable.
@@ -235,7 +235,8 @@ fn located(
 ) -> SubmitError {
     match error {
         FlinkError::Rejected(mut problem) => {
-            // Parse errors quote the script, and DescribeApplicationOperation needs no permission on its bucket.
+            // Hide parse errors of a script in a bucket: they quote it to callers who may not be allowed to read that
+            // bucket.
             let is_in_bucket = row
                 .code
                 .as_ref()

@@ -22,7 +22,7 @@ pub(crate) enum TransitionError {
 type Transition<T> = Result<T, TransitionError>;
 
 impl Application {
-    /// Returns the operation's id.
+    /// Starts the application from the state that `restore` selects. Returns the operation's id.
     pub(crate) fn start(&mut self, restore: Restore, now_ms: u64) -> Transition<String> {
         self.require_status(&[Status::Ready])?;
         let from = self.restore_point(&restore)?;
@@ -161,7 +161,7 @@ impl Application {
         Ok(())
     }
 
-    /// The job stopped as requested. During an update, this schedules the next job.
+    /// Handles a job that stopped as requested. During an update, this schedules the next job.
     pub(crate) fn on_stopped(&mut self, savepoint: Option<String>, now_ms: u64) {
         let resumes = self.stop.as_ref().is_some_and(|stop| stop.resumes);
         let resumed = savepoint.clone().filter(|_| resumes);
@@ -209,7 +209,7 @@ impl Application {
         }
     }
 
-    /// The savepoint failed, so the job keeps running.
+    /// Handles a stop whose savepoint failed. The job keeps running.
     pub(crate) fn on_stop_failed(&mut self, reason: &str, now_ms: u64) {
         self.cancel_stop();
         self.status = Status::Running;
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_are_unique_and_limited() {
+    fn snapshot_with_duplicate_name_or_over_the_limit_is_rejected() {
         let mut row = running();
         row.create_snapshot("a", 3).unwrap();
         assert_eq!(

@@ -8,9 +8,9 @@ pub(crate) const APPLICATIONS_MAX: usize = 500;
 pub(crate) const SNAPSHOTS_MAX: usize = 100;
 /// Operations in an application's history.
 pub(crate) const OPERATIONS_MAX: usize = 20;
-/// The size of an application's configuration without its code.
+/// Maximum size of an application's configuration without its code.
 pub(crate) const SETTINGS_BYTES_MAX: usize = 96 * 1_024;
-/// The size of a JAR in a bucket.
+/// Maximum size of a JAR in a bucket.
 pub(crate) const CODE_BYTES_MAX: usize = levada_flink::limits::JAR_BYTES_MAX;
 /// Concurrent code downloads per node. Each is held in memory.
 pub(crate) const DOWNLOADS_MAX: usize = 2;

@@ -97,9 +97,9 @@ pub(crate) struct Application {
     pub(crate) stop: Option<Stop>,
     /// The last checkpoint of a job that failed. It is newer than every snapshot, so the next start resumes from it.
     pub(crate) retained_checkpoint: Option<String>,
-    /// Oldest first.
+    /// The application's snapshots, oldest first.
     pub(crate) snapshots: Vec<Snapshot>,
-    /// Oldest first.
+    /// The operation history, oldest first.
     pub(crate) operations: Vec<Operation>,
     /// The error that blocks the application, or that ended its job.
     #[serde(rename = "trouble")]
@@ -122,7 +122,7 @@ fn deserialize_flink<'de, D: serde::Deserializer<'de>>(
 /// One Flink job of an application.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Run {
-    /// Chosen before submission, so that submitting is idempotent.
+    /// The job's id. It is chosen before submission, so that submitting is idempotent.
     pub(crate) job: JobId,
     /// When the job was requested.
     pub(crate) since_ms: u64,
@@ -203,7 +203,7 @@ pub(crate) struct Stop {
     pub(crate) trigger: Trigger,
     /// The name of the resulting snapshot.
     pub(crate) snapshot: String,
-    /// An update resumes from this snapshot, whatever the application was last started from.
+    /// Whether an update resumes from this snapshot, regardless of the application's restore configuration.
     #[serde(default)]
     pub(crate) resumes: bool,
 }
@@ -327,7 +327,7 @@ impl Application {
         }
     }
 
-    /// A repeated error keeps its first timestamp.
+    /// Sets the application's last error. A repeated error keeps its first timestamp.
     pub(crate) fn record_error(&mut self, at_ms: u64, reason: &str) {
         let reason: String = reason.chars().take(REASON_CHARS_MAX).collect();
         if self

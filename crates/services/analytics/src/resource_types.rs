@@ -20,10 +20,11 @@ pub static RESOURCE_TYPES: &[Provider] = &[
     Provider::new::<LoggingOption>(),
 ];
 
-/// The service's limit.
+/// The service's length limit for an application name.
 const NAME_LEN_MAX: usize = 128;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// After ten minutes the step fails with a retryable error.
+/// Maximum status polls while an operation is in progress. After these ten minutes, the step fails with a retryable
+/// error.
 const POLLS_MAX: usize = 2_400;
 
 async fn describe(cx: &StackContext<'_>, name: &str) -> Result<ApplicationDetail, Failure> {

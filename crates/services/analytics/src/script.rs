@@ -16,7 +16,7 @@ pub(crate) struct Job<'a> {
     pub(crate) setup: Vec<Statement<'a>>,
     /// The statement that starts the job.
     pub(crate) text: String,
-    /// The statements in `text`, each with its first line there.
+    /// The statements in `text`, each with the line of `text` on which it starts.
     parts: Vec<(u32, Statement<'a>)>,
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn job(script: &str) -> Result<Job<'_>, String> {
                 parts.push((line, write));
                 text.push('\n');
                 text.push_str(write.text);
-                // On its own line, in case the statement ends in a comment.
+                // The semicolon goes on its own line, in case the statement ends in a comment.
                 text.push_str("\n;");
                 line += 2 + u32::try_from(write.text.matches('\n').count()).unwrap_or(0);
             }
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_output_streams() {
+    fn outputs_lists_each_stream_that_the_script_inserts_into() {
         let script = "CREATE TABLE `counts` (a INT) WITH ('connector' = 'kinesis', 'stream' = 'per-minute');
             CREATE TEMPORARY TABLE IF NOT EXISTS other (a INT) WITH ('stream.arn'='arn:aws:kinesis:us-east-1:1:stream/b');
             CREATE TABLE nowhere (a INT) WITH ('connector' = 'blackhole');

@@ -18,7 +18,7 @@ use crate::model::Application;
 use crate::shapes::{Action, Request};
 use crate::{actions, admin};
 
-/// The API.
+/// How the gateway recognizes the requests of Managed Service for Apache Flink.
 pub static API: Api = Api {
     target_prefix: Some("KinesisAnalytics_20180523"),
     body_bytes_max: LARGE_BODY_BYTES_MAX,

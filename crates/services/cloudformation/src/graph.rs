@@ -82,7 +82,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn items_are_ordered_or_blocked_by_a_cycle(
+        fn sort_puts_dependencies_first_or_reports_a_cycle(
             graph in prop::collection::btree_map("[a-j]", prop::collection::btree_set("[a-p]", 0..3), 0..10),
         ) {
             match sort(&graph) {

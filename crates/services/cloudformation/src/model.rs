@@ -17,7 +17,7 @@ use crate::shapes::{
 };
 use crate::template::scalar::Dialect;
 
-/// Bytes of a status reason.
+/// Maximum size of a status reason.
 const REASON_BYTES_MAX: usize = 2_048;
 pub(crate) const STACK_TYPE: &str = "AWS::CloudFormation::Stack";
 
@@ -82,7 +82,7 @@ impl TryFrom<String> for StackId {
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Stack {
     pub(crate) id: StackId,
-    /// Also determines the next phase of an operation.
+    /// The stack's status, which also determines the next phase of an operation.
     pub(crate) status: StackStatus,
     pub(crate) reason: Option<String>,
     pub(crate) created_ms: u64,
@@ -104,12 +104,12 @@ pub(crate) struct Stack {
     pub(crate) nesting: Option<Nesting>,
 }
 
-/// The position of a nested stack.
+/// A nested stack's position in its tree of stacks.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Nesting {
     pub(crate) parent: StackId,
     pub(crate) root: StackId,
-    /// 1 for a child of the root.
+    /// The nesting depth: 1 for a child of the root stack.
     pub(crate) depth: u32,
 }
 
@@ -246,7 +246,7 @@ pub(crate) struct ChangeSet {
     pub(crate) created_ms: u64,
     /// `Unavailable` if it contains no changes.
     pub(crate) status: ExecutionStatus,
-    /// The [`ChangeSetDetail`].
+    /// The blob that holds the [`ChangeSetDetail`].
     pub(crate) detail: Blob,
     pub(crate) templates: Vec<Blob>,
 }
@@ -269,9 +269,9 @@ pub(crate) struct Operation {
     pub(crate) client_token: Option<String>,
     pub(crate) change_set_arn: Option<String>,
     pub(crate) requester: Requester,
-    /// The secret from which response URLs are derived.
+    /// The secret from which the response URLs of custom resources are derived.
     pub(crate) secret: String,
-    /// `None` means rollback.
+    /// What to do if the operation fails. `None` means rollback.
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) retains_except_on_create: bool,
     /// The logical IDs of resources to leave as they are.
@@ -337,13 +337,13 @@ pub(crate) struct Instance {
     pub(crate) physical: Option<Physical>,
     /// Whether the resource did not exist when it was checked, and a request to create it may have succeeded since.
     pub(crate) may_exist: bool,
-    /// For a versioned type, the ID of the latest version before that request.
+    /// For a versioned type, the ID of the latest version before the create request was sent.
     pub(crate) baseline: Option<String>,
     /// The definition that was last applied completely, or that is being created.
     pub(crate) definition: Definition,
     /// The properties of an update that may have been partially applied.
     pub(crate) attempted: Option<Value>,
-    /// The actual retention before the latest update.
+    /// The resource's actual data retention period before the latest update, which a rollback restores.
     #[serde(default)]
     pub(crate) retention: Option<levada_host::stacks::Retention>,
     /// The tokens of the instances that must outlive it.

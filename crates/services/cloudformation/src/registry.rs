@@ -27,7 +27,7 @@ impl Registry {
         )
     }
 
-    /// `None` for custom resources, nested stacks and unsupported types.
+    /// The provider of a resource type. `None` for custom resources, nested stacks and unsupported types.
     pub(crate) fn get(&self, type_name: &str) -> Option<&Provider> {
         self.0.get(type_name)
     }

@@ -18,9 +18,9 @@ use serde_json::{Value, json};
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::store::table::{Group, Store, encode};
 
-/// Followed by `LEASE/SECRET`.
+/// The path prefix of a response URL. `LEASE/SECRET` follows it.
 pub(crate) const PATH: &str = "/_levada/stack-responses/";
-/// The row of a request that has no response yet.
+/// The stored value for a request that has no response yet.
 pub(crate) const PENDING: Bytes = Bytes::from_static(b"pending");
 const PATH_BYTES_MAX: usize = 128;
 /// Marks the attributes of a response with `NoEcho`.

@@ -28,7 +28,7 @@ use crate::{actions, errors, responses, startup, tagging, workers};
 /// How the gateway recognizes CloudFormation's requests.
 pub static API: Api = Api {
     query: Some(Query::ByVersion("2010-05-15")),
-    // For the console. AWS has only the Query protocol.
+    // The console uses the JSON protocol. AWS has only the Query protocol.
     target_prefix: Some("CloudFormation"),
     xmlns: "http://cloudformation.amazonaws.com/doc/2010-05-15/",
     unaudited: &["Validate"],

@@ -186,7 +186,7 @@ impl Session for StackSession<'_> {
             request
                 .headers_mut()
                 .insert(USER_AGENT, HeaderValue::from_static(SERVICE_PRINCIPAL));
-            // Counted in advance, because a request that is dropped can still take effect.
+            // Count the write before sending it, because a request that is dropped can still take effect.
             self.writes.fetch_add(1, Ordering::Relaxed);
             let result = self.host.call_audited(&caller, request).await;
             if is_read || result.as_ref().is_err_and(|failure| !is_ambiguous(failure)) {

@@ -16,7 +16,7 @@ pub(crate) struct State {
     pub(crate) metrics: Metrics,
 }
 
-/// Counts of operations.
+/// Counters of stack operations, for the metrics page.
 #[derive(Default)]
 pub(crate) struct Metrics {
     pub(crate) running: AtomicU64,

@@ -11,7 +11,7 @@ use levada_wire::{Api, ApiRequest};
 use crate::actions;
 use crate::shapes::{Action, Request, Response};
 
-/// The API.
+/// How the gateway recognizes CloudTrail's requests.
 pub static API: Api = Api {
     target_prefix: Some("com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101"),
     unaudited: &["Lookup"],

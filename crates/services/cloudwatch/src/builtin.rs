@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lambda_counters_have_implicit_zeros_and_gauges_do_not() {
+    fn only_lambda_counters_have_implicit_zeros() {
         for (name, unit, has_zeros) in [
             ("Throttles", "Count", true),
             ("DeadLetterErrors", "Count", true),

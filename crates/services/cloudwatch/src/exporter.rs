@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_recently_updated_metric_is_evicted_by_count_and_by_size() {
+    fn exceeding_a_limit_evicts_the_least_recently_updated_metric() {
         for (width, capacity) in [(4, METRICS_MAX), (6_000, LABEL_BYTES_MAX / 30_000)] {
             let labels = |n: usize| std::array::from_fn(|_| format!("{n:width$}"));
             let mut state = State::default();

@@ -67,7 +67,8 @@ const fn members(set: StatisticSet) -> [f64; 4] {
     [set.count, set.sum, set.minimum, set.maximum]
 }
 
-/// The values provide the distribution for percentiles. The statistic set, if any, provides the other statistics.
+/// Converts a sample to a point. Its values provide the percentiles, and its statistic set, if any, the other
+/// statistics.
 fn point(sample: &CustomSample) -> Option<Point> {
     let counts = sample.counts.iter().copied().chain(std::iter::repeat(1.0));
     let distribution = Point::from_weighted_values(sample.values.iter().copied().zip(counts));

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Maximum custom series per account; built-in series have the same limit separately. The cluster-wide limit is 1.5
 /// times this.
 pub(crate) const SERIES_MAX: usize = 200_000;
-/// Memory for the names of those series.
+/// Maximum memory for the names of an account's series.
 pub(crate) const SERIES_BYTES_MAX: usize = 64 << 20;
 /// Memory for the owner's unflushed points. Above it, writes are throttled.
 pub(crate) const POINTS_BYTES_MAX: usize = 384 << 20;
@@ -23,11 +23,11 @@ pub(crate) const BATCH_POINTS_MAX: usize = 10_000;
 pub(crate) const PUT_BYTES: usize = 4 << 20;
 /// Series per stored chunk. Reading one series loads its whole chunk.
 pub(crate) const SERIES_PER_CHUNK: u32 = 16;
-/// Runs per hour before they are merged. Late points add a run.
+/// Maximum runs (immutable blocks of points) for one hour before they are merged. Each flush of late points adds a run.
 pub(crate) const HOUR_RUNS_MAX: usize = 3;
-/// Cached directories of runs.
+/// Maximum number of cached run directories, which locate the chunks of a stored block.
 pub(crate) const DIRECTORIES_MAX: usize = 512;
-/// Series that are idle for longer are not listed.
+/// Series without a point for more than this many days are not listed.
 pub(crate) const LISTED_DAYS: u64 = 14;
 /// Retention at one-minute, five-minute and one-hour resolution, from the end of a day.
 pub(crate) const MINUTES_DAYS: u64 = 15;
@@ -55,7 +55,8 @@ pub(crate) const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// How long alarms wait after a period for its points to arrive.
 pub(crate) const EVALUATION_DELAY: Duration = Duration::from_millis(1_500);
-/// A node that becomes the owner this soon after a period evaluates it, because the previous owner may not have.
+/// A node that becomes the store's owner this soon after a period ends evaluates its alarms, because the previous owner
+/// may not have.
 pub(crate) const TAKEOVER_WINDOW: Duration = Duration::from_secs(7);
 /// The evaluation interval of alarms with periods under a minute.
 pub(crate) const HIGH_RESOLUTION_INTERVAL_MS: u64 = 10_000;

@@ -13,7 +13,7 @@ use crate::shapes::{
     StandardUnit, StateValue,
 };
 
-/// Larger reason data is not retained for the previous state, so that both states fit in a row.
+/// Maximum size of the previous alarm state's reason data. Larger data is dropped, so that both states fit in a row.
 const PREVIOUS_REASON_DATA_BYTES_MAX: usize = 16 << 10;
 
 /// A metric alarm or a composite alarm. Times are epoch milliseconds.
@@ -27,7 +27,7 @@ pub(crate) struct Alarm {
     #[serde(with = "StoredState")]
     pub(crate) state: StateValue,
     pub(crate) reason: String,
-    /// JSON, or empty.
+    /// The state's `StateReasonData` as JSON, or empty.
     pub(crate) reason_data: String,
     /// When the state or its reason last changed.
     pub(crate) state_updated_ms: u64,
@@ -89,7 +89,7 @@ pub(crate) struct AlarmMetric {
     /// For example `Average` or `p99`.
     pub(crate) statistic: String,
     pub(crate) period_secs: u32,
-    /// Empty matches any unit.
+    /// The metric's unit. Empty matches any unit.
     pub(crate) unit: String,
 }
 

@@ -7,10 +7,10 @@ use thiserror::Error;
 
 /// The ratio between the bounds of adjacent buckets. It makes percentiles accurate to 1%.
 const GAMMA: f64 = 1.02;
-/// Above this limit, the lowest buckets are merged.
+/// Maximum histogram buckets per point. Above it, the lowest buckets are merged.
 const BUCKETS_MAX: usize = 256;
 const ZERO_BUCKET: i32 = 0;
-/// Smaller magnitudes count as 0.
+/// The smallest magnitude that the histogram distinguishes from 0.
 const SIZE_MIN: f64 = 1e-9;
 
 /// The aggregate of the samples in one interval.
@@ -60,7 +60,7 @@ fn value_of(bucket: i32) -> f64 {
     if bucket < 0 { -size } else { size }
 }
 
-/// Like `f64::clamp`, which panics on reversed bounds. A client's statistic set or trimmed range can have them.
+/// Like `f64::clamp`, but does not panic on reversed bounds, which a client's statistic set or trimmed range can have.
 fn within(value: f64, low: f64, high: f64) -> f64 {
     value.max(low).min(high)
 }
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_equal_values_stays_exact_and_needs_no_buckets() {
+    fn merging_equal_values_is_exact_without_histogram_buckets() {
         let mut point = Point::from_samples(7.25, 3.0);
         point.merge(&Point::from_samples(7.25, 2.0));
         assert!(point.buckets.is_empty());

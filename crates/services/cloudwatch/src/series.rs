@@ -5,7 +5,7 @@ use levada_types::{AccountId, Region};
 
 use crate::shapes::{Dimension, Metric, StandardUnit};
 
-/// Names and values, sorted.
+/// The names and values of a metric's dimensions, sorted.
 pub(crate) type Dimensions = Vec<(String, String)>;
 
 /// A metric with an exact set of dimensions and a unit.
@@ -16,7 +16,7 @@ pub(crate) struct Series {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) dimensions: Dimensions,
-    /// In a query, empty matches any unit.
+    /// The series' unit. In a query, empty matches any unit.
     pub(crate) unit: String,
 }
 
@@ -37,7 +37,7 @@ impl Series {
         }
     }
 
-    /// Estimated memory.
+    /// The estimated memory usage of this identity.
     pub(crate) fn bytes(&self) -> usize {
         let dimensions = self
             .dimensions

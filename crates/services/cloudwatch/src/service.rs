@@ -28,7 +28,8 @@ use crate::shapes::{Action, Request};
 use crate::store::Metrics;
 use crate::{admin, extracted, workers};
 
-/// AWS's limit. It is checked here, because the gateway learns a Query request's service only from its body.
+/// AWS's size limit for a request body. It is checked here, because the gateway learns a Query request's service only
+/// from its body.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// CloudWatch's protocols and actions.
@@ -85,7 +86,8 @@ impl Service for CloudWatch {
     ) -> Result<Pending<'a>, Failure> {
         let action = Action::ALL[request.action];
         let headers = &request.head.headers;
-        // Agents fill a batch up to its compressed size, so only the gateway's limit applies to it.
+        // Agents apply the limit to the compressed size of a batch, so only the gateway's limit applies to the
+        // decompressed body.
         let is_compressed_batch =
             action == Action::PutMetricData && headers.contains_key(CONTENT_ENCODING);
         if request.body.len() > BODY_BYTES_MAX && !is_compressed_batch {

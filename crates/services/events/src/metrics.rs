@@ -32,7 +32,7 @@ impl Counter {
     }
 }
 
-/// AWS has no metric for unmatched events.
+/// The metrics of a bus. `UnmatchedEvents` is an extension that AWS does not have.
 const BUS_METRICS: [&str; 2] = ["UnmatchedEvents", "MatchedEvents"];
 
 /// The counts since the last flush.

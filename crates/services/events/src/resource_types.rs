@@ -253,7 +253,8 @@ struct SourcePattern {
 
 impl ResourceType for Rule {
     const SCHEMA: Schema = Schema {
-        // `Name` is not the name property: on another bus, a replacement can have the same name.
+        // `Name` is not declared as the schema's name property, because a replacement on another bus can have the same
+        // name.
         replacing: &["Name", "EventBusName"],
         defaults: &[("EventBusName", "default")],
         tags_property: Some("Tags"),

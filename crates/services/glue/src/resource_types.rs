@@ -11,7 +11,7 @@ use crate::shapes::{DatabaseInput, TableInput};
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Database>(), Provider::new::<Table>()];
 
-/// Glue's limit.
+/// Glue's length limit for a database or table name.
 const NAME_LEN_MAX: usize = 255;
 
 /// A template can specify a name as a property, inside the input structure, or both.

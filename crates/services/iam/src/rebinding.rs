@@ -22,7 +22,8 @@ const TABLE_TAG: &str = "aws:levada:policy";
 pub(crate) struct Rebinding {
     from: String,
     to: String,
-    /// A Deny follows a renamed user. For a deleted principal it stays on the name, which errs on the safe side.
+    /// Whether a user is renamed, in which case Deny statements are rewritten too. After a deletion they keep the name,
+    /// which is safer.
     is_rename: bool,
 }
 
@@ -82,7 +83,8 @@ impl Rebinding {
         Err(RouteError::Overloaded)
     }
 
-    /// Searches only for the name, because some JSON encoders escape slashes, and some escape other characters.
+    /// Whether `text` may mention the principal. Only the name is searched for, because JSON encoders differ in how
+    /// they escape an ARN.
     fn may_occur_in(&self, text: &str) -> bool {
         text.contains(self.from.rsplit('/').next().unwrap_or_default()) || text.contains("\\u00")
     }

@@ -25,7 +25,7 @@ pub(crate) struct Generated {
     pub(crate) public: Vec<u8>,
 }
 
-/// Takes the spec by name, because the model has three enums for it.
+/// Generates a key pair. It takes the spec by name, because the API model has three enums for it.
 pub(crate) async fn generate(spec: &str) -> Result<Generated, AwsError> {
     let Some(Primitive::Pair(kind)) = KeySpec::from_name(spec).map(KeySpec::primitive) else {
         return Err(AwsError::internal_failure());

@@ -34,7 +34,7 @@ pub(crate) struct Key {
     /// The time of the scheduled deletion.
     pub(crate) deleted_ms: Option<u64>,
     pub(crate) tags: BTreeMap<String, String>,
-    /// Oldest first. The last one encrypts, and all decrypt.
+    /// The key's material versions, oldest first. The last one encrypts, and all decrypt.
     pub(crate) materials: Vec<Material>,
     pub(crate) rotation: Option<Rotation>,
     /// Whether it is a service's default key, which cannot be modified.
@@ -110,7 +110,7 @@ impl Key {
         }
     }
 
-    /// Imported material can expire or be deleted.
+    /// Whether a material can be used. Imported material can expire or be deleted.
     pub(crate) fn is_available(&self, material: &Material, now_ms: u64) -> bool {
         !material.secret.is_empty() && self.material_expires_ms.is_none_or(|at_ms| at_ms > now_ms)
     }
@@ -140,7 +140,7 @@ impl Key {
         self.materials.last()?.bytes()
     }
 
-    /// Returns whether the key changed.
+    /// Rotates the key if its automatic rotation is due. Returns whether the key changed.
     pub(crate) fn rotate_if_due(&mut self, now_ms: u64) -> bool {
         let Some(due) = self.rotation.filter(|rotation| rotation.next_ms <= now_ms) else {
             return false;
@@ -215,7 +215,7 @@ pub(crate) struct Alias {
     #[serde(rename = "place")]
     pub(crate) row_name: String,
     pub(crate) region: String,
-    /// Includes `alias/`.
+    /// The alias's name, including `alias/`.
     pub(crate) name: String,
     #[serde(rename = "target")]
     pub(crate) key_id: String,
@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_rotates_once_per_period() {
+    fn key_rotates_once_per_period() {
         let mut key = Key::default();
         assert!(!key.rotate_if_due(u64::MAX), "rotation is disabled");
         key.rotation = Some(Rotation::every(90, 0));
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_covers_only_narrower_grants() {
+    fn grant_covers_only_narrower_grants() {
         let tenant = ("tenant", "a");
         let parent = grant(&[Encrypt, Decrypt], &[tenant], false);
         assert!(parent.covers(&grant(&[Encrypt], &[tenant], false)));

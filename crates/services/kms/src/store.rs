@@ -72,7 +72,8 @@ pub(crate) fn purge_deleted_keys(tx: &mut Transaction<'_>) {
     }
 }
 
-/// Reads the row first: a write is conditional on the version that was read, and listing records none.
+/// Deletes a row. It is read first, because a write is conditional on the version that was read, and listing records no
+/// versions.
 fn remove<T: Row>(tx: &mut Transaction<'_>, name: &str) {
     if tx.find::<T>(name).is_some() {
         tx.remove::<T>(name);
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_and_its_alias_are_purged_on_the_deletion_date() {
+    fn purge_on_the_deletion_date_removes_the_key_with_its_alias() {
         let purge = |now_ms| {
             let mut tx = Transaction::new(&Catalog, levada_types::AccountId::DEFAULT, now_ms);
             purge_deleted_keys(&mut tx);

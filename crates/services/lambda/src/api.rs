@@ -28,7 +28,7 @@ pub static API: Api = Api {
         encode_error: crate::error::encode,
     }),
     unaudited: &["Invoke", "ServeFunction", "PutFunctionLogs"],
-    // It issues credentials.
+    // This read is audited because it issues credentials.
     audited: &["GetHostedFunction"],
     uploads: &[
         "CreateFunction",

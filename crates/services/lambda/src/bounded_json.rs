@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Estimated bytes of one parsed document.
+/// Maximum estimated memory of one parsed document.
 const TREE_BYTES_MAX: usize = 96 << 20;
 /// What an object, an array and each further element or member allocate.
 const OBJECT_BYTES: usize = 640;
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_structure_counts_against_the_budget() {
+    fn only_json_structure_counts_toward_the_memory_budget() {
         let objects = format!("[{}0]", r#"{"":0},"#.repeat(200_000));
         assert_eq!(parse(objects.as_bytes()), None);
         let quoted = Value::from(objects);

@@ -33,7 +33,7 @@ pub(crate) fn list(host: &Host, account: Option<AccountId>) -> Vec<Consumer> {
         .collect()
 }
 
-/// None for a mapping on a queue.
+/// Describes a mapping as a stream consumer. `None` for a mapping on a queue.
 pub(crate) fn consumer(host: &Host, mapping: Mapping) -> Option<Consumer> {
     if mapping.source == SourceKind::Queue {
         return None;
@@ -113,7 +113,8 @@ impl ConsumerState for State {
         })
     }
 
-    /// Invocations record the metric too. Without this, it would have no data while the function is not invoked.
+    /// Records `IteratorAge`. Invocations record it too, but it would otherwise have no data while the function is not
+    /// invoked.
     fn record_lag(&self, host: &Host, age_ms: u64) {
         if age_ms > u64::from(self.mapping.window_secs) * 1_000 + OVERDUE_MS {
             Metric::ITERATOR_AGE.record(host, &self.key, age_ms);

@@ -146,7 +146,7 @@ pub(crate) async fn serve(
     response
 }
 
-/// The audit log gets the detailed reason that the response withholds.
+/// Records a denial in the audit log, with the detailed reason that the response omits.
 async fn audit_denial(
     authenticator: &dyn Authenticator,
     target: &FunctionRef,

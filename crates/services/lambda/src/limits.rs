@@ -16,11 +16,12 @@ pub(crate) const WINDOW_STATE_BYTES_MAX: usize = 300 * 1024;
 pub(crate) const FILTERS_MAX: usize = 10;
 /// How long a worker's poll waits for a job.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(20);
-/// How much longer it waits if the worker is reserved.
+/// How much longer a poll waits if its worker is reserved.
 pub(crate) const RESERVED_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a synchronous invocation waits for a worker.
 pub(crate) const WORKER_WAIT_MAX: Duration = Duration::from_secs(10);
-/// How long it waits if no worker is expected, in case a host or supervisor has just been started.
+/// How long a synchronous invocation waits if no worker is expected, in case a host or supervisor has just been
+/// started.
 pub(crate) const FIRST_WORKER_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long jobs wait for a supervisor to return before a function host runs them.
 pub(crate) const HOST_TAKEOVER_DELAY: Duration = Duration::from_secs(3);
@@ -30,11 +31,11 @@ pub(crate) const RECONNECT_GRACE: Duration = Duration::from_millis(500);
 pub(crate) const EMPTY_GROUP_TTL: Duration = Duration::from_secs(60);
 /// Added to a function's timeout, so that the supervisor can report the timeout itself.
 pub(crate) const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
-/// How often the node that holds a busy worker's connection reports that to the owner.
+/// The interval of the heartbeats that the node with a busy worker's connection sends to the function's owner.
 pub(crate) const WORKER_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
-/// After this many intervals without a report, the worker's job is lost.
+/// After this many missed heartbeats, a worker's job counts as lost.
 pub(crate) const SILENT_INTERVALS_MAX: u32 = 5;
-/// Workers of one function.
+/// Maximum workers of one function.
 pub(crate) const WORKERS_MAX: usize = 10_000;
 
 /// Bytes of recent logs that are retained per function.

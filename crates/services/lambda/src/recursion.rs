@@ -38,7 +38,7 @@ pub(crate) fn skip(trace: &str, key: &ResourceKey, now_ms: u64) -> Option<String
     (lineage::hops(trace, &resource) < HOPS_MAX).then(|| lineage::add_hop(trace, &resource, now_ms))
 }
 
-/// Records that invocations were stopped. Unlike an error, the next success does not clear this, because a loop also
+/// Records that recursive invocations were stopped. The next success does not clear this status, because a loop also
 /// has successes.
 pub(crate) fn report(host: &Host, key: &ResourceKey, count: u64) {
     Metric::RECURSIVE_DROPPED.record(host, key, count);

@@ -47,7 +47,7 @@ pub(super) fn authorize_source(
         };
         let source = TargetInfo::of_queue(&queue);
         check(&source, "sqs:ReceiveMessage", Grant::CrossAccount)?;
-        // As when the mapping is created, only `enforce` requires a grant to delete.
+        // As at the mapping's creation, permission to delete messages is required only if authentication is enforced.
         let is_enforced = host.identity().mode() == AuthMode::Enforce;
         let grant = if is_enforced {
             Grant::CrossAccount

@@ -23,7 +23,7 @@ pub(crate) struct InvocationTrace {
 }
 
 impl InvocationTrace {
-    /// `messages` has the context of each message in the batch.
+    /// Starts the trace of an invocation. `messages` has the span context of each message in the batch.
     pub(crate) fn start(
         host: &Host,
         key: &ResourceKey,
@@ -76,7 +76,7 @@ impl InvocationTrace {
         )
     }
 
-    /// `error_of` returns the error of the message at an index.
+    /// Records the result of each traced message. `error_of` returns the error of the message at an index.
     pub(crate) fn finish<'a>(self, host: &Host, error_of: impl Fn(usize) -> Option<&'a str>) {
         for (index, span) in self.results {
             let error = error_of(index);

@@ -5,7 +5,7 @@ pub(crate) const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Events in a request or a response.
 pub(crate) const BATCH_EVENTS_MAX: usize = 10_000;
-/// Their total size, including [`EVENT_OVERHEAD_BYTES`] for each.
+/// The total size of the events in a batch, including [`EVENT_OVERHEAD_BYTES`] for each.
 pub(crate) const BATCH_BYTES_MAX: usize = 1_048_576;
 pub(crate) const EVENT_OVERHEAD_BYTES: usize = 26;
 /// The age of the oldest event that `PutLogEvents` accepts.

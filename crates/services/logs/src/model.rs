@@ -42,9 +42,9 @@ pub(crate) struct Settings {
     pub(crate) class: LogGroupClass,
     pub(crate) is_protected: bool,
     pub(crate) tags: Tags,
-    /// Ordered by name.
+    /// The subscription filters, ordered by name.
     pub(crate) filters: Vec<Filter>,
-    /// By name.
+    /// The metric filters, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) metric_filters: BTreeMap<String, MetricFilter>,
 }
@@ -107,7 +107,7 @@ impl Settings {
     }
 }
 
-/// Returns `None` if the region's name is too long for the suffix.
+/// The internal region of a group's backing stream. `None` if the region's name is too long for the suffix.
 pub(crate) fn stream_region(region: &Region) -> Option<Region> {
     format!("{region}{REGION_SUFFIX}").parse().ok()
 }

@@ -10,7 +10,8 @@ use crate::actions;
 use crate::model::Group;
 use crate::service::Logs;
 
-/// A name that is itself an ARN would resolve to a group that was not authorized.
+/// The group name in a target ARN. A name that is itself an ARN is rejected, because it would resolve to a group that
+/// was not authorized.
 fn group_name(arn: &str) -> Option<&str> {
     let name = Arn::parse(arn)?.resource.strip_prefix("log-group:")?;
     Some(name.strip_suffix(":*").unwrap_or(name)).filter(|name| !name.contains([':', '*']))

@@ -32,7 +32,7 @@ pub(crate) async fn lag(meter: &LagMeter, row: &PipeRow) -> Option<Lag> {
     meter.total(&stream, row).await.exact()
 }
 
-/// None unless the pipe's source is a stream of this cluster.
+/// Describes a pipe as a stream consumer. `None` unless its source is a stream of this cluster.
 fn consumer(host: &Host, row: PipeRow) -> Option<Consumer> {
     let (stream, arn) = (row.stream?, Arn::parse(&row.arn)?);
     let is_own = Arn::parse(&row.settings.source).is_some_and(|of| of.account == arn.account);

@@ -32,7 +32,7 @@ pub(crate) struct PipeRow {
     pub(crate) arn: String,
     /// The name of its checkpoints. A recreated pipe gets a new one.
     pub(crate) uuid: String,
-    /// Without the tags.
+    /// The pipe's settings, without its tags.
     pub(crate) settings: CreatePipeRequest,
     pub(crate) tags: Tags,
     pub(crate) created_ms: u64,

@@ -29,7 +29,7 @@ impl PartialEq for Pipe {
 }
 
 impl Pipe {
-    /// The error is the message of a `ValidationException`.
+    /// Validates and compiles a pipe. The error is the message of a `ValidationException`.
     pub(crate) fn new(host: &Host, row: PipeRow) -> Result<Self, String> {
         check_source(host, &row)?;
         let settings = &row.settings;
@@ -72,7 +72,8 @@ impl Pipe {
         self.target.kind == Kind::Function || self.is_enriched_in_batches()
     }
 
-    /// By default, a target gets the source's group or partition key. A function's output has neither.
+    /// Checks that a target that needs a group or partition key gets one. The default is the source's key, which a
+    /// function's output lacks.
     fn check_keys(&self) -> Result<(), String> {
         let is_ordered =
             self.row.source_service() != "sqs" || self.row.settings.source.ends_with(".fifo");

@@ -32,7 +32,7 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// The error is the message of a `ValidationException`.
+    /// Validates a stage's parameters. The error is the message of a `ValidationException`.
     pub(crate) fn new(
         host: &Host,
         row: &PipeRow,
@@ -134,8 +134,8 @@ impl Stage {
         let original = event.deduplication_id.clone().filter(|_| self.forwards);
         let id =
             original.unwrap_or_else(|| sha256_hex(format!("{} {}", row.uuid, event.id).as_bytes()));
-        // Content-based deduplication takes precedence only for transformed events. Others contain their own ID, so they are never
-        // equal, and a message's receipt handle would even hide a retry.
+        // Content-based deduplication takes precedence only for transformed events. Other events contain their own ID,
+        // so no two are equal, and a new receipt handle would make a retry look like a new message.
         let is_transformed = self.template.is_some() || row.settings.enrichment.is_some();
         if is_transformed && !self.forwards {
             record.deduplication_id = Some(id);

@@ -62,7 +62,7 @@ impl Template {
                 && let Some((name, _)) = text[position + 1..].split_once('>')
                 && let Some(variable) = Variable::parse(name, row)?
             {
-                // Unlike a number or a keyword, this value cannot complete an adjacent token.
+                // Substitute `[]` for validation: unlike a number or a keyword, it cannot merge with an adjacent token.
                 sample.extend([&text[start..position], "[]"]);
                 parts.push((text[start..position].to_owned(), variable, in_string));
                 start = position + name.len() + 2;

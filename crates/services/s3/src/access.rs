@@ -76,7 +76,7 @@ pub(crate) fn permit(
                 request,
             )?)
         }
-        // A worker only reads. Its writes are deliveries.
+        // Workers are authorized here only for reads. Their writes are authorized as deliveries.
         BucketActor::Worker { account, role } => {
             let arn = Arn {
                 text: &resource,

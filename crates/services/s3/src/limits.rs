@@ -27,7 +27,7 @@ pub(crate) const DOCUMENT_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Bytes of an object or range that is returned to a caller inside the node.
 pub(crate) const BUFFERED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The memory of the keys, metadata and pending notifications in one partition.
+/// Maximum memory for the keys, metadata and pending notifications in one partition.
 pub(crate) const INDEX_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// A higher index limit for deletions with notifications, so that a full partition can be emptied.
 pub(crate) const INDEX_BYTES_MAX_FOR_DELETES: u64 = INDEX_BYTES_MAX + 64 * 1024 * 1024;

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn forwards_test_events_and_skips_empty_lists() {
+    fn test_event_is_forwarded_but_empty_record_list_is_skipped() {
         let test =
             br#"{"Event": "s3:TestEvent", "Bucket": "photos", "Time": "2026-01-01T00:00:00Z"}"#;
         let events = normalize(test, "r", false, 0).unwrap().unwrap();

@@ -33,7 +33,7 @@ use crate::protocol::routes::{self, Action};
 use crate::state::S3;
 use crate::workers::{collector, expiry, notifier};
 
-/// The API.
+/// How the gateway recognizes S3's requests.
 pub static API: Api = Api {
     rest_xml: Some(RestXml {
         action: routes::action,

@@ -69,7 +69,8 @@ impl<'a> ChangeTrace<'a> {
         }
     }
 
-    /// Configurations cannot overlap, so the others are not explained if one matches.
+    /// Records which notification rules matched each change. Rules cannot overlap, so mismatches are recorded only if
+    /// none matches.
     fn record_rules(&self, notifications: &Notifications) {
         let mut remaining = STEPS_MAX;
         for (event, is_matched) in &self.events {

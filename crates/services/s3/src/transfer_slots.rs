@@ -51,7 +51,7 @@ impl TransferSlots {
         })
     }
 
-    /// Also removes the entries of idle accounts.
+    /// Returns an account's slots, and removes the entries of idle accounts.
     fn for_account(&self, account: AccountId) -> AccountSlots {
         let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
         accounts.retain(|_, slots| Arc::strong_count(&slots.total) > 1);

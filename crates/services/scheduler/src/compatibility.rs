@@ -44,7 +44,7 @@ fn is_new_expression(text: &str) -> bool {
     }
 }
 
-/// Also checks the request's entries.
+/// Whether a universal target's request, or one of its entries, has a member that version 0.3.0 rejects.
 fn is_new_request(request: &Value) -> bool {
     let Value::Object(members) = request else {
         return false;
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_new_forms_need_an_upgrade() {
+    fn only_features_unknown_to_0_3_0_need_an_upgrade() {
         for (expression, zone, input, expected) in [
             (
                 "at(2040-01-01T00:00:00)",

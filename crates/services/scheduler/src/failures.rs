@@ -23,7 +23,7 @@ pub(crate) const DELETED: &str = "#";
 /// Sorts after all index entries and before all schedules.
 pub(crate) const INDEX_END: &str = "$";
 
-/// Errors are held in memory, so longer ones are truncated.
+/// Maximum size of a stored error. Errors are held in memory, so longer ones are truncated.
 const ERROR_BYTES_MAX: usize = 300;
 /// How long a completed schedule counts as failing, and how long an entry outlives the time of the next attempt.
 const FAILURE_TTL_MS: u64 = 86_400_000;
@@ -101,7 +101,8 @@ pub(crate) struct IndexEntry {
     pub(crate) target: String,
     #[prost(string, tag = "2")]
     pub(crate) error: String,
-    /// Always [`FIXED_RULES`], with the number of [`Progress::rules`], so that the scan for outdated timers skips the entry.
+    /// Always [`FIXED_RULES`]. It has the field number of [`Progress::rules`], so that the scan for outdated timers
+    /// skips the entry.
     #[prost(uint32, tag = "8")]
     rules: u32,
 }

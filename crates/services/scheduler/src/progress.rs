@@ -48,7 +48,7 @@ impl Progress {
         (self.scheduled_ms() + timetable.offset_ms).max(self.postponed_to_ms)
     }
 
-    /// Without a time, the schedule is complete.
+    /// Sets the time of the next occurrence. `None` completes the schedule.
     fn schedule(&mut self, timetable: &Timetable, scheduled_ms: Option<u64>) {
         self.occurrence_ms = scheduled_ms.map_or(0, |at_ms| timetable.legacy_time(at_ms));
         self.shift_ms = scheduled_ms.unwrap_or(0).cast_signed() - self.occurrence_ms.cast_signed();

@@ -79,7 +79,8 @@ impl Schedule {
 
 impl ResourceType for Schedule {
     const SCHEMA: Schema = Schema {
-        // `Name` is not the name property: in another group, a replacement can have the same name.
+        // `Name` is not declared as the schema's name property, because a replacement in another group can have the
+        // same name.
         replacing: &["Name", "GroupName"],
         defaults: &[("GroupName", DEFAULT_GROUP)],
         attributes: &["Arn"],

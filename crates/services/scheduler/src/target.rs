@@ -29,7 +29,7 @@ pub(crate) struct Invocation<'a> {
     pub(crate) scheduled_ms: u64,
     pub(crate) is_one_time: bool,
     attempt: u32,
-    /// The same for all attempts.
+    /// The invocation's ID, which is the same for all attempts.
     pub(crate) id: String,
 }
 

@@ -14,7 +14,7 @@ use crate::shapes::FlexibleTimeWindowMode;
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
-/// Candidates that a change of the offset can invalidate: the minutes of a day.
+/// Maximum candidate times to try. A change of the UTC offset can invalidate at most the minutes of one day.
 const CANDIDATES_MAX: usize = 1_500;
 /// The value of [`Timetable::rules`] if no time zone database can change the times.
 pub(crate) const FIXED_RULES: u32 = 1;
@@ -36,7 +36,7 @@ enum Expression {
 
 pub(crate) struct Timetable {
     expression: Expression,
-    /// UTC for a rate.
+    /// The schedule's time zone; UTC for a rate.
     zone: Zone,
     start_ms: u64,
     end_ms: u64,
@@ -45,7 +45,7 @@ pub(crate) struct Timetable {
 }
 
 impl Timetable {
-    /// The error is the message of a `ValidationException`.
+    /// Parses a schedule's expression and time zone. The error is the message of a `ValidationException`.
     pub(crate) fn new(schedule: &Schedule, zones: &Database) -> Result<Self, String> {
         let settings = &schedule.settings;
         let text = &settings.schedule_expression;
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn daylight_saving_skips_missing_times_and_does_not_repeat_fixed_ones() {
+    fn daylight_saving_skips_missing_times_and_fires_repeated_ones_once() {
         // Clocks change on March 14 at 07:00 UTC, and on November 7 at 06:00 UTC.
         for (expression, after, expected) in [
             (

@@ -22,8 +22,9 @@ use crate::target::Invocation;
 
 /// The size of each of a region's two samples: the first schedules by name, with an equal share for each group, and the next that are due.
 const SAMPLE_MAX: usize = 200;
-/// The failing schedules of a region that are named, and those that are counted. Each group has an equal share.
+/// Maximum failing schedules of a region that are shown by name. Each group has an equal share.
 const NAMED_MAX: usize = 20;
+/// Maximum failing schedules of a region that are counted. Each group has an equal share.
 const COUNTED_MAX: usize = 1_000;
 
 pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, ViewError> {

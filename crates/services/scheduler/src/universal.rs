@@ -12,11 +12,13 @@ use crate::model::GroupKey;
 
 const QUEUE: &str = "QueueUrl Id MessageBody DelaySeconds MessageAttributes MessageSystemAttributes MessageGroupId MessageDeduplicationId";
 const TOPIC: &str = "TopicArn TargetArn Id Message Subject MessageStructure MessageAttributes MessageGroupId MessageDeduplicationId";
-/// `SequenceNumberForOrdering` needs no handling, because sequence numbers always increase. AWS ignores `StreamId`.
+/// The supported members of a Kinesis request. `SequenceNumberForOrdering` needs no handling, because sequence numbers
+/// always increase. AWS ignores `StreamId`.
 const STREAM: &str = "StreamName StreamARN StreamId Data PartitionKey ExplicitHashKey SequenceNumberForOrdering DryRun";
 const DELIVERY_STREAM: &str = "DeliveryStreamName Data";
 const BUS: &str = "EventBusName Source DetailType Detail Resources Time TraceHeader";
-/// `LogType` and `ClientContext` have no effect on an asynchronous invocation.
+/// The supported members of a Lambda request. `LogType` and `ClientContext` have no effect on an asynchronous
+/// invocation.
 const FUNCTION: &str = "FunctionName Qualifier Payload InvocationType LogType ClientContext";
 /// The longest trace header that a delivery carries.
 const TRACE_BYTES_MAX: usize = 1_024;

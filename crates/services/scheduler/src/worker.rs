@@ -19,7 +19,8 @@ use crate::shapes::ActionAfterCompletion;
 use crate::target::Invocation;
 use crate::timetable::Timetable;
 
-/// With these delays, the default number of retries lasts slightly longer than the default maximum age.
+/// The backoff between retries. With it, the default number of retries lasts slightly longer than the default maximum
+/// age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
 /// After an outage, every missed invocation within this period is made. Older ones are merged into one.
 const CATCH_UP_MS: u64 = 300_000;
@@ -180,7 +181,8 @@ impl Schedules {
             if record.trace.is_empty() {
                 record.trace.clone_from(&progress.trace);
             } else {
-                // A header that the request specifies arrives unchanged.
+                // A trace header that the request specifies must arrive unchanged, so loops are detected by rate
+                // instead.
                 route.sender.loop_guard = LoopGuard::Rates;
             }
             host.deliver(&route, Record { span, ..record }).await?;
@@ -207,7 +209,8 @@ impl Schedules {
             return Some(Settled::dropped(host.broker(), SERVICE, source, reason, 1));
         };
         let mut route = invocation.route(queue);
-        // The role's policy may be the reason for the failure. Only another account needs the role.
+        // Send the dead letter without the role, whose policy may have caused the failure. Only a queue in another
+        // account needs the role.
         route
             .role
             .take_if(|_| Arn::parse(queue).is_some_and(|queue| queue.account == route.account));

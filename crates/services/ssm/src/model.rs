@@ -11,14 +11,14 @@ use crate::shapes::{ParameterTier, ParameterType};
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ParameterRow {
-    /// As specified at creation.
+    /// The parameter's name, as specified at creation.
     pub(crate) name: String,
     pub(crate) kind: ParameterType,
     pub(crate) tier: ParameterTier,
     pub(crate) description: Option<String>,
     pub(crate) allowed_pattern: Option<String>,
     pub(crate) modified_by: String,
-    /// The oldest first.
+    /// The retained versions, oldest first.
     pub(crate) versions: Vec<Version>,
     pub(crate) tags: Tags,
 }

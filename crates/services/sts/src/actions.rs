@@ -12,7 +12,7 @@ use crate::shapes::{self, Request, Response};
 
 /// The default lifetime of credentials from `GetSessionToken` and `GetFederationToken`.
 const SESSION_SECS_DEFAULT: u32 = 43_200;
-/// Their longest lifetime if the root requests them.
+/// The longest lifetime of session credentials that an account's root requests.
 const ROOT_SESSION_SECS_MAX: u32 = 3_600;
 /// The length of an inline session policy at which `PackedPolicySize` is 100 percent.
 const SESSION_POLICY_CHARS_MAX: usize = 2_048;
@@ -247,7 +247,8 @@ fn policy_arns(policies: Option<Vec<shapes::PolicyDescriptorType>>) -> Vec<Strin
     policies.filter_map(|policy| policy.arn).collect()
 }
 
-/// Only the inline policy counts, because managed policies and tags have limits of their own.
+/// The `PackedPolicySize` in percent. Only the inline policy counts, because managed policies and tags have limits of
+/// their own.
 fn packed_policy_size(request: SessionRequest<'_>) -> Option<u32> {
     let is_plain =
         request.policy.is_none() && request.policy_arns.is_empty() && request.tags.is_empty();

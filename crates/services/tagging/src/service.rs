@@ -7,7 +7,7 @@ use levada_wire::{Api, ApiRequest};
 use crate::actions;
 use crate::shapes::{Action, Request};
 
-/// The API.
+/// How the gateway recognizes the requests of the Resource Groups Tagging API.
 pub static API: Api = Api {
     target_prefix: Some("ResourceGroupsTaggingAPI_20170126"),
     has_rpc_cbor: true,

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// A fragment is stored in parts of this size. Each producer buffers one part.
 pub(crate) const PART_BYTES_MAX: usize = 1 << 20;
 
-/// AWS's quota.
+/// Maximum size of a fragment; AWS's quota.
 pub(crate) const FRAGMENT_BYTES_MAX: usize = 50_000_000;
 
 /// Concurrent PutMedia connections per node.
@@ -14,7 +14,7 @@ pub(crate) const PRODUCERS_MAX: usize = 512;
 /// Concurrent media downloads per node. Each buffers a few parts.
 pub(crate) const READERS_MAX: usize = 256;
 
-/// The size of the Matroska header, including codec private data.
+/// Maximum size of the Matroska header, including codec private data.
 pub(crate) const HEADER_BYTES_MAX: usize = 1 << 20;
 
 /// How often a connection's header is stored again, so that it does not expire before its fragments.

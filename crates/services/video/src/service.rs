@@ -22,7 +22,7 @@ use crate::playback::endpoint;
 use crate::shapes::{Action, Request, TagStreamInput, UntagStreamInput};
 use crate::store::Store;
 
-/// The API.
+/// How the gateway recognizes the requests of Kinesis Video Streams.
 pub static API: Api = Api {
     rest: Some(Rest {
         owns_path,

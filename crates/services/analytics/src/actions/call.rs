@@ -65,7 +65,7 @@ impl Call<'_> {
             .map_err(access_denied)
     }
 
-    /// Catches up with the leader first, because clients poll any node for a status.
+    /// Reads an application after catching up with the catalog's leader, because clients poll any node for its status.
     pub(super) async fn find(&self, key: &ApplicationKey) -> Result<Application, Failure> {
         self.broker.catch_up_catalog().await?;
         Ok(Application::find(self.broker, key).ok_or_else(|| not_found(key))?)

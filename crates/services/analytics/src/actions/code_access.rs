@@ -1,4 +1,5 @@
-//! Authorizes reading an application's code from a bucket, which the node does with its own key.
+//! Authorizes reading an application's code from a bucket. The check is needed because the node downloads with its own
+//! credentials.
 
 use std::sync::Arc;
 
@@ -79,7 +80,7 @@ fn permit_identity(
     Err(ErrorKind::AccessDenied.error(denial(caller, request.action, request.resource, denied)))
 }
 
-/// A role of the caller's account, as a caller.
+/// Builds a `Caller` that acts as the role `arn`, which must be in the caller's account.
 fn role(host: &Host, caller: &Caller, arn: &str) -> Option<Caller> {
     let prefix = format!("arn:{}:iam::{}:", caller.region.partition(), caller.account);
     let name = arn

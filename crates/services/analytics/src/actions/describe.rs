@@ -17,7 +17,7 @@ pub(super) fn conditional_token(row: &Application) -> String {
     format!("{:x}-{}", row.created_ms, row.version)
 }
 
-/// `sql` is the application's inline SQL, which is stored outside the row.
+/// Describes an application. `sql` is its inline SQL, which is stored outside the row.
 pub(super) fn application(
     key: &ApplicationKey,
     mut row: Application,

@@ -168,9 +168,9 @@ impl Step<'_> {
     }
 
     async fn submit(&self, cluster: &Cluster, run: &Run) -> Duration {
-        // Recorded first, so that a concurrent stop waits for the submission's outcome.
+        // Record the submission time first, so that a concurrent stop waits for the submission's outcome.
         self.edit(|row| {
-            // Not on every attempt, because each change of the row triggers another step.
+            // Do not update it on every attempt, because each change of the row triggers another step.
             if let Some(run) = &mut row.run
                 && run
                     .submitted_ms

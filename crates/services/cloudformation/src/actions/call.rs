@@ -19,7 +19,7 @@ use crate::store::events;
 use crate::store::stacks::Stored;
 use crate::store::table::Store;
 
-/// The stack changed while a request was handled. The request is repeated, and finally throttled.
+/// The error when a stack changed during a request. The request is retried, and is throttled if the conflicts continue.
 pub(super) const CONFLICT: Failure = Failure::Route(RouteError::Overloaded);
 pub(super) const USER_INITIATED: Option<&str> = Some("User Initiated");
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -68,7 +68,7 @@ impl<'a> Call<'a> {
             .expressions
             .run_metered(self.caller.account, step)
             .await;
-        // `RouteError::Overloaded` would be retried as a conflict.
+        // Report throttling directly, because `RouteError::Overloaded` would be retried as a conflict.
         result
             .map_err(|_| AwsError::throttling())?
             .map_err(|error| invalid(format!("AllowedPattern: {error}")))?
@@ -120,7 +120,7 @@ impl<'a> Call<'a> {
             .ok_or_else(|| self.not_found(name_or_arn))
     }
 
-    /// Clients match AWS's wording, which depends on the action.
+    /// The error for a missing stack. Clients match AWS's wording, which depends on the action.
     pub(super) fn not_found(&self, name: &str) -> Failure {
         invalid(match self.action {
             Action::DescribeStacks
@@ -135,7 +135,7 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// A stack that is not stored yet.
+    /// Creates an empty stack that is not stored yet.
     pub(super) fn new_stack(&self, name: &str) -> Result<Stored, Failure> {
         if name.len() > STACK_NAME_LEN_MAX || name.contains(':') {
             return Err(invalid(format!(

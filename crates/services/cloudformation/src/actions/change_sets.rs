@@ -20,7 +20,7 @@ use crate::shapes::{
 use crate::store::stacks::Stored;
 use crate::store::table::{Group, decode};
 
-/// Deployment tools match this text.
+/// The status reason of a change set without changes. Deployment tools match this text.
 const NO_CHANGES: &str = "The submitted information didn't contain changes. Submit different information to create a change set.";
 
 #[boxed]

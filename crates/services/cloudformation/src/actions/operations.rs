@@ -46,11 +46,12 @@ pub(super) fn set_deployment(stack: &mut Stack, deployment: Deployment) -> Statu
     let old = std::mem::replace(&mut stack.deployment, deployment);
     match stack.status {
         Status::ReviewInProgress => return Status::CreateInProgress,
-        // A rollback would also delete the resources that the earlier failure preserved.
+        // Disable rollback, which would also delete the resources that the earlier failure preserved.
         Status::CreateFailed | Status::UpdateFailed => {
             stack.operation.on_failure = Some(OnFailure::DoNothing)
         }
-        // After a provisional update, a rollback still returns to the deployment before it.
+        // After a nested stack's uncommitted (provisional) update, a rollback still returns to the deployment before
+        // that update.
         _ => stack.previous = stack.previous.take().or(Some(old)),
     }
     Status::UpdateInProgress
@@ -234,7 +235,8 @@ pub(crate) async fn delete(call: &Call<'_>, input: &DeleteStackInput) -> Result<
     Ok(())
 }
 
-/// A root stack's termination protection covers its nested stacks, except against their parents.
+/// Whether the root stack's termination protection blocks this deletion. It covers nested stacks, unless their parent
+/// deletes them.
 async fn is_root_protected(call: &Call<'_>, stack: &Stack) -> Result<bool, Failure> {
     let (Some(nesting), None) = (&stack.nesting, &call.nesting) else {
         return Ok(false);

@@ -6,7 +6,7 @@ use levada_host::stacks::{TagList, read_properties};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The prefix of every attribute name.
+/// The prefix of every attribute name of a nested stack.
 pub(crate) const OUTPUT_PREFIX: &str = "Outputs.";
 
 #[derive(Deserialize)]

@@ -201,7 +201,7 @@ impl Validator<'_> {
                 .nth(4)
                 .is_some_and(|owner| Some(owner) != account)
             {
-                // The first findings remain when the status reason is truncated.
+                // Insert at the front, so that this warning remains when the status reason is truncated.
                 self.plan.findings.ignored.insert(0, truncate(&format!(
                     "{id}: layer {arn} belongs to another account, so the function runs without it unless this account has a layer of the same name"
                 )));

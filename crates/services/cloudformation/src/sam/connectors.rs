@@ -97,7 +97,7 @@ impl Endpoint {
         fields.finish().map(|()| endpoint)
     }
 
-    /// For example `sqs`.
+    /// The service of the endpoint's resource type, for example `sqs`.
     fn service(&self) -> String {
         self.kind
             .split("::")

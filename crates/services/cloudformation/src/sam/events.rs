@@ -361,7 +361,8 @@ impl Event<'_, '_> {
         Ok(())
     }
 
-    /// Stacks of earlier releases have a rule for this event, and a resource cannot change its type.
+    /// Expands a Scheduler event into an EventBridge rule. Stacks of earlier releases need this, because a resource
+    /// cannot change its type.
     fn scheduler_rule(&mut self, mut properties: Fields) -> Result<(), String> {
         self.out.ignore(
             &self.id,

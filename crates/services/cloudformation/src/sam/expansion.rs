@@ -9,7 +9,8 @@ use super::fields::Fields;
 use crate::template::scalar::Dialect;
 use crate::template::tree::replace_variables;
 
-/// The size of everything that the transform copies or generates. Without a limit, `Globals` could multiply a template's size.
+/// Maximum size of everything that the transform copies or generates. Without a limit, `Globals` could multiply a
+/// template's size.
 const GENERATED_BYTES_MAX: usize = 4 << 20;
 /// The attributes that all generated resources inherit.
 const INHERITED_ATTRIBUTES: [&str; 3] = ["Condition", "DeletionPolicy", "UpdateReplacePolicy"];
@@ -128,7 +129,7 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    /// Empty if the resource does not exist.
+    /// The type of a resource; empty if the resource does not exist.
     pub(super) fn type_of(&self, id: &str) -> &str {
         self.resources
             .get(id)
@@ -144,7 +145,8 @@ impl<'a> Expansion<'a> {
         known.map_or(value, |text| text.as_str().into())
     }
 
-    /// Also resolves the parameters inside a value, so that its hash changes when they do.
+    /// Like [`Self::resolve`], but also replaces the parameters nested in a value, so that its hash changes when they
+    /// do.
     pub(super) fn resolve_all(&mut self, value: Value) -> Value {
         match self.resolve(value) {
             Value::Object(fields) => fields

@@ -10,7 +10,7 @@ use crate::template::tree::is_intrinsic;
 pub(super) struct Fields(pub(super) Map<String, Value>);
 
 impl Fields {
-    /// `name` describes the value in an error.
+    /// Wraps an object. `name` describes the value in an error.
     pub(super) fn new(value: Value, name: &str) -> Result<Self, String> {
         if is_intrinsic(&value) {
             return Err(format!("{name} cannot be an intrinsic function"));

@@ -17,7 +17,7 @@ const VERSION_PROPERTIES: [&str; 6] = [
     "VersionDeletionPolicy",
     "VersionDescription",
 ];
-/// Source: Lambda's `CreateAlias`.
+/// Maximum length of an alias name. Source: Lambda's `CreateAlias`.
 const ALIAS_LEN_MAX: usize = 128;
 
 pub(super) fn expand(
@@ -26,7 +26,8 @@ pub(super) fn expand(
     mut properties: Fields,
 ) -> Result<(), String> {
     let id = &source.id;
-    // An alias switches to its new version immediately, and only the function and its role get the tags.
+    // These properties have no effect: an alias switches to its new version immediately, and only the function and its
+    // role get the tags.
     out.ignore(
         id,
         &mut properties,

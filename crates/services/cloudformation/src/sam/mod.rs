@@ -27,9 +27,10 @@ use crate::template::tree::is_intrinsic;
 use expansion::{Expansion, Source};
 use fields::Fields;
 
-/// Checked here because generated names and references repeat the ID.
+/// Maximum length of a logical ID. It is checked before the expansion, because generated names and references repeat
+/// the ID.
 const LOGICAL_ID_LEN_MAX: usize = 255;
-/// AWS's transform ignores any other attribute, which usually results from wrong indentation.
+/// The supported resource attributes. AWS's transform ignores any other, which usually results from wrong indentation.
 const ATTRIBUTES: [&str; 5] = [
     "Condition",
     "DeletionPolicy",

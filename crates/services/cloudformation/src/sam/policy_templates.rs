@@ -76,7 +76,7 @@ pub(super) fn expand(template: &str, arguments: &Value) -> Result<Value, String>
     Ok(policy_document(&statements))
 }
 
-/// The error is the name of a missing parameter.
+/// Builds a resource ARN from a policy template's arguments. The error is the name of a missing parameter.
 fn arn<'a>(service: &str, resource: &'a str, arguments: &Value) -> Result<Value, &'a str> {
     if resource == "*" {
         return Ok(resource.into());

@@ -47,7 +47,7 @@ fn all_problems_are_reported_by_logical_id() {
 }
 
 #[test]
-fn globals_merge_except_for_intrinsic_functions() {
+fn merge_combines_maps_and_lists_but_replaces_intrinsic_functions() {
     let mut global = json!({"Layers": [1], "Tags": {"a": 1, "b": 1}, "Timeout": {"Ref": "T"}});
     merge(
         &mut global,
@@ -72,7 +72,7 @@ fn globals_cannot_multiply_the_size_of_a_template() {
 }
 
 #[test]
-fn an_oversized_logical_id_is_rejected_before_it_is_copied() {
+fn oversized_logical_id_is_rejected_before_expansion() {
     let (_, findings) = run(json!({"Resources": {"F".repeat(256): function(&Value::Null)}}));
     assert!(findings.errors[0].ends_with("at most 255 characters"));
 }
@@ -88,7 +88,7 @@ fn ignore_globals_is_applied_and_unknown_attributes_are_reported() {
 }
 
 #[test]
-fn a_managed_policy_name_gets_its_path() {
+fn managed_policy_name_expands_to_an_arn_with_its_path() {
     let properties = json!({"Policies": "CloudWatchEventsInvocationAccess"});
     let (template, _) = run(json!({"Resources": {"F": function(&properties)}}));
     assert_eq!(

@@ -16,7 +16,7 @@ pub(crate) struct Notification {
     pub(crate) event: Event,
 }
 
-/// Keys decrease, so that a listing starts with the newest event. They all have 20 digits.
+/// The row key of an event number. Keys have 20 digits and decrease, so that a listing starts with the newest event.
 fn key(number: u64) -> String {
     (u64::MAX - number).to_string()
 }

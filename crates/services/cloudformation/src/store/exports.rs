@@ -16,7 +16,7 @@ use crate::shapes::StackStatus;
 pub(crate) struct Export {
     pub(crate) stack: StackId,
     pub(crate) value: String,
-    /// Stack names.
+    /// The names of the stacks that import the value.
     pub(crate) importers: BTreeSet<String>,
 }
 

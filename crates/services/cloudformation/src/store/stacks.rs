@@ -20,7 +20,7 @@ const DELETED_PREFIX: char = '~';
 /// A stack as it was read.
 pub(crate) struct Stored {
     pub(crate) stack: Stack,
-    /// `None` for a stack that is not stored yet.
+    /// The row as it was read, for a conditional write. `None` for a stack that is not stored yet.
     pub(crate) bytes: Option<Bytes>,
 }
 

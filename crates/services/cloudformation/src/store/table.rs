@@ -12,7 +12,7 @@ use crate::model::StackId;
 use crate::shapes::ErrorKind;
 
 const PAGE_ROWS: usize = 1_000;
-/// The table's limit for a key.
+/// The stack table's limit for the size of a key.
 const NAME_BYTES_MAX: usize = 1_024;
 
 /// A group of rows that can be listed together.

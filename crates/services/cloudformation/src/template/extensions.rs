@@ -35,7 +35,8 @@ pub(super) fn transform(
     Ok(())
 }
 
-/// Returns whether the result is free of functions. A function that fails remains, because its resource may be disabled.
+/// Replaces the functions in `value` with their results, and returns whether none remains. A function that fails is
+/// left in place, because a condition may disable its resource.
 ///
 /// `AWS::NoValue` also remains, so that it overrides a value in SAM's `Globals`.
 fn resolve(value: &mut Value, evaluator: &mut Evaluator<'_>) -> bool {
@@ -74,7 +75,7 @@ fn resolve(value: &mut Value, evaluator: &mut Evaluator<'_>) -> bool {
     if let Some(Value::String(format)) = value.get_mut("Fn::Sub") {
         *format = tree::replace_variables(format, &mut |name| {
             let constant = evaluator.constant(&json!({ "Ref": name })).ok()??;
-            // Such characters could form another variable.
+            // Do not inline text with `$` or `{`, which could form another `Fn::Sub` variable.
             tree::text(&constant).filter(|text| !text.is_empty() && !text.contains(['$', '{']))
         });
     }

@@ -115,7 +115,8 @@ impl Expander<'_> {
         Ok(output.into())
     }
 
-    /// `&{Name}` omits the characters that a logical ID cannot contain.
+    /// Replaces the loop variable in a string. The form `&{Name}` omits the characters that a logical ID cannot
+    /// contain.
     fn replace(
         &mut self,
         text: &str,

@@ -33,7 +33,7 @@ fn canonical_number(text: &str) -> Option<Value> {
 }
 
 fn number(text: &str) -> Option<Value> {
-    // Otherwise the default account, 000000000000, would be an octal 0.
+    // Treat an account ID as a string. Otherwise the default account, 000000000000, would be an octal 0.
     if text.len() == ACCOUNT_ID_DIGITS && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_aws_dialect_has_the_types_of_yaml_1_1() {
+    fn only_aws_dialect_resolves_yaml_1_1_booleans_and_numbers() {
         let cases = json!({"yes": true, "Off": false, "9.90": 9.9, "-.5": -0.5, "1.0e+3": 1000.0, "+1_000": 1000, "0x1F": 31, "0b11": 3, "017": 15, "1:30": 90});
         for (text, expected) in cases.as_object().unwrap() {
             assert_eq!(resolve(text, Dialect::Aws), *expected);

@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_non_breaking_space_after_a_key_is_reported() {
+    fn non_breaking_space_after_a_key_is_reported() {
         assert!(parse("a:\n  b:\u{a0}c").unwrap_err().contains("U+00A0"));
     }
 

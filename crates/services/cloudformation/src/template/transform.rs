@@ -18,7 +18,7 @@ pub(crate) struct Inputs<'a> {
     pub(crate) dialect: Dialect,
 }
 
-/// Returns an error if the template cannot be checked any further.
+/// Applies the transforms. Returns an error if the template cannot be checked any further.
 pub(crate) fn apply(
     root: &mut Value,
     transforms: &[String],

@@ -21,7 +21,7 @@ use crate::shapes::{OnFailure, Output, ResourceStatus as Status};
 use crate::template::evaluate::{Deployed, Evaluator};
 use crate::template::{dynamic, tree};
 
-/// Larger properties are omitted from events.
+/// Maximum size of the resource properties in a stack event. Larger ones are omitted.
 const EVENT_PROPERTIES_BYTES_MAX: usize = 1_024;
 /// Maximum dynamic references per resource. AWS applies the same limit per template.
 const DYNAMIC_REFERENCES_MAX: usize = 60;

@@ -24,7 +24,8 @@ pub(super) async fn run(step: &mut Step<'_>, replaces: Option<&Physical>) -> Res
     match attempt(step, replaces, is_resumed).await {
         Ok(()) => step.enter(Status::CreateComplete, None),
         Err(failure) => {
-            // A nested stack is not created through the session.
+            // If no write was sent, the resource cannot exist. Nested stacks are an exception: their requests bypass
+            // the session.
             if !is_resumed && !step.session.has_written() && !step.is_nested_stack() {
                 (step.instance.physical, step.instance.may_exist) = (None, false);
             }

@@ -25,7 +25,7 @@ use crate::template::tree;
 /// The default and maximum of `ServiceTimeout`. Source: the reference of `AWS::CloudFormation::CustomResource`.
 const TIMEOUT_SECS_MAX: u64 = 3_600;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The time for a function host to connect after a restart.
+/// How long to wait for a function host to connect after a restart.
 const HOST_WAIT_MAX: Duration = Duration::from_secs(20);
 
 pub(super) struct CustomResource<'a> {
@@ -91,7 +91,7 @@ impl<'a> CustomResource<'a> {
         })
     }
 
-    /// The key of a request's response.
+    /// The secret in a request's response URL. It is also the key of the stored response.
     fn secret(&self, cx: &StackContext<'_>, request_type: &str, old: Option<&Value>) -> String {
         digest(
             &json!([
@@ -215,7 +215,7 @@ impl<'a> CustomResource<'a> {
     }
 }
 
-/// Providers receive numbers and booleans as strings.
+/// Converts numbers and booleans to strings, which is how providers receive them on AWS.
 fn stringify(value: &Value) -> Value {
     match value {
         Value::Array(items) => items.iter().map(stringify).collect(),

@@ -24,7 +24,7 @@ use crate::store::table::{Group, Store, encode};
 
 /// How long the owner may continue after it sent its last successful transaction.
 pub(super) const LEASE_TIME: Duration = Duration::from_secs(4);
-/// How long after that transaction leaders accept the owner's writes to other services.
+/// How long after the last successful transaction partition leaders still accept the owner's writes to other services.
 pub(super) const WRITE_EXPIRY_MS: u64 = 12_000;
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 const QUEUED_ENTRIES_MAX: usize = 64;
@@ -39,7 +39,7 @@ struct Entry {
 
 #[derive(Clone, Copy)]
 struct Expiry {
-    /// When the operation is suspended.
+    /// When the lease expires, which suspends the operation.
     lease: Instant,
     /// The cluster time at which its writes in flight expire.
     writes_ms: u64,

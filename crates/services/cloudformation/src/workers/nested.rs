@@ -42,7 +42,8 @@ impl<'a> NestedStack<'a> {
         Ok(Self { phase, properties })
     }
 
-    /// The token identifies the parent's operation, so a step that is repeated after a crash starts nothing new.
+    /// The request for the child stack. Its client token identifies the parent's operation, so a step that is repeated
+    /// after a crash starts nothing new.
     fn input(&self, stack_name: String) -> CreateStackInput {
         let (parent, properties) = (self.phase.stack, &self.properties);
         let parameters = properties.parameters.iter().map(|(key, value)| Parameter {
@@ -319,7 +320,7 @@ async fn expect(
         return Ok(child);
     }
     let mut reasons = phase.store.failure_reasons(&child).await?.into_iter();
-    // Without a token, the events of earlier operations would match too.
+    // Without a client token, omit the reason: it could come from the events of an earlier operation.
     let first = reasons
         .next()
         .filter(|_| child.operation.client_token.is_some());

@@ -63,7 +63,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// A client error fails the phase. Any other error interrupts the operation.
+/// Executes one phase. A client error fails the phase. Any other error interrupts the operation.
 #[boxed]
 async fn execute(
     host: &Host,

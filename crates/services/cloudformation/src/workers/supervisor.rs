@@ -23,14 +23,16 @@ use crate::store::stacks::{Lease, lease_key};
 use crate::store::table::{Group, Store, decode};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
-/// Exceeds the 10 s for which the router retries a write, even after the caller was cancelled.
+/// Time for a former owner's writes to finish before a takeover. The router retries a write for 10 s, even after its
+/// caller was cancelled.
 const WRITE_DRAIN_TIME: Duration = Duration::from_secs(11);
-// The difference allows for nodes whose cluster times differ.
+// A former owner's writes must expire before a takeover. The margin allows for nodes whose cluster times differ.
 const _: () =
     assert!(WRITE_EXPIRY_MS < (LEASE_TIME.as_secs() + WRITE_DRAIN_TIME.as_secs()) * 1_000);
 /// Concurrent operations per node and nesting level. Further operations wait, or move to another node.
 const OPERATIONS_MAX: usize = 64;
-/// The per-account limit. One account must not use every slot, because custom resources can wait for an hour.
+/// Concurrent operations per account. One account must not use every slot, because custom resources can wait for an
+/// hour.
 const ACCOUNT_OPERATIONS_MAX: usize = 16;
 
 pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallible {
@@ -53,7 +55,8 @@ pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallibl
                 };
                 let is_available = lease.node == store.0.node().0
                     || scanned >= since + LEASE_TIME + WRITE_DRAIN_TIME;
-                // A parent waits for its nested stacks, so a limit that they shared could cause a deadlock.
+                // Limits apply per nesting depth: a parent waits for its nested stacks, so a shared limit could cause a
+                // deadlock.
                 let share = (lease.stack.account, lease.depth);
                 let of_account = operations
                     .handles()

@@ -175,7 +175,7 @@ pub(super) async fn set_state(call: &Call<'_>, input: SetAlarmStateInput) -> Res
     Ok(())
 }
 
-/// Unknown names are skipped, as on AWS.
+/// Enables or disables the actions of alarms. Unknown names are skipped, as on AWS.
 pub(super) async fn set_actions_enabled(
     call: &Call<'_>,
     names: &[String],
@@ -192,7 +192,7 @@ pub(super) async fn set_actions_enabled(
     Ok(())
 }
 
-/// Unknown names are skipped, as on AWS.
+/// Deletes alarms. Unknown names are skipped, as on AWS.
 pub(super) async fn delete(call: &Call<'_>, names: &[String]) -> Result<(), Failure> {
     call.authorize_alarms(names)?;
     call.host.broker().catch_up_catalog().await?;

@@ -45,7 +45,7 @@ impl Call<'_> {
             .try_for_each(|name| self.authorize(&self.alarms.arn(name.as_ref())))
     }
 
-    /// `keys` are further condition keys.
+    /// Authorizes `action`, with `keys` as additional condition keys.
     pub(super) fn authorize_action(
         &self,
         action: Action,

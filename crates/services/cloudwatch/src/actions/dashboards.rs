@@ -43,7 +43,7 @@ pub(super) async fn put(
             "The value for field DashboardName contains invalid characters. It can only contain alphanumerics, dash (-) and underscore (_).\n",
         );
     }
-    // Serde also reads a struct from an array.
+    // Require an object explicitly, because Serde also reads a struct from an array.
     let is_valid = body.trim_start().starts_with('{')
         && serde_json::from_str(body).is_ok_and(|body: Body| body.widgets.len() <= WIDGETS_MAX);
     if !is_valid {
@@ -128,7 +128,7 @@ pub(super) fn list(
     })
 }
 
-/// Unknown names are skipped.
+/// Deletes dashboards. Unknown names are skipped.
 pub(super) async fn delete(
     call: &Call<'_>,
     input: DeleteDashboardsInput,

@@ -19,12 +19,12 @@ const PAGE_DEFAULT: u32 = 100;
 /// An item's sequence number and its alarm's name, which order all items.
 type Key = (u64, String);
 
-/// The first items after a cursor, in scan order, among those inserted so far.
+/// Collects one page: of the history items inserted so far, the first ones after the cursor in scan order.
 struct Candidates {
     items: BTreeMap<Key, HistoryItem>,
     capacity: usize,
     is_ascending: bool,
-    /// The sequence numbers that can still qualify. It narrows once the capacity is reached.
+    /// The sequence numbers that can still be on the page. The range narrows once the page is full.
     range: RangeInclusive<u64>,
 }
 

@@ -11,7 +11,7 @@ pub(super) fn encode(cursor: &impl Serialize) -> String {
     pagination::encode_token(&serde_json::to_string(cursor).unwrap_or_default())
 }
 
-/// An empty token counts as absent.
+/// Decodes a pagination token. An empty token counts as absent.
 pub(super) fn decode<T: DeserializeOwned>(token: Option<&str>) -> Result<Option<T>, AwsError> {
     let Some(token) = token.filter(|token| !token.is_empty()) else {
         return Ok(None);

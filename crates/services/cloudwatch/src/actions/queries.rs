@@ -43,7 +43,7 @@ pub(super) fn time_range(
     Ok(start_ms - start_ms % step_ms..end_ms)
 }
 
-/// Parses the queries of the member `list`. The error has one line for each invalid query.
+/// Parses queries. `list` names their request member in the error, which has one line for each invalid query.
 pub(super) fn parse(queries: &[MetricDataQuery], list: &str) -> Result<Vec<DataQuery>, Failure> {
     let (mut parsed, mut problems) = (Vec::new(), Vec::new());
     for (query, number) in queries.iter().zip(1..) {

@@ -44,7 +44,8 @@ pub(crate) async fn list(call: AdminCall<'_>, metrics: &Metrics) -> AdminResult 
             );
         }
     }
-    // Sampled metrics exist for every resource. Enumerating them here avoids transferring a series for each.
+    // Every queue and stream has the sampled metrics. Listing those from the local catalog avoids fetching each series
+    // from the store's owner.
     let (streams, queues) = (
         broker.streams(account, region, None, usize::MAX),
         broker.queues(account, region, "", None, usize::MAX),

@@ -144,7 +144,7 @@ pub(crate) fn deletion_order<'a>(
 /// Which composite alarms to evaluate.
 #[derive(Clone, Copy)]
 pub(crate) enum Selection<'a> {
-    /// All. Their failed and suppressed actions are retried too.
+    /// Every composite alarm. Failed and suppressed actions are retried too.
     All,
     /// The alarm with this name, and those that depend on it.
     AffectedBy(&'a str),
@@ -175,7 +175,8 @@ pub(crate) async fn evaluate(host: &Host, alarms: Alarms<'_>, selection: Selecti
     }
 }
 
-/// `states` caches the children's states, so that an evaluation pass without changes reads each child once.
+/// Evaluates one composite alarm. `states` caches the children's states, so that a pass without changes reads each
+/// child once.
 async fn evaluate_one(
     host: &Host,
     alarms: Alarms<'_>,

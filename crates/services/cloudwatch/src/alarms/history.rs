@@ -28,7 +28,7 @@ pub(crate) struct HistoryItem {
     pub(crate) at_ms: u64,
     pub(crate) kind: HistoryItemType,
     pub(crate) summary: String,
-    /// JSON.
+    /// The item's `HistoryData`, as JSON.
     pub(crate) data: String,
     is_composite: bool,
 }

@@ -9,7 +9,7 @@ use super::registry::Alarms;
 use crate::model::{Alarm, AlarmSettings};
 use crate::shapes::{ComparisonOperator, StandardUnit, StateValue, Statistic};
 
-/// SNS's limit.
+/// SNS's length limit for a subject.
 const SUBJECT_CHARS_MAX: usize = 100;
 
 /// Display names. Other regions appear by their code.
@@ -132,7 +132,7 @@ fn display_name(region: &Region) -> &str {
     known.map_or(region.as_str(), |(_, name)| name)
 }
 
-/// One line of ASCII, as SNS requires.
+/// The message's subject: one line of ASCII, as SNS requires.
 pub(super) fn subject(region: &Region, alarm: &Alarm) -> String {
     let region = display_name(region);
     let subject = format!("{}: \"{}\" in {region}", alarm.state, alarm.name);

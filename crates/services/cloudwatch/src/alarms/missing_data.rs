@@ -27,7 +27,7 @@ impl Window {
             _ if present == self.periods || breaching < present => breaching,
             MissingData::Ignore => return None,
             MissingData::Missing if present == 0 => return Some(StateValue::InsufficientData),
-            // Every known point breaches. That suffices once the first of them is old enough.
+            // Every known point breaches. As on AWS, the alarm fires once the oldest of them is `required` periods old.
             MissingData::Missing => points.iter().skip_while(|point| point.is_none()).count(),
         };
         Some(if count >= self.required {

@@ -56,7 +56,7 @@ pub(crate) async fn run_actions(
     }
     let remaining = (!failed.is_empty()).then_some(PendingActions(*old_state, failed));
     let commit = |current: &mut Alarm| {
-        // A later transition has pending actions of its own.
+        // Update the pending actions only if no later transition has replaced them.
         if current.transitioned_ms == alarm.transitioned_ms && current.pending == alarm.pending {
             current.pending.clone_from(&remaining);
         }

@@ -44,7 +44,7 @@ pub(crate) fn scopes(broker: &Broker, alarm_type: AlarmType) -> Vec<(AccountId, 
         let mut parts = key.split('/').map(str::to_owned);
         Some((parts.next()?, parts.next()?))
     };
-    // `0` follows `/`, so this skips the remaining keys of a scope.
+    // `0` is the character after `/`, so this skips the remaining keys of the account and region.
     successors(first_after(None), |(account, region)| {
         first_after(Some(&format!("{account}/{region}0")))
     })

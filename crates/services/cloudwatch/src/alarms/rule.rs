@@ -17,7 +17,7 @@ use crate::shapes::StateValue;
 const CHILDREN_MAX: usize = 100;
 /// AWS's limit of alarms, constants and parentheses in a rule.
 const ELEMENTS_MAX: usize = 500;
-/// Bounds recursion. It allows one level for each child.
+/// Maximum nesting depth of a rule, which bounds recursion. It allows one level for each child.
 const DEPTH_MAX: usize = 128;
 
 /// A parsed `AlarmRule`.
@@ -34,7 +34,7 @@ enum Node {
     /// Whether the child with this index is in a state.
     Is(usize, StateValue),
     Not(Box<Node>),
-    /// Also represents `AND` and `OR`.
+    /// True if at least this many operands are true. It also represents `AND` and `OR`.
     AtLeast(usize, Vec<Node>),
 }
 
@@ -64,7 +64,7 @@ impl Rule {
         ))
     }
 
-    /// `states` is parallel to [`Self::children`].
+    /// Whether the rule is true. `states` has one entry for each of [`Self::children`].
     pub(crate) fn evaluate(&self, states: &[StateValue]) -> bool {
         self.root.evaluate(states)
     }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn at_least_counts_alarms_and_rounds_percentages_up() {
+    fn at_least_rounds_a_percentage_of_alarms_up() {
         for (test, expected) in [
             ("2,OK", true),
             ("3,OK", false),
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_inclusive() {
+    fn rule_is_accepted_at_each_size_limit_and_rejected_above_it() {
         let check = |limit: usize, rule: fn(usize) -> String| {
             assert_eq!(evaluate(&rule(limit)), Ok(true));
             let error = evaluate(&rule(limit + 1)).unwrap_err();

@@ -63,7 +63,7 @@ pub(crate) async fn evaluate(
     alarm: &Alarm,
     now_ms: u64,
 ) -> Result<(), Failure> {
-    // Retry first, because a transition replaces the pending actions.
+    // Retry the pending actions first, because a transition replaces them.
     run_actions(host, alarms, alarm).await?;
     let (state, reason, data) = match decide(metrics, alarms, &alarm.settings, now_ms).await {
         Ok(Some(decision)) => decision,

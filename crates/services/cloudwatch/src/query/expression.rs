@@ -4,7 +4,7 @@
 
 use thiserror::Error;
 
-/// Characters of an expression.
+/// Maximum length of an expression, in characters.
 const LEN_MAX: usize = 2_048;
 /// The nesting limit for parentheses, calls and signs.
 const DEPTH_MAX: usize = 32;

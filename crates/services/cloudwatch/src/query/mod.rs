@@ -49,7 +49,7 @@ struct MetricQuery {
     namespace: String,
     name: String,
     dimensions: Vec<(String, String)>,
-    /// Empty matches any unit.
+    /// The metric's unit. Empty matches any unit.
     unit: String,
     period_secs: u32,
     statistic: Statistic,

@@ -55,7 +55,7 @@ fn eval(metrics: &[Values], expression: &str) -> Result<Vec<Values>, String> {
     Ok(values.collect())
 }
 
-/// `30 - 0 0 2.5`: a gap at the second minute.
+/// Parses one value per minute, with `-` for a gap, as in `30 - 0 0 2.5`.
 fn values(text: &str) -> Values {
     let mut values: Values = text.split(' ').map(|word| word.parse().ok()).collect();
     values.resize(MINUTES as usize, None);
@@ -203,7 +203,7 @@ fn errors_report_their_position() {
 }
 
 #[test]
-fn work_is_bounded() {
+fn expressions_over_the_work_limit_are_rejected() {
     let long: Periods = (0..100_000)
         .map(|minute| (minute * MINUTE_MS, Point::from_samples(1.0, 1.0)))
         .collect();
@@ -248,7 +248,7 @@ fn work_is_bounded() {
 }
 
 #[test]
-fn labels_distinguish_results() {
+fn labels_distinguish_the_results_of_one_request() {
     let query = |id: &str, stat: &str, period: u32, label: Option<&str>| {
         let metric = json!({ "Namespace": "n", "MetricName": "metric1", "Dimensions": [{ "Name": "Queue", "Value": "q" }] });
         let stat = json!({ "Metric": metric, "Period": period, "Stat": stat });

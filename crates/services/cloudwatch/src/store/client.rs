@@ -24,7 +24,7 @@ use crate::store::rpc::{
     TOO_MANY_POINTS, error_reply, too_large,
 };
 
-/// The key that determines the owner.
+/// The key that determines which node owns the store.
 const OWNER_KEY: &str = "metrics";
 
 /// Buffered points by minute and series.
@@ -36,7 +36,7 @@ pub(crate) struct RangeQuery {
     pub(crate) series: Series,
     pub(crate) from_ms: u64,
     pub(crate) to_ms: u64,
-    /// A multiple or a divisor of 60.
+    /// The aggregation period: a multiple or a divisor of 60.
     pub(crate) period_secs: u32,
 }
 
@@ -77,13 +77,13 @@ pub(crate) struct Metrics {
     pending: Arc<Mutex<Pending>>,
     owner: Arc<Owner>,
     readers: Arc<Semaphore>,
-    /// Set in the handle that [`Self::reader`] returns, and in its clones.
+    /// The read permit. Set in the handle that [`Self::reader`] returns, and in its clones.
     _permit: Option<Arc<OwnedSemaphorePermit>>,
     may_be_incomplete: Arc<AtomicBool>,
 }
 
 impl Metrics {
-    /// Also registers the handler for other nodes' requests.
+    /// Creates the handle, and registers the handler for other nodes' requests.
     pub(crate) fn new(broker: Broker) -> Self {
         let owner = Arc::new(Owner::new(broker.clone()));
         let readers = Arc::new(Semaphore::new(READERS_MAX));

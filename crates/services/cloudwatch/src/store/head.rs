@@ -1,4 +1,4 @@
-//! The head block: the owner's in-memory series names, unflushed points and index of runs.
+//! The head block: the owner's in-memory series names, unflushed points and index of flushed blocks (runs).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,13 +42,13 @@ pub(crate) struct Index {
     pub(crate) open_from: u64,
     /// The journal position at which replay starts.
     pub(crate) journal: u64,
-    /// Late points before this journal position are flushed.
+    /// Late points (those for hours that were already flushed) before this journal position are flushed too.
     pub(crate) late: u64,
     /// The position of the latest full snapshot in the names log.
     pub(crate) names: u64,
     /// The day of that snapshot.
     pub(crate) names_day: u64,
-    /// Ids are never reused, even after their series is evicted.
+    /// The next series id. Ids are never reused, even after their series is evicted.
     pub(crate) next_id: u32,
 }
 

@@ -39,7 +39,8 @@ impl Owner {
                 return Ok(Err(Limit::Points));
             }
             if waiting.is_empty() {
-                // Spawned, so that a cancelled request cannot leave ids in memory that the journal lacks.
+                // Write in a separate task, so that a cancelled request cannot leave ids in memory that the journal
+                // lacks.
                 tokio::spawn(Arc::clone(self).write_waiting());
             }
             waiting.push((add, done));
@@ -90,7 +91,7 @@ impl Owner {
         Ok(results)
     }
 
-    /// Returns false if a node has already claimed this minute.
+    /// Claims a minute for sampling built-in metrics. Returns false if a node has already claimed it.
     pub(crate) async fn claim_minute(&self, minute: u64) -> Result<bool, RouteError> {
         let guard = self.lock_journal().await?;
         if guard.state.head().claimed_minute == minute {
@@ -101,7 +102,7 @@ impl Owner {
         self.write(&guard, vec![entry]).await.map(|()| true)
     }
 
-    /// Records that a minute was sampled completely, which enables its implicit zeros.
+    /// Records that a minute was sampled completely, so that its missing points read as 0.
     pub(crate) async fn mark_sampled(&self, minute: u64) -> Result<(), RouteError> {
         let guard = self.lock_journal().await?;
         let mut entry = guard.state.head().entry(Vec::new(), drop);
@@ -165,7 +166,7 @@ impl Owner {
     }
 }
 
-/// The points of a request are either all built-in or all custom.
+/// Whether a write has built-in metrics. The points of one write are either all built-in or all custom.
 fn is_built_in(add: &Add) -> bool {
     let name = add.points.first().and_then(|first| first.series.clone());
     name.is_some_and(|name| builtin::is_reserved(&Series::from(name).namespace))

@@ -48,7 +48,7 @@ impl Log {
             record_kib_max: RECORD_KIB_MAX,
             ..StreamRow::default()
         };
-        // All accounts share the stream.
+        // All accounts share the stream, so no storage quota applies to it.
         let broker = broker.with_admission(Admission::Always);
         let ready = async {
             loop {

@@ -17,7 +17,7 @@ use crate::store::shares::{Shares, Usage};
 
 /// An account's idle series are evicted until its usage can grow by this fraction.
 const GROWTH_DIVISOR: usize = 3;
-/// The target size of a record.
+/// The target size of a record in the names log.
 const RECORD_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Default)]
@@ -90,7 +90,8 @@ impl Names {
             .is_none_or(|first| self.shares.admits(first, usage))
     }
 
-    /// Whether no series matches `query`, and its account has no capacity for another full request.
+    /// Whether the series limit may have rejected `query`'s series: none matches, and its account has no capacity for
+    /// another full request.
     pub(crate) fn may_have_rejected(&self, query: &Series) -> bool {
         !self.has_capacity(query, DATA_MAX) && self.matching(query).is_empty()
     }
@@ -122,7 +123,8 @@ impl Names {
         row.is_some_and(|row| crate::builtin::has_implicit_zeros(&row.series))
     }
 
-    /// Evicts series whose points have all expired and, while their account is close to its limit, the longest idle of the unlisted ones.
+    /// Evicts series whose points have all expired. While an account is close to its limit, also evicts its series that
+    /// are too idle to be listed, longest idle first.
     pub(crate) fn evict_idle(&mut self, today: u64) {
         let idle = self
             .rows
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_without_a_unit_matches_all_units() {
+    fn query_without_a_unit_matches_all_units() {
         let mut names = Names::default();
         for (name, unit) in [("a", "Bytes"), ("a", "Count"), ("ab", "Count")] {
             record(&mut names, &series(name, unit), 5);

@@ -25,11 +25,11 @@ use crate::store::runs::DirectoryCache;
 /// The checkpoint key of the index.
 pub(crate) const CHECKPOINT: &str = "metrics";
 pub(crate) const INDEX: &str = "index";
-/// Unflushed points survive a shutdown over a long weekend.
+/// The journal's retention: long enough for unflushed points to survive a shutdown over a long weekend.
 const JOURNAL_DAYS: u64 = 4;
-/// The minimum retention of a stream.
+/// The retention of the high-resolution log, which is the minimum that a stream allows.
 const SECONDS_DAYS: u64 = 1;
-/// Streams retain runs longer than the index, which counts from the end of their day.
+/// Extra retention for the streams of flushed points, because the index counts retention from the end of a day.
 const SPARE_DAYS: u64 = 2;
 
 pub(crate) struct Logs {
@@ -212,7 +212,7 @@ impl Owner {
             if bytes > READ_BYTES_MAX {
                 return Ok(too_large());
             }
-            // A read has thousands of queries, which may all be served from memory.
+            // Yield explicitly: a read has thousands of queries, which may all be served from memory without awaiting.
             tokio::task::yield_now().await;
             let (begins_ms, points) = periods.into_iter().unzip();
             results.push(QueryResult { begins_ms, points });

@@ -73,7 +73,7 @@ impl PackedSeries {
         self.0.is_empty()
     }
 
-    /// Estimated memory.
+    /// The estimated memory usage of the series.
     pub(crate) fn bytes(&self) -> usize {
         self.0.iter().map(Segment::bytes).sum()
     }

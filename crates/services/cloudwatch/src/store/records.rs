@@ -72,7 +72,7 @@ pub(crate) struct Chunk {
     pub(crate) points: Vec<StoredPoint>,
 }
 
-/// Locates the chunks of a run.
+/// Locates the chunks of a run, which is an immutable block with the points of one hour or one day.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Directory {
     /// Sorted chunk numbers, parallel to `positions`.
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn larger_chunks_are_still_read() {
+    fn legacy_directory_with_64_series_per_chunk_is_readable() {
         let directory = Directory {
             chunks: vec![0, 2],
             positions: vec![7, 9],

@@ -1,4 +1,5 @@
-//! Flushes, merges and reads runs: hours at one-minute resolution, and days rolled up to five minutes and one hour.
+//! Flushes, merges and reads runs. A run is an immutable block of points: one hour at one-minute resolution, or one day
+//! rolled up to five minutes or one hour.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -121,7 +122,7 @@ impl Owner {
         let record = self.log(run.level).get(&self.broker, run.directory).await?;
         let directory = match record {
             Some(record) => Arc::new(records::unpack(&record)?),
-            // Expired.
+            // The directory has expired, so the run reads as empty.
             None => Arc::default(),
         };
         let mut cache = self
@@ -188,7 +189,7 @@ impl Owner {
     pub(crate) async fn compact(&self, now_ms: u64) -> Result<(), RouteError> {
         let result = self.try_compact(minute_of(now_ms)).await;
         if result.is_err() {
-            // The frozen hours are recovered from the journal.
+            // Drop the in-memory state. The reload recovers the hours that were being flushed from the journal.
             self.unload();
         }
         result
@@ -421,14 +422,14 @@ impl<'a> Reader<'a> {
                     visit(stored.id, stored.minute, point);
                 }
             }
-            // A day has thousands of chunks, each of which takes up to a millisecond.
+            // Yield explicitly: a day has thousands of chunks, each of which takes up to a millisecond.
             tokio::task::yield_now().await;
         }
         Ok(())
     }
 }
 
-/// Writes a run in batches.
+/// Appends the chunks of one run to its log in batches.
 struct Writer<'a> {
     owner: &'a Owner,
     level: Level,

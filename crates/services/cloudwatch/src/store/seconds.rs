@@ -16,7 +16,7 @@ use crate::store::points::Points;
 use crate::store::records;
 use crate::store::rpc::{Add, Query, SeriesPoint};
 
-/// Seconds that are evicted together.
+/// The length of a slice: high-resolution points in one slice are evicted together.
 const SLICE: u64 = 600;
 
 /// Points by the first second of their slice.
@@ -87,7 +87,7 @@ impl Seconds {
 }
 
 impl Head {
-    /// Requires that the journal has assigned ids to these series.
+    /// Adds high-resolution points. The journal must already have assigned ids to their series.
     fn apply_seconds(&mut self, points: Vec<SeriesPoint>, now_ms: u64) {
         for named in points {
             let (Some(series), Some(point), Some(second)) =
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn slices_are_evicted_by_age_and_size() {
+    fn oldest_seconds_are_evicted_when_expired_or_over_the_memory_limit() {
         let (mut seconds, now) = (Seconds::default(), NOW_MS / 1_000);
         let item = Point::from_samples(1.0, 1.0);
         seconds.add(1, now - SECONDS_MS / 1_000 - 1, &item, NOW_MS);

@@ -135,7 +135,7 @@ async fn points_written_during_a_flush_count_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_of_late_points_are_merged() {
+async fn repeated_flushes_of_late_points_are_merged() {
     let fixture = Fixture::start().await;
     let owner = fixture.owner();
     for iteration in 1..=10_u32 {

@@ -13,7 +13,7 @@ use crate::store::Metrics;
 /// The totals of the previous sampling pass.
 #[derive(Default)]
 pub(super) struct Totals {
-    /// If true, a resource without totals was created since that pass.
+    /// Whether a pass has run. If so, a resource without totals was created since that pass.
     has_sampled: bool,
     /// Messages ever sent, and messages stored.
     queues: HashMap<QueueId, (u64, u64)>,
@@ -35,7 +35,7 @@ pub(super) async fn sample_minute(
         & sample_streams(metrics, previous, minute).await;
     previous.has_sampled = true;
     metrics.flush().await?;
-    // Otherwise missing samples would read as 0, and alarms would flap during an election.
+    // Mark only a complete minute. Otherwise missing samples would read as 0, and alarms would flap during an election.
     if is_complete {
         metrics.mark_sampled(minute).await?;
     }
@@ -47,7 +47,7 @@ const fn starts_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> b
     previous.has_sampled || created.as_millis() >= minute * MINUTE_MS
 }
 
-/// Returns false if a queue was unavailable.
+/// Records the metrics of all queues. Returns false if a queue was unavailable.
 async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) -> bool {
     let mut is_complete = true;
     let queues = metrics.broker.all_queues();
@@ -92,7 +92,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
             };
         let values = [oldest_ms / 1_000, delayed, in_flight, ready, deleted, sent];
         for (metric, value) in SQS.sampled.iter().zip(values) {
-            // Zeros are implicit.
+            // Zeros are not stored, because a missing point reads as 0.
             if value > 0 {
                 let series = SQS.series(queue.account, &queue.region, queue.name.as_str(), metric);
                 metrics.record(
@@ -108,7 +108,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
     is_complete
 }
 
-/// Returns false if a stream was unavailable.
+/// Records the metrics of all streams. Returns false if a stream was unavailable.
 async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -> bool {
     let mut is_complete = true;
     let mut now = HashMap::new();

@@ -54,7 +54,7 @@ pub(super) async fn create(
     })
 }
 
-/// Omitted members keep their values, and empty ones are removed.
+/// Updates a bus. Omitted members keep their values, and empty ones are removed.
 pub(super) async fn update(
     call: Call<'_>,
     input: &shapes::UpdateEventBusRequest,

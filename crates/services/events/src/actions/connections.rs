@@ -15,7 +15,7 @@ use crate::shapes::{
     UpdateConnectionResponse,
 };
 
-/// Also removes the credentials of other types.
+/// Validates a connection, and removes the credentials of other authorization types.
 fn validate(settings: &mut CreateConnectionRequest) -> Result<(), AwsError> {
     let (kind, parameters) = (settings.authorization_type, &mut settings.auth_parameters);
     parameters
@@ -82,7 +82,7 @@ pub(super) async fn create(
         .map(response)
 }
 
-/// An update must not send a stored secret to another endpoint.
+/// Rejects an update that would send a stored secret to another endpoint.
 fn check_redirection(
     retained: &mut shapes::CreateConnectionOAuthRequestParameters,
     new: &shapes::UpdateConnectionOAuthRequestParameters,
@@ -110,7 +110,7 @@ fn check_redirection(
     )))
 }
 
-/// Credentials of another type would be discarded.
+/// Rejects credentials of another authorization type, which would be discarded.
 fn check_type(
     kind: Type,
     new: &shapes::UpdateConnectionAuthRequestParameters,

@@ -120,8 +120,8 @@ async fn put_entry(
         dispatcher
             .record_matches(call.host, call.caller, &key, &[], &mut event)
             .await;
-        // AWS also accepts and discards events for a bus that does not exist.
-        // All names share one label, because a node has a limited number of labels.
+        // AWS also accepts and discards events for a bus that does not exist. All such buses share one metric label,
+        // because a node has a limited number of labels.
         let key = BusKey::new(call.caller.account, &call.caller.region, "*");
         call.broker()
             .count_dropped(SERVICE, &key.arn(), DropReason::Rejected, 1);

@@ -14,7 +14,8 @@ fn row_name(call: Call<'_>, name: &str) -> String {
     row_prefix(call.caller.account, &call.caller.region) + name
 }
 
-/// A policy can name a resource with or without its UUID. Returns the ARN without it.
+/// Authorizes the action, and returns the resource's ARN without its UUID. A policy can name the resource with or
+/// without it.
 pub(super) fn authorize<T: Settings>(call: Call<'_>, name: &str) -> Result<String, AwsError> {
     let arn = call
         .caller
@@ -88,7 +89,7 @@ pub(super) async fn update<T: Settings>(
     authorize::<T>(call, name)?;
     call.change::<Row<T>>(row_name(call, name), &|row| {
         let row = row.as_mut().ok_or_else(|| not_found::<T>(name))?;
-        // Cached tokens depend on each version having its own time.
+        // The time must increase with each update, because it is part of the OAuth token cache's key.
         row.modified_ms = call.host.now_ms().max(row.modified_ms + 1);
         edit(&mut row.settings)
     })

@@ -64,7 +64,7 @@ pub(crate) async fn show(inspection: &Inspection<'_>) -> Result<ApiDestination, 
     })
 }
 
-/// A policy can name the resource with or without its UUID.
+/// Authorizes an action on a resource, which a policy can name with or without its UUID.
 fn authorize(inspection: &Inspection<'_>, action: &str, arn: &str) -> Result<(), ViewError> {
     let request = AccessRequest {
         keys: &[(RESOURCE_ALIAS, arn)],
@@ -90,14 +90,14 @@ fn describe(broker: &Broker, row: Destination, usage: Usage) -> ApiDestination {
     }
 }
 
-/// Webhook URLs often carry a token in their query.
+/// Hides the values of a URL's query, because webhook URLs often carry a token there.
 fn without_query_values(url: &str) -> String {
     let Some((base, query)) = url.split_once('?') else {
         return url.to_owned();
     };
     let parameters = query.split('&').map(|pair| match pair.split_once('=') {
         Some((name, value)) if !value.trim_matches('=').is_empty() => format!("{name}=(hidden)"),
-        // A bare token can end in Base64 padding.
+        // Hide the whole parameter: it may be a bare token whose `=` is Base64 padding.
         _ => "(hidden)".to_owned(),
     });
     format!("{base}?{}", parameters.collect::<Vec<_>>().join("&"))

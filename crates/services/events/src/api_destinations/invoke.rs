@@ -22,7 +22,7 @@ pub(crate) fn is_destination(arn: &str) -> bool {
     arn.contains(":api-destination/")
 }
 
-/// A destination has no policy, so only its own account can use it.
+/// Resolves a route's API destination. A destination has no policy, so only its own account can use it.
 pub(crate) fn resolve(host: &Host, route: &Route<'_>) -> Option<TargetInfo> {
     let resource = Destination::find(host.broker(), route.target).map(|_| Resource::default());
     Some(TargetInfo {
@@ -81,7 +81,8 @@ impl Invoker {
         text.transpose()
     }
 
-    /// Adds the credentials. A rejected OAuth token is replaced once.
+    /// Sends the request with the connection's credentials. If an OAuth token is rejected, it retries once with a new
+    /// one.
     async fn send(
         &self,
         write: Write<'_>,

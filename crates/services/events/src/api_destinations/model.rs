@@ -60,7 +60,7 @@ impl Settings for CreateApiDestinationRequest {
 /// A stored connection or API destination. It does not implement `Debug`, because a connection contains secrets.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Row<T> {
-    /// It ends in a UUID, so a recreated resource has another ARN.
+    /// The resource's ARN. It ends in a UUID, so a recreated resource has another ARN.
     pub(crate) arn: String,
     pub(crate) settings: T,
     pub(crate) created_ms: u64,

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::model::Destination;
 
-/// How far ahead a start time can be. A waiting request has already loaded its settings.
+/// The longest wait for a start time. It is short, because a waiting request has already loaded its settings.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -20,7 +20,7 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 struct StartTimes(BTreeMap<String, Instant>);
 
 impl StartTimes {
-    /// Returns the time to wait.
+    /// Reserves the destination's next start time, and returns the time to wait for it.
     fn reserve(&mut self, arn: String, rate: u32, now: Instant) -> Option<Duration> {
         self.0.retain(|_, next| *next > now);
         let next = self.0.entry(arn).or_insert(now);

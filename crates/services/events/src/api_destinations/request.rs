@@ -17,9 +17,9 @@ use levada_types::AccountId;
 
 use crate::shapes::ConnectionHttpParameters;
 
-/// Source: "API destinations as targets in Amazon EventBridge".
+/// The timeout of one request. Source: "API destinations as targets in Amazon EventBridge".
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The response of an enrichment or a token endpoint.
+/// Maximum size of the response of an enrichment or a token endpoint.
 pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// A connection or target cannot set these headers. Source: "Headers in requests to API destinations". That list also has
 /// `Cache-Control` and `Origin`, but AWS was recorded to forward them.

@@ -89,7 +89,7 @@ impl Dispatcher {
             };
             bytes += count * copied_bytes(host, &rules.unwrap_or_default(), event).await;
         }
-        // The event itself has been admitted.
+        // The event itself already counts against the quota, so reserve only its additional copies.
         host.quotas
             .reserve_copies(account, bytes.saturating_sub(event.json.len()))
             .map(Some)
@@ -144,7 +144,7 @@ impl Dispatcher {
         for rule in rules {
             self.counters.increment(Counter::Triggered, &rule.arn);
             for target in rule.targets(host) {
-                // A forward has deliveries of its own in flight.
+                // Forwards to other buses have a separate limit, because each starts concurrent deliveries of its own.
                 let limit = if is_forward(target) {
                     forwards_max
                 } else {
@@ -183,7 +183,8 @@ impl Dispatcher {
             timed_out()
         } else {
             let attempt = self.deliver(host, target, event, None);
-            // The next bus limits each of its own attempts. Abandoning a forward would repeat those that succeeded.
+            // A forward has no timeout, because the next bus times out each of its deliveries. Abandoning it would
+            // repeat those that succeeded.
             let result = if is_forward(target) {
                 Ok(attempt.await)
             } else {
@@ -207,7 +208,8 @@ impl Dispatcher {
             .await
     }
 
-    /// Makes one delivery attempt. A retry has the credit of its stored event; the first attempt is part of a reservation.
+    /// Makes one delivery attempt. A retry reuses the storage quota of its stored event; a first attempt uses the quota
+    /// that was reserved for the event.
     pub(crate) async fn deliver(
         &self,
         host: &Host,
@@ -220,7 +222,7 @@ impl Dispatcher {
         if let (Some(permit), Ok(payload)) = (&mut permit, &payload) {
             permit.resize(payload.capacity());
         }
-        // Each HTTP parameter can scan the event.
+        // Each HTTP parameter can be a JSON path, whose evaluation scans the event.
         let scanned = target
             .row
             .settings

@@ -2,7 +2,7 @@
 
 use levada_host::delivery::{self, ErrorKind};
 
-/// Retry queues store these numbers.
+/// The reason for a failed delivery. Retry queues store these numbers, so they must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(crate) enum ErrorCode {

@@ -12,7 +12,8 @@ use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::event::Event;
 use crate::rules::target::{CompiledTarget, Destination, MessageGroup};
 
-/// `is_reserved` says whether the quota for the copies of a forwarded event is reserved.
+/// Builds the record that a target receives. `is_reserved` says whether the quota for the copies of a forwarded event
+/// is reserved.
 pub(super) fn record(
     target: &CompiledTarget,
     event: &Event,

@@ -60,7 +60,8 @@ pub(super) async fn store(
 
 /// Deletes a queue if it is the retry queue of a removed target, and counts its events as dropped.
 ///
-/// A queue is created after its target, so a catalog that has only the queue has also applied the removal.
+/// A queue is created after its target. If the local catalog has the queue but not the target, the target was therefore
+/// removed.
 pub(crate) async fn delete_if_orphaned(
     broker: &Broker,
     queue: &Arc<Queue>,

@@ -11,7 +11,7 @@ use crate::model::BusKey;
 use crate::rules::compiled::{CompiledBus, CompiledRule};
 use crate::rules::target::CompiledTarget;
 
-/// `matched` is ordered by name.
+/// Records that a bus accepted an event, and which rules it matched. `matched` is ordered by name.
 pub(super) fn accepted(
     host: &Host,
     span: Span,

@@ -85,7 +85,7 @@ impl RuleCache {
 
     /// A bus in the local catalog.
     pub(crate) async fn bus(&self, host: &Host, key: &BusKey) -> Option<Arc<CompiledBus>> {
-        // Read before the rows, so that a concurrent change causes another comparison.
+        // Read the generation before the rows, so that a concurrent change causes another comparison.
         let generation = host.broker().catalog_generation();
         if let Some(cached) = self
             .cached(key)

@@ -24,12 +24,12 @@ pub(crate) struct CompiledRule {
     pub(crate) key: RuleKey,
     pub(crate) arn: Arc<str>,
     is_enabled: bool,
-    /// Only the bus retains the compiled pattern.
+    /// The pattern's text. Only the bus retains the compiled pattern.
     pattern: Option<String>,
     /// `None` while the rule is disabled.
     pub(crate) schedule: Option<Schedule>,
     pub(crate) schedule_start_ms: u64,
-    /// Compiled on first use, because they copy most of the row.
+    /// The rule's targets. They are compiled on first use, because they copy most of the row.
     targets: OnceLock<Vec<Arc<CompiledTarget>>>,
     pub(super) stored: Bytes,
 }
@@ -70,7 +70,7 @@ impl CompiledRule {
 
     pub(crate) fn targets(&self, host: &Host) -> &[Arc<CompiledTarget>] {
         self.targets.get_or_init(|| {
-            // `new` has decoded the same bytes.
+            // Decoding cannot fail, because `new` has decoded the same bytes.
             let row: RuleRow = serde_json::from_slice(&self.stored).unwrap_or_default();
             let targets = row.targets.into_values().filter_map(|mut target| {
                 target.settings.role_arn =
@@ -89,7 +89,7 @@ impl CompiledRule {
 pub(crate) struct CompiledBus {
     pub(crate) arn: String,
     pub(crate) row: BusRow,
-    /// In the order of their names.
+    /// The bus's rules, ordered by name.
     pub(super) rules: Vec<Arc<CompiledRule>>,
     /// The number of [`Self::pattern_rules`].
     pub(crate) pattern_count: usize,

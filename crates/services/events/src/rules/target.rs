@@ -66,7 +66,7 @@ enum Input {
 }
 
 impl CompiledTarget {
-    /// The error is the message of a `ValidationException`.
+    /// Validates and compiles a target. The error is the message of a `ValidationException`.
     pub(crate) fn new(host: &Host, rule: &RuleKey, row: TargetRow) -> Result<Self, String> {
         let (settings, id) = (&row.settings, &row.settings.id);
         let arn = Arn::parse(&settings.arn).ok_or_else(|| invalid_arn(&settings.arn))?;

@@ -85,7 +85,7 @@ impl Template {
     /// Parses a template whose placeholders are the keys of `paths`.
     ///
     /// # Errors
-    /// The problem, as the predicate of a sentence about the template.
+    /// The template is invalid. The message completes a sentence that starts with the template as its subject.
     pub fn parse(text: &str, paths: &BTreeMap<&str, JsonPath>) -> Result<Self, String> {
         u16::try_from(text.len()).map_err(|_| "is too long")?;
         let (mut placeholders, mut variables, mut indexes) =

@@ -30,7 +30,8 @@ use crate::model::SERVICE;
 use crate::rules::target::{CompiledTarget, Destination};
 use crate::shapes::Target;
 
-/// With these delays, the default number of retries lasts slightly longer than the default maximum age.
+/// The backoff between retries. With it, the default number of retries lasts slightly longer than the default maximum
+/// age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
 /// Concurrent attempts while the target fails, and while it accepts events.
 const CONCURRENCY: RangeInclusive<usize> = 10..=80;
@@ -84,7 +85,7 @@ impl QueueHandler for Retries {
 }
 
 impl Retries {
-    /// Returns `None` if the event only waited for a rate limit.
+    /// Retries one event. Returns `None` if the event only waited for a rate limit.
     async fn retry(
         &self,
         target: &Arc<CompiledTarget>,
@@ -137,7 +138,7 @@ impl Retries {
             .into()
     }
 
-    /// Waiting for the rate limit of an API destination does not count as an attempt.
+    /// Makes one attempt. Waiting for the rate limit of an API destination does not count as an attempt.
     async fn attempt(
         &self,
         target: &Arc<CompiledTarget>,
@@ -187,7 +188,8 @@ impl Retries {
             );
             return Some(self.drop_event(target, reason));
         };
-        // As on AWS, dead letters do not depend on the role, whose policy may be the reason for the failure. Only another account needs it.
+        // As on AWS, send the dead letter without the role, whose policy may have caused the failure. Only a queue in
+        // another account needs the role.
         route.role.take_if(|_| {
             Arn::parse(route.target).is_some_and(|queue| queue.account == route.account)
         });
@@ -330,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_retries_outlast_the_default_age() {
+    fn default_retries_last_longer_than_the_default_maximum_age() {
         let total: Duration = (1..RETRIES_MAX)
             .map(|retry| RETRY.without_jitter().delay(retry))
             .sum();

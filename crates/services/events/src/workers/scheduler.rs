@@ -27,7 +27,7 @@ use crate::rules::compiled::CompiledRule;
 const KIND: &str = "events/schedule";
 /// How long a claim excludes other nodes.
 const CLAIM_MS: u64 = 30_000;
-/// After an outage, every occurrence of this period fires. All older occurrences fire as one.
+/// After an outage, each occurrence that was missed within this period fires. All older ones fire as one.
 const CATCH_UP_MS: u64 = 300_000;
 /// The delay between retries.
 const TICK: Duration = Duration::from_secs(1);
@@ -162,7 +162,8 @@ async fn fire_if_due(
         claimed_until_ms: 0,
     };
     let claim = Precondition::Value(claim);
-    // Giving up here would repeat the delivery.
+    // Retry until the completion is stored. Otherwise the claim would expire, and the occurrence would be delivered
+    // again.
     while broker
         .put_shared(KIND, &name, completed.encode_to_vec().into(), &claim)
         .await

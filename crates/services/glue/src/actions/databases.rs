@@ -50,7 +50,7 @@ pub(super) fn delete(
         |table| row.contains(table),
         |table| table.key,
     ) {
-        // `remove` is conditional on the version that `find` saw.
+        // Read the table first, because `remove` is conditional on the version that `find` saw.
         if tx.find::<TableRow>(&key).is_some() {
             tx.remove::<TableRow>(&key);
         }

@@ -52,7 +52,7 @@ pub(super) fn get_last_use(
 ) -> Result<shapes::GetAccessKeyLastUsedResponse> {
     Ok(shapes::GetAccessKeyLastUsedResponse {
         user_name: Some(call.tx.key(&input.access_key_id)?.user.unwrap_or_default()),
-        // Recording the last use would cost a write per request.
+        // The last use is not tracked, because that would cost a write per request.
         access_key_last_used: Some(shapes::AccessKeyLastUsed {
             service_name: "N/A".to_owned(),
             region: "N/A".to_owned(),

@@ -20,7 +20,8 @@ use crate::shapes::{
 const PAGE_DEFAULT: u32 = 100;
 /// A page ends early at this total [`Policy::cost`], because it is computed without yielding.
 const PAGE_COST_MAX: usize = 50_000_000;
-/// It also ends once its results may be this large, at about [`MEMBER_BYTES`] for each statement or key that they list.
+/// A page also ends once its results may be this large, at about [`MEMBER_BYTES`] for each statement or key that they
+/// list.
 const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 const MEMBER_BYTES: usize = 512;
 /// The total length of the policies in a request.

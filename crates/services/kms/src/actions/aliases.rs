@@ -25,7 +25,8 @@ pub(super) async fn update(call: Call<'_>, input: shapes::UpdateAliasRequest) ->
     call.transact(&|tx| {
         let key = target(&call, tx, &input.alias_name, &input.target_key_id)?;
         let mut alias = call.find_alias(tx, &input.alias_name)?;
-        // Otherwise the owner of any key could redirect other users' encryption to it.
+        // Authorize the alias's current key too. Otherwise the owner of any key could redirect other users' encryption
+        // to it.
         if let Some(previous) = tx.find(&Key::row_name(call.region, &alias.key_id)) {
             call.authorize(tx, &previous)?;
         }

@@ -107,7 +107,7 @@ impl Cipher {
     }
 }
 
-/// Has no message, so that it does not reveal which check failed.
+/// The error for a failed decryption. It has no message, so that it does not reveal which check failed.
 fn invalid_ciphertext() -> AwsError {
     ErrorKind::InvalidCiphertext.error("")
 }

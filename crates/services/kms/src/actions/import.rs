@@ -20,7 +20,7 @@ use crate::{ciphertext, key_pairs, store};
 
 /// The lifetime of an import token at AWS.
 const TOKEN_LIFETIME_MS: u64 = DAY_MS;
-/// The block size of SHA-512.
+/// Maximum size of an imported HMAC key: the block size of SHA-512.
 const HMAC_KEY_BYTES_MAX: usize = 128;
 
 #[derive(Serialize, Deserialize)]

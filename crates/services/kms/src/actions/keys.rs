@@ -271,7 +271,7 @@ pub(super) async fn schedule_deletion(
     .await
 }
 
-/// Leaves the key disabled, as at AWS.
+/// Cancels a scheduled deletion. As on AWS, the key is left disabled.
 pub(super) async fn cancel_deletion(
     call: Call<'_>,
     input: shapes::CancelKeyDeletionRequest,

@@ -12,7 +12,7 @@ use crate::shapes::{
 
 /// AWS's default for `RotationPeriodInDays`.
 const PERIOD_DAYS_DEFAULT: u32 = 365;
-/// AWS's quota per key.
+/// AWS's quota of on-demand rotations per key.
 const ON_DEMAND_ROTATIONS_MAX: usize = 25;
 
 pub(super) async fn enable(call: Call<'_>, input: shapes::EnableKeyRotationRequest) -> Result<()> {

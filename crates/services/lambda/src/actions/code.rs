@@ -21,7 +21,7 @@ const HOT_RELOAD_BUCKET: &str = "hot-reload";
 
 /// A validated package of the caller's account.
 pub(super) struct Package {
-    /// In base64.
+    /// The package's SHA-256, in base64.
     pub(super) sha256: String,
     /// Empty if the code is in an image.
     pub(super) zip: Bytes,
@@ -107,7 +107,7 @@ impl Package {
         })
     }
 
-    /// Must precede the write of a row that refers to the package. Does nothing for a legacy package.
+    /// Stores the package, unless it is a legacy package. Call this before writing a row that refers to it.
     pub(super) async fn store(&self, call: &Call<'_>) -> Result<(), Failure> {
         if !self.is_legacy && !self.zip.is_empty() {
             store::put(call.broker, call.caller.account, &self.sha256, &self.zip).await?;

@@ -44,7 +44,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// Closes the stream of a supervisor that stops sending.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const LIFETIME_MAX: Duration = Duration::from_secs(10 * 60);
-/// Processes of one supervisor.
+/// Maximum processes of one supervisor.
 const PROCESSES_MAX: usize = 1_000;
 /// Polls in flight, including aborted ones that have not been collected.
 const POLLS_MAX: usize = 4 * PROCESSES_MAX;
@@ -213,7 +213,7 @@ impl Exchange {
                     }
                 }
                 _ = report_times.tick() => {
-                    // Replaces the reports that are still pending because the owner is unreachable.
+                    // Replace the heartbeats that are still pending because the owner is unreachable.
                     reports = self.busy.iter().map(|process| session.report(*process, Intent::Heartbeat)).collect();
                 }
                 Some(()) = reports.next() => {}
@@ -243,7 +243,7 @@ impl Exchange {
     fn handle(&mut self, message: ProcessReport, polls: &Polls) -> bool {
         let process = message.process;
         if process == 0 {
-            // A count of 0 needs no renewal.
+            // Forward every report that renews or changes the process count. A repeated count of 0 needs no renewal.
             self.hosted_processes.send_if_modified(|count| {
                 std::mem::replace(count, message.hosted_processes) > 0 || *count > 0
             });
@@ -314,7 +314,7 @@ impl Session {
         }
     }
 
-    /// If this fails, the owner notices the missing heartbeats.
+    /// Sends a process's state to the owner. If this fails, the owner notices the missing heartbeats.
     async fn report(&self, process: u32, intent: Intent) {
         let _ = self
             .dispatcher

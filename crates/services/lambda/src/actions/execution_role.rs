@@ -7,7 +7,8 @@ use levada_wire::lambda::SESSION_USE_SECS_MAX;
 
 use crate::model::version::Resolved;
 
-/// Outlasts a host's use of the session plus the longest invocation, and leaves time to use the URLs that a function presigns.
+/// The lifetime of a session. It outlasts a host's use of the session plus the longest invocation, and leaves time to
+/// use presigned URLs.
 const SESSION_SECS: u32 = 12 * SESSION_USE_SECS_MAX;
 
 fn role_name(resolved: &Resolved) -> &str {
@@ -28,7 +29,7 @@ pub(super) fn role_id(host: &Host, resolved: &Resolved) -> Option<String> {
     role.ok().map(|role| role.id)
 }
 
-/// Unless authentication is enforced, the role need not exist.
+/// Creates a session of the function's role. Unless authentication is enforced, the role need not exist.
 pub(super) async fn session(host: &Host, resolved: &Resolved) -> Result<Session, Failure> {
     let (key, mode) = (&resolved.target.key, host.identity().mode());
     if mode == AuthMode::Open {

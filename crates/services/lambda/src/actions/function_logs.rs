@@ -9,7 +9,8 @@ use crate::error::invalid;
 use crate::model::name::FunctionRef;
 use crate::shapes::PutFunctionLogsRequest;
 
-/// The retention of a log group that a supervisor's output creates. Its user may not expect that logs are stored.
+/// The retention of a log group that is created for a supervisor's output. It is short, because the user may not expect
+/// that logs are stored.
 const SUPERVISOR_RETENTION_DAYS: u32 = 1;
 
 pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Result<(), Failure> {

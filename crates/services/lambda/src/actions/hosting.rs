@@ -29,7 +29,8 @@ use crate::shapes::{
 const LEASE_MS: u64 = 60_000;
 /// A lease is renewed if it could expire before the host's next poll.
 const LEASE_REMAINING_MS_MIN: u64 = 30_000;
-/// Limits the work that a frequently changing catalog causes.
+/// The minimum interval between rebuilds of the function list, which limits the work that a frequently changing catalog
+/// causes.
 const LIST_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// Waits until the list differs from the one that the host has.
@@ -42,7 +43,7 @@ pub(super) async fn list(
     call.broker.catch_up_catalog().await?;
     let account = call.caller.account;
     if input.is_leaving {
-        // Any other host of the account restores the lease.
+        // Remove the account's host lease. If it has another host, that host restores the lease.
         call.replace::<HostLease>(account.to_string(), None).await?;
         return Ok(HostedFunctionList::default());
     }

@@ -29,7 +29,7 @@ use crate::shapes::{
     RemoveLayerVersionPermissionRequest,
 };
 
-/// Layers of one function.
+/// Maximum layers of one function.
 const LAYERS_MAX: usize = 5;
 
 fn version_arn(layer: &ResourceKey, number: u64) -> String {
@@ -322,7 +322,7 @@ pub(super) async fn delete(
     }
 }
 
-/// Returns the new revision.
+/// Edits the policy of a layer version, and returns its new revision.
 async fn update_policy(
     call: &Call<'_>,
     layer: &ResourceKey,

@@ -94,7 +94,8 @@ impl Source {
         })
     }
 
-    /// A message that becomes visible during its invocation would be processed twice.
+    /// Rejects a visibility timeout below the function's timeout: a message that becomes visible during its invocation
+    /// would be processed twice.
     fn check_timeout(&self, function: &Resolved) -> Result<(), Failure> {
         let timeout = function.snapshot().timeout_secs();
         match self.visibility_timeout_secs {
@@ -158,7 +159,8 @@ fn check_unique(
     )))
 }
 
-/// `transition` replaces the steady state. `last_result` is that of the mapping's last batch, if known.
+/// Describes a mapping. `transition` overrides its steady state. `last_result` is the result of its last batch, if
+/// known.
 fn describe(
     call: &Call<'_>,
     mapping: Mapping,

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_lagging_replica_is_trusted_only_until_its_lease_expires() {
+    async fn lagging_catalog_is_trusted_only_until_its_lease_expires() {
         let lease = CatalogLease::default();
         assert!(!lease.confirm(ready(Err(RouteError::Unavailable))).await);
         assert!(lease.confirm(ready(Ok(()))).await);

@@ -36,7 +36,7 @@ use crate::trace::InvocationTrace;
 
 /// Added to the expected duration of an RPC to get its timeout.
 const RPC_GRACE: Duration = Duration::from_secs(5);
-/// Owners that an invocation tries before it starts, and failed requests to them while it runs.
+/// Maximum owners that an invocation tries before it starts, and maximum failed requests to owners while it runs.
 const OWNER_ATTEMPTS_MAX: usize = 3;
 
 /// The error for a job that has no outcome because its worker was lost, rather than because the function failed.
@@ -273,7 +273,7 @@ impl Dispatcher {
         Ok(self.outcome(&key, &job, response).await)
     }
 
-    /// Sends a job to the owner, and to the next one if it has not started by then.
+    /// Sends a job to the function's owner. If the owner changes before the job starts, sends it to the new one.
     async fn start(
         &self,
         key: &str,

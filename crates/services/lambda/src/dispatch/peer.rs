@@ -15,7 +15,7 @@ pub(crate) struct Request {
     pub(crate) key: String,
     #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 7")]
     pub(crate) operation: Option<Operation>,
-    /// The sender handles interruptions. A 0.2.0 node does not.
+    /// Whether the sender can follow a running job to a new owner. A 0.2.0 node cannot.
     #[prost(bool, tag = "6")]
     pub(crate) follows_handoffs: bool,
 }

@@ -104,7 +104,7 @@ pub(crate) struct PollRejected;
 pub(crate) struct Stats {
     pub(crate) idle: usize,
     pub(crate) busy: usize,
-    /// `None` from an older node.
+    /// The number of running processes. `None` from an older node.
     pub(crate) processes: Option<u64>,
     pub(crate) invocations: u64,
     pub(crate) errors: u64,

@@ -21,7 +21,7 @@ impl RecentVersion {
     }
 }
 
-/// Most recently used first.
+/// The recently used versions, most recent first.
 #[derive(Default)]
 pub(crate) struct RecentVersions(Mutex<VecDeque<RecentVersion>>);
 

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_code_makes_the_payload_a_structured_response() {
+    fn payload_with_status_code_describes_the_whole_response() {
         let plain = from_payload(&Bytes::from_static(b"[1]"));
         assert_eq!(plain.status(), 200);
         assert_eq!(plain.headers()[CONTENT_TYPE], JSON);

@@ -22,7 +22,7 @@ pub(crate) struct Function {
     pub(crate) updated_ms: u64,
     pub(crate) revision: String,
     pub(crate) settings: FunctionSettings,
-    /// In base64. Empty if the function was only registered by a supervisor.
+    /// The package's SHA-256 in base64. Empty if the function was only registered by a supervisor.
     pub(crate) code_sha256: String,
     pub(crate) code_bytes: u64,
     /// Whether a supervisor has ever registered for the function.
@@ -39,7 +39,7 @@ pub(crate) struct Function {
     #[serde(rename = "versions")]
     pub(crate) last_version: u64,
     pub(crate) aliases: BTreeMap<String, Alias>,
-    /// By version number or alias name.
+    /// The settings of versions and aliases, by version number or alias name.
     #[serde(rename = "qualified")]
     pub(crate) scopes: BTreeMap<String, ScopedSettings>,
 }

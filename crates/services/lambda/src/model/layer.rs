@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::policy::Policy;
 use crate::shapes::LayerSettings;
 
-/// Outlives a layer's versions, so that their numbers are never reused.
+/// A layer's last version number. The row outlives the versions, so that their numbers are never reused.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct LayerCounter {
@@ -25,11 +25,11 @@ pub(crate) struct LayerVersion {
     pub(crate) number: u64,
     pub(crate) created_ms: u64,
     pub(crate) settings: LayerSettings,
-    /// In base64.
+    /// The package's SHA-256, in base64.
     pub(crate) code_sha256: String,
     pub(crate) code_bytes: u64,
     pub(crate) policy: Policy,
-    /// Changes with the policy.
+    /// The `RevisionId`, which changes with the policy.
     pub(crate) revision: String,
 }
 

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_public_url_needs_an_unrestricted_grant() {
+    fn public_url_requires_an_unrestricted_grant() {
         let grant = |principal| {
             Statement::allow("id".into(), principal, INVOKE_URL_ACTION.into(), "*".into())
                 .unwrap()

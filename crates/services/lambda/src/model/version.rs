@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_preferred_over_its_alias() {
+    fn worker_group_of_a_version_is_preferred_over_that_of_its_alias() {
         assert_eq!(preferred_groups(Some("prod"), "2"), ["2", "prod"]);
         assert_eq!(preferred_groups(Some("prod"), LATEST), ["prod"]);
         assert_eq!(preferred_groups(Some("2"), "2"), ["2"]);

@@ -6,7 +6,8 @@ use zip::result::ZipResult;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, DateTime, ZipWriter};
 
-/// The same files always produce the same bytes, so a repeated step does not change `CodeSha256`.
+/// Builds a zip file. The same files always produce the same bytes, so a repeated stack step does not change
+/// `CodeSha256`.
 pub(crate) fn package(files: &[(&str, &str)]) -> ZipResult<Vec<u8>> {
     let options = SimpleFileOptions::default()
         .compression_method(CompressionMethod::Stored)

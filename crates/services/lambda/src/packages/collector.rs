@@ -99,7 +99,7 @@ async fn collect(
     Ok(unused)
 }
 
-/// As on AWS, a function retains the content of a deleted layer.
+/// The hashes of the packages that an account uses. As on AWS, a function retains the content of a deleted layer.
 fn used_hashes(broker: &Broker, account: AccountId) -> BTreeSet<String> {
     let mut used: BTreeSet<_> = rows_under::<LayerVersion>(broker, &account)
         .into_iter()

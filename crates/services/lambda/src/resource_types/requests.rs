@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_update_contains_changed_and_reset_members() {
+    fn update_contains_only_changed_or_removed_members() {
         let old = json!({"Same": 1, "Changed": 1, "Removed": 1, "Other": 1});
         let new = json!({"Same": 1, "Changed": 2, "Removed": null, "Other": 2});
         let defaults = json!({"Same": 0, "Changed": 0, "Removed": 0, "Unset": 0});

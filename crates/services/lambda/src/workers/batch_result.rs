@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn only_reported_items_fail() {
+    fn partial_batch_response_fails_only_the_listed_items() {
         for text in [
             "",
             "null",
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_response_fails_the_batch() {
+    fn malformed_response_fails_the_whole_batch() {
         for text in [
             "?",
             "[1]",

@@ -13,7 +13,8 @@ use crate::workers::checkpoint::Progress;
 use crate::workers::context::Updates;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// Consecutive checks before the mapping is disabled. AWS also takes about two minutes.
+/// Consecutive checks that must find the stream finished before the mapping is disabled. AWS also takes about two
+/// minutes.
 const CHECKS_MIN: u32 = 4;
 
 /// Runs beside the worker of the mapping whose row is `name`.
@@ -45,7 +46,7 @@ async fn is_finished(broker: &Broker, mapping: &Mapping) -> Result<bool, RouteEr
     Ok(progress.next.max(1) >= shard.end && progress.window.is_none())
 }
 
-/// Does nothing if the mapping has changed since it was checked, because it may have been rewound.
+/// Disables the mapping, unless it has changed since it was checked: it may have been rewound.
 async fn disable(broker: &Broker, name: &str, checked: &Mapping) {
     let change = broker.change_document(name.to_owned(), |mut row: Option<Mapping>| {
         if let Some(mapping) = row.as_mut().filter(|mapping| **mapping == *checked) {

@@ -153,7 +153,7 @@ async fn deliver(
     key: &ResourceKey,
     event: &mut StoredEvent,
 ) -> Result<Settled, String> {
-    // Deleting the function counted its events.
+    // The function was deleted, which has already counted its events as dropped.
     let Some(function) = Function::find(&cx.broker, key) else {
         return Ok(Settled::skipped());
     };

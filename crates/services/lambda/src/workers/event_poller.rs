@@ -43,7 +43,7 @@ const RETRY: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(60), Duration::from_secs(120)).without_jitter();
 /// The delay of an event that found no worker.
 const NO_WORKER_DELAY: Duration = Duration::from_secs(1);
-/// The limit of events in flight while they are received before a worker is reserved.
+/// Maximum events in flight that were received before a worker was reserved for them.
 const UNASSIGNED_MAX: usize = 16;
 /// How long a received event waits for a worker of its version.
 const WORKER_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -305,7 +305,7 @@ impl Invoker {
             qualifier: event.qualifier.clone(),
         };
         let result = worker.run(&job).await;
-        // A job that is lost while its owner changes or stops proves nothing about its event.
+        // A job that is lost while its owner changes or stops is no evidence that its event crashes the host.
         let is_suspect = result == Err(Interruption::Lost) && !cx.broker.shutdown().has_started();
         let Ok(outcome) = follow(&cx.broker, key, result).await else {
             trace.fail(&cx.host, WORKER_LOST);

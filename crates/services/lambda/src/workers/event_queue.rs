@@ -98,7 +98,8 @@ impl StoredEvent {
         Ok(())
     }
 
-    /// The event is deleted after its last delivery, so only one delivery replaces its payload.
+    /// The storage quota that deleting the event frees. Only its last delivery can use it, because the event is deleted
+    /// after that.
     pub(crate) fn credit(&self, key: &ResourceKey) -> Credit {
         let credit = Credit::of_payload(key.account, &self.payload);
         if self.is_payload_sent {

@@ -34,7 +34,7 @@ impl Filters {
         self.0.is_empty()
     }
 
-    /// A record without an [`event`] might match, so it passes.
+    /// Whether a record passes the filters. One that is too complex for [`event`] might match, so it passes.
     pub(crate) fn matches(&self, event: Option<Value>, budget: &Budget) -> bool {
         self.0.is_empty()
             || event

@@ -14,16 +14,17 @@ use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::Pool;
 use crate::model::name::ResourceKey;
 
-/// After this many losses an event is a suspect. At most [`SUSPECTS_MAX`] suspects run concurrently.
+/// After its worker was lost this many times, an event is suspected of crashing it. At most [`SUSPECTS_MAX`] suspects
+/// run concurrently.
 const SUSPECT_LOSSES: u32 = 2;
 const SUSPECTS_MAX: u32 = 16;
-/// After this many, an event runs alone.
+/// After its worker was lost this many times, an event runs alone.
 const ALONE_LOSSES: u32 = 3;
-/// After this many, each loss is a failed attempt.
+/// After an event's worker was lost this many times, each loss counts as a failed attempt.
 const FAILED_LOSSES: u32 = 5;
 /// Semaphore permits; more than any function has workers.
 const PERMITS: u32 = 1 << 20;
-/// The delay after a loss. Its jitter separates the events of functions that share a host.
+/// The backoff after an event's worker was lost. Its jitter separates the events of functions that share a host.
 pub(super) const RETRY: RetryPolicy =
     RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(8));
 const STATUS_TARGET: &str = "host";
@@ -61,8 +62,8 @@ impl Isolation {
     }
 }
 
-/// The failed attempt that an event's loss amounts to, if any. It is reported until the status expires, because the successes of
-/// other events must not clear it.
+/// The failed attempt that the loss of an event's worker counts as, if any. The error is shown until its status
+/// expires, because the successes of other events must not clear it.
 pub(super) fn failure(host: &Host, key: &ResourceKey, id: &str, losses: u32) -> Option<Outcome> {
     if losses < FAILED_LOSSES {
         return None;

@@ -63,7 +63,7 @@ impl QueueHandler for Invoker {
         let max = max.map_or(usize::MAX, |max| max as usize);
         QueueSettings {
             owner: RouteKind::QueueMapping.for_account(config.key.account),
-            // The event replaces the bodies.
+            // The event replaces the message bodies, so only one copy is in memory.
             copies: 1,
             batch: BatchLimit {
                 records: mapping.batch_size.max(1) as usize,
@@ -140,7 +140,7 @@ impl QueueHandler for Invoker {
             results[index] = match &invoked {
                 Ok(result) if result.error_of(&message.id).is_some() => Some(retry),
                 Ok(_) => Some(Disposition::Settled(Settled::confirmed())),
-                // The receive counts, so a message that crashes its host still reaches the dead-letter queue.
+                // Count the receive, so that a message that crashes its host still reaches the dead-letter queue.
                 Err(lost) => lost
                     .may_have_run
                     .then_some(Disposition::RetryAfter(Duration::ZERO)),
@@ -224,7 +224,8 @@ impl Invoker {
         batch: &mut [Message],
     ) -> Result<BatchResult, WorkerLost> {
         let (cx, event) = (self.cx(), take_event(batch));
-        // With the longest chain, unrelated messages would inherit its depth and eventually be mistaken for a loop.
+        // Use the trace with the fewest invocations. With the most, unrelated messages would inherit its depth and be
+        // mistaken for a loop.
         let traces = batch.iter().map(|message| message.trace.as_str());
         let trace = traces
             .min_by_key(|trace| recursion::depth(trace, &config.key))

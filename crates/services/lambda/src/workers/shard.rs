@@ -130,7 +130,7 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
             &mut batch.checkpoint.progress,
         );
         if progress.key_group_count != group_count {
-            // Keys move to other groups, so records after `next` are delivered again.
+            // Keys move to other key groups, so records after `next` are delivered again.
             progress.key_group_count = group_count;
             progress.key_group_positions.clear();
             progress.failed.clear();
@@ -169,7 +169,7 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
             pending.map(|(records, key_group)| shard.deliver_key_group(config, key_group, records)),
         )
         .await;
-        // A retry retains the progress in memory, which is wrong after any other error.
+        // Other errors take priority over a retry, which would keep in-memory progress that they have invalidated.
         let priority = |result: &Result<_, _>| match result {
             Ok(_) => (0, Duration::ZERO),
             Err(Stop::Retry(delay)) => (1, *delay),

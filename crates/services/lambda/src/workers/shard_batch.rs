@@ -281,7 +281,8 @@ impl Batch {
         self.records.iter().map(|record| record.span).collect()
     }
 
-    /// The shortest chain of requests. With a longer one, unrelated records would be mistaken for a loop.
+    /// The trace header with the fewest invocations of this function. With another, unrelated records would be mistaken
+    /// for a loop.
     pub(crate) fn trace(&self, config: &MappingConfig) -> &str {
         let traces = self.records.iter().map(|record| record.trace.as_str());
         traces

@@ -67,7 +67,7 @@ impl<'a> Call<'a> {
             };
             self.host.access.check(self.caller, None, request)
         };
-        // In report mode, the second check would report a request that the first allows.
+        // Check only one ARN if denials are only logged. The second check would log a request that the first allows.
         let checks_both = stream.is_none() && !self.caller.is_report_only();
         let denied = match (check(&stream_arn), checks_both.then(|| check(&group_arn))) {
             (Err(denied), _) | (_, Some(Err(denied))) if denied.is_explicit => denied,

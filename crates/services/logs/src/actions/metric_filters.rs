@@ -62,7 +62,7 @@ pub(super) async fn delete(
     .await
 }
 
-/// Sorts by group, because a space precedes every character of a group's name.
+/// The pagination key of a filter. It sorts by group first, because a space precedes every character of a group's name.
 fn sort_key(group: &Group, name: &str) -> String {
     format!("{} {name}", group.name)
 }

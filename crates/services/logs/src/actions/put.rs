@@ -110,7 +110,7 @@ pub(crate) async fn put_for_service(
         .map_err(map_deleted_group)
 }
 
-/// Splits oversized messages, and limits future timestamps, on which the index relies.
+/// Splits oversized messages, and caps future timestamps, because the index relies on that bound.
 fn normalize(input: &[LogEvent], now_ms: u64) -> Vec<Event> {
     let mut events = Vec::with_capacity(input.len());
     for event in input {

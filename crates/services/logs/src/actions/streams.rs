@@ -39,7 +39,8 @@ pub(super) async fn create(
     let name = &input.log_stream_name;
     let group = call.group(&input.log_group_name, Some(name))?;
     check_name(name)?;
-    // Agents create their stream at every start, and must be able to continue at the limit.
+    // Check for existence before the quota: agents create their stream at every start, and must be able to continue at
+    // the limit.
     if streams::has_row(call.broker, &group, name).await? {
         return Err(already_exists("log stream"));
     }

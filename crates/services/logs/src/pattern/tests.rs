@@ -123,7 +123,7 @@ fn invalid_pattern_errors_report_the_cause() {
 
 proptest! {
     #[test]
-    fn a_quoted_term_is_a_substring_search(term in r#"[aé"\\%?]{1,3}"#, message in r#"[aé"\\%? ]{0,30}"#) {
+    fn quoted_term_matches_as_a_substring(term in r#"[aé"\\%?]{1,3}"#, message in r#"[aé"\\%? ]{0,30}"#) {
         let pattern = Pattern::parse(&serde_json::to_string(&term).unwrap(), &Budget::unlimited()).unwrap();
         prop_assert_eq!(pattern.matches(&message, &Budget::unlimited()), message.contains(&term));
     }

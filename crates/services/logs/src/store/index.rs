@@ -108,7 +108,8 @@ pub(crate) async fn write(
     entry: &Entry,
 ) -> Result<u64, RouteError> {
     let data = entry.encode_to_vec();
-    // Selects about one write per segment, with no state that the nodes would have to share.
+    // Update the index after about one write per segment. Selecting by position needs no state that the nodes would
+    // have to share.
     let period = (SEGMENT.bytes / data.len().max(1)).clamp(1, SEGMENT.records);
     let position = append(broker, group, group.event_shard(), stream, data).await?;
     if position.is_multiple_of(period as u64) {
@@ -167,7 +168,8 @@ async fn visit_since(
     let mut is_contiguous = true;
     while let Some(records) = reader.read_to(end, SEGMENT).await? {
         let summary = Summary::from_records(&records)?;
-        // The last segment can still grow. Reads must also succeed while the disk is full.
+        // Do not store the summary of the last segment, which can still grow. A failed append is ignored, so that reads
+        // succeed on a full disk.
         if is_contiguous && !records.is_empty() && summary.end < end {
             let stored = append(broker, group, index, "", summary.encode_to_vec());
             is_contiguous = matches!(timeout(UPDATE_TIMEOUT, stored).await, Ok(Ok(_)));

@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_reads_only_the_segments_that_it_needs() {
+    fn page_reads_only_the_segments_that_it_needs() {
         for step in [0, 1] {
             let records: Vec<_> = (0..3_000)
                 .map(|n| record(n, "a", &[step * n as u64]))

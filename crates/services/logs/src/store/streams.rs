@@ -17,7 +17,7 @@ use crate::model::Group;
 
 /// Rows that are read or removed at a time.
 const PAGE: usize = 1_000;
-/// Streams that a node creates for an account before it counts them again.
+/// A node's allowance: the log streams that it creates for an account before it counts the account's streams again.
 const ALLOWANCE_MAX: usize = 1_000;
 /// Accounts whose allowances a node caches.
 const ALLOWANCES_MAX: usize = 4_096;

@@ -14,7 +14,7 @@ use crate::pattern::Pattern;
 use crate::shapes::Distribution;
 use crate::store::records::{Entry, EventId, decode};
 
-/// The events of a message. Even incompressible text then fits into a record or an asynchronous invocation.
+/// Limits the events of one message, so that even incompressible text fits into a record or an asynchronous invocation.
 const MESSAGE: BatchLimit = BatchLimit {
     records: 2_000,
     bytes: 256 * 1024,

@@ -191,7 +191,7 @@ impl<S: ConfigSource<Config = Config>> ShardHandler<S> for Subscription {
         Err(Stop::Retry(RETRY.delay(failures)))
     }
 
-    /// The topology reports this kind of error when it reads the backlog.
+    /// Only logs the error, because the topology page finds the same error when it reads the backlog.
     fn report(&self, config: &Config, error: RouteError) {
         let (group, filter) = (config.group.arn(), &config.filter.name);
         debug!(group, filter, %error, "failed to read log events; retrying");

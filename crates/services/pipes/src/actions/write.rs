@@ -29,7 +29,7 @@ fn changed(row: PipeRow, transition: PipeState) -> Changed {
     }
 }
 
-/// Workers detect an update by its time.
+/// Advances the modification time, by which workers detect an update.
 fn touch(call: Call<'_>, row: &mut PipeRow) {
     row.modified_ms = call.host.now_ms().max(row.modified_ms + 1);
 }

@@ -151,7 +151,8 @@ async fn enrich_chunk(sender: &Sender<'_>, stage: &Stage, events: &[&Event]) -> 
     .await
 }
 
-/// The outputs cannot be attributed to single inputs, so all inputs share the result.
+/// Enriches events and delivers the outputs. The outputs cannot be attributed to single inputs, so all inputs share the
+/// result.
 async fn enrich(sender: &Sender<'_>, stage: &Stage, inputs: Vec<&Event>) -> Outcome {
     let budget = &sender.host.memory.responses;
     let mut memory = budget

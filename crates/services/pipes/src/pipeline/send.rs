@@ -84,7 +84,8 @@ impl Sender<'_> {
             tokio::select! {
                 () = self.watch.changed(self.pipe) => {}
                 () = self.host.broker().shutdown().started() => {}
-                // A remote queue would count the release as a receive.
+                // Stop waiting when other routes need the memory, unless the source is remote: it would count the
+                // redelivery as a receive.
                 () = self.permit.contended(), if !is_remote(&self.pipe.row.settings.source) => {}
             }
         };
@@ -179,7 +180,7 @@ impl Sender<'_> {
             compact(&text).unwrap_or_else(|_| serde_json::json!(text).to_string())
         };
         let values: Vec<_> = records.iter().zip(events).map(value).collect();
-        // With the longest chain, unrelated events would eventually be mistaken for a loop.
+        // Use the trace with the fewest hops. With the most, unrelated events would eventually be mistaken for a loop.
         let hops = |record: &Record| lineage::hops(&record.trace, unqualified(&stage.arn));
         Ok(Record {
             body: format!("[{}]", values.join(",")).into(),

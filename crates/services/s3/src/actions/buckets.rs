@@ -107,7 +107,7 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         if existing.owner() != caller.account {
             return Err(Code::BucketAlreadyExists.error("The requested bucket name is not available. The bucket namespace is shared by all users of the system. Please select a different name and try again."));
         }
-        // AWS reports success only in us-east-1.
+        // Creating a bucket that the caller already owns succeeds only in us-east-1, as on AWS.
         if region != Region::us_east_1() || existing.region() != region || !tags.is_empty() {
             return Err(Code::BucketAlreadyOwnedByYou.error("Your previous request to create the named bucket succeeded and you already own it."));
         }

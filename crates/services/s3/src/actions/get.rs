@@ -73,7 +73,7 @@ pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
     Ok(response)
 }
 
-/// Returns None if the data is unreadable, or the client has disconnected or is too slow.
+/// Streams an object's data. Returns `None` if it is unreadable, or the client has disconnected or is too slow.
 async fn send(mut data: Source<'_>, sender: &FrameSender) -> Option<()> {
     let log = |error| tracing::warn!(?error, "failed to read an object; aborting the response");
     while let Some(chunk) = data.try_next().await.map_err(log).ok()? {
@@ -131,7 +131,8 @@ fn part_range(object: &Object, number: u64) -> Result<Range<u64>> {
     }
 }
 
-/// Evaluates the conditional headers with a prefix. A condition on the ETag overrides the corresponding one on the time.
+/// Evaluates the conditional headers whose names start with `prefix`. A condition on the ETag overrides the
+/// corresponding one on the time.
 pub(super) fn is_modified(request: &Request, prefix: &str, object: &Object) -> Result<bool> {
     let header = |name: &str| request.header(&format!("{prefix}{name}"));
     let modified = UNIX_EPOCH + Duration::from_secs(object.blob.modified_at / 1_000);

@@ -70,7 +70,8 @@ async fn check(call: &Call<'_>, route: &Route<'_>, is_tested: bool) -> Result<()
         }
         host.check_access(route, &target).map_err(|_| denied())?;
     }
-    // Every delivery to a queue or function needs a grant to S3, but a topic's default policy also admits it.
+    // Without a test event, a queue or function may deny the caller, because each delivery to it needs a grant to S3.
+    // A topic may not, because its default policy would admit those deliveries.
     match host.authorize_route(call.cx.caller, route).await {
         Err(Failure::Aws(_)) if noun != "topic" && !is_tested => Ok(()),
         Err(Failure::Aws(_)) => Err(denied()),

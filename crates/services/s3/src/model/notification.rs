@@ -266,7 +266,7 @@ impl Rule {
             })
     }
 
-    /// AWS expects URL-encoded filters. Unencoded filters also match.
+    /// Whether an event matches the rule. AWS expects URL-encoded key filters, but unencoded ones also match here.
     pub(crate) fn matches(&self, event: &Event) -> bool {
         let [prefix, suffix] = self.affixes();
         let matches = |key: &str| key.starts_with(prefix) && key.ends_with(suffix);
@@ -279,7 +279,7 @@ impl Rule {
             .any(|pattern| includes(pattern.trim_start_matches("s3:"), event.kind.name()))
     }
 
-    /// Empty if it [matches](Self::matches).
+    /// The conditions that an event does not meet. Empty if it [matches](Self::matches).
     pub(crate) fn mismatches(&self, event: &Event) -> Vec<Mismatch> {
         let of_type = (!self.has_type_of(event)).then(|| Mismatch {
             field: "event",

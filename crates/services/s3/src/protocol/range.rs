@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_clamped_or_ignored() {
+    fn valid_range_is_clamped_to_the_object_size_and_invalid_is_ignored() {
         for (header, expected) in [
             ("bytes=0-0", Some(0..1)),
             ("bytes=4-", Some(4..10)),

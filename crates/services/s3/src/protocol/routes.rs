@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_subresources_do_not_fall_through() {
+    fn unknown_subresource_selects_no_action() {
         for (method, uri, expected) in [
             ("DELETE", "/b", Some(Action::DeleteBucket)),
             ("DELETE", "/b?website", None),

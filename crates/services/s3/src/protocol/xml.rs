@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 use crate::error::{Code, Error, Result};
 
 pub(crate) const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
-/// Enough for the longest list of parts. The deserializer buffers the elements that it skips.
+/// Maximum XML elements in a request, enough for the longest list of parts. The deserializer buffers even the elements
+/// that it skips.
 const ELEMENTS_MAX: usize = 50_000;
 const DEPTH_MAX: usize = 16;
 

@@ -11,7 +11,7 @@ use super::configuration::{
 };
 use super::request::{send, xml};
 
-/// S3's limit.
+/// S3's length limit for a bucket name.
 const NAME_LEN_MAX: usize = 63;
 
 #[derive(Default, Deserialize)]
@@ -89,7 +89,7 @@ impl Bucket {
                 "NotificationConfiguration",
                 Some(self.notification_configuration.document()),
             ),
-            // Last, because a rollback cannot restore expired objects.
+            // Lifecycle rules are applied last, because a rollback cannot restore expired objects.
             (
                 "?lifecycle",
                 "LifecycleConfiguration",

@@ -15,7 +15,8 @@ use super::bucket::STORE_PREFIX;
 use crate::error::{Code, Result};
 
 const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(1);
-/// An unavailable partition counts with its previous size, so that it does not block the other buckets.
+/// The timeout for measuring a partition. After it, the partition counts with its previous size, so that it does not
+/// block other buckets.
 const MEASUREMENT_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct Capacity {

@@ -99,7 +99,8 @@ impl Reader {
     }
 }
 
-/// Prevents the collection of the data, in case it is retired.
+/// Renews the data of an object that was deleted or replaced during the download, so that the collector does not delete
+/// it.
 async fn renew(bucket: Bucket, retired_key: String) {
     loop {
         tokio::time::sleep(RETIRED_RETENTION / 4).await;
@@ -132,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn slices_cover_exactly_the_range(lengths in proptest::collection::vec(1..9_u64, 0..6), start in 0..40_u64, count in 0..40_u64) {
+        fn chunk_slices_cover_exactly_the_requested_byte_range(lengths in proptest::collection::vec(1..9_u64, 0..6), start in 0..40_u64, count in 0..40_u64) {
             let (mut chunks, mut size) = (Vec::new(), 0);
             for length in lengths {
                 chunks.push(BlobChunk { position: size, length });

@@ -16,7 +16,7 @@ use crate::model::object::Metadata;
 use crate::model::{keys, to_json};
 use crate::trace::ChangeTrace;
 
-/// The notifier also scans periodically, so a lost wake-up only delays a notification.
+/// The timeout for waking the notifier. It also scans periodically, so a lost wake-up only delays a notification.
 const WAKE_TIMEOUT: Duration = Duration::from_millis(200);
 
 pub(crate) struct Transaction<'a> {
@@ -107,7 +107,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Returns the time of the write.
+    /// Commits the transaction, and returns the time of the write.
     pub(crate) async fn commit(self) -> Result<u64> {
         let Bucket { broker, store } = self.bucket;
         if self.writes.is_empty() {

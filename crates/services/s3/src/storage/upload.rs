@@ -119,7 +119,7 @@ impl Staged {
         }
     }
 
-    /// Returns the metadata and the modification time.
+    /// Commits the data as an object. Returns its metadata and modification time.
     pub(crate) async fn commit_object(
         self,
         mut transaction: Transaction<'_>,
@@ -129,7 +129,7 @@ impl Staged {
         self.commit(transaction).await
     }
 
-    /// Returns the metadata and the modification time.
+    /// Commits the data as a part of a multipart upload. Returns its metadata and modification time.
     pub(crate) async fn commit_part(
         self,
         mut transaction: Transaction<'_>,
@@ -152,8 +152,8 @@ impl Staged {
 }
 
 impl Drop for Staged {
-    /// Safe after a commit with an unknown outcome, because a commit moves the data to another key. If this deletion fails,
-    /// the collector repeats it.
+    /// Deletes the staged data. This is safe after a commit with an unknown outcome, because a commit moves the data to
+    /// another key. If the deletion fails, the collector repeats it.
     fn drop(&mut self) {
         if let (Some(key), Ok(runtime)) = (self.key.take(), tokio::runtime::Handle::try_current()) {
             let bucket = self.bucket.clone();

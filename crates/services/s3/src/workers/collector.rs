@@ -17,7 +17,8 @@ use crate::storage::bucket::{Bucket, page_of};
 use crate::storage::capacity::Capacity;
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Longer than a `DeleteBucket` request takes.
+/// How long a bucket may be marked as closed before the collector completes its deletion. It is longer than a
+/// `DeleteBucket` request takes.
 const CLOSED_RETENTION: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(broker: &Broker, capacity: &Capacity) -> Infallible {

@@ -95,7 +95,8 @@ struct Backlog {
 }
 
 impl Backlog {
-    /// Empty unless this node leads the bucket's partition.
+    /// Up to `count_max` pending notifications from the key `from`. Empty unless this node leads the bucket's
+    /// partition.
     fn peek(&self, from: &str, count_max: u64) -> Vec<Blob> {
         let request = ListBlobs {
             from: from.to_owned(),

@@ -19,8 +19,8 @@ use crate::shapes::{
 use crate::target::Invocation;
 use crate::timetable::Timetable;
 
-/// An invocation that is due this soon continues the request's chain, so that a function which schedules itself counts as a loop.
-/// A later one starts a new chain, as every occurrence of a recurring schedule does.
+/// An invocation that is due this soon inherits the request's trace header, so that loop detection stops a function
+/// that schedules itself. A later one starts a new trace, as every occurrence of a recurring schedule does.
 const CHAIN_DELAY_MS_MAX: u64 = 30_000;
 /// How much an update that stops a schedule may grow it, for example by a new `ClientToken`, in an account at its
 /// storage quota.
@@ -239,7 +239,7 @@ pub(super) async fn put(
     Err(RouteError::Overloaded.into())
 }
 
-/// Returns false after a concurrent change.
+/// Stores a schedule. Returns false if it was changed concurrently.
 async fn write(
     call: Call<'_>,
     group: GroupKey<'_>,

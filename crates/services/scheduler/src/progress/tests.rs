@@ -145,7 +145,7 @@ fn each_occurrence_fires_once_while_leaders_alternate() {
 }
 
 #[test]
-fn retry_retains_its_time_and_does_not_repeat_the_occurrence() {
+fn retry_after_a_zone_rule_change_does_not_repeat_the_occurrence() {
     for (expression, expected) in [
         ("at(2027-01-01T09:00:00)", ""),
         ("cron(0 9 * * ? *)", "01-02T09:00"),

@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "tests run without a node")]
-    fn an_allowed_pattern_can_repeat_a_word_class() {
+    fn allowed_pattern_can_repeat_a_word_class() {
         for (value, is_allowed) in [("order-1", true), ("order 1", false)] {
             let result = check_pattern(Some(r"[\w-]{1,256}"), value, &Budget::unlimited());
             assert_eq!(result.is_ok(), is_allowed, "{value}");

@@ -68,7 +68,8 @@ impl Call<'_> {
 
     async fn send(&self, recording: Recording, selection: Selection) -> Result<Frames, Failure> {
         let permit = self.store.reader_permit().ok_or_else(too_many_readers)?;
-        // A response that has started can only be aborted. The client then resumes at the failed fragment, and gets the cause here.
+        // Fail before the response starts, because afterwards it can only be aborted. A client that resumes at an
+        // unreadable fragment thus learns the cause.
         if let Err(ReadError::Route(error @ RouteError::TierUnreadable(_))) =
             read_first(&recording, &selection).await
         {

@@ -43,7 +43,7 @@ const CLOSING_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 const AHEAD_MS_MAX: u64 = 86_400_000;
 /// The clock skew that [`timecode_origin`] tolerates.
 const SKEW_MS: u64 = 1_000;
-/// The year 2000. Earlier timestamps come from a clock that was never set.
+/// The earliest valid producer timestamp: the year 2000. Earlier ones come from a clock that was never set.
 const OLDEST_MS: u64 = 946_684_800_000;
 
 /// The `ErrorId` and `ErrorCode` of an acknowledgement.
@@ -243,7 +243,7 @@ impl Producer {
             tokio::select! {
                 frame = throttled_read => match frame.map(|frame| frame.map(Frame::into_data)) {
                     Some(Ok(Ok(data))) => return Next::Data(data),
-                    // Trailers.
+                    // HTTP trailers are ignored.
                     Some(Ok(Err(_))) => {}
                     Some(Err(_)) => return Next::Disconnected,
                     None => return Next::End,

@@ -21,7 +21,7 @@ use crate::store::{Fragment, Recording, Span};
 const FRAGMENTS_MAX: usize = 200;
 const BYTES_MAX: u64 = 100_000_000;
 const QUEUED_PIECES_MAX: usize = 4;
-/// Queued pieces are outside the memory budget, so they are small.
+/// Maximum size of a piece of the response. It is small, because queued pieces are outside the memory budget.
 const PIECE_BYTES_MAX: usize = 64 << 10;
 /// Frames of a clip: 200 fragments of 10 s, at 120 frames per second and with audio.
 const FRAMES_MAX: usize = 400_000;

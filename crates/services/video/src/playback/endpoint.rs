@@ -72,7 +72,7 @@ fn page(
 }
 
 const NO_STORE: &str = "no-store";
-/// A fragment never changes.
+/// The `Cache-Control` value for fragments, which never change.
 const IMMUTABLE: &str = "private, max-age=3600, immutable";
 
 async fn respond(

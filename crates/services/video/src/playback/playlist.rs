@@ -16,7 +16,7 @@ use crate::store::{Clock, Fragment, ReadError, Recording, Span};
 
 /// The largest gap or overlap between fragments that is not a discontinuity, as in AWS's `ON_DISCONTINUITY`.
 const GAP_MS_MAX: u64 = 50;
-/// Limited because the init segment is embedded in URLs.
+/// Maximum size of an MP4 init segment, which is embedded in URLs.
 const INIT_BYTES_MAX: usize = 16 << 10;
 /// Memory for a parsed frame and its entry in a segment, besides its data.
 const BYTES_PER_FRAME: usize = 128;

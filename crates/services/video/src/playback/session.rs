@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_round_trip_within_one_cluster() {
+    fn token_is_valid_only_in_the_cluster_that_signed_it() {
         let session = Session {
             key: StreamKey {
                 account: AccountId::DEFAULT,

@@ -28,7 +28,7 @@ pub(crate) struct Entry {
     pub(crate) starts_with_key_frame: bool,
     #[prost(uint64, tag = "10")]
     pub(crate) session: u64,
-    /// 0 if this entry starts a run.
+    /// The position since which producer timestamps have not decreased; 0 if that is this entry's position.
     #[prost(uint64, tag = "11")]
     pub(crate) run: u64,
     #[prost(uint64, tag = "12")]

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn positions_start_at_one() {
+    fn first_page_starts_at_position_one() {
         assert_eq!(
             (page_of(1), page_of(PAGE_ENTRIES), page_of(PAGE_ENTRIES + 1)),
             (0, 0, 1)

@@ -53,7 +53,7 @@ pub(crate) struct Recorder {
 struct Header {
     bytes: Bytes,
     position: u64,
-    /// The position of the first copy.
+    /// The position at which the connection first stored its header. Renewals store further copies.
     session: u64,
     deadline: Instant,
     fragments: u32,

@@ -23,7 +23,7 @@ fn reads_use_the_finest_resolution_of_each_day() {
 }
 
 #[test]
-fn rollups_include_implicit_zeros() {
+fn rollup_counts_sampled_minutes_without_points_as_zero() {
     let mut day = DayRollup::default();
     for minute in 0..4 {
         day.add(DAY, DAY + minute, &Point::from_samples(2.0, 1.0));

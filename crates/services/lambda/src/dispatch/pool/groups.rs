@@ -21,7 +21,8 @@ struct Group {
 }
 
 impl Group {
-    /// An empty group lingers, so that its jobs wait for a restarting supervisor.
+    /// Whether the group receives jobs. An empty group does so for a while, so that its jobs wait for a restarting
+    /// supervisor.
     fn exists(&self) -> bool {
         self.had_workers_within(EMPTY_GROUP_TTL)
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A host repeats its report every 10 seconds.
+/// How long a reported process count is valid. A host repeats its report every 10 seconds.
 const REPORT_TTL: Duration = Duration::from_secs(25);
 const HOSTS_MAX: usize = 1_024;
 

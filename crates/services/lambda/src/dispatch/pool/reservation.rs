@@ -31,7 +31,7 @@ pub(crate) enum Interruption {
     Moved(Handoff),
 }
 
-/// `Ok(None)` is a timeout.
+/// The result of running a job. `Ok(None)` is a timeout.
 pub(crate) type RunResult = Result<Option<Outcome>, Interruption>;
 
 impl Pool {

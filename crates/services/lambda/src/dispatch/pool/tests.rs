@@ -40,7 +40,7 @@ fn spawn_job(reservation: Reservation, job: Job) -> tokio::task::JoinHandle<Opti
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_receives_a_job_and_completes_it() {
+async fn worker_completion_is_returned_as_the_job_outcome() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
     let reservation = pool.reserve(&[]).await;
@@ -93,7 +93,7 @@ async fn polling_without_a_completion_redelivers_the_job() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disconnected_worker_releases_its_concurrency_to_a_waiting_job() {
+async fn disconnected_worker_releases_its_concurrency_to_a_waiting_job() {
     let pool = Arc::new(Pool::default());
     pool.limit(Some(1));
     let aborted = spawn_worker(&pool, "gone");
@@ -132,7 +132,7 @@ async fn reservations_respect_the_concurrency_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unresponsive_worker_times_out() {
+async fn job_of_an_unresponsive_worker_times_out() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
     let run = spawn_job(pool.reserve(&[]).await, job("1"));
@@ -148,7 +148,7 @@ async fn an_unresponsive_worker_times_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leaving_returns_a_job_that_was_not_started() {
+async fn job_of_a_leaving_worker_is_reported_as_not_started() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
     let reservation = pool.reserve(&[]).await;
@@ -162,7 +162,7 @@ async fn leaving_returns_a_job_that_was_not_started() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_can_reconnect_within_the_grace_period() {
+async fn worker_can_reconnect_within_the_grace_period() {
     let pool = Arc::new(Pool::default());
     let by = |connection, intent| Poll {
         connection,
@@ -235,7 +235,7 @@ async fn dedicated_workers_receive_only_their_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_host_gets_jobs_only_after_the_supervisor_has_left() {
+async fn function_host_gets_jobs_only_after_the_supervisor_has_left() {
     let pool = Arc::new(Pool::default());
     let (hosted, request) = (
         Arc::clone(&pool),
@@ -259,7 +259,7 @@ async fn a_host_gets_jobs_only_after_the_supervisor_has_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_the_pool_fails_a_reservation_without_an_invocation() {
+async fn closing_the_pool_reports_a_reserved_job_as_not_started() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
     let reserved = pool.reserve(&[]).await;

@@ -20,7 +20,7 @@ const CONCURRENCY_MAX: usize = 16;
 /// The declared queues, which are valid and consistent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclaredQueues {
-    /// The declared dead-letter queue of each queue is in an earlier stage.
+    /// The queues, grouped in order of creation. A queue's declared dead-letter queue is always in an earlier stage.
     stages: Vec<Vec<QueueDeclaration>>,
     /// Dead-letter queues that are not declared, and so must exist already.
     pub undeclared_targets: Vec<QueueArn>,
@@ -116,7 +116,7 @@ fn dead_letter_target(attributes: &QueueAttributes) -> Option<&QueueArn> {
     Some(&attributes.redrive_policy.as_ref()?.dead_letter_target)
 }
 
-/// `declared` has the target's attributes, if it is declared.
+/// Checks a queue's dead-letter target. `declared` has the target's attributes, if the target is also declared.
 fn check_target(
     source: &QueueArn,
     target: &QueueArn,

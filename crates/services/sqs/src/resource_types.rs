@@ -17,7 +17,7 @@ pub static RESOURCE_TYPES: &[Provider] = &[
     Provider::new::<QueueInlinePolicy>(),
 ];
 
-/// Leaves space for `.fifo` in 80 characters.
+/// Maximum length of a generated queue name. It leaves space for `.fifo` within the limit of 80 characters.
 const GENERATED_NAME_LEN_MAX: usize = 75;
 /// The values to restore when attributes are removed from a template.
 const DEFAULTS: &[(&str, &str)] = &[

@@ -54,7 +54,8 @@ pub(super) async fn create(
         && !cx.host.encryption().may_report_enabled()
         && attributes.verbatim.remove(managed_sse).is_some()
     {
-        // Without encryption every queue reports `false`, regardless of its stored value.
+        // A cluster without encryption reports `SqsManagedSseEnabled=false` for every queue, so retry without comparing
+        // that attribute.
         command.attributes.remove(managed_sse);
         created = cx.broker.create_queue(command).await?;
     }
@@ -85,7 +86,8 @@ fn check_queue_quota(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError>
     Err(SqsError::new(SqsErrorKind::OverLimit, message))
 }
 
-/// Returns the existing queue if its attributes differ only in their notation. Otherwise, the error names one that differs.
+/// Returns the existing queue if its attribute values differ only in formatting. Otherwise, the error names an
+/// attribute that differs.
 async fn find_equivalent(
     cx: &Context<'_>,
     name: &QueueName,

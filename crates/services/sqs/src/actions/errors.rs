@@ -28,12 +28,12 @@ pub(super) fn from_catalog_error(catalog_error: CatalogError, queue: &QueueName)
         CatalogError::ExistsWithOtherAttributes => {
             SqsError::queue_name_exists("Attributes").into()
         }
-        // No SQS action changes the cluster membership,
+        // No SQS action changes the cluster membership, so these errors cannot occur.
         CatalogError::NoSuchMember
         | CatalogError::AlreadyMember
         | CatalogError::ChangeUnderWay
         | CatalogError::NoSuchChange
-        // or streams, tables, topics and values.
+        // No SQS action changes streams, tables, topics or shared values.
         | CatalogError::StreamExists
         | CatalogError::NoSuchStream
         | CatalogError::TableExists

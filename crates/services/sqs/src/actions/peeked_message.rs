@@ -93,7 +93,7 @@ fn attribute(stored: &StoredAttribute) -> (String, Attribute) {
     (text(&stored.name), attribute)
 }
 
-/// Lossless, because text is validated as UTF-8 when it is sent.
+/// Converts stored bytes to text. This is lossless, because text is validated as UTF-8 when it is sent.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }

@@ -58,7 +58,8 @@ pub(super) async fn call(
         cx.caller.arn()
     });
     count(cx.broker, &queue, received.messages.len());
-    // A long poll over the limit gets an empty response instead, even if a draining node did not let it wait.
+    // Over the in-flight limit, only a short poll fails. A long poll returns an empty response, even if a draining node
+    // cut its wait short.
     if received.over_limit && wait_secs == 0 {
         return Err(SqsError::over_limit_in_flight(queue.name.as_str()).into());
     }
@@ -171,7 +172,8 @@ async fn stored_messages(
     let decoded = claimed.iter().map(|claimed| {
         StoredMessage::from_payload(claimed.record.payload.clone()).map_err(|e| {
             let position = claimed.receipt.position;
-            // Only this message's receive is counted, so that a redrive policy can remove it. The others are released.
+            // Count the receive of only the undecodable message, so that a redrive policy can dead-letter it. The other
+            // messages are released.
             claims.resolve(0, position, Resolution::Confirm);
             let what = format!("queue {}, position {position}: {e}", queue.id);
             RouteError::Unreadable(what)

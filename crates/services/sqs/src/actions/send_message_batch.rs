@@ -55,7 +55,7 @@ pub(super) async fn call(
     if results.len() != accepted.len() {
         return Err(AwsError::internal_failure().into());
     }
-    // SDKs retry a failed request, but not failed entries.
+    // If every entry failed, fail the whole request, because SDKs retry failed requests but not failed entries.
     if let Some(Err(error)) = results.first()
         && results.iter().all(Result::is_err)
     {

@@ -18,7 +18,8 @@ pub(super) fn sampler<'a>(cx: &Context<'a>, queue: &Queue) -> Option<Sampler<'a>
         .sampler(cx.caller, queue.account, &|| queue.arn.to_string())
 }
 
-/// OpenTelemetry's instrumentation passes its context in a message attribute.
+/// Starts a span if the message is sampled. OpenTelemetry's instrumentation passes the parent context in the
+/// `traceparent` message attribute.
 pub(super) fn start(sampler: Option<Sampler<'_>>, message: &StoredMessage) -> Option<Span> {
     let traceparent = || {
         str::from_utf8(
@@ -70,7 +71,8 @@ pub(super) fn sent(cx: &Context<'_>, queue: &Queue, span: Option<Span>, sent: &S
         .record();
 }
 
-/// Records a `ReceiveMessage` request, so that the trace of an unread message can point out a consumer with a wrong address.
+/// Records a `ReceiveMessage` request, so that the trace of an unread message can reveal a consumer that polls the
+/// wrong queue URL.
 pub(super) fn polled(
     cx: &Context<'_>,
     url: &str,

@@ -85,7 +85,7 @@ pub(super) async fn remove(
         let requested = removals.len() as u32;
         let count = broker.remove_messages(queue, partition, removals).await?;
         removed += u64::from(count);
-        // A partial result does not say which messages were removed.
+        // Trace the deletions only if all succeeded, because a partial result does not say which messages were removed.
         for (_, parent) in deleted_spans
             .iter()
             .filter(|(of, _)| *of == partition && count == requested)

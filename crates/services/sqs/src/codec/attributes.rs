@@ -80,11 +80,11 @@ pub struct QueueFacts {
 /// The message counts for `GetQueueAttributes`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueCounts {
-    /// Ready to be received.
+    /// The number of messages that are ready to be received.
     pub visible: u64,
-    /// In flight.
+    /// The number of messages in flight.
     pub not_visible: u64,
-    /// Delayed, and not yet visible.
+    /// The number of delayed messages, which are not visible yet.
     pub delayed: u64,
 }
 
@@ -95,13 +95,13 @@ pub struct QueueAttributes {
     pub verbatim: BTreeMap<String, String>,
     /// Seconds until a sent message is visible, 0 to 900.
     pub delay_secs: Option<u32>,
-    /// 1,024 to 1,048,576.
+    /// The message size limit, 1,024 to 1,048,576 bytes.
     pub maximum_message_size_bytes: Option<u32>,
-    /// 60 to 1,209,600.
+    /// The retention period, 60 to 1,209,600 seconds.
     pub message_retention_secs: Option<u32>,
-    /// 0 to 20.
+    /// The default long-poll time, 0 to 20 seconds.
     pub receive_message_wait_time_secs: Option<u32>,
-    /// 0 to 43,200.
+    /// The default visibility timeout, 0 to 43,200 seconds.
     pub visibility_timeout_secs: Option<u32>,
     /// The queue's policy, as set.
     pub policy: Option<String>,
@@ -111,7 +111,7 @@ pub struct QueueAttributes {
     pub redrive_allow_policy: Option<RedriveAllowPolicy>,
     /// The KMS key for encryption.
     pub kms_master_key_id: Option<String>,
-    /// 60 to 86,400.
+    /// How long a KMS data key may be reused, 60 to 86,400 seconds.
     pub kms_data_key_reuse_period_secs: Option<u32>,
     /// Whether SQS-managed encryption (SSE-SQS) is enabled.
     pub sqs_managed_sse_enabled: Option<bool>,

@@ -10,7 +10,7 @@ use levada_wire::protocol::form::Form;
 
 use super::SqsError;
 
-/// `MessageAttribute.1.Name`, `MessageAttribute.1.Value.StringValue`, ...
+/// Reads attributes from Query parameters such as `MessageAttribute.1.Name` and `MessageAttribute.1.Value.StringValue`.
 pub(super) fn map_from_form(form: &Form, key: &str) -> Result<MessageAttributeMap, AwsError> {
     let mut map = MessageAttributeMap::new();
     for entry in form.list(key) {

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn sequence_numbers_sort_as_text() {
+    fn sequence_numbers_sort_lexicographically_by_position() {
         assert_eq!(sequence_number(1), "18000000000000000001");
         assert!(sequence_number(9) < sequence_number(10));
         assert_eq!(sequence_number(u64::MAX).len(), 20);

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn statement_is_added_and_removed() {
+    fn permission_statement_can_be_added_then_removed() {
         let policy = add("a").add_to(None, &arn()).unwrap();
         let expected = json!({
             "Version": "2008-10-17",

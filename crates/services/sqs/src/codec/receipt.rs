@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn handle_is_short_and_url_safe() {
+    fn receipt_handle_encoding_is_stable() {
         let handle = encode(&receipt(3, 7, 1 << 40, 2));
         assert_eq!(handle.len(), HANDLE_LEN);
         // Every later version must accept the handles that clients already hold.
@@ -192,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn single_character_change_is_detected(at in any::<u64>(), index in 0..39_usize, c in "[A-Za-z0-9_.]") {
+        fn handle_with_one_changed_character_is_rejected(at in any::<u64>(), index in 0..39_usize, c in "[A-Za-z0-9_.]") {
             let handle = encode(&receipt(1, 2, at, 3));
             let mut changed = handle.clone();
             changed.replace_range(index..=index, &c);

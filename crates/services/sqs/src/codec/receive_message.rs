@@ -32,7 +32,7 @@ pub struct ReceiveMessageRequest {
     /// The message attributes to return: names, prefixes such as `a.*`, `All` or `.*`.
     #[serde(default, deserialize_with = "json::long_text_list")]
     pub message_attribute_names: Vec<String>,
-    /// 1 to 10.
+    /// The maximum number of messages to return, 1 to 10.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub max_number_of_messages: Option<i64>,
     /// Overrides the queue's visibility timeout.
@@ -41,7 +41,7 @@ pub struct ReceiveMessageRequest {
     /// Overrides the queue's wait time.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub wait_time_seconds: Option<i64>,
-    /// FIFO: a receive with the same id gets the same messages.
+    /// FIFO only: a retried receive with the same ID returns the same messages.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub receive_request_attempt_id: Option<String>,
 }
@@ -166,7 +166,7 @@ levada_wire::names! {
 /// The attributes that a receive requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
-    /// Bit n: the n-th of [`SystemAttributeName::ALL`].
+    /// A bitmask of the requested system attributes, indexed by position in [`SystemAttributeName::ALL`].
     system: u16,
     all: bool,
     names: BTreeSet<Box<[u8]>>,

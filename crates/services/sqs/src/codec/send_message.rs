@@ -23,7 +23,7 @@ pub struct SendMessageRequest {
     /// Overrides the queue's delay.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub delay_seconds: Option<i64>,
-    /// Attributes.
+    /// The message attributes.
     #[serde(default, deserialize_with = "json::map")]
     pub message_attributes: MessageAttributeMap,
     /// System attributes.

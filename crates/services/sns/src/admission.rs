@@ -1,7 +1,8 @@
-//! Decides where the copies of published messages can be stored.
+//! Checks quotas and queue availability for the copies that a publish sends to subscribed queues.
 //!
-//! If a subscribed queue is unavailable, or belongs to another account that is over its quota, a standard topic holds the copy
-//! back in the subscription's implicit queue. `deliver/held.rs` moves it on later. Other subscribers are unaffected.
+//! If a subscribed queue is unavailable, or belongs to another account that is over its quota, a standard topic holds
+//! the copy back: it stores the copy in an internal queue of the subscription, from which `deliver/held.rs` forwards it
+//! later. Other subscribers are unaffected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +13,10 @@ use levada_host::{Caller, Host};
 use levada_types::{AccountId, QueueId};
 use levada_wire::AwsError;
 
-/// Reserves the space for the copies until it is dropped.
+/// An admitted publish. It reserves quota for the message copies until it is dropped.
 #[derive(Default)]
 pub(crate) struct Admitted {
-    /// The number of copies that are held back.
+    /// The number of copies that are diverted to internal queues, because their destination is blocked.
     pub(crate) held: usize,
     reservations: Vec<Reservation>,
 }
@@ -27,8 +28,8 @@ struct Demand {
     further_copies: usize,
 }
 
-/// Checks quotas, and holds back the copies for blocked queues. `caller` is `None` for data that a quota has already
-/// admitted.
+/// Checks quotas, and diverts copies for blocked queues to their subscriptions' internal queues. `caller` is `None` for
+/// a stored message that has already passed the quota check.
 pub(crate) async fn admit(
     host: &Host,
     topic: &Topic,

@@ -40,7 +40,8 @@ struct Recent {
 
 impl Recent {
     fn get(&mut self, key: Key) -> SignatureCell {
-        // A hit is not promoted: a lagging consumer would evict the signatures that it needs next.
+        // A hit in the old generation is not copied to the new one. That would make a lagging consumer evict the
+        // signatures that it needs next.
         if let Some(cell) = self.new.get(&key).or_else(|| self.old.get(&key)) {
             return Arc::clone(cell);
         }
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn cache_is_bounded_and_serves_lagging_consumer() {
+    fn bounded_signature_cache_still_serves_lagging_consumer() {
         let key = |id: usize| -> Key { (1, Sha256::digest(id.to_le_bytes()).into()) };
         let mut recent = Recent::default();
         for id in 0..2 * CACHED_SIGNATURES_MAX {

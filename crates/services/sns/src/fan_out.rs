@@ -1,7 +1,7 @@
-//! Continues the stored fan-outs of the partitions that this node leads. Topics are served round-robin, one page at a
-//! time.
+//! Distributes stored messages to the subscriptions of large topics, for the partitions that this node leads. Topics
+//! are served round-robin, one page of subscriptions at a time.
 //!
-//! The worker has no state that a successor would need, so it can be cancelled at any point.
+//! All progress is stored in the partition, so the worker can be cancelled at any point.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -21,7 +21,8 @@ const PAGE_BYTES_MAX: usize = 32 << 20;
 const CONCURRENT_PAGES_MAX: usize = 8;
 /// While this many queues wait for a push worker, fan-outs slow down, because each such queue takes memory.
 const WAITING_QUEUES_MAX: usize = 8_192;
-/// The pause between pages while push workers are behind. It is not indefinite, because other topics may be the cause.
+/// The pause between pages while push workers are behind. Fan-outs do not stop completely, because other topics may be
+/// causing the backlog.
 const BACKPRESSURE_DELAY: Duration = Duration::from_secs(2);
 /// The pause while outboxes drain.
 const DRAIN_DELAY: Duration = Duration::from_millis(20);
@@ -34,7 +35,7 @@ pub(crate) struct FanOuts<'a> {
     pub(crate) page_max: usize,
     /// Counts the copies that queue policies denied.
     pub(crate) denied: &'a AtomicU64,
-    /// The delivery queues that wait for a worker.
+    /// The number of delivery queues that wait for a worker.
     pub(crate) waiting: &'a AtomicUsize,
     /// Set to the number of unfinished fan-outs.
     pub(crate) backlog: &'a AtomicUsize,
@@ -102,7 +103,8 @@ impl FanOuts<'_> {
                 }
                 Ok(true) => return Ok(Duration::ZERO),
                 Ok(false) => return Ok(RETRY_DELAY),
-                // Fewer copies may fit. A single copy needs no reservation, so it would always pass.
+                // Over quota: retry with a smaller page. The minimum is 2, because a single copy needs no reservation
+                // and would bypass the quota.
                 Err(_) if size > 2 => size = (size / 8).max(2),
                 Err(_) => return Ok(RETRY_DELAY),
             }

@@ -71,8 +71,8 @@ pub(crate) async fn matching_subscribers(
     }))
 }
 
-/// Like [`matching_subscribers`], without an index. The message is already acknowledged, so a policy that exceeds the work limit
-/// counts as a match.
+/// Like [`matching_subscribers`], without an index. The publish was already acknowledged and cannot fail, so a policy
+/// that exceeds the work limit counts as a match.
 pub(crate) async fn matching_page(
     expressions: &Expressions,
     page: &Subscribers,

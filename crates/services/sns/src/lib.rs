@@ -3,7 +3,7 @@
 //! `actions` handles requests, and `publisher` sends a message to queues, or stores it for `fan_out`. Pushed messages wait in
 //! an internal delivery queue, which the workers in [`deliver`] drain.
 
-// A request is one future, and each layer below adds a level to its type.
+// The type of a request's future nests once per async layer, which exceeds the default limit.
 #![recursion_limit = "256"]
 
 mod actions;

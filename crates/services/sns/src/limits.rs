@@ -7,7 +7,7 @@ pub(crate) const CHANGE_ATTEMPTS_MAX: usize = 16;
 /// Maximum attempts of a publish that conflicts with subscription changes. Only constant subscription churn can exhaust
 /// them.
 pub(crate) const PUBLISH_ATTEMPTS_MAX: usize = 16;
-/// How large publishes are divided. The simulator uses small values.
+/// Limits for splitting the fan-out of a large publish. The simulator uses small values.
 #[derive(Clone, Copy, Debug)]
 pub struct FanOutLimits {
     /// A request that creates more copies (messages times matching subscriptions) is stored first and fanned out afterwards.
@@ -53,7 +53,7 @@ pub(crate) const REPLAY_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// different nodes.
 pub(crate) const REPLAY_CLOCK_SKEW_MS: u64 = 60_000;
 
-/// The retry delay of an attempt that got no socket.
+/// The retry delay of an attempt that was skipped because no socket was free.
 pub(crate) const SOCKET_BUSY_DELAY: Duration = Duration::from_secs(5);
 /// Timeout of a whole HTTP delivery, including the wait for sockets and the renewal of credentials.
 pub(crate) const REQUESTS_TIME_MAX: Duration = Duration::from_secs(50);
@@ -90,11 +90,12 @@ pub(crate) const IN_FLIGHT_MAX: usize = 32;
 pub(crate) const IN_FLIGHT_FAILING_MAX: usize = 1;
 /// Failures in a row after which an endpoint counts as failing.
 pub(crate) const FAILURE_THRESHOLD: u32 = 3;
-/// Maximum number of messages in one claim, which is one command.
+/// Maximum number of messages that a worker claims in one command.
 pub(crate) const CLAIM_MAX: usize = 10;
 /// The first pause between two messages to a failing endpoint; it doubles with each failure.
 pub(crate) const FAILING_DELAY_MIN: Duration = Duration::from_millis(50);
-/// The longest such pause. A dead endpoint costs one attempt a second, and its recovery is noticed within a second.
+/// The longest pause between two messages to a failing endpoint. A dead endpoint costs one attempt a second, and its
+/// recovery is noticed within a second.
 pub(crate) const FAILING_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The delay after a failed inbox request.
 pub(crate) const INBOX_RETRY_DELAY: Duration = Duration::from_secs(1);

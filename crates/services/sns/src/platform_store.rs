@@ -28,7 +28,7 @@ pub(crate) struct PlatformEndpoint {
     pub(crate) arn: PlatformEndpointArn,
     /// The device token.
     pub(crate) token: String,
-    /// Whether both it and its application are enabled.
+    /// Whether both the endpoint and its application are enabled.
     pub(crate) is_enabled: bool,
     /// The application's attributes, including credentials.
     pub(crate) application: BTreeMap<String, String>,
@@ -43,7 +43,7 @@ pub(crate) enum EndpointUpdate {
     Token(String),
 }
 
-/// The kind under which an account's applications are stored.
+/// The shared store kind (key prefix) of an account's applications.
 pub(crate) fn applications_of(
     account: impl std::fmt::Display,
     region: impl std::fmt::Display,
@@ -56,7 +56,7 @@ pub(crate) fn application_name(arn: &PlatformApplicationArn) -> String {
     format!("{}/{}", arn.platform, arn.name)
 }
 
-/// The kind under which an application's endpoints are stored.
+/// The shared store kind (key prefix) of an application's endpoints.
 pub(crate) fn endpoints_of(arn: &PlatformApplicationArn) -> String {
     format!(
         "endpoint/{}/{}/{}",
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn enabled_defaults_to_true() {
+    fn missing_enabled_attribute_defaults_to_true() {
         let with = |value: &str| Attributes::from([(ENABLED.to_owned(), value.to_owned())]);
         assert!(is_enabled(&Attributes::new()) && is_enabled(&with("true")));
         assert!(!is_enabled(&with("false")) && !is_enabled(&with("False")));

@@ -37,14 +37,14 @@ pub(crate) struct Message<'a> {
     outgoing: codec::Outgoing<'a>,
     texts: MessageTexts<'a>,
     id: Uuid,
-    /// Whether another node may publish it too, under the same id.
+    /// Whether the message is deduplicated by its ID, because another node may also publish it after a failover.
     is_once: bool,
     deduplication_id: Option<Cow<'a, str>>,
     time_ms: u64,
 }
 
 impl<'a> Message<'a> {
-    /// `outgoing` must have been validated against its topic.
+    /// Creates a message. `outgoing` must have been validated against its topic.
     pub(crate) fn new(
         outgoing: codec::Outgoing<'a>,
         topic: &TopicFacts,

@@ -1,7 +1,7 @@
 //! Decides by a queue's policy whether a topic may send to it.
 //!
 //! A policy is not evaluated for each message: the verdict is cached with the subscription until the queue changes, or
-//! for a second if it depends on the time.
+//! for one second if the policy has a time condition.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -16,10 +16,10 @@ pub(crate) const SENDER: Sender = Sender {
 };
 /// Condition keys that can change a verdict as time passes, though queue and topic stay the same.
 const TIME_KEYS: [&str; 2] = ["aws:currenttime", "aws:epochtime"];
-/// How long a verdict is cached that depends on the time.
+/// How long a verdict is cached if the policy has a time condition.
 const TIMED_VERDICT_MS: u64 = 1_000;
 
-/// Checks the queue's policy as for any other delivery.
+/// Checks that the queue's policy allows the topic to send, by the same rules as for other services' deliveries.
 pub(crate) fn check(access: &Access, topic: &Topic, queue: &Queue) -> Result<(), DeliveryError> {
     SENDER.check_policy(
         access,

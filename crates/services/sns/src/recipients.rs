@@ -86,7 +86,8 @@ impl Recipient {
         self.suffix.is_empty()
     }
 
-    /// Whether the message can be delivered. As documented, a raw message must not exceed the SQS attribute limit.
+    /// Whether a message with this many attributes can be delivered. As AWS documents, a raw message must not exceed
+    /// the SQS attribute limit.
     const fn fits(&self, attributes: usize) -> bool {
         !self.is_raw() || attributes <= MESSAGE_ATTRIBUTES_MAX
     }
@@ -121,7 +122,8 @@ pub(crate) async fn resolve(
     Ok(found)
 }
 
-/// Records the subscriptions whose queues get no copy, and those that have recovered.
+/// Updates the delivery status of subscriptions whose queues cannot receive the message, and of those that have
+/// recovered.
 async fn record_status(host: &Host, subscribers: &Subscribers, found: &Recipients) {
     let source = subscribers.topic.arn();
     if found.errors.is_empty() && !host.deliveries.has_failures(&source) {
@@ -146,7 +148,8 @@ async fn record_status(host: &Host, subscribers: &Subscribers, found: &Recipient
     }
 }
 
-/// Why a subscribed queue gets no copy.
+/// Returns the reason why a subscribed queue does not receive a message. `fits` is whether the message is within the
+/// SQS attribute limit.
 pub(crate) fn failure(host: &Host, route: &Route<'_>, fits: bool) -> DeliveryError {
     let endpoint = route.target;
     match host.check_delivery(route, None) {
@@ -169,7 +172,8 @@ pub(crate) struct Recipients {
     pub(crate) failed: usize,
     /// Number of failed subscriptions whose dead-letter queues get the message.
     pub(crate) redriven: usize,
-    /// The indexes of the subscriptions whose queues get no copy, and whether the message would fit.
+    /// The indexes of the subscriptions whose queues do not receive the message, each with whether the message is
+    /// within the SQS attribute limit.
     pub(crate) errors: BTreeMap<usize, bool>,
 }
 

@@ -169,8 +169,7 @@ impl ReplayTask {
         policy: Option<ReplayPolicy>,
     ) -> Result<Replay, RouteError> {
         let start_at = match policy {
-            // Without a policy, only messages that were held back since the replay started, and newer ones, are
-            // delivered.
+            // Without a policy, only the messages published since the replay started are delivered.
             None => u64::MAX,
             Some(policy) => {
                 let from_ms = policy.starting_point.as_millis();

@@ -29,7 +29,7 @@ pub use codec::API;
 /// Amazon SNS.
 pub struct Sns {
     pub(crate) state: State,
-    /// Set if envelopes for queues are signed.
+    /// The signer of envelopes that are delivered to queues, or `None` if they are not signed.
     envelope_signer: Option<DocumentSigner>,
     endpoint_signer: Arc<DocumentSigner>,
     has_peers: bool,
@@ -201,7 +201,7 @@ pub struct SnsOptions {
     pub has_peers: bool,
     /// Which messages are stored in the outbox.
     pub egress: EgressSettings,
-    /// How large publishes are divided.
+    /// Limits for splitting the fan-out of a large publish.
     pub fan_out: crate::FanOutLimits,
     /// The configured protocols.
     pub senders: crate::transport::Senders,

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn average_follows_sustained_load_and_decays() {
+    fn busy_thread_average_rises_under_load_then_decays() {
         let (mut load, mut now) = (SigningLoad::default(), Instant::now());
         for count in 0..6_000 {
             now += Duration::from_millis(10);

@@ -8,7 +8,7 @@ use levada_types::{AccountId, Region};
 use crate::codec::MessageAttributeMap;
 use crate::platform_store::{self, Attributes};
 
-/// The kind under which the settings are stored, by account and region.
+/// The shared store kind (key prefix) of SMS settings, which are stored by account and region.
 pub(crate) const KIND: &str = "sms";
 /// The message attribute with the sender ID.
 const SENDER_ATTRIBUTE: &str = "AWS.SNS.SMS.SenderID";

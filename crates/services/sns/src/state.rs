@@ -13,7 +13,7 @@ pub(crate) struct State {
     pub(crate) signer: Arc<dyn MessageSigner>,
     pub(crate) deliveries: Deliveries,
     pub(crate) fan_out: FanOutLimits,
-    /// Messages that the policies of queues denied.
+    /// The number of messages that queue policies denied.
     pub(crate) denied_by_queues: AtomicU64,
 }
 

@@ -13,7 +13,7 @@ pub(super) async fn call(
     request: ConfirmSubscriptionInput,
 ) -> Result<ConfirmSubscriptionResponse, Failure> {
     let arn = request.topic()?;
-    // A link contains no region. A signed request must be for the topic's region.
+    // Only a signed request must match the topic's region, because a confirmation link has no region.
     if cx.caller.is_signed && arn.region != cx.caller.region {
         return Err(SnsError::invalid_parameter("Topic").into());
     }

@@ -96,7 +96,8 @@ impl Context<'_> {
         keys: &[(&str, &str)],
     ) -> Result<(), Denial> {
         let caller = self.caller.account.to_string();
-        // The caller's account. A topic's default policy allows only its owner, by a condition on this key.
+        // `aws:SourceOwner` is the caller's account. A topic's default policy uses this key to allow only the topic's
+        // owner.
         let mut all = vec![("aws:SourceOwner", caller.as_str())];
         all.extend_from_slice(keys);
         let request = AccessRequest {

@@ -39,7 +39,7 @@ fn store_full() -> Failure {
     SnsError::throttled().into()
 }
 
-/// Checks the storage quota, because all accounts share the store.
+/// Checks the account's storage quota, so that one account cannot fill the shared store.
 async fn admit(cx: &Context<'_>, attributes: &Attributes) -> Result<(), Failure> {
     let bytes = attributes.values().map(String::len).sum();
     Ok(cx

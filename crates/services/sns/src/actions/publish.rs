@@ -25,8 +25,8 @@ pub(super) async fn call(
     to_topic(cx, &arn, &request, false).await
 }
 
-/// Publishes a worker's message. With `is_once`, the message is deduplicated by its text, so a retry from another node
-/// is delivered only once.
+/// Publishes a message on behalf of another service's worker. With `is_once`, the message is deduplicated by its text,
+/// so a retry from another node is delivered only once.
 pub(crate) async fn publish_delivery(
     state: &State,
     write: Write<'_>,

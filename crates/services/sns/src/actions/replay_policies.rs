@@ -26,7 +26,7 @@ pub(super) fn check(
         return Err("ReplayPolicy: the topic has no ArchivePolicy.".to_owned());
     };
     let retained_from_ms = now_ms.saturating_sub(u64::from(days) * DAY_MS);
-    // Times are often written in whole seconds.
+    // Round the creation time down, because clients often specify the starting point in whole seconds.
     let created_at_ms = topic.row.created_at / SECOND_MS * SECOND_MS;
     let starting_ms = policy.starting_point.as_millis();
     if starting_ms < retained_from_ms.max(created_at_ms) {

@@ -1,5 +1,5 @@
-//! Admin views of the outbox, which has messages without a configured transport, and copies of sent ones. It is shared
-//! by all accounts and regions, so only the operator can read it.
+//! Admin views of the outbox, which stores messages that have no configured transport, and optionally copies of sent
+//! messages. All accounts and regions share it, so only the operator can read it.
 
 use bytes::Bytes;
 use levada_admin_model::outbox::{Entry, EntryDetails, EntryList};

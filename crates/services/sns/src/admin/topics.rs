@@ -1,7 +1,7 @@
 //! Admin operations on topics, their subscriptions and delivery backlogs.
 //!
-//! A subscribed queue has a backlog only while its copies are held back. A count is null if the leader of a partition did
-//! not respond.
+//! An SQS subscription has a backlog only while its queue is unavailable or over quota. A count is null if the leader
+//! of a partition did not respond.
 
 use std::sync::Arc;
 
@@ -110,7 +110,7 @@ pub(super) fn subscription(
         backlog: held.map(|h| h.counts.ready + h.counts.in_flight + h.counts.delayed),
         oldest_age_ms: held.and_then(|h| h.oldest_age_ms),
         last_error: match last_error(row.backlog_queue(), holds) {
-            // The delivery queue also has the status code.
+            // Prefer the delivery queue's record of the error, because it includes the status code.
             Some(error)
                 if !error.delivered_since
                     || failure.is_none()

@@ -84,7 +84,8 @@ fn edge(
         role: row.attribute("SubscriptionRoleArn"),
         ..SENDER.route(account, topic, &status.endpoint)
     };
-    // One partition of a delivery queue retains its error when the next message succeeds in another.
+    // A partition of a delivery queue retains its last error even if the next message succeeds in another partition, so
+    // check the node's delivery status too.
     let has_recovered = status.backlog == Some(0)
         && matches!(&*row.protocol, "http" | "https" | "lambda" | "firehose")
         && host.deliveries.failure(topic, &status.endpoint).is_none();

@@ -42,7 +42,7 @@ impl BackoffFunction {
         Self::ALL.iter().copied().find(|f| f.as_str() == name)
     }
 
-    /// The delay of step `step` of `0..=last` between two delays, in seconds.
+    /// Returns the delay in seconds for `step` in `0..=last`, growing from `min` to `max`.
     fn delay_secs(self, min: f64, max: f64, step: u32, last: u32) -> f64 {
         let (i, n) = (f64::from(step), f64::from(last));
         let between = |share: f64| min + (max - min) * share;

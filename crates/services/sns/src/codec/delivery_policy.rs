@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn throttle_request_and_unknown_sections_are_validated() {
+    fn invalid_or_unknown_policy_sections_are_rejected() {
         let parse = |text: &str| DeliveryPolicy::parse(text);
         assert!(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":1}}"#).is_ok());
         assert!(error_message(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":0}}"#)).ends_with(
@@ -352,7 +352,7 @@ mod tests {
         );
     }
 
-    /// CloudFormation writes them as strings.
+    /// CloudFormation writes numbers and booleans as strings.
     #[test]
     fn numbers_and_booleans_are_accepted_as_strings() {
         let policy = |number: &str, flag: &str| {

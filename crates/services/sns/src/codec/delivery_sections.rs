@@ -173,7 +173,7 @@ impl RetryPolicyInput {
     }
 }
 
-/// `throttlePolicy`.
+/// The `throttlePolicy` section, which limits the delivery rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ThrottlePolicy {
@@ -195,7 +195,7 @@ impl ThrottlePolicy {
     }
 }
 
-/// `requestPolicy`.
+/// The `requestPolicy` section, which sets the content type of deliveries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestPolicy {
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_accepted_at_bounds_and_rejected_beyond() {
+    fn retry_values_outside_bounds_are_rejected() {
         let with = |member: &str, value: &str| {
             let mut numbers = vec![
                 ("minDelayTarget", "1"),

@@ -145,11 +145,11 @@ impl Request {
 /// A response.
 #[derive(Debug)]
 pub enum Response {
-    /// To `Publish`.
+    /// The response to `Publish`.
     Publish(PublishResponse),
-    /// To `PublishBatch`.
+    /// The response to `PublishBatch`.
     PublishBatch(PublishBatchResponse),
-    /// To any other action.
+    /// The response to any other action.
     Management(ManagementResponse),
 }
 

@@ -95,7 +95,7 @@ fn check_name(name: &str) -> Result<(), SnsError> {
     Err(SnsError::invalid_because(name, reason))
 }
 
-/// The error reasons are not verified against AWS.
+/// Validates one application attribute. The error reasons are not verified against AWS.
 fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
     let reject = |reason: &str| Err(invalid(name, reason));
     match Name::from_name(name).ok_or_else(|| unknown(name))? {

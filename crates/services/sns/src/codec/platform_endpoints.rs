@@ -47,7 +47,7 @@ impl SetEndpointAttributesInput {
     }
 }
 
-/// The error reason for a token is not verified against AWS.
+/// Validates one endpoint attribute. The error reason for an invalid token is not verified against AWS.
 fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
     match Name::from_name(name).ok_or_else(|| unknown(name))? {
         Name::Enabled => check_flag(name, value),

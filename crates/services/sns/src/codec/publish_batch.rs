@@ -28,7 +28,7 @@ pub struct PublishBatchRequestEntry {
     pub subject: Option<String>,
     /// `json`, if the message holds a text for each protocol.
     pub message_structure: Option<String>,
-    /// Attributes.
+    /// The message attributes.
     pub message_attributes: MessageAttributeMap,
     /// FIFO only: the deduplication ID.
     pub message_deduplication_id: Option<String>,

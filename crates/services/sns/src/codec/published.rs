@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn suffix_selects_raw_message_or_envelope() {
+    fn payload_with_subscription_suffix_is_delivered_as_envelope() {
         let raw = StoredMessage::from_payload(payload()).unwrap();
         let raw = raw.into_delivered();
         assert_eq!(

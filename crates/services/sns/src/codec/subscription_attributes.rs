@@ -275,7 +275,8 @@ impl SubscriptionAttributes {
             all.entry(name.to_owned()).or_insert(value);
         };
         default("RawMessageDelivery", "false".to_owned());
-        // `Some` says whether the confirmation was authenticated.
+        // `confirmed` is `None` while the subscription is pending, and otherwise says whether the confirmation was
+        // authenticated.
         default(
             "ConfirmationWasAuthenticated",
             confirmed.unwrap_or(false).to_string(),

@@ -61,7 +61,7 @@ impl ConfirmSubscriptionInput {
             })
     }
 
-    /// Whether the request asks that `Unsubscribe` require a signature.
+    /// Whether the request sets `AuthenticateOnUnsubscribe`, so that `Unsubscribe` requires a signature.
     pub fn authenticates_on_unsubscribe(&self) -> bool {
         let flag = self.authenticate_on_unsubscribe.as_deref();
         flag.is_some_and(|text| text.eq_ignore_ascii_case("true"))

@@ -8,11 +8,11 @@ use levada_wire::model::Text;
 use super::form::{Members, Shape};
 use super::{SnsError, Tag, TagResourceRequest, UntagResourceRequest};
 
-/// `AmazonResourceName`.
+/// The constraints of `AmazonResourceName`.
 const RESOURCE_ARN: Text = Text::new(None, 1, TAGGED_ARN_LEN_MAX);
-/// `TagKey`.
+/// The constraints of `TagKey`.
 const KEY: Text = Text::new(None, 1, TAG_KEY_LEN_MAX);
-/// `TagValue`.
+/// The constraints of `TagValue`.
 const VALUE: Text = Text::new(None, 0, TAG_VALUE_LEN_MAX);
 
 /// Checks the number of tags, that keys are unique, and the characters of keys and values.

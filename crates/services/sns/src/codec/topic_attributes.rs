@@ -75,11 +75,11 @@ pub enum FifoThroughputScope {
 /// The number of subscriptions in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SubscriptionCounts {
-    /// Confirmed.
+    /// The number of confirmed subscriptions.
     pub confirmed: u64,
-    /// Waiting for confirmation.
+    /// The number of subscriptions that wait for confirmation.
     pub pending: u64,
-    /// Deleted.
+    /// The number of deleted subscriptions.
     pub deleted: u64,
 }
 
@@ -92,7 +92,7 @@ pub struct TopicAttributes {
     pub delivery_policy: Option<TopicDeliveryPolicy>,
     /// The size limit of a message or a batch, 1,024 to 1,048,576 bytes.
     pub maximum_message_size_bytes: Option<u32>,
-    /// 1 or 2.
+    /// The signature version of notifications: 1 or 2.
     pub signature_version: Option<u8>,
     /// Whether it is a FIFO topic.
     pub fifo_topic: Option<bool>,

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn statement_is_added_and_removed() {
+    fn permission_statement_can_be_added_then_removed() {
         let first = default_policy(&arn());
         let second = add("one", &["000000000002"], &["Publish"])
             .add_to(&first, &arn())

@@ -112,7 +112,8 @@ pub(super) async fn send(egress: &Egress, message: PhoneMessage) -> PushOutcome 
 fn outcome(report: Report) -> PushOutcome {
     match (report.verdict, report.endpoint_action) {
         (Verdict::Delivered, _) => PushOutcome::Accepted,
-        // Reported as success, because an error would make the publisher's SDK resend it immediately, up to four times.
+        // The message may have been sent. Report success, because an error would make the publisher's SDK resend it up
+        // to four times.
         (Verdict::InDoubt, _) => {
             warn!(
                 detail = report.detail,

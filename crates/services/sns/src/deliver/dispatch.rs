@@ -35,7 +35,7 @@ impl Dispatcher {
         }
     }
 
-    /// The route to a function, unless the function is outside the cluster.
+    /// Returns the route to a Lambda function, or `None` if the function is not hosted in this cluster.
     fn function_route<'a>(&self, message: &OutboundMessage, route: Route<'a>) -> Option<Route<'a>> {
         let subscriber = message.row.account.parse().unwrap_or(route.account);
         let checked = Route {
@@ -51,7 +51,8 @@ impl Dispatcher {
             .host
             .resolve_target(&base)
             .filter(|function| function.exists)?;
-        // As at Subscribe, only `enforce` requires a grant. Earlier versions authorized an alias by the function's own policy.
+        // As in `Subscribe`, a cross-account function needs a grant only in `enforce` mode. A grant on the unqualified
+        // function also covers an alias, as in earlier versions.
         let has_consent = function.owner == subscriber
             || self.host.identity().mode() != AuthMode::Enforce
             || self.host.check_access(&base, &function).is_ok();
@@ -120,7 +121,7 @@ impl Transport for Dispatcher {
             Err(report) => return self.traced(message, report),
         };
         let source = message.topic.arn();
-        // The subscriber was authorized for the endpoint.
+        // No grant is needed, because access to the endpoint was checked when the subscription was created.
         let route = Route {
             grant: Grant::Never,
             ..SENDER.route(message.topic.account, &source, &message.row.endpoint)
@@ -195,7 +196,8 @@ impl Transport for Dispatcher {
                 1,
             );
         } else if report.verdict != Verdict::NotTried {
-            // The delivery queue records the last error with its status code. The address may be personal or secret.
+            // Only count the attempt. The delivery queue already records the last error, and the endpoint address may
+            // be personal or secret.
             self.host.deliveries.count(
                 SENDER.service,
                 kind,

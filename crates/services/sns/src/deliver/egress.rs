@@ -47,7 +47,7 @@ impl Egress {
         }
     }
 
-    /// Makes one attempt. `entry_info` is called if the outbox gets the message.
+    /// Makes one delivery attempt. `entry_info` is called only if the message is stored in the outbox.
     pub(super) async fn attempt(
         &self,
         outbound: &Outbound,

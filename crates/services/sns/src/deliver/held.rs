@@ -1,4 +1,5 @@
-//! Moves the copies that were held back for a subscribed queue (`admission.rs`), once the queue can accept them.
+//! Forwards the message copies that `admission.rs` diverted from a blocked subscribed queue, once that queue accepts
+//! messages again.
 //!
 //! A move goes through the partition's outbox, so the queue still gets each copy exactly once.
 
@@ -25,7 +26,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of messages per receive.
 const BATCH_MESSAGES_MAX: usize = 10;
 
-/// One partition of a subscription's implicit queue.
+/// One partition of the internal queue that stores a subscription's diverted copies.
 pub(super) struct HeldCopies<'a> {
     pub(super) host: &'a Host,
     pub(super) queue: &'a Arc<Queue>,
@@ -76,7 +77,8 @@ impl HeldCopies<'_> {
         {
             return Ok(Err(reason));
         }
-        // A copy must not be dropped because this node has yet to learn of a queue or a redrive policy.
+        // Catch up with the catalog first, so that a copy is not dropped because this node has not yet seen its queue
+        // or redrive policy.
         broker.catch_up_catalog().await?;
         let row = find().await?;
         let owner = RouteKind::Subscription.for_account(topic.account);

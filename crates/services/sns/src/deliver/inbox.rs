@@ -47,7 +47,7 @@ pub(super) struct PartitionInbox {
     stop: CancellationToken,
 }
 
-/// The rows that the last claim was based on.
+/// The topic and subscription rows as of the last claim.
 #[derive(Clone)]
 struct CachedRows {
     topic: Arc<Topic>,
@@ -97,7 +97,7 @@ impl PartitionInbox {
         };
         let broker = host.broker().clone();
         let rows = CachedRows::load(&broker, number).await?;
-        // The copies for a subscribed queue are moved, never pushed.
+        // An SQS subscription has no delivery queue to push from: `held.rs` forwards its messages.
         let rows = rows.filter(|rows| rows.row.queue != 0);
         Ok(rows.map(|rows| Self {
             settings: Settings::new(&rows.topic, &rows.row, queue.partitions.len()),
@@ -231,7 +231,7 @@ impl PartitionInbox {
         self.broker.count(counted, self.rows().topic.row.topic, 1);
     }
 
-    /// Handles the result of recording an outcome. A deleted queue counts as success.
+    /// Converts the result of deleting, delaying or dead-lettering a message. A deleted queue counts as success.
     fn settled(&self, result: Result<(), RouteError>) -> Result<(), InboxError> {
         match result {
             Ok(()) | Err(RouteError::NoSuchQueue) => {
@@ -266,7 +266,7 @@ impl PartitionInbox {
         } = policy.dead_letter_target;
         let found = self.broker.find_queue(account, &region, &name).await?;
         let topic = self.rows().topic;
-        // A FIFO queue requires a group, which messages of standard topics may lack.
+        // Reject a FIFO dead-letter queue: it requires a message group, which messages of standard topics may lack.
         let found = found.filter(|queue| {
             !queue.settings.fifo && topic_may_send(&self.host.access, &topic, queue)
         });

@@ -13,10 +13,12 @@ pub(super) const TIME_SLICE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The idle timeout while other queue partitions wait for a worker. It equals the rate limit period.
 pub(super) const CONTENDED_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The memory of a delivery, in multiples of its stored message: that message, and an envelope in which JSON escapes every byte.
+/// Memory to reserve for a delivery, as a multiple of the stored message size. It covers the message and an envelope in
+/// which JSON escapes every byte.
 pub(super) const MEMORY_FACTOR: usize = 8;
 
 /// The minimum retry delay of a message that neither its endpoint nor its dead-letter queue has accepted.
 pub(super) const DEAD_LETTER_RETRY_MIN: Duration = Duration::from_secs(5);
-/// The maximum retry delay of such a message. Retries end with the delivery queue's retention period.
+/// The maximum retry delay of a message that neither its endpoint nor its dead-letter queue has accepted. Retries end
+/// with the delivery queue's retention period.
 pub(super) const DEAD_LETTER_RETRY_MAX: Duration = Duration::from_secs(3_600);

@@ -55,7 +55,7 @@ pub(crate) struct Deliveries {
     /// Created on first use, because the host is built after its services.
     egress: OnceLock<Egress>,
     stats: Arc<StatsByProtocol>,
-    /// The delivery queues that wait for a worker.
+    /// The number of delivery queues that wait for a worker.
     waiting: Arc<AtomicUsize>,
     pending_fan_outs: AtomicUsize,
     stop: CancellationToken,
@@ -103,7 +103,8 @@ impl Deliveries {
         std::future::pending().await
     }
 
-    /// Continues stored fan-outs. `denied` counts the copies that queue policies deny.
+    /// Runs the fan-out of messages that were stored for later distribution. `denied` counts the copies that queue
+    /// policies deny.
     pub(crate) async fn fan_out(
         &self,
         host: &Host,

@@ -41,14 +41,15 @@ pub(super) struct EntryInfo {
 }
 
 impl EntryInfo {
-    /// The entry's id. Messages have random ids, and a message goes to a subscription once.
+    /// Derives the entry's ID. It is unique, because message IDs are random and a message goes to each subscription
+    /// once.
     fn id(&self) -> u64 {
         let digits = self
             .message_id
             .bytes()
             .filter_map(|b| (b as char).to_digit(16));
         let id = digits.fold(0_u128, |id, digit| (id << 4) | u128::from(digit));
-        // Combines both halves of the UUID, as the bits of its version and its variant are fixed, one in each half.
+        // XOR both halves of the UUID, because each half has some fixed bits (the version and the variant).
         ((id >> 64) as u64 ^ id as u64).wrapping_add(self.subscription)
     }
 }

@@ -1,11 +1,11 @@
-//! Decides the next action for a message after an attempt, from the report, the previous attempts and the effective
-//! policy.
+//! Decides whether to delete, retry or abandon a message after a delivery attempt, based on the result, the previous
+//! attempts and the effective policy.
 //!
-//! Delivery is at least once, so an in-doubt message is resent, but not immediately. An HTTP endpoint can detect
-//! duplicates by the message ID and has a configurable policy, so only that policy applies. People and most functions
-//! cannot detect duplicates. For them, the delay is at least the time since the first attempt, which allows only a few
-//! resends. Otherwise a mail server or gateway that is slower than the broker's timeout would deliver the message on
-//! every attempt.
+//! Delivery is at least once, so an in-doubt message (one that may have been received) is resent, but not immediately.
+//! An HTTP endpoint can detect duplicates by the message ID, so only its configurable policy applies. People and most
+//! functions cannot detect duplicates. For them, the delay is at least the time since the first attempt, which allows
+//! only a few resends. Otherwise a mail server or gateway that is slower than the broker's timeout would deliver the
+//! message on every attempt.
 //!
 //! [`crate::codec::RetryPolicy`] defines the phases and delays. AWS adds unspecified jitter. None is needed here,
 //! because a subscription with a failing endpoint rarely has more than one message in flight.
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn each_verdict_maps_to_its_action() {
+    fn delivery_result_determines_delete_retry_or_give_up() {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
         let next = |attempts, report: Report| schedule.next(tried(attempts), &report);
         assert_eq!(next(1, Report::delivered(Some(200), "")), NextAction::Done);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn fixed_policies_match_aws_documentation() {
+    fn non_http_retry_policies_match_aws_documentation() {
         let attempts = |protocol| delays(&fixed_policy(protocol)).len() + 1;
         assert_eq!(attempts(SubscriptionProtocol::Http), 4);
         assert_eq!(attempts(SubscriptionProtocol::Lambda), 100_016);
@@ -279,7 +279,7 @@ mod tests {
         /// The delays of an accepted policy sum to at most AWS's limit, and each phase has the configured number of
         /// retries. A rejected policy would exceed the limit.
         #[test]
-        fn phase_counts_match_policy_and_total_delay_is_bounded(
+        fn accepted_retry_policy_stays_within_total_delay_limit(
             min in 1u32..=60, more in 0u32..=300, no in 0u32..=20, min_delay_retries in 0u32..=20, backoff_retries in 0u32..=40,
             max_delay_retries in 0u32..=20, function in 0usize..4,
         ) {

@@ -45,7 +45,7 @@ pub(super) struct StatsSnapshot {
     pub given_up: u64,
     /// Sum of the times from publishing to delivery, over all delivered messages, in milliseconds.
     pub dwell_ms_sum: u64,
-    /// The longest such time, in milliseconds.
+    /// The longest time from publishing to delivery, in milliseconds.
     pub dwell_ms_max: u64,
     /// Attempts in flight.
     pub in_flight: u64,

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The bucket holds 1/10 of a second's tokens.
+/// The bucket's capacity is one second's tokens divided by this number.
 const BURST_PER_SECOND: f64 = 10.0;
 
 #[derive(Debug)]
 pub(crate) struct Throttle {
-    /// None: no limit.
+    /// Tokens added per second, or `None` if the rate is unlimited.
     per_second: Option<f64>,
     tokens: f64,
     counted_at: Instant,
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn no_rate_is_unlimited_and_returned_tokens_are_reused() {
+    fn throttle_grants_only_available_tokens_unless_unlimited() {
         let now = Instant::now();
         assert_eq!(Throttle::new(None, now).take(7, now), 7);
         let mut throttle = Throttle::new(NonZeroU32::new(1), now);

@@ -75,7 +75,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
     /// Renews the claim of a message in flight, so that no other worker takes the message.
     fn renew(&self, claim: &Self::Claim) -> impl Future<Output = Result<(), InboxError>> + Send;
 
-    /// Subtracts the attempt of a message that was not sent. The claim remains.
+    /// Decrements the attempt count of a message that was not sent. The message stays claimed.
     fn revert_attempt(&self, claim: &Self::Claim);
 
     /// Deletes a delivered message.
@@ -178,7 +178,8 @@ pub(super) async fn run<I, C>(
         attempts: JoinSet::new(),
         abandon: CancellationToken::new(),
     };
-    // This worker claims messages in `read`, so it ends through `stop`, which also releases them.
+    // Do not use the shared shutdown signal: `read` claims messages, so the worker must end through `stop` and then
+    // release them.
     let _ = levada_worker::run(
         &levada_worker::Shutdown::default(),
         &UntilCancelled(stop),
@@ -217,7 +218,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for
         };
         let count = claimed.as_ref().map_or(0, Vec::len);
         self.throttle.put_back(max.saturating_sub(count));
-        // The loop can discard the result of `read`, so the attempts start here.
+        // Start the attempts here rather than in `deliver`, because the worker loop may discard the result of `read`.
         claimed?
             .into_iter()
             .for_each(|claimed| self.start_attempt(claimed));

@@ -15,7 +15,7 @@ const ENTRIES_MAX: u64 = 10_000;
 const BYTES_MAX: u64 = 32 * 1024 * 1024;
 /// A full outbox frees 1/`FREED_DIVISOR` of both limits, so that eviction does not run for every entry.
 const FREED_DIVISOR: u64 = 8;
-/// The kind under which summaries are listed. The kind of a chunk is its entry's ID.
+/// The shared store kind (key prefix) under which summaries are listed. Text chunks use their entry's ID as the kind.
 const SUMMARIES_KIND: &str = "lines";
 /// Minimum number of rows per entry: the listed summary, a copy of it under the entry's ID, and one chunk of text.
 const ROWS_MIN: u64 = 3;
@@ -151,7 +151,7 @@ impl OutboxStore<'_> {
     /// Reads an entry's summary and text.
     #[boxed]
     pub(crate) async fn get(&self, id: &str) -> Result<Option<(Bytes, Bytes)>, RouteError> {
-        // The kind of the listed summaries is not a valid entry ID.
+        // Reject `SUMMARIES_KIND` as an ID, because it would address the summary list instead of an entry.
         if id == SUMMARIES_KIND {
             return Ok(None);
         }

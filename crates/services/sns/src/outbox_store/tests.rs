@@ -32,7 +32,7 @@ async fn summaries(store: &OutboxStore<'_>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
+async fn full_outbox_evicts_oldest_entries_first() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = Node::start(NodeOptions::single_node(dir.path(), 2))
         .await

@@ -157,7 +157,7 @@ pub(crate) async fn send_page(
             &mut tally,
         )
         .await?;
-    // Tracing every page would evict the account's whole history.
+    // Trace only the first page, because tracing every page would evict the account's whole trace history.
     let span = record.span_context().filter(|_| pending.is_at_start());
     let mut copies = [Outgoing { span, ..copies }];
     let admitted = match admit(host, topic, &mut copies, None).await {

@@ -1,4 +1,5 @@
-//! Records the steps of traced messages in a topic. The core reports the arrival of their copies.
+//! Records the trace steps of sampled messages in a topic. The core records the step in which a copy arrives in a
+//! queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +14,9 @@ use crate::{filters, recipients};
 
 const DUPLICATE: &str = "Not delivered: a message with the same MessageDeduplicationId, or the same body, was published in the last 5 minutes. The sender received that message's ID.";
 
-/// The matches, and the failures, that are recorded for one message.
+/// Maximum number of filter match steps, and of failure steps, that are recorded for one message.
 const STEPS_MAX: usize = 100;
-/// The subscriptions whose endpoints can raise a topic's sampling rate.
+/// Maximum number of subscriptions that are checked for a higher sampling rate than the topic's.
 const SAMPLED_SUBSCRIPTIONS_MAX: usize = 1_024;
 
 /// How one message was routed.

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::subscription;
 use crate::codec::API;
 
-/// Leaves space for `.fifo` in 256 characters.
+/// Maximum length of a generated topic name. It leaves space for `.fifo` within the limit of 256 characters.
 const GENERATED_NAME_LEN_MAX: usize = 251;
 /// The values to restore when attributes are removed from a template.
 const DEFAULTS: &[(&str, &str)] = &[

@@ -176,14 +176,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blinding_preserves_the_signature_and_faults_are_detected() {
+    fn blinded_signing_returns_only_valid_signatures() {
         let reference = PrivateKey::new(&mut rand::rng(), 2048).unwrap();
         let expected = reference.pkcs1v15_sign::<sha1::Sha1>(b"text").unwrap();
         let mut key = CrtKey::new(&reference).unwrap();
         for blinding in [U2048::ONE, U2048::from_u32(7), U2048::MAX] {
             assert_eq!(key.sign(b"text", &blinding).unwrap(), expected);
         }
-        // Zero erases the input, which shows that the factor is applied.
+        // A blinding factor of zero makes signing fail, which shows that the factor is applied.
         assert_eq!(key.sign(b"text", &U2048::ZERO), None);
 
         key.q.exponent = key.q.exponent.wrapping_add(&U1024::ONE);

@@ -28,7 +28,7 @@ fn public_key(pem: &str) -> Vec<u8> {
 }
 
 #[test]
-fn files_are_created_once_and_key_is_private() {
+fn reopened_signer_reuses_its_key_and_certificate_files() {
     let directory = tempfile::tempdir().unwrap();
     let within = directory.path().join("new");
     let first = Signer::open(&within, SystemTime::now()).unwrap();
@@ -73,7 +73,7 @@ fn files_are_created_once_and_key_is_private() {
     openssl_agrees(&first);
 }
 
-/// Called by the test above, because key generation takes seconds in a debug build.
+/// Not a separate test, so that it can reuse a key: key generation takes seconds in a debug build.
 fn signatures_fit_the_certificate(signer: &Signer) {
     let key = public_key(signer.certificate_pem());
     for (version, algorithm) in [
@@ -92,7 +92,7 @@ fn signatures_fit_the_certificate(signer: &Signer) {
     }
 }
 
-/// Most validators use OpenSSL.
+/// Verifies the signatures with OpenSSL, which most SNS message validators use.
 fn openssl_agrees(signer: &Signer) {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);

@@ -259,7 +259,7 @@ async fn all_messages_are_delivered_within_in_flight_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn message_is_retried_by_policy_then_abandoned() {
+async fn message_is_abandoned_after_policy_retries_are_exhausted() {
     let inbox = MemoryInbox::with(2);
     let transport = endpoint(QUICK, |message, _| match message {
         0 => Report::retry(Some(500), "down"),
@@ -348,7 +348,7 @@ async fn rate_limit_is_enforced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn skipped_attempts_do_not_count_as_failures() {
+async fn skipped_attempts_do_not_count_toward_retry_limit() {
     let inbox = MemoryInbox::with(1);
     let tries = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&tries);
@@ -380,7 +380,7 @@ async fn failed_inbox_requests_are_retried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stop_finishes_attempts_or_releases_their_messages() {
+async fn stop_releases_messages_still_in_flight_after_grace_period() {
     for (takes, done, back) in [
         (SHUTDOWN_GRACE / 2, 5, 0),
         (Duration::from_secs(3600), 0, 5),

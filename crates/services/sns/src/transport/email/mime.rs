@@ -36,7 +36,8 @@ pub(super) fn message(mail: &Mail, from: &Address, to: &Address, now: SystemTime
     [format!("{headers}\r\n").as_bytes(), body.as_ref()].concat()
 }
 
-/// lettre leaves text that resembles an encoded word unchanged, and the recipient would decode it. So this encodes it.
+/// Encodes the subject. lettre would leave text that resembles an RFC 2047 encoded word unchanged, and the recipient
+/// would wrongly decode it.
 fn subject(text: &str) -> HeaderValue {
     let (name, text) = (header::Subject::name(), without_controls(text));
     if text.is_ascii() && !text.contains("=?") && text.len() <= LINE_BYTES_MAX / 2 {
@@ -55,7 +56,8 @@ fn without_controls(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 
-/// lettre would send control characters unencoded, and would wrap the long links of confirmation messages.
+/// Encodes the body. lettre's own choice of encoding would leave control characters unencoded, and wrap the long links
+/// in confirmations.
 fn body(text: &str) -> Body {
     let is_plain = |line: &str| {
         line.len() <= LINE_BYTES_MAX
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_round_trips_through_base64() {
+    fn text_unsafe_for_smtp_round_trips_through_base64() {
         for text in [
             "Grüße\n".repeat(100),
             "x".repeat(2000),

@@ -197,7 +197,7 @@ async fn send(settings: &MailSettings, mail: &Mail) -> Report {
 }
 
 #[tokio::test]
-async fn email_has_subject_body_and_footer_and_no_injected_header() {
+async fn notification_email_arrives_intact_without_injected_headers() {
     let server = MailServer::start(Behaviour::default()).await;
     let report = send(&settings(server.port), &mail()).await;
     assert_eq!(report, Report::delivered(Some(250), "queued as 7"));
@@ -225,7 +225,7 @@ async fn email_has_subject_body_and_footer_and_no_injected_header() {
 }
 
 #[test]
-fn confirmation_has_link_and_json_is_unchanged() {
+fn confirmation_and_json_emails_have_expected_text() {
     let confirmation = Mail::confirmation("a@b.c", None, "arn:t", "https://broker/?Token=1");
     assert!(confirmation.text.contains("arn:t\n"));
     assert!(confirmation.text.contains("\nhttps://broker/?Token=1\n"));
@@ -235,7 +235,7 @@ fn confirmation_has_link_and_json_is_unchanged() {
 }
 
 #[tokio::test]
-async fn tls_mode_is_enforced_and_certificates_are_verified() {
+async fn email_is_sent_only_over_verified_tls_when_required() {
     let (ours, theirs) = (Identity::new(), Identity::new());
     for (security, is_wrapped) in [(MailSecurity::StartTls, false), (MailSecurity::Tls, true)] {
         let behaviour = Behaviour {
@@ -316,7 +316,7 @@ async fn error_greeting_is_retried() {
 
 /// Tokio's paused clock skips the server's ten-minute delay.
 #[tokio::test]
-async fn slow_server_gets_the_rfc_timeout() {
+async fn end_of_data_reply_is_awaited_for_rfc_timeout() {
     for (confirm_delay, verdict) in [
         (
             MAIL_END_OF_DATA_TIMEOUT - Duration::from_secs(1),

@@ -90,7 +90,7 @@ impl Post {
         Ok(headers)
     }
 
-    /// The request without its body, or the report if it cannot be sent.
+    /// Builds the request without its body. Returns a failure report if the request cannot be sent.
     pub(crate) fn request(&self, health: EndpointHealth) -> Result<HttpPost, Report> {
         let endpoint = Endpoint::parse(&self.url)
             .map_err(|_| Report::permanent_failure(None, "the endpoint is not a valid URL"))?;

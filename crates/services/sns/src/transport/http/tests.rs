@@ -40,7 +40,7 @@ async fn send(client: &Client, url: String) -> Report {
 }
 
 #[tokio::test]
-async fn headers_match_aws_and_connections_are_reused() {
+async fn notification_request_headers_match_aws() {
     let server = MockServer::plain(|_| Reply::text(200, "thanks")).await;
     let client = client(&[]);
     let delivered = send(&client, server.url("/hook?a=b")).await;
@@ -124,7 +124,7 @@ async fn status_codes_are_classified_as_on_aws() {
 }
 
 #[tokio::test]
-async fn retry_after_is_reported_and_capped() {
+async fn retry_after_header_sets_capped_retry_delay() {
     let server = MockServer::plain(|seen| {
         let (status, after) = seen.uri[1..].split_once('/').unwrap();
         let after = after.replace("%20", " ");
@@ -267,7 +267,7 @@ async fn server_certificates_are_verified() {
 }
 
 #[tokio::test]
-async fn guard_checks_every_connection() {
+async fn blocked_addresses_are_rejected_on_every_connection() {
     let server = MockServer::plain(|_| Reply::status(200)).await;
     let strict = guarded(&[], GuardSettings::default(), Duration::from_secs(10));
     for url in [

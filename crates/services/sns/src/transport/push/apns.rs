@@ -207,7 +207,7 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
     set("apns-topic", topic.as_deref())?;
     set("apns-expiration", expiration.as_deref())?;
     set("apns-collapse-id", reserved("COLLAPSE_ID"))?;
-    // The same in each attempt, so that a message can be found in Apple's logs.
+    // The ID is the same in each attempt, so that a message can be found in Apple's logs.
     let is_uuid = message.message_id.len() == 36;
     set("apns-id", is_uuid.then_some(&*message.message_id))?;
     Ok(headers)

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_cached_and_cache_is_bounded() {
+    fn credential_cache_reuses_values_up_to_size_limit() {
         let remembered = CredentialCache::default();
         let get = |name: &str, is_valid: bool| {
             let value = remembered.get(key(&[name]), |_| is_valid, || Ok::<_, Infallible>(0));

@@ -1,5 +1,5 @@
-//! Checks whether credentials have the format that a platform issues. Otherwise every delivery would fail, so none is
-//! attempted.
+//! Checks whether credentials have the format that a push platform issues. With any other format every delivery would
+//! fail, so none is attempted.
 
 use super::PushMessage;
 

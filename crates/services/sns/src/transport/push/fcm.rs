@@ -107,7 +107,7 @@ fn grant_form(
     ])
 }
 
-/// The body of the request. The recipient is always the endpoint's token, whatever the message says.
+/// Builds the request body. The recipient is always the endpoint's token, even if the message names another.
 pub(super) fn request_body(
     mut document: Map<String, Value>,
     message: &PushMessage,

@@ -121,7 +121,7 @@ pub struct PushMessage {
 }
 
 impl PushMessage {
-    /// `AWS.SNS.MOBILE.<platform>.<name>`.
+    /// Returns the message attribute `AWS.SNS.MOBILE.<platform>.<name>`.
     fn reserved(&self, platform: &str, name: &str) -> Option<&str> {
         let attribute = self
             .attributes
@@ -129,7 +129,7 @@ impl PushMessage {
         attribute.string_value.as_deref()
     }
 
-    /// `AWS.SNS.MOBILE.<platform>.TTL`, in seconds.
+    /// Returns the message attribute `AWS.SNS.MOBILE.<platform>.TTL`, in seconds.
     fn ttl_secs(&self, platform: &str) -> Option<u64> {
         self.reserved(platform, "TTL")?.trim().parse().ok()
     }

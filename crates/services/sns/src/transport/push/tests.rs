@@ -207,7 +207,7 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
 }
 
 #[tokio::test]
-async fn rejected_credential_is_permanent_and_token_server_error_is_retried() {
+async fn token_request_is_retried_unless_credential_is_rejected() {
     for (status, verdict) in [
         (401, Verdict::PermanentFailure),
         (400, Verdict::PermanentFailure),

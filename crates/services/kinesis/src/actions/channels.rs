@@ -29,10 +29,10 @@ use crate::codec::{
 
 /// The default and the maximum of `MaxResults`.
 const PAGE_MAX: usize = 100;
-/// Channels of an account in a region.
+/// Maximum number of channels per account and region.
 const CHANNELS_MAX: usize = 1_000;
 const FRESHNESS_SECS_MAX: i64 = 900;
-/// This is also AWS's minimum. Levada accepts less.
+/// The default data freshness, which is also AWS's minimum. Levada accepts lower values.
 const FRESHNESS_SECS_DEFAULT: i64 = 300;
 const ERROR_PREFIX_DEFAULT: &str = "kinesis-channel-errors/";
 

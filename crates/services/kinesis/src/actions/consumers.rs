@@ -64,8 +64,9 @@ impl Resource {
     }
 }
 
-/// Authorizes an action on a consumer in the caller's account, where policies name the consumer rather than its stream.
-/// For another account, the later check on the stream applies, and it grants none of these actions.
+/// Authorizes an action on a consumer in the caller's account, against the consumer's ARN rather than the stream's. For
+/// a consumer in another account, the later check of the stream's policy rejects the request, because that policy
+/// cannot grant these actions.
 async fn authorize_consumer<'a>(
     cx: &Context<'a>,
     reference: &ConsumerReference<'_>,
@@ -203,8 +204,8 @@ pub(super) async fn list(
     })
 }
 
-/// The stream of a consumer, after catching up with the catalog's leader. A caller of another account needs the
-/// permission of the consumer's policy, not of the stream's.
+/// Returns a consumer's stream, after catching up with the catalog leader. A caller from another account is authorized
+/// by the consumer's policy, not the stream's.
 pub(super) async fn stream_read_by(
     cx: &Context<'_>,
     arn: &ConsumerArn,

@@ -52,7 +52,7 @@ impl Context<'_> {
         self.host.token_signer()
     }
 
-    /// The stream of a request that puts or reads records.
+    /// Returns the stream for a request that puts or reads records.
     pub(super) async fn stream(
         &self,
         request: &(impl Shape + Sync),
@@ -83,7 +83,7 @@ impl Context<'_> {
         Ok(found.filter(|stream| is_usable(stream)))
     }
 
-    /// The stream, after catching up with the catalog's leader: for actions that show or change it.
+    /// Returns the stream after catching up with the catalog leader. For actions that describe or update a stream.
     pub(super) async fn current(
         &self,
         reference: &StreamReference<'_>,
@@ -118,7 +118,8 @@ impl Context<'_> {
         Err(KinesisError::invalid_argument(message).into())
     }
 
-    /// The name of the caller's delivery stream, if this request reads its view. Other actions do not find views.
+    /// If the request reads the Kinesis view of one of the caller's Firehose delivery streams, returns that delivery
+    /// stream's name. Only read actions can access views.
     pub(super) fn delivery_stream<'r>(&self, reference: &StreamReference<'r>) -> Option<&'r str> {
         let name = reference.name.strip_prefix(view::NAME_PREFIX)?;
         let is_own = reference.arn.as_ref().is_none_or(|arn| {
@@ -159,7 +160,7 @@ impl Context<'_> {
         Ok(found)
     }
 
-    /// A stream in the request's region, without a check of access.
+    /// Finds a stream in the request's region, without authorization.
     pub(super) async fn lookup(
         &self,
         reference: &StreamReference<'_>,
@@ -229,12 +230,12 @@ impl Context<'_> {
 pub(super) fn reference_of<T: Shape>(request: &T) -> Result<StreamReference<'_>, Failure> {
     match request.stream() {
         Some(reference) => Ok(reference?),
-        // Called only for requests that name one.
+        // Unreachable: this is called only for requests that name a stream.
         None => Err(AwsError::internal_failure().into()),
     }
 }
 
-/// The stream of an ARN.
+/// Converts an ARN to a stream reference.
 pub(super) fn reference_to(arn: &StreamArn) -> StreamReference<'_> {
     StreamReference {
         name: &arn.name,

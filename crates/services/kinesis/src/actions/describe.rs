@@ -62,7 +62,8 @@ pub(super) async fn summary(
     })
 }
 
-/// Uses the request's name and region, because the view of a delivery stream is stored under different ones.
+/// Builds the ARN from the request's name and region, because the view of a Firehose delivery stream is stored under
+/// different ones.
 fn arn(cx: &Context<'_>, stream: &Stream, name: &str) -> String {
     StreamArn {
         region: cx.caller.region.clone(),
@@ -87,7 +88,7 @@ fn summarize(cx: &Context<'_>, stream: &Stream, name: &str) -> StreamDescription
         key_id: key_of(cx, row),
         open_shard_count: count(stream.open_shards().len()),
         consumer_count: Some(count(row.consumers.len())),
-        // AWS returns it only for on-demand streams, which can request one.
+        // AWS returns the warm throughput only for on-demand streams.
         warm_throughput: (row.on_demand && row.warm_mib_per_s != 0)
             .then(|| warm_throughput_of(row)),
         max_record_size_kib: Some(row.record_kib_max),

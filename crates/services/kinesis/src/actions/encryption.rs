@@ -53,7 +53,7 @@ async fn set(
     let edit = |stream: &Stream| {
         must_be_active(stream)?;
         if key.is_empty() && stream.row.encryption_key.is_empty() {
-            // AWS's exception, with a message of Levada's.
+            // The exception type matches AWS, but the message is specific to Levada.
             let (name, account) = (&stream.row.name, stream.account);
             return Err(KinesisError::invalid_argument(format!(
                 "Stream {name} under account {account} is not encrypted."

@@ -56,8 +56,8 @@ impl ShardScope {
         }
     }
 
-    /// Whether a shard is to be listed. A shard begins when its parents are closed. Parents that the stream no longer
-    /// has were closed before the trim horizon.
+    /// Whether the filter selects a shard. A shard opens when its parents close. If the parents have expired, they
+    /// closed before the trim horizon.
     fn has(self, stream: &Stream, shard: &ShardRow) -> bool {
         let parents = || {
             let numbers = [shard.parent, shard.adjacent_parent].into_iter().flatten();

@@ -108,7 +108,7 @@ pub(crate) async fn call(
     ))
 }
 
-/// Kinesis has no general error for an overloaded service; `LimitExceededException` comes closest.
+/// Maps overload to `LimitExceededException`, because Kinesis has no general error for an overloaded service.
 fn map_overload(failure: Failure) -> Failure {
     match failure {
         Failure::Route(RouteError::Overloaded) => {
@@ -123,7 +123,7 @@ macro_rules! dispatch {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
             $(Request::$action(r) => Response::$action($function($cx, r).await?),)*
-            // Called above.
+            // Unreachable: `call` handles the remaining actions itself.
             _ => return Err(AwsError::unknown_operation().into()),
         }
     };

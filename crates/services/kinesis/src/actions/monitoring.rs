@@ -35,7 +35,7 @@ pub(super) async fn disable(
     .await
 }
 
-/// The metrics that a request names; `ALL` is each of them.
+/// Parses the requested metric names, expanding `ALL`.
 fn requested_metrics(names: Option<&[String]>) -> BTreeSet<MetricsName> {
     let names = names.unwrap_or_default().iter();
     let mut named: BTreeSet<_> = names

@@ -14,7 +14,7 @@ pub(super) const VALID_FOR_MS: u64 = 300_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ShardIterator {
     pub(super) account: AccountId,
-    /// The stream's number, and its name.
+    /// The stream's internal ID, which differs if the stream is recreated.
     pub(super) stream: u64,
     pub(super) name: String,
     pub(super) shard: u32,
@@ -36,7 +36,7 @@ impl ShardIterator {
         ];
         let mut fields = numbers.map(u64::to_be_bytes).concat();
         fields.extend_from_slice(self.name.as_bytes());
-        // Omitted until the first restore, so that 0.2.0 nodes can read the iterator.
+        // The epoch is omitted while it is 0 (before any restore), so that 0.2.0 nodes can decode the iterator.
         if self.epoch != 0 {
             fields.extend(format!("\0{}", self.epoch).bytes());
         }
@@ -111,7 +111,7 @@ mod tests {
     const INVALID: &str = "InvalidArgumentException: Invalid ShardIterator.";
 
     #[test]
-    fn iterator_round_trips_and_expires_after_five_minutes() {
+    fn iterator_is_valid_for_five_minutes() {
         let text = iterator().encode(&TokenSigner::from_cluster_id(1));
         assert!(text.len() <= levada_types::limits::SHARD_ITERATOR_LEN_MAX);
         assert_eq!(open(&text, 1_000_000 + VALID_FOR_MS), Ok(iterator()));

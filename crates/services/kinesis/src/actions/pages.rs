@@ -19,7 +19,7 @@ pub(super) fn take_page<T>(rows: impl Iterator<Item = T>, max: usize) -> (Vec<T>
     (page, next.is_some())
 }
 
-/// The shard after which a page begins. It may have expired.
+/// Parses the ID of the shard after which a page starts. That shard may have expired.
 pub(super) fn shard_after(
     text: Option<&str>,
     stream: &Stream,
@@ -42,7 +42,8 @@ pub(super) fn token(cx: &Context<'_>, kind: Kind, numbers: &[u64], text: &str) -
     signer.sign(kind, &fields)
 }
 
-/// The `N` numbers and the text of a page token, unless it is invalid, of another kind or expired.
+/// Decodes the `N` numbers and the text of a page token. Fails if the token is invalid, expired or from another
+/// listing.
 pub(super) fn open<const N: usize>(
     cx: &Context<'_>,
     kind: Kind,

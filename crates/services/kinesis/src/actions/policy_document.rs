@@ -224,7 +224,8 @@ fn check(statement: &Statement<'_>, arn: &str, target: PolicyTarget) -> Result<(
 fn statement_offsets(text: &str) -> Vec<usize> {
     let mut offsets = Vec::new();
     let (mut depth, mut in_text, mut escaped) = (0, false, false);
-    // The last string at the document's top level; inside the list of statements, its depth.
+    // `name` is the last string at the document's top level. `list` is the depth of the statement list while the scan
+    // is inside it.
     let (mut name_from, mut name, mut list) = (0, "", None);
     for (at, byte) in text.bytes().enumerate() {
         if in_text {

@@ -55,7 +55,8 @@ pub(super) async fn receive_dead(
     receive_from(cx, &arn, RecordSet::Dead, request.limit, times, guard).await
 }
 
-/// `times`: the wait time and the visibility timeout, in seconds. The claims are stored in `guard`.
+/// Receives records or dead letters. `times` is the wait time and the visibility timeout, in seconds. The claims are
+/// stored in `guard`.
 async fn receive_from(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
@@ -150,7 +151,7 @@ fn record(
         let shard = shards.find(|shard| shard.log == log.0)?;
         Some(levada_host::sequence_number(shard, message.record.position))
     };
-    // A shard that was opened during the wait is only in the current row.
+    // A shard that was opened during the long poll is missing from `queue`, so fall back to the current catalog row.
     let now = || find(&cx.broker.stream_queue(queue.row().queue)?);
     let number = find(queue)
         .filter(|number| number.opened_secs != 0)
@@ -163,7 +164,7 @@ fn record(
     };
     Some(QueueRecord {
         receipt_handle: handle(signer, queue, source, &receipt),
-        // The sequence number: the same on every queue, and unique in the stream.
+        // The record ID is the sequence number, which is unique in the stream and the same on every queue.
         record_id: number.to_string(),
         partition_key: Some(stored.group).filter(|key| !key.is_empty()),
         data: Blob(stored.payload),

@@ -182,7 +182,7 @@ fn streams_in_filter(
     Ok(streams)
 }
 
-/// The queue of an ARN, after catching up with the catalog's leader.
+/// Returns the queue with this ARN, after catching up with the catalog leader.
 pub(super) async fn current(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
@@ -244,7 +244,7 @@ pub(super) async fn change(
     Ok(found.ok_or_else(|| not_found(arn))?)
 }
 
-/// The queue of an ARN in a row that is being changed.
+/// Finds the queue with this ARN in a stream row that is being updated.
 pub(super) fn queue_in<'a>(
     row: &'a mut StreamRow,
     arn: &StreamQueueArn,
@@ -263,7 +263,7 @@ fn number_of(cx: &Context<'_>, arn: &StreamQueueArn) -> Option<u64> {
         .filter(|_| is_same_region)
 }
 
-/// A queue's number as it is in its ARN.
+/// Formats a queue's number for its ARN.
 fn id_of(queue: &StreamQueueRow) -> String {
     format!("{:016x}", queue.queue)
 }
@@ -314,7 +314,8 @@ fn stream_arn(arn: Option<&str>) -> Result<StreamArn, KinesisError> {
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid StreamARN.")))
 }
 
-/// An error about a queue. The messages are Levada's: AWS's model has only the exceptions.
+/// Builds a validation error. The queue error messages are specific to Levada, because AWS's model defines only the
+/// exception types.
 fn invalid(message: &'static str) -> KinesisError {
     KinesisError::new(KinesisErrorKind::Validation, message)
 }
@@ -369,7 +370,7 @@ fn start_of(
     Ok((kind, 0))
 }
 
-/// Applies the attributes that the request gives.
+/// Applies the request's attributes to the queue.
 fn set(
     queue: &mut StreamQueueRow,
     attributes: Option<&QueueAttributesInput>,
@@ -414,7 +415,8 @@ fn description_response(queue: &StreamQueue) -> QueueDescriptionResponse {
     }
 }
 
-/// While the queue is being created, there is a timestamp only if the request gave one.
+/// Describes the queue's starting position. While the queue is being created, it has a timestamp only if the request
+/// specified one.
 fn starting_position(row: &StreamQueueRow) -> QueueStartingPosition {
     let kind = match row.start() {
         StreamQueueStart::Latest => QueueStartingPositionType::Latest,

@@ -99,7 +99,7 @@ fn open_count(stream: &Stream) -> u32 {
     u32::try_from(stream.open_shards().len()).unwrap_or(SHARDS_MAX)
 }
 
-/// The new count must be at least half and at most twice the current one.
+/// Checks that the target shard count is between half and twice the current count.
 fn check_target(current: u32, target: u32) -> Result<(), KinesisError> {
     let invalid = |direction: &str| {
         KinesisError::invalid_argument(format!(
@@ -124,7 +124,7 @@ fn check_target(current: u32, target: u32) -> Result<(), KinesisError> {
     Ok(())
 }
 
-/// A shard that can be split or merged.
+/// Finds an open shard. Closed shards cannot be split or merged.
 fn open_shard<'a>(stream: &'a Stream, text: &str) -> Result<&'a ShardRow, KinesisError> {
     let (name, account) = (&stream.row.name, stream.account);
     let not_found = |id: &str| KinesisError::could_not_find_shard(id, name, account);

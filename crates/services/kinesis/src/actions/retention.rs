@@ -28,7 +28,7 @@ pub(super) async fn decrease(
     set(cx, &reference, hours, Ordering::Greater).await
 }
 
-/// Sets the retention period. Fails if comparing it with the current one gives `must_not_be`.
+/// Sets the retention period. Fails if the new period compares to the current one as `forbidden_ordering`.
 async fn set(
     cx: &Context<'_>,
     reference: &StreamReference<'_>,

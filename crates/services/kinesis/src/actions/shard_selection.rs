@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn other_streams_assign_shards_by_key() {
+    fn streams_without_auto_strategy_assign_shards_by_key() {
         for stream in [
             stream(true, ""),
             stream(true, "USER_PARTITION_KEY"),

@@ -1,5 +1,5 @@
-//! The starting positions of iterators and subscriptions, of all five types. Errors have the messages that AWS gives
-//! for iterators, for subscriptions too.
+//! Resolves the five types of starting position for iterators and subscriptions. Both use AWS's error messages for
+//! iterators.
 
 use levada_broker::Stream;
 use levada_engine::proto::ShardRow;
@@ -16,7 +16,7 @@ const CLOCK_AHEAD_MS: u64 = 1_000;
 /// Set in the shard field of a sequence number that lies between a record and the next one. No shard's number has this bit.
 const AFTER_RECORD: u32 = 1 << 31;
 
-/// A number that is greater than the record's and less than the next record's. `AT_SEQUENCE_NUMBER` and
+/// Returns a sequence number between this record's and the next record's. With it, `AT_SEQUENCE_NUMBER` and
 /// `AFTER_SEQUENCE_NUMBER` both resume at the next record.
 pub(super) fn number_after(record: SequenceNumber) -> SequenceNumber {
     SequenceNumber {
@@ -25,7 +25,7 @@ pub(super) fn number_after(record: SequenceNumber) -> SequenceNumber {
     }
 }
 
-/// The first position that is read.
+/// Resolves a starting position to the first shard position to read.
 pub(super) async fn position_of(
     cx: &Context<'_>,
     stream: &Stream,

@@ -138,7 +138,7 @@ struct Subscription {
     host: Weak<Host>,
     broker: Broker,
     draining: watch::Receiver<bool>,
-    /// Its sender is dropped when a later subscription of the same consumer and shard takes over.
+    /// Closed when a newer subscription for the same consumer and shard replaces this one.
     ended: watch::Receiver<()>,
     stream: Arc<Stream>,
     shard: ShardRow,
@@ -151,7 +151,7 @@ struct Subscription {
 
 /// Why no more frames are sent.
 enum End {
-    /// Nothing more is to be sent.
+    /// The subscription ended normally.
     Done,
     /// The client has stopped reading.
     Stalled,
@@ -180,7 +180,8 @@ impl Subscription {
                 sender.abort();
             }
             End::Revoked(Failure::Aws(error)) if error.fault == Fault::Sender => {
-                // The event stream's model has no such exception, so SDKs read it only from an error frame's headers.
+                // The event stream's model has no access-denied exception, so send a generic error frame, whose headers
+                // SDKs can decode.
                 let headers = [
                     (":message-type", "error"),
                     (":error-code", "AccessDeniedException"),
@@ -269,7 +270,7 @@ impl Subscription {
                 && read.records.is_empty()
                 && Instant::now() < until
             {
-                // The children are being opened.
+                // The child shards are not open yet, so wait before reporting the end of this shard.
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
@@ -286,7 +287,8 @@ impl Subscription {
         let is_last = !children.is_empty();
         let last = self.next.saturating_sub(1);
         let mut number = levada_host::sequence_number(&self.shard, last);
-        // Nodes that predate this format reject a number between two records.
+        // Older nodes reject a sequence number that lies between two records, so it is used only once all nodes are
+        // upgraded.
         if read.records.is_empty() && self.broker.format() >= RELEASE_FORMAT {
             number = start::number_after(number);
         }

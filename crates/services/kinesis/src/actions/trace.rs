@@ -8,7 +8,7 @@ use levada_host::trace::{Span, StepKind};
 use super::context::{Context, arn_of};
 use super::shards;
 
-/// Gives the sampled records their contexts, and returns their indexes and spans.
+/// Samples records for tracing and attaches their span contexts. Returns the index and the span of each sampled record.
 pub(super) fn sample(
     cx: &Context<'_>,
     stream: &Stream,

@@ -1,4 +1,4 @@
-//! Streams in the topology. Their consumers report the connections.
+//! Reports streams to the topology graph. The edges are reported by their consumers.
 
 use futures::future::{BoxFuture, join_all};
 use levada_broker::{Broker, Stream};

@@ -1,8 +1,8 @@
 //! The constraints of the hand-written requests, and the checks that the generated ones also call.
 //!
-//! Violations quote the values of older members, but not those of record data or of members added since 2026 (queues
-//! and the distribution strategy): see [`Violations::unquoted`]. This was recorded for some members, and is assumed for
-//! similar ones.
+//! Violation messages quote the invalid value, except for record data and for members added since 2026 (queues and the
+//! distribution strategy): see [`Violations::unquoted`]. This was recorded from AWS for some members, and is assumed
+//! for similar ones.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,26 +16,26 @@ use levada_wire::protocol::member::Blob;
 
 use super::{KinesisError, KinesisErrorKind, pattern};
 
-/// `StreamName`.
+/// The constraints of `StreamName`.
 pub(super) const STREAM_NAME: Text = Text::new(Some(&pattern::NAME), 1, STREAM_NAME_LEN_MAX);
-/// `ShardId`.
+/// The constraints of `ShardId`.
 pub(super) const SHARD_ID: Text = Text::new(Some(&pattern::NAME), 1, SHARD_ID_LEN_MAX);
-/// `StreamARN`.
+/// The constraints of `StreamARN`.
 pub(super) const STREAM_ARN: Text = Text::new(Some(&pattern::STREAM_ARN), 1, STREAM_ARN_LEN_MAX);
-/// `QueueARN`.
+/// The constraints of `QueueARN`.
 pub(super) const QUEUE_ARN: Text = Text::new(Some(&pattern::QUEUE_ARN), 1, STREAM_ARN_LEN_MAX);
-/// `ReceiptHandle`.
+/// The constraints of `ReceiptHandle`.
 pub(super) const RECEIPT_HANDLE: Text = Text::new(None, 1, STREAM_RECEIPT_LEN_MAX);
-/// `ConsumerARN`.
+/// The constraints of `ConsumerARN`.
 pub(super) const CONSUMER_ARN: Text =
     Text::new(Some(&pattern::CONSUMER_ARN), 1, STREAM_ARN_LEN_MAX);
-/// `PartitionKey`.
+/// The constraints of `PartitionKey`.
 pub(super) const PARTITION_KEY: Text = Text::new(None, 1, PARTITION_KEY_LEN_MAX);
-/// `HashKey`.
+/// The constraints of `HashKey`.
 pub(super) const HASH_KEY: Text = Text::new(Some(&pattern::HASH_KEY), 0, usize::MAX);
-/// `SequenceNumber`.
+/// The constraints of `SequenceNumber`.
 pub(super) const SEQUENCE_NUMBER: Text = Text::new(Some(&pattern::SEQUENCE_NUMBER), 0, usize::MAX);
-/// `ShardIterator`.
+/// The constraints of `ShardIterator`.
 pub(super) const SHARD_ITERATOR: Text = Text::new(None, 1, SHARD_ITERATOR_LEN_MAX);
 const STREAM_ID: Text = Text::new(None, 1, 24);
 
@@ -85,7 +85,7 @@ impl Constraints for Violations {
     }
 
     fn structures(&mut self, path: &str, shape: &str, len: usize, count_max: usize) {
-        // AWS shows the members by their classes and addresses.
+        // AWS's message prints the list elements as Java class names and object addresses.
         let formatted = match len {
             0 => "[]".to_owned(),
             n => format!("[{n} of com.amazonaws.kinesis.v20131202.{shape}]"),
@@ -129,7 +129,8 @@ impl Constraints for Violations {
     }
 }
 
-/// The constraint on one `part` of a collection, if any of its strings has an invalid length.
+/// Returns the violated length constraint, if any of the strings has an invalid length. `part` names them in the
+/// message.
 fn violated<'a>(
     part: &str,
     mut texts: impl Iterator<Item = &'a String>,

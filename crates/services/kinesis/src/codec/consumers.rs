@@ -33,7 +33,7 @@ pub enum ConsumerReference<'a> {
     Name(StreamArn, &'a str),
 }
 
-/// Combines the three members. Either the consumer ARN or the other two are required, and all that are present must
+/// Resolves the consumer from `ConsumerARN`, or from `StreamARN` and `ConsumerName`. All members that are present must
 /// agree. AWS documents the rule but not the error.
 fn reference<'a>(
     stream_arn: Option<&str>,

@@ -1,4 +1,4 @@
-//! The filter and the stream of `ListShards`.
+//! Validates the shard filter and the stream reference of `ListShards`.
 //!
 //! A page token replaces all members except the page size. Some clients repeat the other members: they must identify
 //! the token's stream, and are otherwise ignored.

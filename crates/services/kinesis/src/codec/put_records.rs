@@ -34,7 +34,7 @@ input! {
     }
 }
 
-/// The path of a member of the record with this number, from 1.
+/// Returns a member's path for a violation message. `number` is the record's 1-based index.
 fn path(number: usize, member: &str) -> String {
     format!("records.{number}.member.{member}")
 }

@@ -1,5 +1,4 @@
-//! The actions that receive, acknowledge and hide the records and dead letters of stream queues, and that restore dead
-//! letters.
+//! The actions on the records and dead letters of stream queues: receive, acknowledge, change visibility and restore.
 
 use levada_types::limits::{QUEUE_RECORDS_MAX, VISIBILITY_TIMEOUT_SECS_MAX, WAIT_TIME_SECS_MAX};
 use levada_wire::model::{input, output};

@@ -16,7 +16,7 @@ named_arn! {
 /// Parses a queue ARN that matches the model's loose pattern.
 pub(crate) fn queue_of(arn: Option<&str>) -> Result<StreamQueueArn, KinesisError> {
     let arn = arn.unwrap_or_default();
-    // AWS's message, written from memory.
+    // This message is not verified against AWS.
     arn.parse()
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid QueueARN.")))
 }

@@ -8,9 +8,9 @@ use serde_json::json;
 use super::stream::Encryption;
 use crate::codec::API;
 
-/// Below Kinesis's limit.
+/// Maximum length of a generated channel name, which is below Kinesis's limit.
 const GENERATED_NAME_LEN_MAX: usize = 64;
-/// AWS's default.
+/// AWS's default data freshness.
 const FRESHNESS_SECS_DEFAULT: i64 = 300;
 
 #[derive(Deserialize)]

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::wait::settled;
 use crate::codec::API;
 
-/// Below Kinesis's limit.
+/// Maximum length of a generated queue name, which is below Kinesis's limit.
 const GENERATED_NAME_LEN_MAX: usize = 64;
 
 #[derive(Deserialize)]
@@ -112,7 +112,8 @@ impl Queue {
         }
     }
 
-    /// Includes the defaults, so that an update resets removed properties.
+    /// Builds the queue's attributes. Defaults are explicit, so that an update resets properties that were removed from
+    /// the template.
     fn attributes(&self) -> Value {
         let Attributes {
             dead_letter_configuration: dead_letters,
@@ -149,7 +150,7 @@ impl ResourceType for Queue {
 
     async fn find(&self, cx: &StackContext<'_>) -> Result<Option<Physical>, Failure> {
         let name = cx.name(self.queue_name.as_deref(), GENERATED_NAME_LEN_MAX);
-        // The queues of one stream fit in a page.
+        // No paging is needed, because all queues of one stream fit in one page.
         let input = json!({"StreamFilter": [{"StreamARN": self.source()?.stream_arn}]});
         let listing: Listing = cx.call(&API, "ListQueues", input).await?.parse()?;
         Ok(listing

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::wait::settled;
 use crate::codec::API;
 
-/// Kinesis's limit.
+/// Maximum length of a stream name.
 const NAME_LEN_MAX: usize = 128;
 const STRATEGY_DEFAULT: &str = "USER_PARTITION_KEY";
 
@@ -158,7 +158,8 @@ impl Stream {
                 ));
             }
         }
-        // Last, because a rollback cannot restore expired records.
+        // Change the retention period last, because a rollback cannot restore the records that a shorter period
+        // expires.
         if self.retention_period_hours != old.retention_period_hours {
             let hours = self
                 .retention_period_hours

@@ -10,7 +10,7 @@ use levada_host::stacks::StackContext;
 
 use crate::codec::KinesisError;
 
-/// After this time the step fails with a retryable error.
+/// How long to wait for a change before the deployment step fails with a retryable error.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Returns a stream once no change is in progress. A completed deletion gives a not-found error.

@@ -145,7 +145,8 @@ async fn flush(broker: &Broker, key: &StreamKey) -> Result<(), ViewError> {
     result.map(drop).map_err(ChangeError::flatten)
 }
 
-/// The objects that a record would be written to. A function is not invoked, so its partition keys stay placeholders.
+/// Returns the objects that a record would be written to. The Lambda processor is not invoked, so its partition keys
+/// remain placeholders.
 fn preview(host: &Host, row: &DeliveryStream, record: Record) -> Result<Value, String> {
     let destination = Destination::new(&row.destination, &host.options.time_zones.current())?;
     let processors = &destination.processors;

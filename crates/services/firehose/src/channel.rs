@@ -1,6 +1,6 @@
 //! The storage of Kinesis channels, which are delivery streams with a Kinesis source and an S3 destination.
 //!
-//! Kinesis authorizes its callers before it uses this module.
+//! This module does no authorization: the Kinesis service does that before calling it.
 
 use levada_broker::Broker;
 use levada_host::Failure;

@@ -43,7 +43,7 @@ fn consumer(broker: &Broker, key: &StreamKey, row: &StreamHeader) -> Option<Cons
         arn,
         stream: source.stream,
         is_enabled: true,
-        // The source must belong to the same account.
+        // Never denied, because the source always belongs to the same account.
         is_denied: false,
         state: Box::new(State::load(broker, key, row)),
     })
@@ -102,7 +102,7 @@ impl ConsumerState for State {
         Box::pin(ready(self.error.clone()))
     }
 
-    /// AWS counts a buffered record as read, so the buffering interval is subtracted.
+    /// Reports the lag without the buffering interval, because AWS counts a buffered record as read.
     fn record_lag(&self, host: &Host, age_ms: u64) {
         let (key, Ok(metrics)) = (&self.key, host.ports.metrics()) else {
             return;

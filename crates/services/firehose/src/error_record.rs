@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::record::Record;
 
-/// Bytes of an error message, which is repeated for each record.
+/// Maximum size of an error message, because it is repeated for each failed record.
 const MESSAGE_BYTES_MAX: usize = 1_024;
 
 /// Why a record was not delivered.

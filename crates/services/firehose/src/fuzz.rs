@@ -37,7 +37,7 @@ fn convert(kind: &str, deserializer: &Value, record: &[u8]) {
         }]),
     ) {
         let mut records = std::iter::once(Record::new(Bytes::copy_from_slice(record), AT_MS));
-        // An error here would block the delivery stream.
+        // A conversion must never fail as a whole, because that would block the delivery stream.
         assert_eq!(
             conversion
                 .convert(&schema, &Database::embedded(), &mut records, usize::MAX)
@@ -47,14 +47,14 @@ fn convert(kind: &str, deserializer: &Value, record: &[u8]) {
     }
 }
 
-/// A jq query, then a record.
+/// Fuzzes jq evaluation. The input is a query, then a record.
 pub fn jq(data: &[u8]) {
     let (code, record) = split(data);
     let record = Record::new(Bytes::copy_from_slice(record), AT_MS);
     let _ = Query::parse(&code).and_then(|query| query.with_compiled(|query| query.run(&record)));
 }
 
-/// A prefix, an error prefix or a channel's key template.
+/// Fuzzes key templates. The input is a prefix, an error prefix or a channel's template.
 pub fn prefix(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let keys = [
@@ -73,18 +73,18 @@ pub fn prefix(data: &[u8]) {
     }
 }
 
-/// A Hive type.
+/// Fuzzes the parser of Hive types.
 pub fn hive_type(data: &[u8]) {
     convert(&String::from_utf8_lossy(data), &Value::Null, b"{}");
 }
 
-/// The Hive type of the column `a`, then a record.
+/// Fuzzes Parquet conversion. The input is the Hive type of the column `a`, then a record.
 pub fn parquet_rows(data: &[u8]) {
     let (kind, record) = split(data);
     convert(&kind, &json!({ "OpenXJsonSerDe": {} }), record);
 }
 
-/// A Joda-Time pattern, then a timestamp.
+/// Fuzzes timestamp parsing. The input is a Joda-Time pattern, then a timestamp.
 pub fn timestamp_format(data: &[u8]) {
     let (pattern, text) = split(data);
     let record = json!({ "a": String::from_utf8_lossy(text) }).to_string();
@@ -95,14 +95,14 @@ pub fn timestamp_format(data: &[u8]) {
     );
 }
 
-/// A JDBC URL.
+/// Fuzzes the parser of JDBC URLs.
 pub fn jdbc_url(data: &[u8]) {
     let url = String::from_utf8_lossy(data);
     let settings = json!({ "ClusterJDBCURL": url, "CopyCommand": { "DataTableName": "t" } });
     let _ = Redshift::new(&shape(settings));
 }
 
-/// The response of a transforming function.
+/// Fuzzes the parser of Lambda processor responses.
 pub fn function_response(data: &[u8]) {
     let _ = crate::processors::function::parse_response(data);
 }

@@ -1,4 +1,4 @@
-//! Stores directly put records in a delivery stream's buffer: an internal stream with one shard.
+//! Stores Direct PUT records in a delivery stream's buffer, which is an internal stream with one shard.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,14 +37,14 @@ pub(crate) async fn create_buffer(
         record_kib_max: MAX_RECORD_SIZE_KIB_MIN,
         ..StreamRow::default()
     };
-    // An earlier attempt may have created it.
+    // The result is ignored, because an earlier attempt may have created the buffer.
     let _ = broker
         .with_admission(Admission::Reserve)
         .create_stream(row, 1)
         .await?;
     let ready = async {
         loop {
-            // Read before the check, so that no change is missed.
+            // Read the catalog generation before the check, so that no change is missed.
             let generation = broker.catalog_generation();
             if find_buffer(broker, key, name).await?.is_some() {
                 return Ok(());
@@ -56,7 +56,7 @@ pub(crate) async fn create_buffer(
     ready.unwrap_or(Err(RouteError::Unavailable))
 }
 
-/// Returns None until the buffer accepts records.
+/// Returns the buffer stream, or `None` if it does not accept records yet.
 pub(crate) async fn find_buffer(
     broker: &Broker,
     key: &StreamKey,
@@ -79,7 +79,7 @@ pub(crate) enum PutError {
 }
 
 pub(crate) struct Ingested {
-    /// None for a record that was not stored.
+    /// The ID of each record, or `None` if it was not stored.
     pub(crate) record_ids: Vec<Option<String>>,
     pub(crate) is_encrypted: bool,
 }

@@ -6,9 +6,10 @@ use hifijson::SliceLexer;
 use hifijson::token::Lex as _;
 use hifijson::value::{Value, parse_bounded};
 
-/// Nesting depth of arrays and objects. Parsers use a stack frame for each level.
+/// Maximum nesting depth of arrays and objects. Parsers use a stack frame for each level.
 pub(crate) const DEPTH_MAX: usize = 128;
-/// Values in one input, which bounds the parsed tree. A record of 1 MiB cannot exceed it.
+/// Maximum number of JSON values in one input, which bounds the memory of the parsed tree. A record of 1 MiB cannot
+/// exceed it.
 const VALUES_MAX: usize = 600_000;
 
 /// A JSON value that borrows from its input.
@@ -22,7 +23,8 @@ pub(crate) struct Size {
     pub(crate) digits: usize,
 }
 
-/// Checks the limits without allocating. The result holds only for input that a strict parser also accepts.
+/// Checks the depth and value limits without allocating. The result is reliable only for input that a strict JSON
+/// parser also accepts.
 pub(crate) fn measure(data: &[u8]) -> Result<Size, String> {
     let mut size = Size::default();
     let (mut depth, mut digits) = (0_usize, 0);

@@ -3,7 +3,7 @@
 //! Records wait in a replicated stream. The catalog's leader groups them into batches, and commits each batch's record range and
 //! object key before it delivers the batch. A retry on any node therefore writes the same records to the same key.
 
-// Each async layer adds a level to the type of a request's future.
+// The type of a request's future nests once per async layer, which exceeds the default limit.
 #![recursion_limit = "256"]
 
 mod actions;

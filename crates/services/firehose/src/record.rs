@@ -8,7 +8,7 @@ use levada_wire::kinesis::SequenceNumber;
 
 /// Memory for a dynamic partition key besides its text.
 const KEY_OVERHEAD: usize = 80;
-/// Bytes of a Kinesis partition key, which has up to 256 characters.
+/// Maximum size of a Kinesis partition key, which has up to 256 characters.
 pub(crate) const KINESIS_KEY_BYTES_MAX: usize = 1_024;
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,11 +20,11 @@ pub(crate) struct Record {
     pub(crate) keys: Vec<(String, String)>,
     /// Identifies the record within its batch, in every attempt.
     pub(crate) number: usize,
-    /// Set if the source is Kinesis and a function or a format conversion reports it.
+    /// The record's location in its Kinesis source. Set only if a Lambda processor or a format conversion needs it.
     pub(crate) origin: Option<Arc<KinesisOrigin>>,
     /// Whether its decompression failed.
     pub(crate) is_corrupt: bool,
-    /// Set if the record is traced.
+    /// The span context, if the record is traced.
     pub(crate) span: Option<SpanContext>,
 }
 

@@ -20,7 +20,7 @@ use crate::shapes::{self, BufferingHints, DestinationSettings, ErrorKind, S3Dest
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<DeliveryStream>()];
 
-/// Firehose's limit.
+/// Maximum length of a delivery stream name.
 const NAME_LEN_MAX: usize = 64;
 
 /// Serializes to the input of `CreateDeliveryStream`, without the name and tags.
@@ -88,7 +88,8 @@ struct DestinationUpdate {
 }
 
 impl DestinationUpdate {
-    /// Specifies every default, because `UpdateDestination` retains omitted members.
+    /// Builds an update that replaces all settings. Defaults are explicit, because `UpdateDestination` retains omitted
+    /// members.
     fn replacing(kind: Kind, mut settings: DestinationSettings) -> Self {
         fill_defaults(kind, &mut settings);
         for text in [

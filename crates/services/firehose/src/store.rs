@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::store_error::{ErrorResponse, TypedErrors};
 
-/// AWS's variables, and what they set. A later one overrides an earlier one.
+/// AWS's environment variables, and the client option that each sets. A later entry overrides an earlier one.
 const VARIABLES: [(&str, Key); 7] = [
     ("AWS_ACCESS_KEY_ID", Key::AccessKeyId),
     ("AWS_SECRET_ACCESS_KEY", Key::SecretAccessKey),
@@ -30,11 +30,11 @@ const VARIABLES: [(&str, Key); 7] = [
 ];
 /// A request may take this long, plus the time to transfer its body at [`BYTES_PER_SEC_MIN`].
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// About 0.5 Mbit/s.
+/// The slowest transfer rate that timeouts allow for, about 0.5 Mbit/s.
 const BYTES_PER_SEC_MIN: u64 = 64 << 10;
 /// The client's own timeout, which is longer than that of any request.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
-/// Cached clients, one for each bucket.
+/// Maximum number of cached clients. There is one per bucket.
 const CLIENTS_MAX: usize = 256;
 
 /// The timeouts and retries of a bucket's client.
@@ -42,7 +42,7 @@ const CLIENTS_MAX: usize = 256;
 pub struct RetryPolicy {
     /// The timeout of one attempt, including its body.
     pub attempt_timeout: Duration,
-    /// Attempts after the first.
+    /// Maximum number of retries after the first attempt.
     pub retries_max: usize,
     /// The time after which no retry starts.
     pub total_timeout: Duration,
@@ -78,7 +78,7 @@ pub fn open_bucket_with(
             ));
         }
     }
-    // The client panics when it signs a request with such a value.
+    // Reject control characters, because the client panics when it signs a request with them.
     for (name, _) in VARIABLES {
         if variable(name).is_some_and(|value| value.contains(char::is_control)) {
             return Err(format!(
@@ -292,7 +292,8 @@ impl Stores {
         }
     }
 
-    /// Checks the names of an object whose key went through [`KeyForm::apply`].
+    /// Validates a bucket name and a key, and returns the client and the path. The key must have been normalized by
+    /// [`KeyForm::apply`].
     fn locate(&self, bucket: &str, key: &str) -> Result<(Bucket, Path), WriteError> {
         let error = |kind, message| WriteError { kind, message };
         // The client puts the name into the URL unescaped, where `?` or `#` would cut off the key.
@@ -316,7 +317,7 @@ impl Stores {
     }
 }
 
-/// Bytes of a key, as S3 limits them.
+/// Maximum size of an object key in S3.
 pub(crate) const KEY_BYTES_MAX: usize = 1_024;
 
 /// How to rewrite a key with empty segments, `.`, `..` or control characters, which the client and many stores reject.
@@ -330,7 +331,7 @@ pub(crate) enum KeyForm {
 }
 
 impl KeyForm {
-    /// The key that is written. Applying either form to the result changes nothing.
+    /// Returns the key under which the object is written. Applying either form again leaves it unchanged.
     pub(crate) fn apply(self, key: &str) -> String {
         let path = Path::parse(key).unwrap_or_else(|_| match self {
             Self::Minimal => key
@@ -385,7 +386,8 @@ impl WriteErrorKind {
         let Some(response) = ErrorResponse::from_error(error) else {
             return Self::NoResponse;
         };
-        // Stores invent their own codes, such as `XMinioAdminBucketQuotaExceeded`. A match retains the records.
+        // Match substrings, because stores have their own codes, such as `XMinioAdminBucketQuotaExceeded`. After a
+        // match, the records are retried instead of rejected.
         let has = |words: &[&str]| words.iter().any(|word| response.code().contains(word));
         match (response.status.as_u16(), response.code()) {
             _ if response.is_transient()
@@ -461,7 +463,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_timeout_grows_with_the_object() {
+    async fn request_timeout_grows_with_object_size() {
         let ten_minutes = || async {
             tokio::time::sleep(Duration::from_secs(600)).await;
             Ok(())
@@ -502,7 +504,7 @@ mod tests {
             put_error(&address).await,
             format!("http://{address} returned 503 Service Unavailable: ")
         );
-        // The listener is closed after this.
+        // Once the server task has ended, its listener is closed and the address is unreachable.
         server.await.unwrap();
         let unreachable_error = put_error(&address).await;
         assert!(

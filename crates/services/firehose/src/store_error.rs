@@ -1,4 +1,5 @@
-//! Gives the errors of an object store a type. Its client exposes the status and S3's code only in the text of an error.
+//! Typed errors for object store responses. The client exposes the HTTP status and S3's error code only in an error's
+//! text.
 
 use std::error::Error;
 use std::iter::successors;

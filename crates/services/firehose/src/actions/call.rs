@@ -17,7 +17,7 @@ use crate::workers::context::SENDER;
 
 const SERVICE_PRINCIPAL: &str = "firehose.amazonaws.com";
 
-/// Whether a destination writes more than backups and errors to its bucket.
+/// Whether the destination type writes records to its bucket, rather than only backups and errors.
 const fn needs_bucket(kind: Kind) -> bool {
     matches!(kind, Kind::S3 | Kind::Redshift | Kind::Channel)
 }
@@ -73,13 +73,13 @@ impl<'a> Call<'a> {
         ErrorKind::ResourceNotFound.error(message).into()
     }
 
-    /// Reads the row after catching up with the catalog's leader.
+    /// Reads the delivery stream's catalog row, after catching up with the catalog leader.
     pub(super) async fn load(&self) -> Result<DeliveryStream, Failure> {
         self.broker.catch_up_catalog().await?;
         DeliveryStream::find(self.broker, &self.key).ok_or_else(|| self.not_found())
     }
 
-    /// Creates, replaces or deletes the row.
+    /// Creates, replaces or deletes the delivery stream's catalog row.
     pub(super) async fn change(
         &self,
         edit: impl Fn(Option<DeliveryStream>) -> Result<Option<DeliveryStream>, Failure> + Sync,
@@ -94,7 +94,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Edits the row, which must exist.
+    /// Edits the delivery stream's catalog row, which must exist.
     pub(super) async fn update(
         &self,
         edit: impl Fn(&mut DeliveryStream) -> Result<(), Failure> + Sync,
@@ -124,9 +124,11 @@ impl<'a> Call<'a> {
         key_check.map_err(|error| invalid(error.message))
     }
 
-    /// Authorizes the built-in buckets of a new delivery stream, and returns those that it must never write to.
+    /// Authorizes writes to the built-in buckets of a new delivery stream. Returns the denied backup buckets that do
+    /// not exist, which workers must never write to.
     ///
-    /// The API requires a backup bucket, so callers who need none specify a placeholder that does not exist.
+    /// These are not an error, because the API requires a backup bucket and callers who need none specify a
+    /// placeholder.
     pub(super) async fn authorize_new_buckets(
         &self,
         kind: Kind,
@@ -167,7 +169,8 @@ impl<'a> Call<'a> {
         Ok(())
     }
 
-    /// None if the caller or the configured role can write under both prefixes.
+    /// Returns the access error if neither the caller nor the configured role can write under the bucket's data prefix
+    /// or error prefix.
     async fn prefix_denial(&self, bucket: &BucketUse<'_>) -> Result<Option<AwsError>, Failure> {
         for prefix in [bucket.prefix, bucket.error_prefix.unwrap_or(bucket.prefix)] {
             let access = BucketAccess {

@@ -11,7 +11,7 @@ use crate::shapes::{
     PutRecordInput, PutRecordOutput,
 };
 
-/// AWS's limit for the records of one request.
+/// AWS's limit on the total size of the records in one request.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 const SLOW_DOWN: &str = "Slow down.";
 

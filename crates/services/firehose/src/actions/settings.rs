@@ -75,7 +75,7 @@ fn overlay<T: ToValue + FromValue + Default>(base: &T, update: &T) -> T {
             Value::Structure(members) => members,
             _ => Vec::new(),
         });
-    // The last occurrence of a name wins.
+    // If a member occurs twice, the later one wins, so `update` overrides `base`.
     T::from_value(Value::Structure(members.collect())).unwrap_or_default()
 }
 
@@ -86,7 +86,8 @@ fn inherit<T: ToValue + FromValue + Default>(update: &mut Option<T>, base: &Opti
     }
 }
 
-/// Copies the members that `T` also has. Descriptions have none for passwords and access keys.
+/// Converts `value` to `T`, dropping the members that `T` lacks. This removes passwords and access keys from
+/// descriptions.
 fn project<T: FromValue>(value: &impl ToValue) -> Option<T> {
     T::from_value(value.to_value())
 }

@@ -20,7 +20,7 @@ use crate::shapes::{
 };
 
 const LIST_LIMIT_DEFAULT: u32 = 10;
-/// AWS's quota for an account in a region.
+/// Maximum number of delivery streams per account and region, as on AWS.
 const STREAMS_MAX: usize = 5_000;
 
 pub(super) async fn create(
@@ -146,7 +146,7 @@ pub(super) async fn update_destination(
         call.authorize_updated_buckets(kind, current, &updated)
             .await?;
     }
-    // Redirecting a stream's records amounts to reading them.
+    // Changing the destination gives access to the source stream's records, so it requires permission to read them.
     if let Some(stream) = source.and_then(|source| call.broker.stream_by_id(source.stream)) {
         call.authorize_source(&stream)?;
     }
@@ -184,7 +184,7 @@ pub(super) async fn delete(
     let row = call.load().await?;
     call.change(|_| Ok(None)).await?;
     if let Some(buffer) = find_buffer(call.broker, &call.key, &row.buffer).await? {
-        // A concurrent request may have deleted it.
+        // The result is ignored, because a concurrent request may have deleted the buffer already.
         let _ = call.broker.delete_stream(&buffer).await?;
     }
     Ok(Default::default())

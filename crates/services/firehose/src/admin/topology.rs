@@ -74,7 +74,7 @@ async fn describe(host: &Host, key: &StreamKey) -> Option<(Node, Vec<Edge>)> {
     };
     let mut edges = vec![Edge {
         backlog: status.waiting,
-        // Records are not late while they are being buffered.
+        // Buffering delays records on purpose, so their age is reported only beyond twice the buffer interval.
         oldest_age_ms: status
             .oldest_age_ms
             .filter(|age| *age > 2 * status.buffer_interval_ms),

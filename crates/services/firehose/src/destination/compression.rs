@@ -8,7 +8,8 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 /// The block size of snappy-java.
 const SNAPPY_BLOCK: usize = 32 * 1024;
-/// Hadoop reads a compressed block into 256 KiB, and Snappy can expand its input by a sixth plus 32 bytes.
+/// The largest input block whose compressed form fits Hadoop's 256 KiB buffer. Snappy can expand its input by a sixth
+/// plus 32 bytes.
 const HADOOP_BLOCK: usize = 256 * 1024 - (256 * 1024 / 6 + 32);
 /// The magic number of snappy-java, its version, and the minimum compatible version.
 const SNAPPY_HEADER: [u8; 16] = [
@@ -111,7 +112,7 @@ fn push_block(framed: &mut Vec<u8>, block: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// A ZIP file with one entry, which is deflated and has no time. Source: PKWARE's APPNOTE.TXT, sections 4.3 and 4.4.
+/// Builds a ZIP file with one deflated entry and a fixed timestamp. Source: PKWARE's APPNOTE.TXT, sections 4.3 and 4.4.
 fn zip(plain: &[u8], name: &str) -> io::Result<Vec<u8>> {
     const VERSION: u16 = 20;
     const DEFLATED: u16 = 8;
@@ -143,7 +144,7 @@ fn zip(plain: &[u8], name: &str) -> io::Result<Vec<u8>> {
     file.extend_from_slice(b"PK\x01\x02");
     file.extend_from_slice(&VERSION.to_le_bytes());
     file.extend_from_slice(&header);
-    // No comment, the first disk, no attributes, and the entry at the beginning.
+    // Zero for the comment length, disk number, file attributes and offset of the entry.
     file.extend_from_slice(&[0; 14]);
     file.extend_from_slice(name.as_bytes());
     let directory_len = small(file.len() - directory)?;

@@ -12,7 +12,8 @@ use crate::store::KeyForm;
 
 /// AWS's limit for an evaluated prefix, not counting what Firehose appends to it.
 const PREFIX_CHARS_MAX: usize = 512;
-/// 2021-09-22T22:22:22.222Z, a Wednesday in September, whose fields have their greatest lengths.
+/// 2021-09-22T22:22:22.222Z, a Wednesday in September: the time with the longest formatted fields, for checking prefix
+/// lengths.
 const LONGEST_TIME_MS: u64 = 1_632_349_342_222;
 
 #[derive(Default)]
@@ -21,7 +22,7 @@ pub(crate) struct KeyTemplate {
     errors: Prefix,
     extension: String,
     zone: Zone,
-    /// A channel's template is followed only by a UUID and the extension.
+    /// Whether the template belongs to a Kinesis channel, whose keys end with only a UUID and the extension.
     is_channel: bool,
 }
 
@@ -34,12 +35,13 @@ enum Segment {
     Time(TimePattern),
     Random,
     ErrorType,
-    /// A namespace and a name. It stays in the key as a placeholder until the records are partitioned.
+    /// A dynamic partition key's namespace and name. It remains a placeholder in the object key until the records are
+    /// partitioned.
     PartitionKey(&'static str, String),
 }
 
 impl Prefix {
-    /// Splits a template at each `!{...}`, whose content `expression` parses.
+    /// Splits a template at each `!{...}`, and calls `expression` to parse the text between the braces.
     fn parse(
         mut rest: &str,
         expression: impl Fn(&str) -> Result<Segment, String>,
@@ -95,7 +97,7 @@ fn overflow(prefix: &str) -> Option<usize> {
     (!has_partition_keys(prefix)).then_some(offset)
 }
 
-/// Enforces the limit on settings that [`KeyTemplate::validate`] has not seen.
+/// Truncates a prefix to the length limit, because stored settings may predate [`KeyTemplate::validate`].
 fn truncated(mut prefix: String) -> String {
     prefix.truncate(overflow(&prefix).unwrap_or(prefix.len()));
     prefix
@@ -253,7 +255,7 @@ impl KeyTemplate {
         let Some(Segment::Text(text)) = self.errors.0.first() else {
             return String::new();
         };
-        // The `x` stands for the rest of the key, and preserves a trailing slash.
+        // Append a dummy file name, so that normalization does not drop a trailing slash.
         let mut prefix = KeyForm::Minimal.apply(&format!("{text}x"));
         prefix.pop();
         prefix
@@ -278,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hour_is_appended_unless_the_prefix_has_a_timestamp() {
+    fn hour_folder_is_appended_unless_prefix_has_timestamp() {
         for prefix in ["", "logs", "logs/", &"x".repeat(PREFIX_CHARS_MAX)] {
             assert_eq!(evaluate(prefix), format!("{prefix}2026/03/04/05/"));
         }
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_zone_applies_to_prefix_and_name() {
+    fn time_zone_applies_to_key_prefix_and_object_name() {
         for (zone, days_later, expected) in [
             ("Asia/Kolkata", 0, "2026/03/04/10/s-1-2026-03-04-10-36-07-"),
             ("US/Pacific", 0, "2026/03/03/21/s-1-2026-03-03-21-06-07-"),
@@ -325,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn channel_templates_are_checked_and_evaluated() {
+    fn channel_key_template_expands_only_if_valid() {
         let channel = ChannelSettings {
             stream_name: "views".to_owned(),
             ..Default::default()

@@ -31,19 +31,20 @@ pub(crate) struct Destination {
     /// The bucket of the error output, if it is not `bucket`.
     pub(crate) error_bucket: Option<String>,
     pub(crate) key: KeyTemplate,
-    /// A batch is sealed when its records reach this size, or when the oldest has waited for `wait_ms`.
+    /// A batch is sealed when its records reach this size, or when its oldest record has waited for `wait_ms`.
     pub(crate) bytes_max: u64,
     pub(crate) wait_ms: u64,
     pub(crate) compression: Compression,
-    /// How long `http_sink`, `redshift`, or a partition to which the store denies access is retried.
+    /// How long to retry a failed request to `http_sink` or `redshift`, or a denied write of a dynamic partition's
+    /// object.
     pub(crate) retry_ms: u64,
     pub(crate) conversion: Option<Conversion>,
     pub(crate) processors: Processors,
-    /// If set, the bucket receives only the error output.
+    /// The HTTP destination, if any. The bucket then receives only the error output.
     pub(crate) http_sink: Option<HttpSink>,
-    /// Loads each object after it is written.
+    /// The Redshift destination, if any, which loads each object after it is written.
     pub(crate) redshift: Option<Redshift>,
-    /// Receives all records before they are processed.
+    /// The backup destination, if any, which receives all records before they are processed.
     pub(crate) backup: Option<Box<Self>>,
 }
 
@@ -83,7 +84,8 @@ impl Destination {
         }
     }
 
-    /// Whether function events or error lines report the location of records in a Kinesis source.
+    /// Whether Lambda events or error output lines include each record's shard and sequence number in the Kinesis
+    /// source.
     pub(crate) const fn reports_origins(&self) -> bool {
         self.processors.function.is_some() || self.conversion.is_some()
     }
@@ -129,7 +131,7 @@ impl Destination {
             destination.backup = Self::for_backup(settings, zones)?;
         } else {
             (destination.bytes_max, destination.wait_ms) = buffering(settings)?;
-            // AllData, AllDocuments or AllEvents.
+            // Matches the backup modes `AllData`, `AllDocuments` and `AllEvents`.
             if non_empty(&settings.s3_backup_mode).is_some_and(|mode| mode.starts_with("All")) {
                 destination.backup = Some(Box::new(bucket()?));
             }

@@ -6,7 +6,7 @@ use chrono::{DateTime, Datelike as _, Days, FixedOffset, Timelike as _};
 use levada_host::time_zones::Zone;
 
 const PATTERN_SYMBOLS: &str = "GuyDMLdQqYwWEecFahKkHmsSAnNVzOXxZ";
-/// Limits a repeat count, because `format!` panics on a width above 65,535.
+/// Maximum repeat count of a pattern letter. A limit is needed because `format!` panics on a width above 65,535.
 const WIDTH_MAX: usize = 512;
 
 /// An instant in a time zone.
@@ -164,7 +164,7 @@ mod tests {
 
     /// Each line has a zone, a time, a pattern, and the output of OpenJDK's formatter.
     #[test]
-    fn patterns_match_java() {
+    fn formatted_times_match_java_date_time_formatter() {
         for line in include_str!("java_patterns.tsv").lines() {
             let cells: Vec<_> = line.split('\t').collect();
             let zone = Database::embedded().get(cells[0]).unwrap();

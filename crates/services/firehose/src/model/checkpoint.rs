@@ -1,4 +1,5 @@
-//! The delivered records and objects of a sealed batch, so that a retry neither repeats nor overwrites them.
+//! Tracks which records and objects of a sealed batch were delivered, so that a retry neither repeats nor overwrites
+//! them.
 //!
 //! Records are numbered in shard order. Expiry removes records only from the front of a shard, so the stored counts keep the
 //! numbers of the others stable. A node that ignores the checkpoint delivers the whole batch again, and loses nothing.
@@ -27,9 +28,11 @@ pub(crate) struct Checkpoint {
     pub(crate) done: RecordSet,
     /// Whether the backup object is stored.
     pub(crate) is_backed_up: bool,
-    /// A batch takes several passes if its function produces more than fits in memory.
+    /// The index of the current pass. A batch takes several passes if its Lambda processor produces more than fits in
+    /// memory.
     pass: u32,
-    /// Objects stored in this pass, by the CRC-32 of their base key. A collision only skips a key.
+    /// The number of objects stored in this pass, by the CRC-32 of their base key. A CRC collision is harmless: it
+    /// leaves one key unused.
     objects: BTreeMap<u32, u32>,
 }
 
@@ -57,7 +60,8 @@ impl Checkpoint {
     }
 }
 
-/// Changes the last UUID in `text`, differently for each pair of numbers below 2^24. Two zeros leave it unchanged.
+/// Derives a new ID by changing the last UUID in `text`. Each pair of `major` and `minor` below 2^24 gives a different
+/// ID, and (0, 0) returns `text` unchanged.
 pub(crate) fn derive_id(text: &str, major: usize, minor: usize) -> String {
     let variant = ((major as u64) << 24) | minor as u64;
     let is_uuid = |window: &[u8]| {
@@ -102,7 +106,7 @@ impl RecordSet {
 
 impl From<String> for RecordSet {
     fn from(text: String) -> Self {
-        // An unreadable set repeats records instead of skipping them.
+        // An undecodable set is treated as empty, so records are delivered again rather than lost.
         Self(BASE64_STANDARD.decode(text).unwrap_or_default())
     }
 }
@@ -120,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_confirmed_key_is_never_used_again() {
+    fn confirmed_object_key_is_not_reused() {
         let base = "é/clicks-29e38c53-d9a4-4703-9804-71dc73fdfa2d.gz";
         let (mut checkpoint, mut keys) = (Checkpoint::default(), BTreeSet::new());
         assert_eq!(checkpoint.next_key(base), base);

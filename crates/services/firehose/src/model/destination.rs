@@ -55,7 +55,7 @@ impl StoredDestination {
         }
     }
 
-    /// None for a channel.
+    /// Returns the Firehose settings, or `None` for a Kinesis channel.
     pub(crate) fn settings(&self) -> Option<&DestinationSettings> {
         match self {
             Self::Firehose(_, settings) => Some(settings),
@@ -137,7 +137,8 @@ impl From<Encoded> for StoredDestination {
 fn remove_mistyped(stored: &mut Value, coerced: &Value) {
     match (stored, coerced) {
         (Value::Object(members), Value::Object(coerced)) => {
-            // An endpoint's attributes were sent whatever their type.
+            // `AttributeValue` is exempt, because the previous release sent it to HTTP endpoints regardless of its
+            // type.
             for (name, member) in members
                 .iter_mut()
                 .filter(|(name, _)| *name != "AttributeValue")
@@ -145,7 +146,7 @@ fn remove_mistyped(stored: &mut Value, coerced: &Value) {
                 remove_mistyped(member, coerced.get(name).unwrap_or(&Value::Null));
             }
         }
-        // Decoding dropped an element, so the others cannot be paired.
+        // Decoding dropped an element, so the two arrays cannot be compared by index.
         (Value::Array(items), Value::Array(coerced)) if items.len() != coerced.len() => {}
         (Value::Array(items), Value::Array(coerced)) => {
             for (item, coerced) in items.iter_mut().zip(coerced) {

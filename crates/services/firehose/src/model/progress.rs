@@ -12,7 +12,7 @@ use super::stream::{DeliveryStream, PROGRESS_KIND, StreamKey, read_row, row_writ
 use crate::shapes::{DataFormatConversionConfiguration, ProcessingConfiguration};
 
 const REASON_CHARS_MAX: usize = 1_000;
-/// Bounds of what a function or a format conversion may produce before it is written.
+/// Bounds on how much output a Lambda processor or a format conversion may buffer before it is written.
 const OUTPUT_BYTES_MIN: u64 = 16 << 20;
 const OUTPUT_BYTES_MAX: u64 = 128 << 20;
 
@@ -54,23 +54,25 @@ pub(crate) struct SealedBatch {
     pub(crate) oldest_ms: u64,
     /// When the batch was sealed.
     pub(crate) at_ms: u64,
-    /// The request id for an HTTP sink, the same in each attempt. `key` then belongs to the sink's error output.
+    /// The request ID for an HTTP destination, the same in each attempt. If set, `key` is the key of that destination's
+    /// error output.
     pub(crate) request_id: Option<String>,
-    /// The key for other errors, with [`ERROR_TYPE_PLACEHOLDER`].
+    /// The key template for all other error output. It contains [`ERROR_TYPE_PLACEHOLDER`].
     #[serde(rename = "failed_key")]
     pub(crate) error_key: Option<String>,
     #[serde(rename = "failed_bucket")]
     pub(crate) error_bucket: Option<String>,
     #[serde(rename = "copy")]
     pub(crate) backup: Option<Backup>,
-    /// Fixed when the batch is sealed, so that a retry produces the same bytes.
+    /// The compression format. It is fixed when the batch is sealed, so that a retry produces the same bytes.
     pub(crate) compression: String,
     pub(crate) delimits: bool,
     /// The number of records, including those inside KPL aggregates. None if an older release sealed the batch.
     pub(crate) records: Option<u64>,
-    /// The batch also holds the user records before this offset, whose position is its shard's entry in `ends`.
+    /// Set if the batch ends inside a KPL aggregate: the one at its shard's position in `ends`. The batch includes the
+    /// user records before this offset.
     pub(crate) partial: Option<Offset>,
-    /// None if an older release sealed the batch.
+    /// The processing settings of the batch. `None` if an older release sealed it.
     pub(crate) settings: Option<Settings>,
     pub(crate) checkpoint: Checkpoint,
 }
@@ -105,7 +107,8 @@ impl Settings {
 }
 
 impl SealedBatch {
-    /// The version of the destination that its keys come from. If that is unknown, any update counts as newer.
+    /// Returns the destination version that the batch's keys were derived from. If it is unknown, every destination
+    /// update counts as newer.
     pub(crate) fn version(&self) -> u64 {
         self.settings
             .as_ref()
@@ -132,7 +135,7 @@ impl LastError {
 /// Replaced by the error type when an error object is written.
 pub(crate) const ERROR_TYPE_PLACEHOLDER: &str = "!{firehose:error-output-type}";
 
-/// The object that receives a batch's unprocessed records.
+/// The backup object, which receives a batch's records before they are processed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Backup {
@@ -142,7 +145,8 @@ pub(crate) struct Backup {
 }
 
 impl Progress {
-    /// The row and its version. An unreadable row is an error, because starting over would deliver every record again.
+    /// Loads the progress row and its version. An unreadable row is an error, because starting over would deliver every
+    /// record again.
     pub(crate) fn load(broker: &Broker, stream_key: &StreamKey) -> Result<(Self, u64), String> {
         match read_row(broker, PROGRESS_KIND, stream_key) {
             (None, 1..) => Err(
@@ -153,7 +157,7 @@ impl Progress {
         }
     }
 
-    /// The row for status output, in which a decoding error appears as the last error.
+    /// Loads the progress row for status output. A decoding error is reported as the last error.
     pub(crate) fn find(broker: &Broker, stream_key: &StreamKey) -> Self {
         Self::load(broker, stream_key).map_or_else(
             |reason| Self {
@@ -188,7 +192,7 @@ impl Progress {
             .map_or(0, |offset| offset.index)
     }
 
-    /// Moves past the sealed batch.
+    /// Marks the sealed batch as delivered, and advances the positions past it.
     pub(crate) fn complete(&mut self, _: Settled) {
         let Some(sealed) = self.sealed.take() else {
             return;

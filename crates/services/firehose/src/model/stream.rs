@@ -19,7 +19,7 @@ pub(crate) const STREAM_KIND: &str = "firehose";
 pub(super) const PROGRESS_KIND: &str = "firehose-progress";
 /// Channels are stored under a pseudo-region, which hides them from Firehose's API.
 const CHANNEL_REGION_SUFFIX: &str = "-channel";
-/// Attempts of a change that conflicts with concurrent ones.
+/// Maximum attempts of an update that conflicts with concurrent updates.
 const CHANGE_ATTEMPTS_MAX: usize = 16;
 const SCAN_PAGE_ROWS: usize = 1_000;
 
@@ -131,9 +131,11 @@ pub(crate) struct StreamRow<D> {
     pub(crate) buffer: String,
     pub(crate) throughput_hint_mbs: Option<u32>,
     pub(crate) source: Option<KinesisSource>,
-    /// The principal who configured the processors. A function's policy is evaluated for it before each invocation.
+    /// The principal that configured the processors. Each invocation of the Lambda processor is authorized as this
+    /// principal.
     pub(crate) requester: Option<Requester>,
-    /// Backup buckets that did not exist at creation, and that the creator was not allowed to write to. Workers never do.
+    /// Backup buckets that did not exist at creation, and that the creator was not allowed to write to. Workers never
+    /// write to them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) denied_buckets: Vec<String>,
 }
@@ -144,7 +146,7 @@ pub(crate) struct StreamRow<D> {
 pub struct KinesisSource {
     /// The stream's ARN.
     pub arn: String,
-    /// The role in the request that created the reader.
+    /// The `RoleARN` from the request that created the delivery stream or channel.
     pub role_arn: String,
     /// The stream's id, which distinguishes it from a later stream with the same name.
     pub stream: u64,
@@ -192,7 +194,7 @@ impl<E: From<RouteError>> From<RouteError> for ChangeError<E> {
 }
 
 impl<E: From<RouteError>> ChangeError<E> {
-    /// Reports a full catalog as overload.
+    /// Converts to the caller's error type. A full catalog is reported as overload.
     pub(crate) fn flatten(self) -> E {
         match self {
             Self::Failed(error) => error,

@@ -22,7 +22,8 @@ pub(super) struct Deserializer {
 pub(super) struct Members<'v> {
     options: &'v Deserializer,
     exact: HashMap<&'v str, &'v Json<'v>>,
-    /// Members whose key the options change. None if several with different values get the same key.
+    /// Members by normalized key, for keys that the options change. `None` if members with different values normalize
+    /// to the same key.
     normalized: HashMap<Cow<'v, str>, Option<&'v Json<'v>>>,
 }
 
@@ -111,7 +112,8 @@ impl<'v> Members<'v> {
             Some(name).filter(|name| *name != lower),
         ];
         if is_nested {
-            // A mapping may be meant for a top-level column of the same name.
+            // For a nested field, try the mapping last, because it may be meant for a top-level column with the same
+            // name.
             keys.rotate_left(1);
         }
         for key in keys.into_iter().flatten() {

@@ -32,9 +32,9 @@ pub(crate) const ERROR_TYPE: &str = "format-conversion-failed";
 pub(crate) const EXTENSION: &str = ".parquet";
 /// A row group is written once its values take this much memory.
 const ROW_GROUP_BYTES: usize = 32 << 20;
-/// Row groups in a file, which bounds how long one conversion holds a thread.
+/// Maximum number of row groups in a file, which bounds how long one conversion occupies a thread.
 const ROW_GROUPS_MAX: usize = 32;
-/// Column chunks in a file. Their metadata stays in memory until the file is complete.
+/// Maximum number of column chunks in a file. Their metadata stays in memory until the file is complete.
 const COLUMN_CHUNKS_MAX: usize = 20_000;
 
 /// The fields of a Glue table's row that hold its columns.
@@ -65,7 +65,7 @@ pub(crate) struct Conversion {
     version: WriterVersion,
 }
 
-/// A file, the records in it, and those that were left out.
+/// A Parquet file, the records that it contains, and the records that were rejected.
 pub(crate) struct Converted {
     pub(crate) file: Vec<u8>,
     pub(crate) records: Vec<Record>,
@@ -192,7 +192,7 @@ impl Conversion {
     }
 }
 
-/// AWS distinguishes a record that is not JSON from one that does not match the schema.
+/// Returns the error code for a rejected record. AWS distinguishes invalid JSON from a schema mismatch.
 fn error_code(record: &[u8]) -> &'static str {
     if json::documents(record).is_ok_and(|mut all| all.all(|document| document.is_ok())) {
         "DataFormatConversion.MalformedData"

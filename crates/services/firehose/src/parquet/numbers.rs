@@ -10,7 +10,7 @@ pub(super) fn scaled(text: &str, scale: u32) -> Option<(i128, bool)> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // Digits that are still to come before the result's decimal point.
+    // The number of remaining digits before the result's decimal point.
     let mut places = i64::try_from(whole.len()).ok()?
         + i64::from(exponent.parse::<i32>().ok()?)
         + i64::from(scale);
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decimals_are_exact_or_rejected() {
+    fn decimal_is_rejected_unless_it_fits_without_rounding() {
         for (text, expected) in [
             ("1.5", 150),
             ("-12.340", -1_234),

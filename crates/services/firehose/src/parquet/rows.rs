@@ -19,9 +19,10 @@ use super::timestamps::{self, Format};
 use super::types::{Schema, Type};
 use crate::json::{self, Json};
 
-/// Memory for the values of one record. A `null` in a list of structs takes an entry in each of the struct's columns.
+/// Maximum memory for the column values of one record. It can far exceed the record's size, because a `null` in a list
+/// of structs adds an entry to each of the struct's columns.
 const RECORD_BYTES_MAX: usize = 32 << 20;
-/// Memory for the two levels of an entry.
+/// Memory for the definition level and the repetition level of one entry.
 const LEVELS_BYTES: usize = 4;
 /// Digits of the largest 64-bit integer.
 const LONG_DIGITS: u32 = 19;

@@ -6,9 +6,10 @@ use levada_host::time_zones::{Database, Zone};
 
 use super::numbers::scaled;
 
-/// An epoch time from this value on is in milliseconds. In seconds it would be the year 5138.
+/// Epoch times at or above this value are read as milliseconds. As seconds, they would be in the year 5138 or later.
 const EPOCH_SECS_MAX: u128 = 100_000_000_000;
-/// A shorter string of digits is more likely a date such as 20261224 than an epoch time.
+/// Minimum length of a digit string that is read as an epoch time. A shorter one is more likely a date, such as
+/// 20261224.
 const EPOCH_STRING_LEN_MIN: usize = 9;
 const NUMERIC_LETTERS: &str = "yYxweMdDHkhKmsS";
 const TEXT_LETTERS: &str = "EaZz";
@@ -78,12 +79,12 @@ pub(super) fn parse_date(text: &str, formats: &[Format], zones: &Database) -> Op
     (has_full_year(text) && is_time).then_some(date)
 }
 
-/// chrono would read `24-12-26` as the year 24.
+/// Whether a date starts with a four-digit year. Without this check, chrono would read `24-12-26` as the year 24.
 fn has_full_year(text: &str) -> bool {
     text.find('-') == Some(4)
 }
 
-/// An epoch time whose unit is 10^`scale` microseconds.
+/// Parses an epoch time whose unit is 10^`scale` microseconds.
 fn epoch(text: &str, scale: u32) -> Option<Time> {
     let micros = i64::try_from(scaled(text, scale)?.0).ok()?;
     Some(DateTime::from_timestamp_micros(micros)?.fixed_offset())
@@ -226,7 +227,8 @@ fn set_text<'t>(
     parse_and_remainder(fields, text, StrftimeItems::new(specifier)).ok()
 }
 
-/// Fills in the fields that the pattern lacks. A setter fails, and changes nothing, if its field has another value.
+/// Fills in defaults for the fields that the pattern lacks. Fields that were parsed are preserved, because chrono's
+/// setters do not overwrite a value.
 fn complete(fields: &mut Parsed) -> Option<NaiveDateTime> {
     if fields.isoweek().is_none() {
         if fields.year_mod_100().is_none() {
@@ -255,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn standard_forms_preserve_microseconds() {
+    fn standard_timestamp_formats_preserve_microseconds() {
         for (text, expected) in [
             ("1970-1-1 00:00:01.5", Some(1_500_000)),
             ("1970-01-01T01:00:01.39256+01:00", Some(1_392_560)),

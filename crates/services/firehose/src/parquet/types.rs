@@ -7,24 +7,24 @@ use parquet::errors::ParquetError;
 use parquet::schema::types::Type as ParquetType;
 use serde::Deserialize;
 
-/// The nesting depth of a type.
+/// Maximum nesting depth of a column type.
 const DEPTH_MAX: usize = 16;
-/// The precision of a decimal.
+/// Maximum precision of a decimal.
 const DIGITS_MAX: u32 = 38;
-/// Columns of a file, counting each field of a struct.
+/// Maximum number of columns in a file, counting each field of a struct.
 const COLUMNS_MAX: usize = 10_000;
-/// Characters of a name, as in Glue. A file repeats a struct's name for each of its fields.
+/// Maximum length of a column or field name, as in Glue. A file repeats a struct's name for each of its fields.
 const NAME_CHARS_MAX: usize = 255;
 const PUNCTUATION: [char; 6] = ['<', '>', '(', ')', ',', ':'];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Type {
     Boolean,
-    /// With its width in bits.
+    /// An integer with this width in bits.
     Integer(u32),
     Float,
     Double,
-    /// With its precision and scale.
+    /// A decimal with this precision and scale.
     Decimal(u32, u32),
     Text,
     Bytes,

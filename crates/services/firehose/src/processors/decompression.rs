@@ -9,7 +9,7 @@ use serde::Deserialize;
 use crate::error_record::RecordError;
 
 pub(crate) const ERROR_TYPE: &str = "decompression-failed";
-/// The decompressed size of a record. An event of 1 MiB needs up to 6 MiB as JSON.
+/// Maximum decompressed size of a record. A log event of 1 MiB needs up to 6 MiB as JSON.
 const RECORD_BYTES_MAX: u64 = 8 << 20;
 /// A batch ends when its decompressed records reach this size.
 pub(crate) const BATCH_BYTES_MAX: u64 = 32 << 20;
@@ -42,7 +42,7 @@ pub(crate) fn expanded_bytes_max(bytes: u64) -> u64 {
 }
 
 impl Decompression {
-    /// Returns `None` for a control message, which has no messages to extract.
+    /// Decompresses a record. Returns `None` for a CloudWatch Logs control message, which has no log events to extract.
     pub(crate) fn apply(self, data: &[u8]) -> Result<Option<Bytes>, RecordError> {
         let failure = |message: String| RecordError::new("Decompression.Failed", &message);
         let mut text = Vec::new();

@@ -31,19 +31,19 @@ const BYTES_PER_MIB: f64 = 1_048_576.0;
 const EVENT_OVERHEAD: usize = 1_024;
 const RECORD_OVERHEAD: usize = 128;
 const ORIGIN_OVERHEAD: usize = 256;
-/// JSON escapes a byte in at most six.
+/// JSON escaping expands one byte to at most six.
 const ESCAPE_FACTOR: usize = 6;
 /// The delays between invocations with the same records.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(60));
 pub(crate) const CONCURRENT_INVOCATIONS: usize = 4;
-/// Records in one event.
+/// Maximum number of records in one Lambda event.
 const EVENT_RECORDS_MAX: usize = 10_000;
-/// Partition keys in one response, which take far more memory than their JSON.
+/// Maximum number of partition keys in one response. Parsed keys take far more memory than their JSON.
 const RESPONSE_KEYS_MAX: usize = 200_000;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Function {
-    /// As configured, including any version or alias.
+    /// The function's ARN as configured, including any version or alias.
     arn: String,
     bytes_max: usize,
     retries: u32,
@@ -52,7 +52,7 @@ pub(crate) struct Function {
 /// A transformed record, or None if the function dropped it.
 pub(crate) type Transformed = Result<Option<Record>, RecordError>;
 
-/// What the invocations for one batch share.
+/// The context that all invocations for one batch share.
 pub(crate) struct Invoker<'a> {
     pub(crate) context: &'a WorkerContext,
     pub(crate) stream_key: &'a StreamKey,
@@ -153,7 +153,8 @@ impl Function {
         split(records, self.bytes_max).collect()
     }
 
-    /// An upper bound for the number of events. Any two consecutive events exceed a limit together.
+    /// Returns an upper bound for the number of invocations. An event is closed only when it is full, so any two
+    /// consecutive events together exceed a limit.
     pub(crate) fn invocations_max(&self, records: u64, bytes: u64, with_origins: bool) -> u64 {
         let origin_bytes =
             usize::from(with_origins) * (ORIGIN_OVERHEAD + ESCAPE_FACTOR * KINESIS_KEY_BYTES_MAX);
@@ -207,7 +208,7 @@ impl Function {
                     () = invoker.memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),
                 }
             }
-            // The update may have corrected the function.
+            // Stop retrying if the destination was updated, because the update may have corrected the function.
             if invoker.updates.is_updated() {
                 return Err(Stop::Blocked(reason));
             }
@@ -421,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn events_stay_within_their_bounds() {
+    fn lambda_events_stay_within_size_and_record_limits() {
         let records = vec![record("123456789"); 100];
         let counts: Vec<usize> = split(&records, 90).map(<[_]>::len).collect();
         assert_eq!(counts, [10; 10]);

@@ -18,7 +18,7 @@ use crate::shapes::{
     ProcessingConfiguration, Processor, ProcessorParameterName as Parameter, ProcessorType,
 };
 
-/// As on AWS, a record with more subrecords is not split.
+/// Maximum number of subrecords in a record. As on AWS, a record with more is not split.
 pub(crate) const SUBRECORDS_MAX: usize = 500;
 
 /// The processing steps, in the order in which they run.
@@ -50,7 +50,7 @@ impl Processors {
             seen.push(kind);
             match kind {
                 ProcessorType::AppendDelimiterToRecord => {
-                    // AWS's console sends a backslash and an `n`.
+                    // The AWS console sends the newline delimiter as the two characters `\n`.
                     if !matches!(
                         processor.parameter(Parameter::Delimiter),
                         None | Some("\\n" | "\n")

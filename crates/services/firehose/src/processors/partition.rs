@@ -17,7 +17,7 @@ pub(crate) const ERROR_TYPE: &str = "metadata-extraction-failed";
 /// The namespaces of placeholders.
 pub(crate) const FROM_QUERY: &str = "partitionKeyFromQuery";
 pub(crate) const FROM_FUNCTION: &str = "partitionKeyFromLambda";
-/// Partitions in a batch. AWS has the same quota for active partitions.
+/// Maximum number of dynamic partitions in a batch. AWS has the same quota for active partitions.
 const PARTITIONS_MAX: usize = 500;
 /// A step ends after this many rejected records, so that their errors can be written.
 const STEP_REJECTED_MAX: usize = 5_000;
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_one_key_share_an_object() {
+    fn records_with_same_partition_key_share_one_object() {
         let query = Query::parse("{customer: .c}").unwrap();
         let long = format!(r#"{{"c": "{}"}}"#, "x".repeat(2_000));
         let records = [

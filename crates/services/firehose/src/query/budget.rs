@@ -1,4 +1,5 @@
-//! Limits the time and memory of one evaluation. The unit is a byte that is allocated or processed, and nothing is refunded.
+//! Limits the time and memory of one jq evaluation. Each byte that is allocated or processed costs one unit, and freed
+//! memory is not refunded.
 
 use std::cell::Cell;
 
@@ -11,7 +12,7 @@ use crate::json;
 const BASE: usize = 4 << 20;
 const PER_INPUT_BYTE: usize = 1_024;
 const MAX: usize = 128 << 20;
-/// Nesting of a computed value. Printing, comparing and dropping it are recursive.
+/// Maximum nesting depth of a computed value, because printing, comparing and dropping it are recursive.
 const DEPTH_MAX: usize = 2 * json::DEPTH_MAX;
 /// The cost of one evaluation step, and the size of an empty string or array.
 pub(super) const STEP: usize = 64;
@@ -22,7 +23,7 @@ pub(super) struct Exhausted;
 
 impl From<Exhausted> for Exn<'_, Val> {
     fn from(_: Exhausted) -> Self {
-        // Unlike an error, this cannot be caught by `try`.
+        // Halt the query: unlike an error, a halt cannot be caught by jq's `try`.
         Self::halt(1)
     }
 }

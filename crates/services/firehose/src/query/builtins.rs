@@ -1,4 +1,5 @@
-//! The native functions behind `prelude.jq`: charges, jq 1.6's arithmetic, and bounded parsing and regular expressions.
+//! The native functions behind `prelude.jq`: budget accounting, jq 1.6 arithmetic, and JSON parsing and regular
+//! expressions with bounded cost.
 
 use std::str::from_utf8;
 
@@ -16,11 +17,11 @@ use serde::de::IgnoredAny;
 use super::budget::{Budget, STEP};
 use crate::json;
 
-/// Consecutive digits of a number. Parsing and printing an integer takes quadratic time.
+/// Maximum number of consecutive digits in a number, because parsing and printing an integer take quadratic time.
 const DIGITS_MAX: usize = 1_000;
-/// Bytes of a regular expression, as text and compiled.
+/// Maximum size of a regular expression, both as text and compiled.
 const REGEX_BYTES_MAX: usize = 64 << 10;
-/// AWS's message.
+/// AWS's error message for a record that is not JSON.
 const NOT_JSON: &str = "Non JSON record provided";
 
 /// The jaq data type that passes an [`Evaluation`] to native functions.
@@ -35,7 +36,8 @@ impl DataT for Metered {
 pub(super) struct Evaluation<'a> {
     pub(super) lut: &'a Lut<Metered>,
     pub(super) budget: &'a Budget,
-    /// The record's arrival time. With the clock as `now`, a retry could choose another partition.
+    /// The record's arrival time, which jq's `now` returns. With the wall clock, a retry could choose a different
+    /// partition.
     pub(super) now_ms: u64,
 }
 
@@ -138,7 +140,7 @@ fn normalize_all(value: &mut Val) {
 
 pub(super) fn parse_json(data: &[u8]) -> Result<Val, String> {
     let size = json::measure(data)?;
-    // jaq also accepts comments, which could hide nesting from the measurement.
+    // Validate as strict JSON first. jaq also accepts comments, which could hide nesting from the depth check.
     serde_json::from_slice::<IgnoredAny>(data).map_err(|_| NOT_JSON)?;
     if size.digits > DIGITS_MAX {
         return Err(format!(

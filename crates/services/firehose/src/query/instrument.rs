@@ -85,7 +85,7 @@ pub(super) fn rewrite(term: &mut Term<'_>) -> Result<(), String> {
     match term {
         Term::Def(..) => return Err("def is not supported".to_owned()),
         Term::Label(..) | Term::Break(_) => return Err("label is not supported".to_owned()),
-        // These only pass on the outputs of their operands.
+        // These operators only forward their operands' outputs, so they need no charge of their own.
         Term::BinOp(left, op @ (BinaryOp::Pipe(_) | BinaryOp::Comma | BinaryOp::Alt), right) => {
             if let BinaryOp::Pipe(Some(pattern)) = op {
                 check_pattern(pattern)?;
@@ -127,7 +127,8 @@ pub(super) fn rewrite(term: &mut Term<'_>) -> Result<(), String> {
             let handler = handler.get_or_insert_with(|| Box::new(call("empty")));
             rewrite(body)?;
             rewrite(handler)?;
-            // A caught error's message quotes the values that caused it.
+            // Charge the handler's input, because a caught error's message quotes the values that caused it and can be
+            // large.
             **handler = charge_input(take(handler));
         }
         Term::Fold(_, source, pattern, steps) => {
@@ -188,7 +189,8 @@ fn function<'s>(name: &'s str, mut arguments: Vec<Term<'s>>) -> Result<Term<'s>,
     }
 }
 
-/// Literal indexes take constant time. For each other part, the value that the leading literal indexes select is charged.
+/// Instruments a path expression. Leading literal indexes take constant time and are free. The value that they select
+/// is charged once for each remaining step.
 fn path_expression<'s>(mut base: Term<'s>, mut path: Path<Term<'s>>) -> Result<Term<'s>, String> {
     let is_literal = |part: &Part<Term<'_>>| match part {
         Part::Index(index) => matches!(index, Term::Num(_)) || string_literal(index).is_some(),
@@ -226,7 +228,8 @@ fn path_expression<'s>(mut base: Term<'s>, mut path: Path<Term<'s>>) -> Result<T
     Ok(Term::Path(Box::new(base), path))
 }
 
-/// Each path of an assignment can copy the input, so a query must spell the paths out instead of generating them.
+/// Requires the target of an assignment to be literal paths. Each path can copy the input, so generated paths would
+/// have an unbounded cost.
 fn check_target(target: &Term<'_>) -> Result<(), String> {
     match target {
         Term::Id | Term::Call("select", _) => Ok(()),

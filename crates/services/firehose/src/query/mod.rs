@@ -24,7 +24,7 @@ use self::builtins::{Evaluation, Metered, parse_json};
 use crate::record::Record;
 use crate::store::KEY_BYTES_MAX;
 
-/// Words and punctuation characters in a query. Each can add a level of nesting.
+/// Maximum number of words and punctuation characters in a query. Each can add a level of nesting.
 const TOKENS_MAX: usize = 512;
 /// jaq parses, compiles and evaluates recursively. This stack holds the deepest query, even in a debug build.
 const STACK_BYTES: usize = 64 << 20;
@@ -99,7 +99,7 @@ impl Compiled {
         };
         instrument::rewrite(&mut body)?;
         let mut definitions: Vec<Def<&str>> = builtins::definitions();
-        // The loader takes a syntax tree only as a definition.
+        // jaq's loader accepts a syntax tree only as a definition, so wrap the query in one.
         definitions.push(Def {
             name: "_query",
             args: Vec::new(),
@@ -135,13 +135,15 @@ impl Compiled {
                 Val::TStr(text) => {
                     let text = from_utf8(text)
                         .map_err(|_| format!("partitionKeys values must be UTF-8: {name}"))?;
-                    // A truncated value is still too long for an object key.
+                    // Truncating saves memory. One character over the limit remains, so the value still fails the key
+                    // length check.
                     text.chars().take(KEY_BYTES_MAX + 1).collect()
                 }
                 Val::Num(_) | Val::Bool(_) => value.to_string(),
                 _ => String::new(),
             };
-            // A computed object may have further members, which the prefix does not use.
+            // Reject an empty value only if the keys are literal: a computed object may have extra members that the
+            // prefix does not use.
             if value.is_empty() && self.names.is_some() {
                 return Err(format!(
                     "partitionKeys values must not be null or empty: {name}"

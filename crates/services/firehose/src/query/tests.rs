@@ -15,7 +15,7 @@ fn extract(filter: &str, record: &str) -> Result<String, String> {
 
 /// The first line is a record. Each further line has a filter and the output of `jq -r`.
 #[test]
-fn results_match_jq() {
+fn query_results_match_jq_1_6() {
     let (record, cases) = include_str!("jq_results.tsv").split_once('\n').unwrap();
     let mismatches = cases.lines().filter_map(|line| {
         let (filter, expected) = line.split_once('\t').unwrap();
@@ -114,7 +114,7 @@ fn io_recursion_and_internal_functions_are_rejected() {
 }
 
 #[test]
-fn the_deepest_queries_fit_on_the_stack() {
+fn most_deeply_nested_queries_do_not_overflow_stack() {
     for (open, close, count) in [
         ("(", ")", 250),
         ("-", "", 500),

@@ -31,13 +31,14 @@ use crate::workers::retry::{Attempts, Stop};
 
 /// The response timeout, as on AWS.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
-/// Bytes that are read of a response, as on AWS. A bulk response gets more for each document.
+/// Maximum number of bytes read from a response, as on AWS. The limit for a bulk response grows with its number of
+/// documents.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
-/// Records in a request, from AWS's specification for HTTP endpoints.
+/// Maximum number of records in a request, from AWS's specification for HTTP endpoints.
 const REQUEST_RECORDS_MAX: usize = 10_000;
 /// Bytes of a request body besides its records.
 const ENVELOPE_BYTES: usize = 128;
-/// Characters of a response that an error quotes.
+/// Maximum number of characters of a response that an error message quotes.
 const QUOTED_CHARS_MAX: usize = 1_000;
 
 pub(crate) enum HttpSink {
@@ -48,7 +49,7 @@ pub(crate) enum HttpSink {
 
 /// The records of one HTTP request.
 pub(crate) struct Request<'a> {
-    /// The same in each attempt.
+    /// The request ID, which is the same in each attempt.
     pub(crate) id: &'a str,
     pub(crate) stream_key: &'a StreamKey,
     pub(crate) records: &'a [Record],
@@ -114,7 +115,8 @@ impl HttpSink {
                 .send_with_retries(output, attempts, &mut errors, request.to_vec())
                 .await;
             if matches!(sent, Err(Stop::Interrupted)) && !attempts.updates.is_updated() {
-                // Otherwise each attempt would start again with the same rejected records.
+                // Store the rejected records before yielding the memory. Otherwise every attempt would start by
+                // resending them.
                 output.flush(&mut errors).await?;
             }
             sent?;
@@ -227,7 +229,7 @@ impl HttpSink {
         let outcome = match self {
             Self::Http(endpoint) if is_whole_batch => endpoint.send(context, request).await,
             Self::Http(endpoint) => {
-                // Endpoints deduplicate by request id, so other records need another id.
+                // Endpoints deduplicate by request ID, so each distinct set of records needs its own ID.
                 let first = request.records.first().map_or(0, |record| record.number);
                 let id = derive_id(request.id, first, request.records.len());
                 endpoint

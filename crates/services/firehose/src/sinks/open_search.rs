@@ -28,7 +28,7 @@ pub(super) const BULK_DOCUMENTS_MAX: usize = 2_000;
 pub(super) const BULK_BYTES_MAX: usize = 8 << 20;
 /// Bytes of a document's action line besides the names of its index and type.
 const ACTION_BYTES: usize = 112;
-/// Bytes that are read for each item of a response, besides what its error quotes of the document.
+/// Response bytes allowed for each bulk item, in addition to the document text that its error may quote.
 const ITEM_BYTES: usize = 4_096;
 
 pub(crate) struct OpenSearch {
@@ -36,7 +36,7 @@ pub(crate) struct OpenSearch {
     kind: Kind,
     index: String,
     index_suffix: TimePattern,
-    /// Required before Elasticsearch 7.
+    /// The document type, which Elasticsearch requires before version 7.
     document_type: Option<String>,
     has_ids: bool,
 }
@@ -136,7 +136,8 @@ impl OpenSearch {
         }
     }
 
-    /// Data streams accept only `create`, but the versions that have document types reject it without an id.
+    /// Selects the bulk action for a record. Data streams accept only `create`, but versions with document types reject
+    /// `create` without an ID.
     fn action(&self, id: &str, record: &Record) -> Action<'_> {
         match self.document_type {
             Some(_) if !self.has_ids => Action::Index(self.target(id, record)),
@@ -157,7 +158,7 @@ impl OpenSearch {
         }
     }
 
-    /// Indexes each record once. A bulk that the server finds too large is halved.
+    /// Sends each record once. A bulk request that the server rejects as too large is split in half.
     pub(super) async fn send(
         &self,
         context: &WorkerContext,
@@ -287,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rotation_uses_the_arrival_time() {
+    fn index_rotation_suffix_uses_record_arrival_time() {
         // 2026-12-27 is the Sunday of the week that contains 1 January.
         let at = |day: u64| (1_798_329_600 + day * 86_400) * 1_000 + 3_600_000;
         for (period, day, expected) in [

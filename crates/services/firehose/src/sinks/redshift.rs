@@ -34,7 +34,7 @@ const LOGIN_TIME_MAX: Duration = Duration::from_secs(30);
 const COPY_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 
 pub(crate) struct Redshift {
-    /// Only the host and the port are used.
+    /// The cluster's address. Only the host and the port are used.
     endpoint: Endpoint,
     database: String,
     ssl_mode: SslMode,
@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_copy_statement_follows_the_configuration() {
+    fn copy_statement_is_built_from_configuration() {
         let parse = |url: &str| {
             let settings = serde_json::json!({
                 "ClusterJDBCURL": url, "RoleARN": "arn:role", "Username": "u", "Password": "p",

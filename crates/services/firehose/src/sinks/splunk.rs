@@ -19,9 +19,10 @@ pub(super) const ERROR_TYPE: &str = "splunk-failed";
 pub(crate) const ACK_SECS_DEFAULT: u32 = 180;
 const ACK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const INVALID_DATA: u64 = 6;
-/// Codes that no retry can change: no data, invalid data, a missing or blank event, and invalid indexed fields.
+/// Splunk's codes for errors that are not retryable: no data, invalid data, a missing or blank event, and invalid
+/// indexed fields.
 const PERMANENT: [u64; 5] = [5, INVALID_DATA, 12, 13, 15];
-/// Bytes that are read of a response.
+/// Maximum number of bytes read from a response.
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
 /// AWS's error codes for the collector's status codes.
 const CODES: [(u64, &str); 8] = [
@@ -148,7 +149,7 @@ impl Splunk {
         body: &bytes::Bytes,
     ) -> Result<(), Outcome> {
         let event_route = (self.path, "text/plain");
-        // Acknowledgement ids are per indexer, so a load balancer must route the queries to the same one.
+        // Acknowledgement IDs are per indexer, so send the load balancer's cookies back to reach the same indexer.
         let mut cookies = String::new();
         let receipt = self
             .call(context, request.id, &mut cookies, event_route, body.clone())

@@ -27,16 +27,16 @@ const RECORD_OVERHEAD: u64 = 256;
 const LINE_OVERHEAD: u64 = 4_096;
 /// Memory for the event and the response of an invocation.
 const INVOCATION_BYTES: u64 = 16 * MIB;
-/// By how much a Parquet file can exceed its records.
+/// Memory for a Parquet file beyond the size of its records.
 const PARQUET_BYTES: u64 = 32 * MIB;
 
 /// The result of an attempt that did not fail.
 pub(crate) enum Outcome {
-    /// Every record is done, except those that expired.
+    /// Every record was delivered or rejected, except those that expired.
     Complete { expired: u64 },
     /// Records remain for another pass.
     Partial,
-    /// This smaller batch must be committed first.
+    /// The batch is too large. This smaller batch replaces it, and must be committed before it is delivered.
     TooLarge(Box<SealedBatch>),
 }
 
@@ -163,7 +163,7 @@ fn memory_needed(
     if destination.conversion.is_some() {
         extra += PARQUET_BYTES;
     }
-    // The records, the object or request made of them, and its compressed form.
+    // Three copies exist at once: the records, the object or request built from them, and its compressed form.
     3 * bytes + extra
 }
 
@@ -199,7 +199,7 @@ async fn back_up(output: &mut Output<'_>, records: Vec<Bytes>) -> Result<(), Sto
     Ok(())
 }
 
-/// Transforms records until the results fill one pass.
+/// Transforms records until all are done or the output reaches the memory limit of one pass.
 async fn transform(
     output: &mut Output<'_>,
     source: &Source,

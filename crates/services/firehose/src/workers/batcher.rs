@@ -37,7 +37,7 @@ impl Flush {
         self.requests.mark_changed();
     }
 
-    /// Determines the records that a pending request covers.
+    /// If a flush request is pending, records the current end of each shard as the position to flush to.
     async fn start(&mut self, broker: &Broker, source: &Source) -> Result<(), String> {
         if !self.requests.has_changed().unwrap_or(false) {
             return Ok(());
@@ -55,7 +55,8 @@ impl Flush {
         Ok(())
     }
 
-    /// Whether `next`, a position by shard, is past all flushed records.
+    /// Whether delivery has passed all records that the flush covers. `next` returns a shard's first undelivered
+    /// position.
     fn is_complete(&self, next: impl Fn(u32) -> u64) -> bool {
         let until = self.until.as_ref();
         until.is_some_and(|until| until.iter().all(|(shard, end)| next(*shard) >= *end))
@@ -80,7 +81,7 @@ pub(super) async fn gather(
         oldest_ms,
         ..SealedBatch::default()
     };
-    // Delivering the batch counts the unread records of these shards.
+    // Include the shards that have expired, so that delivering the batch counts their unread records as lost.
     let mut ends = progress.closed.expired(&source.stream);
     let (mut bytes, mut records, mut key_bytes) = (0, 0, 0);
     let mut shards: Vec<_> = source.stream.shards().collect();
@@ -88,7 +89,8 @@ pub(super) async fn gather(
     shards.shuffle(&mut rand::rng());
     // The oldest record's arrival time and deadline.
     let mut oldest: Option<(u64, Instant)> = None;
-    // Shards at an unreadable tiered object are retried with the next batch, so that readable records do not expire.
+    // A shard whose tiered object is unreadable is skipped until the next batch, so that it does not block other shards
+    // until their records expire.
     let mut unreadable: BTreeMap<u32, String> = BTreeMap::new();
     let mut watch = broker.watch_stream(source.stream.row.stream);
     let idle_until = Instant::now() + WAIT_MAX;
@@ -110,7 +112,7 @@ pub(super) async fn gather(
         for shard in &shards {
             let at = ends.get(&shard.number).copied();
             let mut at = at.unwrap_or_else(|| source.next(progress, shard.number));
-            // An end of 0 is unknown.
+            // An end position of 0 means that it is not known yet.
             let end = shard_ends.get(&shard.number).copied().unwrap_or(0);
             if (1..=at).contains(&end) {
                 continue;
@@ -128,7 +130,8 @@ pub(super) async fn gather(
             is_lagging |= read.next < end;
             is_behind |= Duration::from_millis(read.behind_ms) > SCAN_INTERVAL;
             if read.records.is_empty() && reader.expired() > 0 {
-                // These positions expired. Delivering the batch counts them.
+                // These records have expired. Include their positions, so that delivering the batch counts them as
+                // lost.
                 ends.insert(shard.number, read.next);
             }
             for record in &read.records {
@@ -188,7 +191,7 @@ pub(super) async fn gather(
             return Ok(Some(gathered(ends, (bytes, records), oldest_ms)));
         }
         if has_found && is_behind {
-            // A backlog fills whole batches, although its deadline has passed.
+            // While there is a backlog, fill the batch even though its deadline has passed.
             continue;
         }
         let now = Instant::now();

@@ -18,13 +18,14 @@ use crate::store::Stores;
 
 pub(crate) const SENDER: Sender = Sender::with_role("firehose");
 pub(crate) const MIB: u64 = 1 << 20;
-/// Records in a batch, after de-aggregation. It bounds the memory of tiny records and the size of a checkpoint.
+/// Maximum number of records in a batch, after de-aggregation. It bounds the memory of tiny records and the size of a
+/// checkpoint.
 pub(crate) const BATCH_RECORDS_MAX: usize = 500_000;
-/// Bytes of Kinesis partition keys in a batch whose records retain them.
+/// Maximum total size of the Kinesis partition keys in a batch, if its records retain them.
 pub(crate) const BATCH_KEY_BYTES_MAX: u64 = 32 * MIB;
-/// Concurrent jobs that parse JSON. Each can need about 100 MiB for one record.
+/// Maximum number of concurrent jobs that parse JSON. Each can need about 100 MiB for one record.
 const COMPUTE_JOBS_MAX: usize = 3;
-/// The smallest reservation.
+/// Minimum memory reservation for a batch.
 const BATCH_BYTES_MIN: usize = 1 << 20;
 /// The size of one read from a shard.
 pub(crate) const READ_LIMIT: BatchLimit = BatchLimit {
@@ -55,7 +56,8 @@ impl WorkerContext {
     /// Waits for the memory of a batch. Batches that wait for an endpoint or a function use another budget, so that an unresponsive
     /// one cannot block deliveries to buckets.
     ///
-    /// A batch that needs more than a quarter of its budget is charged only that much, and excludes other such batches.
+    /// A batch that needs more than a quarter of its budget reserves only a quarter, and takes a lock so that only one
+    /// such batch runs at a time.
     pub(crate) async fn reserve(
         &self,
         key: &StreamKey,
@@ -73,7 +75,8 @@ impl WorkerContext {
             budget.capacity() / 4,
         );
         let owner = RouteKind::DeliveryStream.for_account(key.account);
-        // The permit comes first, so that few batches of one account compete for the lock.
+        // Acquire the memory before the lock, so that the memory budget limits how many batches of one account wait for
+        // the lock.
         let permit = budget
             .acquire(owner, bytes.clamp(BATCH_BYTES_MIN, max))
             .await;
@@ -83,7 +86,7 @@ impl WorkerContext {
         (permit, Some(oversized.lock().await))
     }
 
-    /// As when a delivery stream is configured, only `enforce` requires a grant.
+    /// Cross-account access requires a grant only in `enforce` mode, as when the delivery stream is configured.
     fn grant(&self) -> Grant {
         match self.host.identity().mode() {
             AuthMode::Enforce => Grant::CrossAccount,

@@ -114,7 +114,7 @@ impl Objects<'_> {
                 uses.find(|used| used.name() == bucket)
                     .and_then(|used| used.role)
             }
-            // A channel has one role.
+            // A channel uses its source's role for all buckets.
             None => self
                 .row
                 .source

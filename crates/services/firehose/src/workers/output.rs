@@ -19,7 +19,7 @@ use crate::workers::trace::AttemptTrace;
 /// An error object is written as soon as it reaches this size.
 pub(crate) const ERROR_OBJECT_BYTES: usize = 8 << 20;
 
-/// The target in the delivery metric for records that failed before they reached their destination.
+/// The `target` label of the delivery metric for records that failed before they reached their destination.
 const ERROR_OUTPUT: &str = "error_output";
 
 /// The results of one delivery attempt.
@@ -58,13 +58,14 @@ impl Rejections {
     }
 }
 
-/// Lines of one error type that are not stored yet.
+/// Buffered error output lines of one error type.
 pub(crate) struct Errors {
     base_key: String,
     lines: Vec<u8>,
     numbers: Vec<usize>,
     first_error: String,
-    /// The target under which the records count as failed attempts, unless their requests were counted.
+    /// The metric's `target` label for counting these records as failed attempts. `None` if their requests were counted
+    /// already.
     target_kind: Option<&'static str>,
 }
 
@@ -105,7 +106,8 @@ impl Output<'_> {
         }
     }
 
-    /// Counts one request to the destination, and marks the records that it accepted. An empty list means that it failed.
+    /// Updates the metrics for one request to the destination, and marks the accepted records as done. Empty `records`
+    /// means that the request failed.
     pub(crate) fn accepted(&mut self, records: &[Record]) {
         let bytes = records.iter().map(|record| record.data.len() as u64);
         self.count(SampleKind::DeliveryAttempt, u64::from(!records.is_empty()));
@@ -128,7 +130,8 @@ impl Output<'_> {
         let Err(mut error) = stores.put(bucket, &key, body, encoding).await else {
             return Ok(());
         };
-        // The records are about to get another key, but an earlier request may have stored them and lost its response.
+        // The destination was updated, so the records will get a new key. To avoid duplicates, check whether an earlier
+        // request stored them but lost its response.
         if self.is_outdated && error.kind != WriteErrorKind::NoResponse {
             match stores.find(bucket, &key, size).await {
                 Stored::Yes => return Ok(()),
@@ -159,7 +162,7 @@ impl Output<'_> {
     ) -> Result<(), Stop> {
         if errors.numbers.is_empty() {
             errors.first_error = match details {
-                // Parsers quote the record.
+                // Omit the message, because parser errors quote the record's data.
                 None | Some(Details::Conversion { .. }) => failure.code.to_string(),
                 Some(_) => format!("{}: {}", failure.code, failure.message),
             };
@@ -187,7 +190,7 @@ impl Output<'_> {
         Ok(())
     }
 
-    /// Stores the buffered lines.
+    /// Writes the buffered lines to the error output.
     pub(crate) async fn flush(&mut self, errors: &mut Errors) -> Result<(), Stop> {
         if errors.numbers.is_empty() {
             return Ok(());

@@ -24,7 +24,7 @@ pub(crate) enum Read {
 /// The records of a batch that have not expired.
 #[derive(Default)]
 pub(crate) struct Contents {
-    /// Before `RecordDeAggregation`, if the batch has a backup.
+    /// The records before `RecordDeAggregation`. Filled only if the batch has a backup.
     pub(crate) originals: Vec<Bytes>,
     pub(crate) records: Vec<Record>,
     /// How many of `records` each shard contributed.
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expiry_does_not_renumber_records() {
+    fn record_numbers_stay_stable_when_earlier_records_expire() {
         let resume = |shards: &[u32], expired, checkpoint: &mut Checkpoint| {
             let mut contents = Contents {
                 expired,

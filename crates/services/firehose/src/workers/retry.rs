@@ -52,7 +52,7 @@ impl Updates {
         }
     }
 
-    /// Runs a request, but abandons it if it still hangs after an update.
+    /// Runs a request. If the destination is updated meanwhile, the request is abandoned after a grace period.
     pub(crate) async fn run<T>(&self, request: impl Future<Output = T>) -> Result<T, Stop> {
         tokio::select! {
             response = request => Ok(response),
@@ -66,9 +66,9 @@ pub(crate) struct Attempts {
     pub(crate) updates: Updates,
     /// The destination's retry duration.
     pub(crate) retry_ms: u64,
-    /// Requests sent with the current records.
+    /// The number of requests sent with the current records.
     pub(crate) count: u32,
-    /// Completes once another route has needed the memory of the current attempt.
+    /// Completes when another worker is waiting for the memory that the current attempt has reserved.
     pub(crate) contended: Shared<BoxFuture<'static, ()>>,
     failures: u32,
     paused: Duration,

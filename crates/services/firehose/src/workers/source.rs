@@ -13,12 +13,12 @@ use crate::model::{DeliveryStream, Progress, StreamKey};
 pub(crate) struct Source {
     pub(crate) stream: Arc<Stream>,
     starts: BTreeMap<u32, u64>,
-    /// None for a buffer.
+    /// The ARN of the Kinesis source, or `None` if the source is the Direct PUT buffer.
     pub(crate) kinesis_arn: Option<String>,
 }
 
 impl Source {
-    /// Returns None until the buffer exists.
+    /// Opens the source stream. Returns `None` if the buffer does not exist yet.
     pub(crate) async fn open(
         broker: &Broker,
         row: &DeliveryStream,

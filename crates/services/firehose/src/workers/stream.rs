@@ -1,7 +1,7 @@
 //! The worker of one delivery stream: it groups records into sealed batches and delivers them one at a time.
 //!
-//! A sealed batch is committed before it is sent. A successor therefore delivers the same batch, and two concurrent workers
-//! write the same objects.
+//! A sealed batch is committed before it is sent. The worker on a new leader therefore delivers the same batch, and two
+//! concurrent workers write the same objects.
 
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ pub(crate) async fn run(
         last_error: None,
         rejections: Rejections::default(),
     };
-    // This worker retries every error.
+    // The result is ignored, because this worker retries every error.
     let work = levada_worker::run(context.broker.shutdown(), &rows, &mut worker);
     let _ = levada_outbound::on_behalf_of(stream_key.account, work).await;
 }
@@ -99,7 +99,7 @@ struct Worker<'a> {
     context: &'a WorkerContext,
     stream_key: &'a StreamKey,
     rows: &'a Rows<'a>,
-    /// A separate receiver, so that each flush ends one backoff and still reaches `gather`.
+    /// A separate receiver of flush requests, so that a flush both interrupts a retry backoff and is seen by `gather`.
     wakes: watch::Receiver<u64>,
     flush: Flush,
     attempts: Attempts,
@@ -111,7 +111,7 @@ struct Worker<'a> {
 /// A worker's next step.
 enum Step {
     Idle,
-    /// Replace this version of the progress.
+    /// Store this progress, if the row still has this version.
     Store(Progress, u64),
     /// Send the sealed batch.
     Send(Progress, Source),
@@ -185,7 +185,8 @@ impl levada_worker::Worker<Config> for Worker<'_> {
         match step {
             Step::Idle => {}
             Step::Store(progress, version) => {
-                // If another worker was faster, the next read finds its progress.
+                // If another worker stored its progress first, this write has no effect and the next read picks up that
+                // progress.
                 progress
                     .store(&self.context.broker, self.stream_key, version)
                     .await?;
@@ -264,7 +265,7 @@ impl Worker<'_> {
             &mut self.attempts,
         )
         .await;
-        // Recording a repeated error for every record would evict the history.
+        // Trace only a new error: repeating the same one for every record would evict the trace history.
         let new_error = match &result {
             Err(Stop::Blocked(reason) | Stop::Uncertain(reason))
                 if self.last_error.as_ref() != Some(reason) =>
@@ -299,7 +300,8 @@ impl Worker<'_> {
             }
             Ok(Outcome::Partial) => {}
             Ok(Outcome::TooLarge(smaller)) => {
-                // The records that were cut off are already due.
+                // The records that no longer fit in the batch have already waited, so flush them without buffering
+                // again.
                 self.flush.until.get_or_insert_with(|| sealed.ends.clone());
                 next = *smaller;
             }
@@ -331,7 +333,8 @@ impl Worker<'_> {
             return Ok(batch);
         };
         let updated = finalize_batch(&self.context.host, &row, batch.clone())?;
-        // Redshift can load the object that is already staged.
+        // If the bucket and compression are unchanged, retain the key, so that Redshift loads the object that is
+        // already staged.
         let is_staged = batch.request_id.is_none()
             && (&batch.bucket, &batch.compression) == (&updated.bucket, &updated.compression);
         Ok(if is_staged {
@@ -345,7 +348,7 @@ impl Worker<'_> {
         })
     }
 
-    /// Changes the progress, unless another worker has replaced `sealed`.
+    /// Updates the stored progress, unless another worker has replaced the batch `sealed`.
     async fn commit(
         &self,
         sealed: &SealedBatch,
@@ -368,7 +371,7 @@ impl Worker<'_> {
             .map(drop)
     }
 
-    /// Counts the records of a sealed batch whose source stream was deleted.
+    /// Drops a sealed batch whose source stream was deleted, and counts its records as lost.
     async fn drop_orphaned_batch(
         &self,
         row: &DeliveryStream,
@@ -390,7 +393,7 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Settles a batch whose records are all done, except for `expired`.
+    /// Returns the outcome of a completed batch, and reports its `expired` records as dropped.
     fn settle(&self, row: &DeliveryStream, expired: u64) -> Settled {
         if expired == 0 {
             return Settled::confirmed();
@@ -444,7 +447,8 @@ fn finalize_batch(
     if !batch.checkpoint.done.is_empty() {
         batch.checkpoint.next_pass();
     } else {
-        // No record number is in use, so the new settings may split the records differently.
+        // Nothing refers to the record numbers yet, so discard them: the new settings may split the records
+        // differently.
         batch.checkpoint.counts.clear();
         // Document ids contain record numbers, and an index skips a document whose id it already has.
         let is_index = matches!(

@@ -9,7 +9,7 @@ use crate::model::StreamKey;
 use crate::model::checkpoint::Checkpoint;
 use crate::record::Record;
 
-/// The memory for explanations in one attempt. Further records get a step without one.
+/// Maximum total size of the detail texts in one attempt. Beyond it, trace steps are recorded without details.
 const DETAIL_BYTES_MAX: usize = 1 << 20;
 
 struct Traced {
@@ -21,7 +21,7 @@ struct Traced {
 
 #[derive(Default)]
 pub(crate) struct AttemptTrace {
-    /// Ordered by number.
+    /// The traced records, ordered by record number.
     records: Vec<Traced>,
     last_detail: Option<Arc<str>>,
     detail_bytes: usize,
@@ -45,7 +45,7 @@ impl AttemptTrace {
         }
     }
 
-    /// Sets the step that a record gets once it is done.
+    /// Sets the trace step to record for `record` once it is marked as done.
     pub(crate) fn set(&mut self, record: &Record, kind: StepKind, detail: impl FnOnce() -> String) {
         let Ok(index) = self
             .records
@@ -61,7 +61,8 @@ impl AttemptTrace {
         (self.records[index].kind, self.records[index].detail) = (kind, self.last_detail.clone());
     }
 
-    /// `error` applies to the records that are not done.
+    /// Records a trace step for each record. Records that are not done get a failure step with `error`, if there is
+    /// one.
     pub(crate) async fn record(
         &self,
         host: &Host,

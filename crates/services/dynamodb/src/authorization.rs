@@ -1,4 +1,4 @@
-//! The part of authorization that precedes dispatch: request tags, and actions on the account.
+//! Authorization before dispatch: request tags, and account-level actions.
 
 use levada_host::auth::caller::NamedTag;
 use levada_host::{Context, tags};

@@ -1,6 +1,6 @@
 //! Amazon DynamoDB.
 
-// A request is one future, and each layer below adds a level to its type.
+// The type of a request's future nests once per async layer, which exceeds the default limit.
 #![recursion_limit = "256"]
 
 mod actions;

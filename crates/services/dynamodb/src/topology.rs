@@ -9,7 +9,7 @@ use levada_types::{AccountId, Region};
 
 use crate::actions::arn_of;
 
-/// The tables that are copied from the catalog at a time.
+/// Number of tables that are read from the catalog at a time.
 const BATCH: usize = 64;
 
 pub(crate) struct Tables;

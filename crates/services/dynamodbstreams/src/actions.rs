@@ -1,4 +1,4 @@
-//! The four actions. A stream has one shard, which closes when the stream is disabled.
+//! The four DynamoDB Streams actions. A stream has one shard, which closes when the stream is disabled.
 
 use std::cmp::Reverse;
 
@@ -86,7 +86,8 @@ async fn open(cx: Context<'_>, action: Action, text: &str) -> Result<TableStream
     Ok(find().ok_or_else(|| not_found("Stream", text))?)
 }
 
-/// Sorts the newest stream first. The key follows from the ARN, so that paging can continue after a stream that has expired.
+/// Returns a sort key that puts the newest stream first. It is derived from the ARN alone, so paging can continue after
+/// a stream that has expired.
 fn list_order(arn: &str) -> Option<(Reverse<String>, String)> {
     let (table, label) = arn.rsplit_once("/stream/")?;
     Some((Reverse(label.to_owned()), table.to_owned()))
@@ -140,7 +141,7 @@ async fn describe(
 ) -> Result<shapes::DescribeStreamOutput, Failure> {
     let stream = open(cx, Action::DescribeStream, &input.stream_arn).await?;
     let broker = cx.host.broker();
-    // Nodes that predate this format reject the shard's start as an expired position.
+    // Older nodes would reject `SHARD_START` as an expired position, so it is used only once all nodes are upgraded.
     let start = if broker.format() >= RELEASE_FORMAT {
         SHARD_START
     } else {
@@ -309,7 +310,8 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
             RECORDS_BYTES_MAX,
         )
         .await?;
-    // A shard that a recovery has recreated starts at a higher position, in a new epoch.
+    // A gap after `from` means that records have expired, unless the epoch changed: a shard recreated by recovery
+    // starts at a higher position.
     if from != SHARD_START
         && epoch == stream.shard.epoch()
         && read

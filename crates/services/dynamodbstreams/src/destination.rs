@@ -21,7 +21,7 @@ const BATCH: BatchLimit = BatchLimit {
     records: 500,
     bytes: 256 * 1024,
 };
-/// The memory for each byte of a change: its decoded items and their JSON.
+/// Bytes of memory to reserve per byte of a change record, for its decoded items and their JSON.
 const EXPANSION: usize = 8;
 
 #[derive(Serialize)]
@@ -41,7 +41,7 @@ struct KinesisChange<'a> {
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct TimedImages {
-    /// An integer in the unit of the precision.
+    /// The time since the Unix epoch, in milliseconds or microseconds depending on the destination's precision.
     approximate_creation_date_time: u64,
     #[serde(flatten)]
     images: Images,
@@ -65,7 +65,7 @@ pub(crate) fn start(stream: u64, shard: &ShardRow) -> Start<Position> {
     }
 }
 
-/// One worker for each feed with a destination, by the ID of the feed's stream.
+/// Runs one worker per change feed with a Kinesis destination, keyed by the ID of the feed's stream.
 struct Destinations(Arc<Host>);
 
 impl Routes for Destinations {
@@ -121,7 +121,7 @@ impl Destination {
         };
         drain_stream(&host, reader, feed, self).await;
         if TableStream::with_id(host.broker(), stream).is_none() {
-            // A failure only leaks a small checkpoint.
+            // The error is ignored, because a failure only leaks a small checkpoint.
             let _ = host.broker().remove_checkpoints(&id).await;
         }
     }
@@ -176,7 +176,7 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
         (BATCH, Duration::ZERO)
     }
 
-    /// A table's own feed needs no permission.
+    /// Always true: reading a table's own change feed needs no permission.
     fn may_read(&self, _: &ChangeFeed) -> bool {
         true
     }

@@ -13,7 +13,7 @@ use levada_wire::{Api, ApiRequest};
 use crate::shapes::{Action, Request};
 use crate::{actions, destination};
 
-/// How the gateway recognizes the requests. They are signed for DynamoDB.
+/// How the gateway recognizes DynamoDB Streams requests. They use DynamoDB's signing name.
 pub static API: Api = Api {
     target_prefix: Some("DynamoDBStreams_20120810"),
     response_bytes: |_| 2 * actions::RECORDS_BYTES_MAX,

@@ -41,7 +41,7 @@ pub(super) async fn get(
         let mut seen = BTreeSet::new();
         for key in table_request.keys.iter().flatten() {
             keys::check_key(&table, key)?;
-            // Each read carries its own copy.
+            // Each read includes the projection, so its size is counted once per key.
             projection.iter().try_for_each(|path| size.add(path))?;
             if !seen.insert(encode_item(key)) {
                 return Err(duplicates().into());

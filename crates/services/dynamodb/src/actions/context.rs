@@ -51,7 +51,7 @@ impl Context<'_> {
         Ok(found.ok_or_else(DynamoDbError::no_such_table)?)
     }
 
-    /// The table, after catching up with the catalog's leader: for actions that show or change it.
+    /// Returns the table after catching up with the catalog leader. For actions that describe or update a table.
     pub(super) async fn current(&self, name_or_arn: Option<&str>) -> Result<Arc<Table>, Failure> {
         self.broker.catch_up_catalog().await?;
         let found = self.find(name_or_arn).await?;
@@ -104,7 +104,7 @@ impl Context<'_> {
         if owner != self.caller.account && policy.is_none() {
             return Ok(None);
         }
-        // The root user can always delete the policy, so that it cannot lock out the owner permanently.
+        // The root user may always delete the policy, so that a bad policy cannot lock out the owner permanently.
         let is_root = self.caller.principal().is_some_and(|who| who.is_root());
         let is_root_policy_delete = is_root && self.action == "DeleteResourcePolicy";
         let tags = table.as_deref().map(|table| &table.row.tags);

@@ -1,4 +1,4 @@
-//! `CreateTable`, and what it has in common with `UpdateTable`.
+//! `CreateTable`, and the validation that it shares with `UpdateTable`.
 
 use std::collections::BTreeMap;
 
@@ -151,7 +151,7 @@ pub(super) fn definitions_of(inputs: Option<&[AttributeDefinitionInput]>) -> Def
     definitions.collect()
 }
 
-/// The provisioned throughput.
+/// Converts a request's provisioned throughput to its stored form.
 pub(super) fn throughput_of(input: &ProvisionedThroughputInput) -> Throughput {
     let units = |n: Option<i64>| n.and_then(|n| u64::try_from(n).ok()).unwrap_or_default();
     Throughput {
@@ -160,7 +160,7 @@ pub(super) fn throughput_of(input: &ProvisionedThroughputInput) -> Throughput {
     }
 }
 
-/// A key schema, with the types of its attributes from their definitions.
+/// Builds a key schema, taking the attribute types from the attribute definitions.
 fn key_of(
     elements: Option<&[KeySchemaElementInput]>,
     definitions: &Definitions,
@@ -241,7 +241,7 @@ pub(super) fn index_of(
     })
 }
 
-/// Sets tags.
+/// Adds tags to a table, overwriting those with the same key.
 pub(super) fn put_tags(
     of: &mut BTreeMap<String, String>,
     tags: Option<&[TagInput]>,

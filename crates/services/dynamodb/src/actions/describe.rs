@@ -17,8 +17,8 @@ use crate::codec::{
 const WARM_READS: u64 = 12_000;
 const WARM_WRITES: u64 = 4_000;
 
-/// The description of a table. A status other than `ACTIVE` is only in the response to a change, which is complete by
-/// then.
+/// Describes a table. Changes complete synchronously, so a status other than `ACTIVE` appears only in the response to a
+/// change.
 pub(super) fn describe(
     cx: &Context<'_>,
     table: &Table,
@@ -113,7 +113,8 @@ fn throughput(of: Option<&Throughput>) -> ProvisionedThroughputDescription {
     }
 }
 
-/// AWS's values for a new table or index. AWS omits them until it has been created, and an update does not change their status.
+/// Returns the warm throughput of a table or index: its provisioned throughput, or AWS's on-demand default. As on AWS,
+/// it is omitted during creation and `ACTIVE` otherwise.
 fn warm(table: &Table, of: Option<&Throughput>, status: TableStatus) -> Option<WarmThroughput> {
     let ordered = of.filter(|_| !table.row.on_demand);
     (status != TableStatus::Creating).then(|| WarmThroughput {

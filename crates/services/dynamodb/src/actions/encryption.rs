@@ -8,7 +8,7 @@ use super::context::Context;
 use super::reserved::KEY;
 use crate::codec::{DynamoDbError, SSEDescription, SSESpecificationInput, SSEStatus, SSEType};
 
-/// Applies the encryption settings of a request. Without any the key stays as it is.
+/// Applies a request's encryption settings. If the request has none, the table's key is unchanged.
 pub(super) fn set(
     cx: &Context<'_>,
     row: &mut TableRow,

@@ -30,7 +30,7 @@ pub(super) fn from_catalog_error(catalog_error: CatalogError, table: &str) -> Fa
     }
 }
 
-/// Replaces the failures for which DynamoDB has its own errors.
+/// Maps routing errors to DynamoDB's own exceptions, where one exists.
 pub(super) fn map_route_error(failure: Failure) -> Failure {
     match failure {
         Failure::Route(RouteError::NoSuchTable) => DynamoDbError::no_such_table().into(),

@@ -17,7 +17,7 @@ use crate::codec::{
     KinesisDataStreamDestination, Precision, StreamSpecificationInput,
 };
 
-/// The table's current and closed streams, without those of an earlier table with its name.
+/// Returns the table's current and closed streams, excluding those of a deleted table with the same name.
 pub(super) fn streams(
     cx: &Context<'_>,
     table: &Table,
@@ -74,7 +74,7 @@ pub(super) fn set_stream(
     }
 }
 
-/// Writes items. The changes of a sampled request share one span.
+/// Writes items. If the request is sampled for tracing, all its change records share one span.
 pub(super) async fn write_traced(
     cx: &Context<'_>,
     tables: &[Arc<Table>],
@@ -110,7 +110,8 @@ fn has_microseconds(request: &DestinationRequest) -> bool {
     request.precision().as_deref() == Some(Precision::Microsecond.as_str())
 }
 
-/// `edit` gets the index of the requested destination, if that is active.
+/// Updates the table's Kinesis destination. `edit` gets the destination's index in the row's feeds, or an error if it
+/// is not active.
 async fn change_destination(
     cx: &Context<'_>,
     request: &DestinationRequest,

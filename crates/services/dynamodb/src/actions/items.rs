@@ -33,7 +33,8 @@ pub(super) fn write_units(bytes: u64) -> f64 {
     bytes.div_ceil(WRITE_UNIT_BYTES).max(1) as f64
 }
 
-/// The read capacity units of an item. An eventually consistent read counts half, though it is no different here.
+/// The read capacity units of an item. As on AWS, an eventually consistent read costs half, although Levada always
+/// reads consistently.
 pub(super) fn read_units(bytes: u64, consistent: Option<bool>) -> f64 {
     let units = bytes.div_ceil(READ_UNIT_BYTES).max(1) as f64;
     if consistent == Some(true) {
@@ -66,7 +67,7 @@ fn returned(values: ReturnValues) -> i32 {
     .into()
 }
 
-/// The attributes of an item that are its key.
+/// Encodes the key attributes of an item.
 pub(super) fn key_of(table: &Table, item: &Item) -> bytes::Bytes {
     let schema = keys::schema(table);
     let parts = keys::key_attributes(&schema);
@@ -175,7 +176,7 @@ pub(super) fn read_of(table: &Table, key: &Item) -> ItemRead {
     }
 }
 
-/// Decodes an item that was read. It is empty if there was none.
+/// Decodes an item that was read. Empty bytes mean that the item does not exist.
 pub(super) fn decode_found_item(item: &[u8]) -> Result<Option<Item>, Failure> {
     if item.is_empty() {
         return Ok(None);

@@ -14,12 +14,12 @@ pub(super) fn key_attributes(key: &KeySchema) -> impl Iterator<Item = &KeyDefini
     key.hash.iter().chain(&key.range)
 }
 
-/// The key of a table.
+/// Returns the table's key schema.
 pub(super) fn schema(table: &Table) -> KeySchema {
     table.row.key.clone().unwrap_or_default()
 }
 
-/// The index of that name.
+/// Finds a secondary index by name.
 pub(super) fn index<'a>(table: &'a Table, name: &str) -> Result<&'a IndexConfig, DynamoDbError> {
     let indexes = table
         .row

@@ -83,7 +83,7 @@ pub(super) fn attach(row: &mut TableRow, text: &str) -> Result<(), DynamoDbError
     Ok(())
 }
 
-/// The table's row, if its policy is the one that the request expects.
+/// Returns the table's row, unless the policy's revision differs from the request's `ExpectedRevisionId`.
 fn expected_row(table: &Table, request: &ResourcePolicyRequest) -> Result<TableRow, DynamoDbError> {
     match &request.expected_revision_id {
         Some(expected) if expected != revision(table).as_deref().unwrap_or(NO_POLICY) => {

@@ -13,9 +13,10 @@ use super::context::Context;
 
 /// The largest write, and the largest existing item, that is treated as a checkpoint.
 const CHECKPOINT_BYTES_MAX: usize = 4 * 1024;
-/// Below this size a table accepts new leases. It holds the leases of a few thousand shards.
+/// A table smaller than this accepts new lease items even when the account is over quota. It fits the leases of a few
+/// thousand shards.
 const LEASE_TABLE_BYTES_MAX: u64 = 1024 * 1024;
-/// Below this size the existing items of a table may grow.
+/// In a table smaller than this, existing items may grow even when the account is over quota.
 const CHECKPOINT_TABLE_BYTES_MAX: u64 = StoredBytes::SMALL_TABLE_BYTES_MAX;
 
 pub(super) async fn admit(
@@ -57,7 +58,7 @@ async fn is_checkpoint(
     table: &Arc<Table>,
     write: &ItemWrite,
 ) -> Result<bool, Failure> {
-    // A change feed stores a record for every write.
+    // A table with a change feed is not exempt from the quota, because every write adds a record to the feed.
     if write.encoded_len() > CHECKPOINT_BYTES_MAX || !table.row.feeds.is_empty() {
         return Ok(false);
     }
@@ -90,8 +91,8 @@ async fn is_checkpoint(
     Ok(may_be_lease && may_grow(cx, table, LEASE_TABLE_BYTES_MAX).await?)
 }
 
-/// The limit applies both to the table's size and to the combined growth of the account's tables, so that additional tables do
-/// not increase the allowance.
+/// Whether both the table's size and the combined growth of the account's tables are below `bytes_max`. The second
+/// check prevents an account from gaining space by creating more tables.
 async fn may_grow(cx: &Context<'_>, table: &Table, bytes_max: u64) -> Result<bool, Failure> {
     Ok(cx.broker.table_size(table).await?.bytes < bytes_max
         && cx.host.quotas.table_growth(table.account) < bytes_max)

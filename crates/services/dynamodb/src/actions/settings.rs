@@ -66,7 +66,7 @@ pub(crate) fn tags_of_table(table: &Table) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The backup actions have their own error for a missing table.
+/// Maps the error for a missing table to the exception that the backup actions use.
 fn map_backup_error(failure: Failure, name_or_arn: Option<&str>) -> Failure {
     match failure {
         Failure::DynamoDb(error) if error.kind == DynamoDbErrorKind::ResourceNotFound => {

@@ -1,13 +1,15 @@
-//! Limits what one request sends to a partition, after its expressions are expanded and its numbers written out.
+//! Limits the size of what one request sends to a partition, measured after placeholders are substituted and numbers
+//! are expanded to all their digits.
 
 use levada_engine::proto::QueryTable;
 use prost::Message;
 
 use crate::codec::DynamoDbError;
 
-/// Encoded bytes of a request's reads or writes. A message between nodes holds 16 MiB.
+/// Maximum encoded size of a request's reads or writes. It stays below the 16 MiB limit of messages between nodes.
 const ENCODED_BYTES_MAX: usize = 15 << 20;
-/// Rows of a page times the encoded bytes of its filter and projection, which are evaluated on each row.
+/// Maximum evaluation cost of a page: its row count times the encoded size of its filter and projection, which run on
+/// each row.
 const PAGE_WORK_MAX: usize = 64 << 20;
 
 /// The encoded bytes of a request so far.
@@ -28,7 +30,8 @@ impl EncodedSize {
     }
 }
 
-/// How many rows a page may examine. The partition applies no writes meanwhile.
+/// Returns how many rows a page may examine. The limit is needed because the partition applies no writes while it reads
+/// a page.
 pub(super) fn page_rows_max(query: &QueryTable) -> u64 {
     let filter = query.filter.iter().map(Message::encoded_len);
     let bytes: usize = filter

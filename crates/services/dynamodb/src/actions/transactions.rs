@@ -179,7 +179,8 @@ fn token_of(cx: &Context<'_>, token: &str) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(&hash.finalize()[..16])
 }
 
-/// The first 16 bytes of a hash of the writes. It is the same for all versions of the tables.
+/// Hashes the writes to 16 bytes. Table versions are excluded, so a retry after a table update has the same
+/// fingerprint.
 fn fingerprint(writes: &[ItemWrite]) -> bytes::Bytes {
     let mut hash = Sha256::new();
     for write in writes {

@@ -1,4 +1,4 @@
-//! The checks of lists that the generated requests call.
+//! List constraints for the generated request validators.
 
 use std::ops::RangeInclusive;
 

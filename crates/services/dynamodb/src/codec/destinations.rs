@@ -10,7 +10,7 @@ const STREAM_ARN: Text = Text::new(None, 37, 1_024);
 input! {
     /// The settings of a destination.
     pub struct DestinationSettings {
-        /// [`Precision`].
+        /// The [`Precision`] of record timestamps.
         pub approximate_creation_date_time_precision: Option<String>,
     }
 }

@@ -37,11 +37,11 @@ macro_rules! write_input {
                 pub expression_attribute_names: Option<BTreeMap<String, String>>,
                 /// The substitutions for `:value` placeholders.
                 pub expression_attribute_values: Option<Item>,
-                /// [`ReturnValues`].
+                /// The attributes to return; see [`ReturnValues`].
                 pub return_values: Option<String>,
-                /// [`ReturnOnFailure`].
+                /// The attributes to return if the condition fails; see [`ReturnOnFailure`].
                 pub return_values_on_condition_check_failure: Option<String>,
-                /// [`ReturnCapacity`].
+                /// Whether to return the consumed capacity; see [`ReturnCapacity`].
                 pub return_consumed_capacity: Option<String>,
                 /// Ignored.
                 pub return_item_collection_metrics: Option<String>,
@@ -224,9 +224,9 @@ input! {
         pub key: Option<Item>,
         /// Legacy: the attributes to return.
         pub attributes_to_get: Option<Vec<String>>,
-        /// Reads are always consistent here.
+        /// Ignored, because reads are always strongly consistent.
         pub consistent_read: Option<bool>,
-        /// [`ReturnCapacity`].
+        /// Whether to return the consumed capacity; see [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
         /// The attributes to return.
         pub projection_expression: Option<String>,

@@ -7,9 +7,9 @@
 //! The generated code uses the serde backend rather than `levada-shapes`, which would change responses: it words type
 //! errors differently, rejects null list elements, and validates before the request is authorized.
 //!
-//! The three actions of `policy` and the three of `destinations` are also hand-written. Each group shares one request,
-//! so an action validates members that its model lacks. Their errors for a missing `Policy` and an invalid precision
-//! also differ from the generated ones.
+//! The actions in `policy` and `destinations` are also hand-written. The three actions of each module share one request
+//! type, so an action also validates members that AWS does not define for it. Generated code would also return
+//! different errors for a missing `Policy` and an invalid precision.
 
 mod constraint;
 mod destinations;

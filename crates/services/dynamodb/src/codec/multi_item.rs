@@ -29,11 +29,11 @@ fn count(violations: &mut Violations, path: &str, len: Option<usize>, max: usize
 input! {
     /// The keys and the projection for one table of a batch read.
     pub struct KeysAndAttributes {
-        /// Their keys.
+        /// The keys of the items to read.
         pub keys: Option<Vec<Item>>,
         /// Legacy: the attributes to return.
         pub attributes_to_get: Option<Vec<String>>,
-        /// Reads are always consistent here.
+        /// Ignored, because reads are always strongly consistent.
         pub consistent_read: Option<bool>,
         /// The attributes to return.
         pub projection_expression: Option<String>,
@@ -76,11 +76,11 @@ impl Serialize for KeysAndAttributes {
 }
 
 input! {
-    /// Reads items of some tables.
+    /// Reads items from one or more tables.
     pub struct BatchGetItemRequest {
         /// The reads, by table.
         pub request_items: Option<BTreeMap<String, KeysAndAttributes>>,
-        /// [`ReturnCapacity`].
+        /// Whether to return the consumed capacity; see [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
     }
 }
@@ -132,7 +132,7 @@ impl Shape for BatchGetItemRequest {
     }
 }
 
-/// Items of some tables.
+/// The response of `BatchGetItem`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BatchGetItemResponse {
     /// The items that exist, by table.
@@ -156,7 +156,7 @@ impl Serialize for BatchGetItemResponse {
 }
 
 input! {
-    /// An item that is put.
+    /// A put in a batch.
     pub struct PutRequest {
         /// The item.
         pub item: Option<Item>,
@@ -164,7 +164,7 @@ input! {
 }
 
 input! {
-    /// An item that is deleted.
+    /// A delete in a batch.
     pub struct DeleteRequest {
         /// The item's key.
         pub key: Option<Item>,
@@ -174,19 +174,19 @@ input! {
 input! {
     /// A put or a delete in a batch.
     pub struct WriteRequest {
-        /// Put.
+        /// Set if the write is a put.
         pub put_request: Option<PutRequest>,
-        /// Delete.
+        /// Set if the write is a delete.
         pub delete_request: Option<DeleteRequest>,
     }
 }
 
 input! {
-    /// Puts and deletes items of some tables.
+    /// Puts and deletes items in one or more tables.
     pub struct BatchWriteItemRequest {
         /// The writes, by table.
         pub request_items: Option<BTreeMap<String, Vec<WriteRequest>>>,
-        /// [`ReturnCapacity`].
+        /// Whether to return the consumed capacity; see [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
         /// Ignored.
         pub return_item_collection_metrics: Option<String>,
@@ -276,7 +276,7 @@ macro_rules! transact_input {
                 pub expression_attribute_names: Option<BTreeMap<String, String>>,
                 /// The substitutions for `:value` placeholders.
                 pub expression_attribute_values: Option<Item>,
-                /// [`ReturnOnFailure`].
+                /// The attributes to return if the condition fails; see [`ReturnOnFailure`].
                 pub return_values_on_condition_check_failure: Option<String>,
             }
         }
@@ -316,7 +316,7 @@ macro_rules! transact_input {
 }
 
 transact_input! {
-    /// An item that must meet a condition.
+    /// A condition check in a transaction.
     pub struct TransactCheck {
         /// The item's key.
         pub key: Option<Item>,
@@ -324,7 +324,7 @@ transact_input! {
 }
 
 transact_input! {
-    /// An item that is put.
+    /// A put in a transaction.
     pub struct TransactPut {
         /// The item.
         pub item: Option<Item>,
@@ -332,7 +332,7 @@ transact_input! {
 }
 
 transact_input! {
-    /// An item that is deleted.
+    /// A delete in a transaction.
     pub struct TransactDelete {
         /// The item's key.
         pub key: Option<Item>,
@@ -340,7 +340,7 @@ transact_input! {
 }
 
 transact_input! {
-    /// An item that is updated.
+    /// An update in a transaction.
     pub struct TransactUpdate {
         /// The item's key.
         pub key: Option<Item>,
@@ -368,11 +368,11 @@ input! {
 pub enum TransactAction<'a> {
     /// Only checks the condition.
     Check(&'a Item),
-    /// Puts it.
+    /// Puts the item.
     Put(&'a Item),
-    /// Deletes it.
+    /// Deletes the item with this key.
     Delete(&'a Item),
-    /// Updates it.
+    /// Updates the item with this key.
     Update(&'a Item, Update),
 }
 
@@ -458,7 +458,7 @@ input! {
         pub transact_items: Option<Vec<TransactWriteItem>>,
         /// The idempotency token. A repeated request within 10 minutes is applied only once.
         pub client_request_token: Option<String>,
-        /// [`ReturnCapacity`].
+        /// Whether to return the consumed capacity; see [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
         /// Ignored.
         pub return_item_collection_metrics: Option<String>,
@@ -495,7 +495,7 @@ pub struct TransactWriteItemsResponse {
 }
 
 input! {
-    /// An item that is read.
+    /// A read of one item in a transaction.
     pub struct TransactGet {
         /// The item's key.
         pub key: Option<Item>,
@@ -520,7 +520,7 @@ impl TransactGet {
 }
 
 input! {
-    /// An item that is read.
+    /// An entry of `TransactGetItems`.
     pub struct TransactGetItem {
         /// The read.
         pub get: Option<TransactGet>,
@@ -532,7 +532,7 @@ input! {
     pub struct TransactGetItemsRequest {
         /// The reads.
         pub transact_items: Option<Vec<TransactGetItem>>,
-        /// [`ReturnCapacity`].
+        /// Whether to return the consumed capacity; see [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
     }
 }

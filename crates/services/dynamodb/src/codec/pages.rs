@@ -29,21 +29,21 @@ macro_rules! page_input {
                 $($(#[$member_doc])* pub $member: $kind,)*
                 /// The table's name or ARN.
                 pub table_name: Option<String>,
-                /// An index, instead of the table itself.
+                /// The secondary index to read instead of the table.
                 pub index_name: Option<String>,
-                /// [`Select`].
+                /// Which attributes to return; see [`Select`].
                 pub select: Option<String>,
                 /// Legacy: the attributes to return.
                 pub attributes_to_get: Option<Vec<String>>,
                 /// The maximum number of items to evaluate.
                 pub limit: Option<i64>,
-                /// Reads are always consistent here. AWS does not support consistent reads of an index.
+                /// Levada always reads consistently. AWS does not support consistent reads of an index.
                 pub consistent_read: Option<bool>,
                 /// Legacy: a [`ConditionalOperator`].
                 pub conditional_operator: Option<String>,
                 /// The last key of the previous page.
                 pub exclusive_start_key: Option<Item>,
-                /// [`ReturnCapacity`].
+                /// Whether to return the consumed capacity; see [`ReturnCapacity`].
                 pub return_consumed_capacity: Option<String>,
                 /// The attributes to return.
                 pub projection_expression: Option<String>,

@@ -50,7 +50,7 @@ pub fn check_table_name(name: &str) -> Result<(), DynamoDbError> {
     ))
 }
 
-/// The name of the table that a request gives by its name or its ARN.
+/// Extracts the table name from a request member that is either a name or an ARN.
 pub fn table_name(given: Option<&str>) -> &str {
     let given = given.unwrap_or_default();
     match given.strip_prefix("arn:") {
@@ -106,10 +106,10 @@ values! {
 values! {
     /// The operator that combines legacy conditions.
     pub enum ConditionalOperator {
-        /// All must hold.
+        /// All conditions must be true.
         #[default]
         And = "AND",
-        /// One must hold.
+        /// At least one condition must be true.
         Or = "OR",
     }
 }
@@ -122,7 +122,7 @@ values! {
         AllAttributes = "ALL_ATTRIBUTES",
         /// The attributes that the index projects.
         AllProjectedAttributes = "ALL_PROJECTED_ATTRIBUTES",
-        /// Some attributes.
+        /// Only the attributes in the request's projection.
         SpecificAttributes = "SPECIFIC_ATTRIBUTES",
         /// Only the number of items.
         Count = "COUNT",

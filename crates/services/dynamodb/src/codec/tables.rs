@@ -10,7 +10,7 @@ const KEY_DEFAULT: &str = "alias/aws/dynamodb";
 const BILLING_ON_DEMAND: &str = "PAY_PER_REQUEST";
 
 input! {
-    /// An element of a list that is rejected unless it is empty.
+    /// The element type of lists for unsupported features. A request is rejected unless such a list is empty.
     pub struct Unsupported {}
 }
 

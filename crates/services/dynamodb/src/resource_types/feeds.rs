@@ -27,7 +27,7 @@ impl StreamSpecification {
     }
 }
 
-/// The table's enabled stream, or else its active destination.
+/// Returns the table's enabled stream if `is_public` is set, and its active Kinesis destination otherwise.
 async fn current(
     cx: &StackContext<'_>,
     table: &str,
@@ -40,7 +40,7 @@ async fn current(
         .find(|stream| stream.is_public() == is_public && !stream.stream.row.is_closed_feed()))
 }
 
-/// Another view type requires a new stream.
+/// Applies the stream specification. Changing the view type disables the stream and enables a new one.
 pub(super) async fn configure_stream(
     cx: &StackContext<'_>,
     table: &mut Physical,

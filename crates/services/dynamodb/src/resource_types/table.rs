@@ -140,7 +140,7 @@ impl Table {
                         updates.push(json!({"Update": {"IndexName": name, "ProvisionedThroughput": throughput}}));
                     }
                 }
-                // An application, such as KCL, added this index.
+                // The index was never in the template, so leave it: an application such as KCL added it.
                 None if old.index(name).is_none() => {}
                 _ => updates.push(json!({"Delete": {"IndexName": name}})),
             }
@@ -264,7 +264,8 @@ impl ResourceType for Table {
         physical: &mut Physical,
         old: Option<&Self>,
     ) -> Result<(), Failure> {
-        // Feeds that no version of the template mentions were added outside the stack.
+        // A stream or destination that neither the old nor the new template mentions was added outside the stack, and
+        // is left unchanged.
         let versions = || old.into_iter().chain([self]);
         if versions().any(|table| table.stream_specification.is_some()) {
             feeds::configure_stream(cx, physical, self.stream_specification.as_ref()).await?;

@@ -10,7 +10,7 @@ use crate::codec::DynamoDbError;
 
 type Steps = Vec<ConditionStep>;
 
-/// The names of the ten types, in the order in which AWS's errors list them.
+/// The ten attribute type names, in the order in which AWS's errors list them.
 const TYPES: [&str; 10] = ["B", "NULL", "SS", "BOOL", "L", "BS", "N", "NS", "S", "M"];
 
 impl Parser<'_, '_> {

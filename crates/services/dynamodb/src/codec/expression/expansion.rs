@@ -1,16 +1,17 @@
-//! Limits how far `#names` and `:values` expand: an expression holds a copy for each reference.
+//! Limits the memory used to substitute `#name` and `:value` placeholders. Each reference copies its value into the
+//! expression.
 
 use levada_types::AttributeValue;
 use levada_wire::protocol::tree::{ELEMENT_BYTES, MAP_BYTES};
 
-/// Memory that references may always take, however small the variables are.
+/// Memory that placeholder substitution may always use, however small the values are.
 const BASE_BYTES: usize = 512 << 10;
-/// How often every variable may be referenced beyond that.
+/// On top of the base memory, the budget allows this many references to every placeholder.
 const COPIES_MAX: usize = 4;
-/// Memory for all references of a request. The densest item of 400 KiB fits once.
+/// Maximum memory for all substitutions in a request. It fits one copy of the most memory-intensive 400 KiB item.
 const EXPANDED_BYTES_MAX: usize = 96 << 20;
 
-/// The memory for references to variables that take `variable_bytes`.
+/// Returns the substitution budget for placeholders whose values total `variable_bytes`.
 pub(super) fn budget(variable_bytes: usize) -> usize {
     (BASE_BYTES + COPIES_MAX * variable_bytes).min(EXPANDED_BYTES_MAX)
 }

@@ -47,7 +47,7 @@ input! {
 
 type Steps = Vec<ConditionStep>;
 
-/// `Expected`.
+/// Converts the legacy `Expected` parameter to condition steps.
 pub fn expected(
     expected: Option<&BTreeMap<String, ExpectedAttributeValue>>,
     operator: Option<&str>,
@@ -63,7 +63,7 @@ pub fn expected(
                     "Value and AttributeValueList cannot be used together",
                 ));
             }
-            // Amazon's KCL 1 compares to a `Value`.
+            // KCL 1.x passes the operand in `Value` instead of `AttributeValueList`.
             (Some(value), None) => Some(std::slice::from_ref(value)),
             (None, list) => list.as_deref(),
         };
@@ -111,7 +111,7 @@ pub fn expected(
     Ok(combine(tests, operator))
 }
 
-/// `QueryFilter` and `ScanFilter`.
+/// Converts a legacy `QueryFilter` or `ScanFilter` to condition steps.
 pub fn filter(
     conditions: Option<&BTreeMap<String, Condition>>,
     operator: Option<&str>,
@@ -127,7 +127,7 @@ pub fn filter(
     Ok(combine(tests.collect::<Result<_, _>>()?, operator))
 }
 
-/// `KeyConditions`.
+/// Converts the legacy `KeyConditions` parameter.
 pub fn key_conditions(
     conditions: &BTreeMap<String, Condition>,
     hash: &str,
@@ -152,7 +152,7 @@ pub fn key_conditions(
     key_query(&steps, hash, range)
 }
 
-/// `AttributesToGet`.
+/// Converts the legacy `AttributesToGet` parameter to a projection.
 pub fn projection_of_names(names: Option<&[String]>) -> Vec<Path> {
     names.into_iter().flatten().map(Path::attribute).collect()
 }
@@ -221,7 +221,7 @@ fn comparison_steps(
     }])
 }
 
-/// `AttributeUpdates`.
+/// Converts the legacy `AttributeUpdates` parameter to an update.
 pub fn updates(
     updates: Option<&BTreeMap<String, AttributeValueUpdate>>,
 ) -> Result<Update, DynamoDbError> {

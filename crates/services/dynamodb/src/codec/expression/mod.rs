@@ -139,7 +139,7 @@ pub enum SetStep {
     ListAppend,
 }
 
-/// An update.
+/// A parsed update expression.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Update {
     /// The `SET` actions: each path and its new value.
@@ -168,7 +168,7 @@ pub struct Variables<'a> {
     values: Option<&'a Item>,
     used: BTreeSet<String>,
     seen_expression: bool,
-    /// Memory that further references to names and values may take.
+    /// The remaining memory budget for substituting placeholders.
     expansion_left: usize,
 }
 
@@ -186,7 +186,7 @@ impl<'a> Variables<'a> {
                 .map(|(key, v)| key.len() + v.size())
                 .sum::<usize>();
         if bytes > EXPRESSION_VARIABLES_BYTES_MAX {
-            // AWS's message, written from memory.
+            // This message is not verified against AWS.
             return Err(DynamoDbError::validation(
                 "The total size of ExpressionAttributeNames and ExpressionAttributeValues has exceeded the maximum allowed size",
             ));

@@ -116,7 +116,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         Err(self.unexpected())
     }
 
-    /// Counts one operator or function.
+    /// Counts one operator or function toward the expression's limit.
     pub(super) fn count_operator(&mut self) -> Result<(), DynamoDbError> {
         self.operators += 1;
         if self.operators > EXPRESSION_OPERATORS_MAX {
@@ -134,7 +134,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     ) -> Result<T, DynamoDbError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            // AWS's message, written from memory.
+            // This message is not verified against AWS.
             return Err(self.invalid("The expression is nested too deeply"));
         }
         let result = read(self);
@@ -142,7 +142,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         result
     }
 
-    /// Counts the memory for one reference to a name or a value.
+    /// Charges one placeholder substitution to the request's memory budget.
     fn expand(&mut self, bytes: usize) -> Result<(), DynamoDbError> {
         let left = self.variables.expansion_left.checked_sub(bytes);
         self.variables.expansion_left = left.ok_or_else(|| {
@@ -231,7 +231,8 @@ impl<'v, 'a> Parser<'v, 'a> {
         paths: impl Iterator<Item = &'p Path>,
     ) -> Result<(), DynamoDbError> {
         let mut paths: Vec<&Path> = paths.collect();
-        // In this order, a path that contains others is directly followed by one of them.
+        // After sorting, a path is directly followed by any path nested in it, so comparing neighbors finds every
+        // overlap.
         paths.sort_by_key(|path| order_of(path));
         for pair in paths.windows(2) {
             let (one, two) = (pair[0], pair[1]);

@@ -7,7 +7,8 @@ use super::parser::Parser;
 use super::{Path, PathStep, SetStep, Update};
 use crate::codec::DynamoDbError;
 
-/// How often one update may copy the same stored value into lists. The engine checks the size of such copies only after making them.
+/// Maximum number of times that one update may copy the same stored value into lists. The engine checks the item size
+/// only after it has made the copies.
 const LIST_COPIES_MAX: usize = 4;
 
 const SECTIONS: [&str; 4] = ["SET", "REMOVE", "ADD", "DELETE"];
@@ -158,7 +159,8 @@ impl Parser<'_, '_> {
     }
 }
 
-/// How often the most copied part of the item is assigned to a path within a list. Arithmetic yields only a number and is not counted.
+/// Returns the highest number of times that any one stored value is copied into list elements. Arithmetic is not
+/// counted, because it yields only a number.
 fn copies_into_lists(update: &Update) -> usize {
     let into_lists = update.set.iter().filter(|(path, steps)| {
         path.0.iter().any(|step| matches!(step, PathStep::Index(_)))

@@ -205,7 +205,7 @@ pub fn sql(data: &[u8]) -> bool {
     )]
     .into();
     drop((
-        script::fill(&text, &properties),
+        script::substitute_properties(&text, &properties),
         script::job(&text),
         script::outputs(&text),
     ));

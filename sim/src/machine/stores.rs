@@ -47,7 +47,7 @@ pub(super) fn open_stores(
     let log = LogStore::open(&paths.log, log).map_err(|e| damaged(&e))?;
     let blocks = BlockOptions {
         unwritten_bytes: BLOCK_UNWRITTEN_BYTES,
-        backlog_blocks: BACKLOG_BLOCKS,
+        backlog_threshold_blocks: BACKLOG_BLOCKS,
         cache_bytes: BLOCK_CACHE_BYTES,
         segment_bytes: SEGMENT_BYTES,
         // The delay is measured in real time, which a seed cannot reproduce, so only the extremes are used.

@@ -28,7 +28,7 @@ use crate::stored_membership::Membership;
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between attempts to reach the other initial members. Polling is the only way to learn that another process has
 /// started to listen.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+const BOOTSTRAP_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Creates or joins a cluster, and owns the membership that is stored in the data directory.
 pub struct Bootstrap {
@@ -40,7 +40,7 @@ pub struct Bootstrap {
     dir: Mutex<DataDir>,
     adopted: Notify,
     /// The last warning that another node responds at a member's address, so that it is logged only once.
-    mismatch: Mutex<String>,
+    last_mismatch_warning: Mutex<String>,
     identity: Arc<std::sync::atomic::AtomicU64>,
 }
 
@@ -59,7 +59,7 @@ impl Bootstrap {
             peers,
             dir: Mutex::new(dir),
             adopted: Notify::new(),
-            mismatch: Mutex::default(),
+            last_mismatch_warning: Mutex::default(),
             identity,
         }
     }
@@ -143,7 +143,7 @@ impl Bootstrap {
                 return Ok(found);
             }
             // Woken early when the founder adopts this node.
-            let _ = tokio::time::timeout(RETRY_DELAY, self.adopted.notified()).await;
+            let _ = tokio::time::timeout(BOOTSTRAP_RETRY_DELAY, self.adopted.notified()).await;
         }
     }
 
@@ -212,7 +212,10 @@ impl Bootstrap {
             "the node at {address} identifies itself as {}",
             reply.address
         );
-        let mut last_logged = self.mismatch.lock().unwrap_or_else(|e| e.into_inner());
+        let mut last_logged = self
+            .last_mismatch_warning
+            .lock()
+            .unwrap_or_else(|e| e.into_inner());
         if *last_logged != mismatch {
             tracing::warn!(
                 "{mismatch}; check DNS, and that all nodes are configured with the same addresses"
@@ -293,7 +296,7 @@ impl Bootstrap {
                     .await
                     .is_err()
                 {
-                    tokio::time::sleep(RETRY_DELAY).await;
+                    tokio::time::sleep(BOOTSTRAP_RETRY_DELAY).await;
                 }
             }
         });

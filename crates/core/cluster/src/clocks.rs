@@ -15,16 +15,16 @@ use tokio::time::Instant;
 
 use crate::Cluster;
 use crate::health::Health;
-use crate::isolation::CONFIRMATION_DELAY;
+use crate::isolation::ISOLATION_CONFIRMATION_DELAY;
 
 /// Interval between two cycles that sample all members' clocks.
-const INTERVAL: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest interval between cycles, used until a majority has confirmed this node's cluster time.
-const INTERVAL_MIN: Duration = Duration::from_millis(25);
+const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(25);
 /// Timeout of a request for one member's clock.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A cycle is abandoned if the local wall clock jumps by more than this during it.
-const JUMP_MAX: Duration = Duration::from_secs(1);
+const CLOCK_JUMP_MAX: Duration = Duration::from_secs(1);
 
 /// Periodically compares this node's clock with the other members' clocks, until the node stops.
 pub async fn compare_clocks(cluster: Cluster) {
@@ -41,12 +41,12 @@ pub async fn compare_clocks(cluster: Cluster) {
             (true, false) => tracing::info!("this node's clock agrees with the majority again"),
             _ => {}
         }
-        tokio::time::sleep(INTERVAL_MIN).await;
+        tokio::time::sleep(SAMPLE_INTERVAL_MIN).await;
         // If the skew status has just changed, sample again immediately: the samples may predate a jump of all clocks.
         if clock.verified().is_some() && clock.is_skewed() == was_skewed {
-            let interval = match state.health.is_undecided() {
-                true => CONFIRMATION_DELAY,
-                false => INTERVAL,
+            let interval = match state.health.has_unconfirmed_suspect() {
+                true => ISOLATION_CONFIRMATION_DELAY,
+                false => SAMPLE_INTERVAL,
             };
             // The next cycle starts after the interval, or as soon as the wall clock jumps.
             let _ = tokio::time::timeout(interval, clock.wait_for_jump()).await;
@@ -67,7 +67,8 @@ async fn sample_members(router: &Router, health: &Health) {
     }
     let members = others.len() + 1;
     let (wall_at_start, started) = (clock.wall() - Timestamp::ZERO, Instant::now());
-    let mut requests: FuturesUnordered<_> = others.keys().map(|n| sample(router, *n)).collect();
+    let mut requests: FuturesUnordered<_> =
+        others.keys().map(|n| sample_clock(router, *n)).collect();
     let (mut samples, mut skewed) = (Vec::new(), BTreeSet::new());
     let mut gossip = BTreeMap::new();
     // After a replacement, one node may respond for two entries of an outdated member list.
@@ -76,7 +77,9 @@ async fn sample_members(router: &Router, health: &Health) {
     while let Some(response) = requests.next().await {
         // If the local clock has jumped, the earlier samples are not comparable with it, and could form a false
         // majority.
-        if (clock.wall() - Timestamp::ZERO).abs_diff(wall_at_start + started.elapsed()) > JUMP_MAX {
+        if (clock.wall() - Timestamp::ZERO).abs_diff(wall_at_start + started.elapsed())
+            > CLOCK_JUMP_MAX
+        {
             return;
         }
         if let Some((reply, sample)) = response
@@ -98,11 +101,11 @@ async fn sample_members(router: &Router, health: &Health) {
 
 /// Reads one member's clock. Uses the `REPORT` request, because every released version includes its wall clock in that
 /// response.
-async fn sample(router: &Router, node: NodeId) -> Option<(proto::ReportReply, ClockSample)> {
+async fn sample_clock(router: &Router, node: NodeId) -> Option<(proto::ReportReply, ClockSample)> {
     let peer = router.members().peer(node)?;
     let body = proto::ReportRequest { clock_only: true }.encode_to_vec();
     let sent = Instant::now();
-    let reply = peer.call(Class::Raft, method::REPORT, 0, body.into(), TIMEOUT);
+    let reply = peer.call(Class::Raft, method::REPORT, 0, body.into(), SAMPLE_TIMEOUT);
     let reply = proto::ReportReply::decode(reply.await.ok()?).ok()?;
     let disk = match (reply.disk_stalled, reply.disk_slow) {
         (true, _) => DiskHealth::Stalled,

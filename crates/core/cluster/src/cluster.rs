@@ -176,7 +176,7 @@ impl Cluster {
 
     /// The partitions whose local replica is behind and makes no progress.
     pub fn stuck_replicas(&self) -> Vec<PartitionId> {
-        self.state.health.local_health().stuck()
+        self.state.health.local_health().stuck_replicas()
     }
 
     /// Scans for quarantined data directories with acknowledged writes that the cluster lacks or may lack. Returns

@@ -14,26 +14,26 @@ use levada_types::PartitionId;
 
 /// The interval between disk checks. Time is counted in checks, so that a suspension of the process is not mistaken for
 /// a stalled disk.
-const INTERVAL: Duration = Duration::from_secs(1);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After this many checks without a sync, the disk counts as too slow for an election. An idle node issues a test write
 /// after the first such check.
-const SLOW_CHECKS: u32 = 2;
+const CHECKS_UNTIL_SLOW: u32 = 2;
 /// After this many checks without a sync, the disk counts as stalled: a write has waited for 5 s, half of a request's
 /// timeout.
-const STALLED_CHECKS: u32 = 6;
+const CHECKS_UNTIL_STALLED: u32 = 6;
 /// The number of timely syncs after which a slow or stalled disk counts as recovered. One occasional sync must not make
 /// the state flap.
-const RECOVERY_SYNCS: u32 = 3;
+const SYNCS_TO_RECOVER: u32 = 3;
 
 #[derive(Default)]
-struct Detector {
+struct StallDetector {
     checks_without_sync: u32,
     /// The timely syncs that are still needed to leave the slow state, and below, the stalled state.
-    slow_for: u32,
-    stalled_for: u32,
+    syncs_to_clear_slow: u32,
+    syncs_to_clear_stall: u32,
 }
 
-impl Detector {
+impl StallDetector {
     fn check(&mut self, has_synced: bool) -> DiskHealth {
         self.checks_without_sync = if has_synced {
             0
@@ -41,16 +41,16 @@ impl Detector {
             self.checks_without_sync.saturating_add(1)
         };
         for (needed, limit) in [
-            (&mut self.slow_for, SLOW_CHECKS),
-            (&mut self.stalled_for, STALLED_CHECKS),
+            (&mut self.syncs_to_clear_slow, CHECKS_UNTIL_SLOW),
+            (&mut self.syncs_to_clear_stall, CHECKS_UNTIL_STALLED),
         ] {
             *needed = if self.checks_without_sync >= limit {
-                RECOVERY_SYNCS
+                SYNCS_TO_RECOVER
             } else {
                 needed.saturating_sub(u32::from(has_synced))
             };
         }
-        match (self.stalled_for, self.slow_for) {
+        match (self.syncs_to_clear_stall, self.syncs_to_clear_slow) {
             (0, 0) => DiskHealth::Healthy,
             (0, _) => DiskHealth::Slow,
             _ => DiskHealth::Stalled,
@@ -60,9 +60,9 @@ impl Detector {
 
 /// Monitors the Raft log's syncs and updates this node's disk health, until the node stops.
 pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
-    let (mut detector, mut syncs) = (Detector::default(), 0);
+    let (mut detector, mut syncs) = (StallDetector::default(), 0);
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let before = std::mem::replace(&mut syncs, log.stats().syncs.load(Relaxed));
         let health = detector.check(syncs != before);
         // Issue a test write only if the write queue is empty. A queued write already tests the disk, and adding to a
@@ -116,7 +116,7 @@ mod tests {
     /// Runs the detector. In `checks`, `s` is a check after a sync and `.` one without. In the result, `w` is slow and
     /// `X` is stalled.
     fn states(checks: &str) -> String {
-        let mut detector = Detector::default();
+        let mut detector = StallDetector::default();
         let state = |check| match detector.check(check == 's') {
             DiskHealth::Healthy => '-',
             DiskHealth::Slow => 'w',

@@ -21,33 +21,33 @@ use crate::report::{self, ClusterReport};
 /// How long all members must have supported a newer format before the cluster upgrades to it.
 const ROLLBACK_WINDOW: Duration = Duration::from_secs(3_600);
 /// Interval at which the members are queried for the formats that they support.
-const QUERY_INTERVAL: Duration = Duration::from_secs(30);
+const FORMAT_QUERY_INTERVAL: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const FORMAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Upgrades the data format once all members support a newer one. Runs until the process ends.
 pub async fn upgrade_formats(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut known_since, mut queried_at) = (None, None::<Instant>);
+    let (mut supported_since, mut queried_at) = (None, None::<Instant>);
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(FORMAT_CHECK_INTERVAL).await;
         let catalog = router.catalog().group();
         // A full catalog in an old format may reject even IAM changes. Skip the rollback window then, because revoking
         // access keys is more urgent.
         let is_frozen = catalog.read(|partition| partition.is_catalog_frozen());
         if format_of(catalog) >= FORMAT || !catalog.is_leader() {
-            known_since = None;
+            supported_since = None;
         } else if is_frozen
-            || queried_at.is_none_or(|queried_at| queried_at.elapsed() >= QUERY_INTERVAL)
+            || queried_at.is_none_or(|queried_at| queried_at.elapsed() >= FORMAT_QUERY_INTERVAL)
         {
             queried_at = Some(Instant::now());
             let format = common_format(&report::gather(&cluster).await);
             let newer = format.filter(|format| *format > format_of(catalog));
-            known_since = newer.map(|_| known_since.unwrap_or_else(Instant::now));
-            if let (Some(format), Some(since)) = (newer, known_since)
+            supported_since = newer.map(|_| supported_since.unwrap_or_else(Instant::now));
+            if let (Some(format), Some(since)) = (newer, supported_since)
                 && (since.elapsed() >= ROLLBACK_WINDOW || is_frozen)
             {
-                raise(&router, vec![PartitionId::CATALOG], format).await;
+                raise_format(&router, vec![PartitionId::CATALOG], format).await;
             }
         }
         follow_catalog_format(&router).await;
@@ -60,7 +60,7 @@ async fn follow_catalog_format(router: &Router) {
     let mut behind = router.local_groups();
     behind.retain(|group| group.is_leader() && format_of(group) < format);
     if !behind.is_empty() {
-        raise(
+        raise_format(
             router,
             behind.iter().map(|group| group.id()).collect(),
             format,
@@ -74,7 +74,7 @@ fn format_of(group: &Arc<Group>) -> u32 {
 }
 
 /// Upgrades the format of partitions. After a failure, the partition's leader retries in [`follow_catalog_format`].
-async fn raise(router: &Router, partitions: Vec<PartitionId>, format: u32) {
+async fn raise_format(router: &Router, partitions: Vec<PartitionId>, format: u32) {
     let raised = partitions.into_iter().map(|partition| async move {
         let command = command::Kind::RaiseFormat(RaiseFormat { format });
         match router.write(partition, command).await {
@@ -114,16 +114,22 @@ mod tests {
                 ..NodeReport::default()
             })
         };
-        let of = |members: Vec<Result<NodeReport, String>>| {
+        let common_format_of = |members: Vec<Result<NodeReport, String>>| {
             let members = (1..).map(NodeId).zip(members).collect();
             common_format(&ClusterReport {
                 members,
                 ..ClusterReport::default()
             })
         };
-        assert_eq!(of(vec![member(2), member(3)]), Some(2));
-        assert_eq!(of(vec![member(2), member(1), member(2)]), Some(1));
-        assert_eq!(of(vec![member(2), Err("down".to_owned())]), None);
-        assert_eq!(of(vec![]), None);
+        assert_eq!(common_format_of(vec![member(2), member(3)]), Some(2));
+        assert_eq!(
+            common_format_of(vec![member(2), member(1), member(2)]),
+            Some(1)
+        );
+        assert_eq!(
+            common_format_of(vec![member(2), Err("down".to_owned())]),
+            None
+        );
+        assert_eq!(common_format_of(vec![]), None);
     }
 }

@@ -21,7 +21,7 @@ use crate::stored_membership::Membership;
 use crate::{formats, report};
 
 /// The delay before a failed registration is retried, unless the catalog changes first.
-const RETRY_DELAY: Duration = Duration::from_millis(500);
+const REGISTER_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The information that a node registers in the catalog, in addition to its peer address.
 #[derive(Clone, Debug)]
@@ -52,7 +52,8 @@ pub async fn register_node(
                 Err(error) => tracing::debug!(%error, "failed to register this node; will retry"),
             }
             // Retry when the catalog changes, or after the delay.
-            let _ = tokio::time::timeout(RETRY_DELAY, router.catalog_changed(generation)).await;
+            let _ = tokio::time::timeout(REGISTER_RETRY_DELAY, router.catalog_changed(generation))
+                .await;
         }
     };
     tokio::join!(start_groups(router, &bootstrap, &membership), register);
@@ -67,7 +68,9 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
         for group in router.local_groups() {
             // Initialize only the cluster's original groups. A replica that was removed and later reassigned to this
             // node belongs to an existing group.
-            if router.replicas().was_removed(group.id()) || is_added(router, group.id()) {
+            if router.replicas().was_removed(group.id())
+                || was_added_after_creation(router, group.id())
+            {
                 continue;
             }
             if let Err(error) = group.initialize(&members).await {
@@ -84,7 +87,7 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
 }
 
 /// Whether the partition was added after the cluster was created.
-fn is_added(router: &Router, partition: PartitionId) -> bool {
+fn was_added_after_creation(router: &Router, partition: PartitionId) -> bool {
     router
         .catalog()
         .read(|catalog| catalog.placement_of(partition).is_some())
@@ -100,7 +103,7 @@ async fn try_register(
     let router = &cluster.router;
     router.catch_up_catalog().await?;
     if !router.is_created() && (membership.founder || router.catalog().group().is_leader()) {
-        create(cluster, membership, initial_values).await?;
+        create_cluster(cluster, membership, initial_values).await?;
     }
     for (node, address) in router.members().moved() {
         let listed = router.catalog().read(|c| c.member(*node).cloned());
@@ -123,7 +126,7 @@ async fn try_register(
     Ok(row == listed || router.change(set_member(row)).await?.is_ok())
 }
 
-async fn create(
+async fn create_cluster(
     cluster: &Cluster,
     membership: &Membership,
     initial_values: &[ValueWrite],

@@ -13,7 +13,7 @@ use crate::leader_transfer::successors;
 use crate::membership::catalog_members;
 
 /// Delay before a failed change is retried.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RECONCILE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// While this node leads the partition, applies catalog changes to it. Runs as long as the node has a replica.
 pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
@@ -29,7 +29,7 @@ pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc
             done &= change_members(&router, &group).await;
         }
         if !done && leads() {
-            tokio::time::sleep(RETRY_DELAY).await;
+            tokio::time::sleep(RECONCILE_RETRY_DELAY).await;
             route.request_full_reconcile();
         }
     }
@@ -96,14 +96,14 @@ fn next_step(
 ) -> Option<(BTreeMap<NodeId, String>, MembershipStep)> {
     let members = catalog_members(router)?;
     let step = match router.desired_voters(status.partition, &members) {
-        DesiredVoters::All => step_to_all(router, status, &members),
+        DesiredVoters::All => step_toward_all_members(router, status, &members),
         DesiredVoters::Only {
             nodes,
             replica_count,
-        } => step_to_set(router, status, &members, &nodes, replica_count),
+        } => step_toward_replica_set(router, status, &members, &nodes, replica_count),
         // The voters are not chosen yet. Only the catalog gets new replicas, because every member needs one.
         DesiredVoters::Undecided => MembershipStep {
-            add_learner: learner(status, &members, status.partition),
+            add_learner: next_catalog_learner(status, &members, status.partition),
             ..MembershipStep::default()
         },
     };
@@ -135,7 +135,7 @@ struct MembershipStep {
 }
 
 /// The next step towards making every member a voter.
-fn step_to_all(
+fn step_toward_all_members(
     router: &Router,
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
@@ -183,7 +183,7 @@ fn step_to_all(
 
 /// The next step towards making exactly the nodes of a replica set the voters. A voter is removed only together with
 /// the addition of another, unless there are too many, so that the number of replicas stays the same.
-fn step_to_set(
+fn step_toward_replica_set(
     router: &Router,
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
@@ -209,14 +209,14 @@ fn step_to_set(
     MembershipStep {
         remove_voter,
         add_voter,
-        add_learner: learner(status, members, status.partition)
+        add_learner: next_catalog_learner(status, members, status.partition)
             .filter(|n| Some(*n) != add_voter && can_wait_for(n)),
         remove_learner: remove_learner.copied(),
     }
 }
 
 /// For the catalog's partition, a member that has no replica yet; otherwise `None`.
-fn learner(
+fn next_catalog_learner(
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
     partition: PartitionId,
@@ -235,7 +235,7 @@ async fn move_cancelled(router: &Router, partition: PartitionId, node: NodeId) {
             .nodes_of(partition)
             .is_none_or(|set| set.contains(&node))
     {
-        tokio::time::sleep(RETRY_DELAY).await;
+        tokio::time::sleep(RECONCILE_RETRY_DELAY).await;
     }
 }
 

@@ -13,7 +13,7 @@ use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
 use crate::isolation::Isolation;
-use crate::local_health::{LocalHealth, voting_indexes};
+use crate::local_health::{LocalHealth, serving_applied_indexes};
 
 /// The state of automatic repair, as one node sees it.
 #[derive(Clone, Debug, Default)]
@@ -39,12 +39,12 @@ pub(crate) struct Health {
 
 struct ProbeState {
     detector: FailureDetector,
-    last_at: Instant,
+    last_probe_at: Instant,
     /// Under-replicated partitions, according to this node's replicas.
-    local: Vec<u32>,
+    local_under_replicated: Vec<u32>,
     /// Under-replicated partitions, according to the peers. The catalog cannot show this, because it lists a replica
     /// before the replica is complete.
-    remote: BTreeSet<u32>,
+    remote_under_replicated: BTreeSet<u32>,
     /// What the peers reported about themselves.
     peers: BTreeMap<NodeId, proto::MemberHealth>,
     isolation: Isolation,
@@ -54,9 +54,9 @@ impl Health {
     pub(crate) fn new(repair_after: Option<Duration>) -> Self {
         let probes = Mutex::new(ProbeState {
             detector: FailureDetector::new(repair_after),
-            last_at: Instant::now(),
-            local: Vec::new(),
-            remote: BTreeSet::new(),
+            last_probe_at: Instant::now(),
+            local_under_replicated: Vec::new(),
+            remote_under_replicated: BTreeSet::new(),
             peers: BTreeMap::new(),
             isolation: Isolation::default(),
         });
@@ -74,8 +74,8 @@ impl Health {
     }
 
     /// Whether the next probes should follow soon, to confirm that a member is isolated.
-    pub(crate) fn is_undecided(&self) -> bool {
-        self.lock().isolation.is_undecided()
+    pub(crate) fn has_unconfirmed_suspect(&self) -> bool {
+        self.lock().isolation.has_unconfirmed_suspect()
     }
 
     fn lock(&self) -> MutexGuard<'_, ProbeState> {
@@ -104,8 +104,13 @@ impl Health {
             unreachable,
             applied,
             local_health: Some(local_health),
-            suspects: probes.detector.observations().iter().map(encode).collect(),
-            under_replicated: probes.local.clone(),
+            suspects: probes
+                .detector
+                .observations()
+                .iter()
+                .map(encode_suspect)
+                .collect(),
+            under_replicated: probes.local_under_replicated.clone(),
             disk_full: router.is_disk_full(),
             is_stopping: router.members().stopping().contains(&router.node()),
         }
@@ -121,7 +126,7 @@ impl Health {
             router.members().set_stopping(*node, gossip.is_stopping);
         }
         self.record_isolation(router, responses);
-        let indexes = voting_indexes(router);
+        let indexes = serving_applied_indexes(router);
         self.local_health().record_probes(indexes, responses);
         let full = responses.iter().filter(|(_, gossip)| gossip.disk_full);
         router
@@ -132,13 +137,15 @@ impl Health {
         let dead_before = self.dead();
         {
             let mut probes = self.lock();
-            let elapsed = std::mem::replace(&mut probes.last_at, Instant::now()).elapsed();
-            let observations = responses.iter().map(|(node, g)| (*node, decode(g)));
+            let elapsed = std::mem::replace(&mut probes.last_probe_at, Instant::now()).elapsed();
+            let observations = responses
+                .iter()
+                .map(|(node, g)| (*node, decode_suspects(g)));
             probes
                 .detector
                 .record_probes(&peers, observations.collect(), elapsed);
             let remote = responses.values().flat_map(|g| &g.under_replicated);
-            probes.remote = remote.copied().collect();
+            probes.remote_under_replicated = remote.copied().collect();
             let peer_health = responses
                 .iter()
                 .map(|(n, g)| Some((*n, g.local_health.clone()?)));
@@ -146,7 +153,7 @@ impl Health {
             live.retain(|node| !probes.detector.is_unreachable(*node));
         }
         let local = under_replicated(router, &live);
-        self.lock().local = local;
+        self.lock().local_under_replicated = local;
         for node in self.dead().difference(&dead_before) {
             if *node == router.node() {
                 tracing::info!(
@@ -182,7 +189,10 @@ impl Health {
         };
         let mut under_replicated: BTreeSet<PartitionId> = {
             let probes = self.lock();
-            let reported = probes.remote.iter().chain(&probes.local);
+            let reported = probes
+                .remote_under_replicated
+                .iter()
+                .chain(&probes.local_under_replicated);
             reported.copied().map(PartitionId).collect()
         };
         let full = router.full_members();
@@ -238,7 +248,7 @@ fn needs_snapshot(matched: Option<u64>, purged: u64) -> bool {
     matched.is_some_and(|index| (1..purged).contains(&index))
 }
 
-fn encode((node, observation): (&NodeId, &Observation)) -> proto::Suspect {
+fn encode_suspect((node, observation): (&NodeId, &Observation)) -> proto::Suspect {
     let (Observation::Unreachable(time) | Observation::Returning(time)) = observation;
     proto::Suspect {
         node: node.0,
@@ -247,7 +257,7 @@ fn encode((node, observation): (&NodeId, &Observation)) -> proto::Suspect {
     }
 }
 
-fn decode(gossip: &proto::HealthGossip) -> Observations {
+fn decode_suspects(gossip: &proto::HealthGossip) -> Observations {
     let observations = gossip.suspects.iter().map(|suspect| {
         let time = Duration::from_millis(suspect.duration_ms);
         let observation = if suspect.returning {

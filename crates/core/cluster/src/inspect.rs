@@ -24,11 +24,11 @@ const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024 * 1024;
 /// The number of synced writes that are timed.
 const SYNC_SAMPLES: usize = 20;
 /// The size of each timed write: about that of a small log entry.
-const SYNC_BYTES: usize = 4_096;
+const SYNC_SAMPLE_BYTES: usize = 4_096;
 /// Every acknowledged message waits for a sync. A median latency above the first limit is a warning, and above the
 /// second a problem.
-const SYNC_SLOW: Duration = Duration::from_millis(20);
-const SYNC_TOO_SLOW: Duration = Duration::from_millis(200);
+const SYNC_LATENCY_WARNING: Duration = Duration::from_millis(20);
+const SYNC_LATENCY_PROBLEM: Duration = Duration::from_millis(200);
 
 /// The notice for unencrypted data. Without it, the encryption attributes in AWS API responses would be misleading.
 pub const UNENCRYPTED_NOTICE: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file or use an encrypted disk";
@@ -198,9 +198,9 @@ fn check_sync_latency(dir: &Path) -> Finding {
                 median.as_secs_f64() * 1e3,
                 longest.as_secs_f64() * 1e3
             );
-            if median > SYNC_TOO_SLOW {
+            if median > SYNC_LATENCY_PROBLEM {
                 Finding::problem(format!("{message}; this disk is too slow to run a node"))
-            } else if median > SYNC_SLOW {
+            } else if median > SYNC_LATENCY_WARNING {
                 Finding::warning(format!(
                     "{message}; every send waits for an fsync, so a faster disk would reduce latency"
                 ))
@@ -213,7 +213,7 @@ fn check_sync_latency(dir: &Path) -> Finding {
 
 fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
     let mut file = std::fs::File::create(path)?;
-    let bytes = [0x5a; SYNC_BYTES];
+    let bytes = [0x5a; SYNC_SAMPLE_BYTES];
     (0..SYNC_SAMPLES)
         .map(|_| {
             let started = Instant::now();

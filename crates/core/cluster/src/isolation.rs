@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// A member counts as isolated if two probe cycles this far apart both suspect it. The delay leaves time to set up a
 /// relay through another member.
-pub(crate) const CONFIRMATION_DELAY: Duration = Duration::from_millis(300);
+pub(crate) const ISOLATION_CONFIRMATION_DELAY: Duration = Duration::from_millis(300);
 
 /// The members suspected of being isolated, each with the time at which it was first suspected.
 #[derive(Default)]
@@ -39,14 +39,16 @@ impl Isolation {
         self.0.retain(|node, _| suspects.contains(node));
         suspects.retain(|node| {
             let since = self.0.entry(*node).or_insert_with(Instant::now);
-            since.elapsed() >= CONFIRMATION_DELAY
+            since.elapsed() >= ISOLATION_CONFIRMATION_DELAY
         });
         suspects
     }
 
     /// Whether a suspect still needs confirmation by a later probe.
-    pub(crate) fn is_undecided(&self) -> bool {
-        self.0.values().any(|at| at.elapsed() < CONFIRMATION_DELAY)
+    pub(crate) fn has_unconfirmed_suspect(&self) -> bool {
+        self.0
+            .values()
+            .any(|at| at.elapsed() < ISOLATION_CONFIRMATION_DELAY)
     }
 }
 
@@ -63,7 +65,7 @@ mod tests {
         let responses = responses.iter().map(|(n, u)| (NodeId(*n), gossip(u)));
         let (mut isolation, responses) = (Isolation::default(), responses.collect());
         assert!(isolation.record_probes(NodeId(1), 3, &responses).is_empty());
-        tokio::time::advance(CONFIRMATION_DELAY).await;
+        tokio::time::advance(ISOLATION_CONFIRMATION_DELAY).await;
         let found = isolation.record_probes(NodeId(1), 3, &responses);
         found.into_iter().map(|node| node.0).collect()
     }

@@ -12,11 +12,11 @@ use levada_types::{NodeId, PartitionId};
 use crate::leader_transfer;
 
 /// Interval between two checks for partitions that should have another leader.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const BALANCE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A preferred leader regains its partitions after it has been up for this many checks.
-const UP_CHECKS_MIN: u32 = 3;
+const CHECKS_UP_BEFORE_LEADING: u32 = 3;
 /// A new leader retains a partition for at least this many checks.
-const LEADER_CHECKS_MIN: u32 = 2;
+const CHECKS_AS_LEADER_MIN: u32 = 2;
 /// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
 const TRANSFERS_PER_CHECK_MAX: usize = 4;
 
@@ -25,7 +25,7 @@ pub async fn balance_leaders(router: Router) {
     let mut checks_up: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut checks_as_leader: BTreeMap<PartitionId, u32> = BTreeMap::new();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(BALANCE_CHECK_INTERVAL).await;
         for node in router
             .members()
             .all()
@@ -58,7 +58,7 @@ pub async fn balance_leaders(router: Router) {
         // stopping, which this node learns only from its next probe.
         let is_ineligible = router.ineligible_leaders().contains(&router.node());
         leader_groups
-            .retain(|group| is_ineligible || checks_as_leader[&group.id()] >= LEADER_CHECKS_MIN);
+            .retain(|group| is_ineligible || checks_as_leader[&group.id()] >= CHECKS_AS_LEADER_MIN);
         let is_isolated = router.members().isolated().contains(&router.node());
         let limit = if router.is_disk_full() || is_isolated {
             leader_groups.len()
@@ -83,7 +83,7 @@ fn successor(router: &Router, group: &Group, checks_up: &BTreeMap<NodeId, u32>) 
     }
     let is_healthy = checks_up
         .get(&preferred)
-        .is_some_and(|checks| *checks >= UP_CHECKS_MIN);
+        .is_some_and(|checks| *checks >= CHECKS_UP_BEFORE_LEADING);
     if is_healthy && leader_transfer::can_lead(router, group, preferred).is_ok() {
         return Some(preferred);
     }

@@ -11,7 +11,7 @@ use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
 /// The maximum number of entries by which the next leader may lag.
-const LAG_MAX: u64 = 64;
+const SUCCESSOR_LAG_ENTRIES_MAX: u64 = 64;
 /// Timeout of the request that makes a leader start a transfer.
 const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a leader that is shutting down waits for another node to take over a partition.
@@ -53,9 +53,9 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
     }
     let matched = status.matched.get(&node).copied().unwrap_or(0);
     let lag = status.last_log_index.saturating_sub(matched);
-    if lag > LAG_MAX {
+    if lag > SUCCESSOR_LAG_ENTRIES_MAX {
         return Err(format!(
-            "{node} is {lag} log entries behind the leader; wait until `levada cluster status` shows a lag below {LAG_MAX}"
+            "{node} is {lag} log entries behind the leader; wait until `levada cluster status` shows a lag below {SUCCESSOR_LAG_ENTRIES_MAX}"
         ));
     }
     Ok(())

@@ -18,7 +18,7 @@ use crate::bootstrap::Bootstrap;
 const ELECTION_ATTEMPTS_MAX: usize = 12;
 const ELECTION_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Interval at which to check whether the Raft groups have removed a former member.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const FORMER_MEMBER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Watches the connection to every member, and stores the member list when it changes.
 pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
@@ -71,7 +71,8 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
             members_changed.notified().await;
         } else {
             // After the timeout, check again whether the groups have removed the former members.
-            let _ = tokio::time::timeout(CHECK_INTERVAL, members_changed.notified()).await;
+            let _ = tokio::time::timeout(FORMER_MEMBER_CHECK_INTERVAL, members_changed.notified())
+                .await;
         }
     }
 }

@@ -10,20 +10,20 @@ use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
 /// A replica is stuck if it is behind another one and applies nothing for this long.
-const STUCK_AFTER: Duration = Duration::from_secs(10);
+const REPLICA_STUCK_AFTER: Duration = Duration::from_secs(10);
 /// A failing readiness check is reported to the other members after this time, which is longer than an election takes.
-const UNREADY_AFTER: Duration = Duration::from_secs(5);
+const REPORT_UNREADY_AFTER: Duration = Duration::from_secs(5);
 /// A failing readiness check is logged after this time, and then at this interval.
 const UNREADY_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// A connection that is relayed through another member is reported after this time. Brief relaying is normal while a
 /// peer reconnects.
-const RELAYED_AFTER: Duration = Duration::from_secs(3);
+const REPORT_RELAY_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct LocalHealth {
     /// The replicas that lag behind a peer's, each with its applied index and the time at which that index last
     /// changed.
-    behind: BTreeMap<PartitionId, (u64, Instant)>,
+    lagging_replicas: BTreeMap<PartitionId, (u64, Instant)>,
     /// The applied indexes at the last probe cycle.
     pub(crate) applied: BTreeMap<u32, u64>,
     unready: Option<Unready>,
@@ -38,7 +38,7 @@ struct Unready {
 
 /// The applied indexes of the replicas that should be current. Replicas that are moving to or from this node are
 /// excluded.
-pub(crate) fn voting_indexes(router: &Router) -> BTreeMap<PartitionId, u64> {
+pub(crate) fn serving_applied_indexes(router: &Router) -> BTreeMap<PartitionId, u64> {
     let routes = router.routes();
     let groups = routes.iter().filter_map(|route| route.serving_group());
     groups
@@ -58,20 +58,20 @@ impl LocalHealth {
             .iter()
             .map(|(id, index)| (id.0, *index))
             .collect();
-        let before = std::mem::take(&mut self.behind);
+        let before = std::mem::take(&mut self.lagging_replicas);
         for (partition, applied) in local_indexes {
             let mut others = responses.values().map(|g| g.applied.get(&partition.0));
             if others.any(|other| other > Some(&applied)) {
                 let unchanged = before.get(&partition).filter(|(at, _)| *at == applied);
                 let entry = unchanged.copied().unwrap_or((applied, Instant::now()));
-                self.behind.insert(partition, entry);
+                self.lagging_replicas.insert(partition, entry);
             }
         }
     }
 
-    pub(crate) fn stuck(&self) -> Vec<PartitionId> {
-        let stuck = self.behind.iter();
-        let stuck = stuck.filter(|(_, (_, since))| since.elapsed() >= STUCK_AFTER);
+    pub(crate) fn stuck_replicas(&self) -> Vec<PartitionId> {
+        let stuck = self.lagging_replicas.iter();
+        let stuck = stuck.filter(|(_, (_, since))| since.elapsed() >= REPLICA_STUCK_AFTER);
         stuck.map(|(partition, _)| *partition).collect()
     }
 
@@ -104,11 +104,15 @@ impl LocalHealth {
             selected.map(|(node, _)| node.0).collect()
         };
         let unready = self.unready.as_ref();
-        let unready = unready.filter(|unready| unready.since.elapsed() >= UNREADY_AFTER);
+        let unready = unready.filter(|unready| unready.since.elapsed() >= REPORT_UNREADY_AFTER);
         proto::MemberHealth {
             unready_reason: unready.map(|u| u.reason.clone()).unwrap_or_default(),
-            stuck: self.stuck().iter().map(|partition| partition.0).collect(),
-            relayed: select(|peer| peer.relayed_for() >= Some(RELAYED_AFTER)),
+            stuck: self
+                .stuck_replicas()
+                .iter()
+                .map(|partition| partition.0)
+                .collect(),
+            relayed: select(|peer| peer.relayed_for() >= Some(REPORT_RELAY_AFTER)),
             reverted: select(Peer::is_reverted),
             diverged: self.diverged.clone(),
         }
@@ -129,11 +133,11 @@ mod tests {
         let local_indexes = |indexes: [u64; 3]| (1..).map(PartitionId).zip(indexes).collect();
         let mut health = LocalHealth::default();
         health.record_probes(local_indexes([50, 10, 10]), &responses);
-        assert!(health.stuck().is_empty());
-        tokio::time::advance(STUCK_AFTER).await;
+        assert!(health.stuck_replicas().is_empty());
+        tokio::time::advance(REPLICA_STUCK_AFTER).await;
         health.record_probes(local_indexes([50, 11, 10]), &responses);
-        assert_eq!(health.stuck(), [PartitionId(3)]);
+        assert_eq!(health.stuck_replicas(), [PartitionId(3)]);
         health.record_probes(local_indexes([50, 11, 50]), &responses);
-        assert!(health.stuck().is_empty());
+        assert!(health.stuck_replicas().is_empty());
     }
 }

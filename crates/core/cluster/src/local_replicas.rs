@@ -24,7 +24,7 @@ use crate::Cluster;
 use crate::group_members::follow_catalog;
 
 /// Interval at which pending work on replicas is retried, such as querying the leader whether a replica may be deleted.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const REPLICA_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of the query whether a replica may be deleted.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -76,7 +76,7 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
 async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>) {
     while !group.status().voters.contains(&router.node()) || router.catch_up(&group).await.is_err()
     {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(REPLICA_CHECK_INTERVAL).await;
     }
     route.set_catching_up(false);
     // Wake the long polls that were waiting at the leader, so that they check the local replica once.
@@ -92,7 +92,7 @@ pub async fn reconcile_replicas(cluster: Cluster) {
             changed.await;
         } else {
             // After the timeout, the remaining work is retried.
-            let _ = tokio::time::timeout(CHECK_INTERVAL, changed).await;
+            let _ = tokio::time::timeout(REPLICA_CHECK_INTERVAL, changed).await;
         }
     }
 }
@@ -179,7 +179,7 @@ async fn initialize(router: &Router, group: &Group) -> bool {
 
 async fn remove_replica(router: &Router, route: &Arc<Route>) -> bool {
     let partition = route.partition();
-    if !is_released(router, route).await {
+    if !leader_confirms_removal(router, route).await {
         return false;
     }
     // The catalog may have assigned the replica to this node again.
@@ -201,7 +201,7 @@ async fn remove_replica(router: &Router, route: &Arc<Route>) -> bool {
     }
 }
 
-async fn is_released(router: &Router, route: &Route) -> bool {
+async fn leader_confirms_removal(router: &Router, route: &Route) -> bool {
     let Some(peer) = route
         .leader()
         .and_then(|leader| router.members().peer(leader))

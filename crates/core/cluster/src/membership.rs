@@ -19,21 +19,22 @@ use crate::report::{self, ClusterReport};
 use crate::{Cluster, replica_placement};
 
 /// Interval between two iterations of [`drive_membership_changes`].
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const ITERATION_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The members' loads are compared after this many iterations, which is every ten seconds.
 const ITERATIONS_PER_LOAD_CHECK: u32 = 40;
 /// Blocked replica moves are planned again after this many iterations, because free space may have changed.
-const ITERATIONS_PER_RETRY: u32 = 8;
+const ITERATIONS_PER_BLOCKED_MOVE_RETRY: u32 = 8;
 
 /// Advances membership changes and replica placement while this node leads the catalog. Runs until the process ends.
 pub async fn drive_membership_changes(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut idle_with, mut iterations, mut balancer) = (None, 0_u32, LoadBalancer::default());
+    let (mut last_idle_inputs, mut iterations, mut balancer) =
+        (None, 0_u32, LoadBalancer::default());
     // Whether the last plan has replicas that should move, but cannot for now.
     let mut is_blocked = false;
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(ITERATION_INTERVAL).await;
         if router.catalog().group().leader() != Some(router.node()) {
             continue;
         }
@@ -51,12 +52,12 @@ pub async fn drive_membership_changes(cluster: Cluster) {
             cluster.state.health.unhealthy(),
             router.full_members(),
         ));
-        if found.is_none() && idle_with == inputs {
+        if found.is_none() && last_idle_inputs == inputs {
             iterations = iterations.wrapping_add(1);
             if iterations.is_multiple_of(ITERATIONS_PER_LOAD_CHECK) {
                 replica_placement::balance_load(&router, &mut balancer).await;
             }
-            if !(is_blocked && iterations.is_multiple_of(ITERATIONS_PER_RETRY)) {
+            if !(is_blocked && iterations.is_multiple_of(ITERATIONS_PER_BLOCKED_MOVE_RETRY)) {
                 continue;
             }
         }
@@ -65,12 +66,12 @@ pub async fn drive_membership_changes(cluster: Cluster) {
             .as_ref()
             .is_some_and(|plan| plan.uses_unhealthy_member() || plan.pending_work().is_some());
         if found.is_none() && plan.is_none() {
-            idle_with = inputs;
+            last_idle_inputs = inputs;
             continue;
         }
         let report = report::gather(&cluster).await;
-        idle_with = inputs.filter(|_| report.pending_work().is_none());
-        if let Some(plan) = plan.filter(|_| idle_with.is_none()) {
+        last_idle_inputs = inputs.filter(|_| report.pending_work().is_none());
+        if let Some(plan) = plan.filter(|_| last_idle_inputs.is_none()) {
             replica_placement::step(&router, plan, &report).await;
         }
         let Some((change, version)) = found else {
@@ -133,13 +134,13 @@ fn next_step(change: &MembersChange, report: &ClusterReport) -> Option<change_me
     let finish = || Some(change_members::Kind::Finish(Done {}));
     match change.kind() {
         Kind::Remove if !change.removed => {
-            let out_of_all = (1..report.partition_count).all(|number| {
+            let has_left_data_partitions = (1..report.partition_count).all(|number| {
                 let partition = PartitionId(u32::try_from(number).unwrap_or(u32::MAX));
                 report.partitions.get(&partition).is_some_and(|p| {
                     p.settled && !p.voters.contains(&node) && !p.learners.contains(&node)
                 })
             });
-            out_of_all.then_some(change_members::Kind::Removed(node.0))
+            has_left_data_partitions.then_some(change_members::Kind::Removed(node.0))
         }
         Kind::Add if change.node == 0 => None,
         Kind::Replace if report.members.contains_key(&node) => None,
@@ -181,11 +182,11 @@ mod tests {
         }
     }
 
-    fn change(kind: Kind, node: u64, taken_out: bool) -> MembersChange {
+    fn change(kind: Kind, node: u64, is_removed: bool) -> MembersChange {
         MembersChange {
             kind: kind as i32,
             node,
-            removed: taken_out,
+            removed: is_removed,
             ..MembersChange::default()
         }
     }

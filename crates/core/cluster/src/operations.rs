@@ -56,7 +56,7 @@ pub enum OperationError {
     Unavailable(#[from] RouteError),
 }
 
-type Outcome<T> = Result<T, OperationError>;
+type OperationResult<T> = Result<T, OperationError>;
 
 /// Runs cluster operations through one member; cheap to clone.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ impl Operator {
 
     /// Transfers a partition's leadership to a member, which remains its preferred leader until `rebalance`.
     #[boxed]
-    pub async fn transfer(&self, partition: PartitionId, to: &str) -> Outcome<NodeId> {
+    pub async fn transfer(&self, partition: PartitionId, to: &str) -> OperationResult<NodeId> {
         let router = &self.cluster.router;
         let route = router.route(partition).ok_or_else(|| {
             OperationError::Unknown(format!(
@@ -125,7 +125,7 @@ impl Operator {
     /// Clears the preferences that `transfer` has set. Leadership then moves back to the default leaders, a few
     /// partitions per second.
     #[boxed]
-    pub async fn rebalance(&self) -> Outcome<()> {
+    pub async fn rebalance(&self) -> OperationResult<()> {
         let version = self.members_version().await?;
         self.change(version, change_members::Kind::ClearLeaders(Done {}))
             .await
@@ -140,7 +140,7 @@ impl Operator {
 
     /// Drains a node, so that it leads no partition, or undrains it.
     #[boxed]
-    pub async fn set_draining(&self, node: &str, draining: bool) -> Outcome<NodeId> {
+    pub async fn set_draining(&self, node: &str, draining: bool) -> OperationResult<NodeId> {
         let version = self.members_version().await?;
         let node = self.member(node)?;
         let router = &self.cluster.router;
@@ -164,7 +164,7 @@ impl Operator {
 
     /// Announces a new member at an address, so that an empty node that starts there can join.
     #[boxed]
-    pub async fn add(&self, address: &str) -> Outcome<()> {
+    pub async fn add(&self, address: &str) -> OperationResult<()> {
         let version = self.members_version().await?;
         let router = &self.cluster.router;
         let members = router.members().all();
@@ -209,7 +209,7 @@ impl Operator {
     /// Starts to remove a member: first its leaderships are transferred, then it leaves the Raft groups, and finally
     /// its catalog row is deleted.
     #[boxed]
-    pub async fn remove(&self, node: &str) -> Outcome<NodeId> {
+    pub async fn remove(&self, node: &str) -> OperationResult<NodeId> {
         let version = self.members_version().await?;
         let node = self.member(node)?;
         let report = self.settled_report().await;
@@ -235,7 +235,7 @@ impl Operator {
     /// Records that a member's data directory is being wiped, which blocks other changes until a replacement node has
     /// joined.
     #[boxed]
-    pub async fn replace(&self, node: &str) -> Outcome<NodeId> {
+    pub async fn replace(&self, node: &str) -> OperationResult<NodeId> {
         let version = self.members_version().await?;
         let node = self.member(node)?;
         let report = self.settled_report().await;
@@ -254,7 +254,7 @@ impl Operator {
     /// Increases the number of partitions to `count`, which excludes the catalog. Queues that are created afterwards
     /// can use the new partitions. Returns the previous count.
     #[boxed]
-    pub async fn increase_partitions(&self, count: u32) -> Outcome<u32> {
+    pub async fn increase_partitions(&self, count: u32) -> OperationResult<u32> {
         let version = self.members_version().await?;
         let router = &self.cluster.router;
         let known = u32::try_from(router.partition_count()).unwrap_or(u32::MAX);
@@ -281,14 +281,14 @@ impl Operator {
 
     /// Cancels the membership change in progress, if no node has joined or left yet.
     #[boxed]
-    pub async fn cancel(&self) -> Outcome<()> {
+    pub async fn cancel(&self) -> OperationResult<()> {
         let version = self.members_version().await?;
         self.change(version, change_members::Kind::Cancel(Done {}))
             .await
     }
 
     /// Catches up with the catalog's leader, and returns the membership version.
-    async fn members_version(&self) -> Outcome<u64> {
+    async fn members_version(&self) -> OperationResult<u64> {
         let mut caught_up = self.cluster.router.catch_up_catalog().await;
         for _ in 1..CATCH_UP_ATTEMPTS_MAX {
             if caught_up.is_ok() {
@@ -330,14 +330,14 @@ impl Operator {
 
     /// Fails while a membership change or an upgrade is in progress, or a partition lacks its leader or its desired
     /// voters.
-    fn ensure_no_change(&self, report: &ClusterReport) -> Outcome<()> {
+    fn ensure_no_change(&self, report: &ClusterReport) -> OperationResult<()> {
         self.ensure_no_operation(report)?;
         Self::ensure_settled(report)
     }
 
     /// Like [`Self::ensure_no_change`], but a dead member can be removed or replaced while its partitions are being
     /// repaired.
-    fn ensure_removable(&self, report: &ClusterReport, node: NodeId) -> Outcome<()> {
+    fn ensure_removable(&self, report: &ClusterReport, node: NodeId) -> OperationResult<()> {
         let all_have_leaders = report.partitions.len() == report.partition_count;
         if all_have_leaders && self.cluster.state.health.dead().contains(&node) {
             return self.ensure_no_operation(report);
@@ -345,14 +345,14 @@ impl Operator {
         self.ensure_no_change(report)
     }
 
-    fn ensure_no_operation(&self, report: &ClusterReport) -> Outcome<()> {
+    fn ensure_no_operation(&self, report: &ClusterReport) -> OperationResult<()> {
         if let Some(change) = self.current_change() {
             return rejected(in_progress_message(&change));
         }
         ensure_same_release(report)
     }
 
-    fn ensure_settled(report: &ClusterReport) -> Outcome<()> {
+    fn ensure_settled(report: &ClusterReport) -> OperationResult<()> {
         match report.pending_work() {
             None => Ok(()),
             Some(what) => rejected(format!(
@@ -362,7 +362,7 @@ impl Operator {
     }
 
     /// Finds a member by an operator's input: its ID, as `n17` or `17`, or its peer address.
-    fn member(&self, text: &str) -> Outcome<NodeId> {
+    fn member(&self, text: &str) -> OperationResult<NodeId> {
         let members = self.cluster.router.members().all();
         let number = text.strip_prefix('n').unwrap_or(text).parse().ok();
         let found = members
@@ -385,7 +385,7 @@ impl Operator {
         })
     }
 
-    async fn change(&self, version: u64, kind: change_members::Kind) -> Outcome<()> {
+    async fn change(&self, version: u64, kind: change_members::Kind) -> OperationResult<()> {
         let change = catalog::Kind::ChangeMembers(ChangeMembers {
             if_version: version,
             kind: Some(kind),
@@ -411,7 +411,7 @@ impl Operator {
 }
 
 /// Fails if a member has another version or supports another format. Two builds can share a version number.
-fn ensure_same_release(report: &ClusterReport) -> Outcome<()> {
+fn ensure_same_release(report: &ClusterReport) -> OperationResult<()> {
     let local_version = report::node_version();
     for (node, other) in &report.members {
         if let Ok(other) = other
@@ -427,7 +427,7 @@ fn ensure_same_release(report: &ClusterReport) -> Outcome<()> {
 }
 
 /// Fails if some partition would have no reachable majority without the node, or could not commit its removal.
-fn ensure_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> {
+fn ensure_majority_without(report: &ClusterReport, node: NodeId) -> OperationResult<()> {
     let members: BTreeSet<NodeId> = report.members.keys().copied().collect();
     let up = report.up();
     // With more than [`REPLICATION_FACTOR`] members, a removed replica is replaced on another member.
@@ -490,7 +490,7 @@ fn in_progress_message(change: &MembersChange) -> String {
     }
 }
 
-fn rejected<T>(reason: String) -> Outcome<T> {
+fn rejected<T>(reason: String) -> OperationResult<T> {
     Err(OperationError::Rejected(reason))
 }
 

@@ -21,9 +21,9 @@ use tokio::time::Instant;
 use crate::bootstrap::{Bootstrap, identify};
 use crate::stored_membership::{Fenced, Membership};
 
-const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+const MAJORITY_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The first reminder that the node is waiting is logged after this time.
-const FIRST_REMINDER: Duration = Duration::from_secs(5);
+const FIRST_REMINDER_DELAY: Duration = Duration::from_secs(5);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Explains why a fenced node is waiting, and how to resolve that.
@@ -63,7 +63,7 @@ pub async fn wait_for_majority(
     fenced: &mut Fenced,
 ) {
     let mut statuses: BTreeMap<PartitionId, CommitStatus> = BTreeMap::new();
-    let mut remind_at = Instant::now() + FIRST_REMINDER;
+    let mut remind_at = Instant::now() + FIRST_REMINDER_DELAY;
     let mut peers = Vec::new();
     loop {
         if peers.is_empty() || statuses.is_empty() || Instant::now() >= remind_at {
@@ -86,7 +86,7 @@ pub async fn wait_for_majority(
             let message = waiting_message(fenced);
             tracing::error!(partitions_without_majority = missing, "{message}");
         }
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        tokio::time::sleep(MAJORITY_POLL_INTERVAL).await;
     }
     for (partition, status) in statuses {
         match status {
@@ -114,21 +114,25 @@ async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<Strin
 }
 
 /// Quarantines the data of a fenced node, so that the node restarts empty and rejoins as a new member.
-pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Result<(), String> {
+pub fn quarantine_fenced_data(
+    mut dir: DataDir,
+    fenced: Fenced,
+    space: &DiskSpaceProbe,
+) -> Result<(), String> {
     let stored = Membership::from_node_file(dir.node())?;
     let (cluster, mut membership) = stored.ok_or("the node has not joined a cluster")?;
     membership.fenced = Some(fenced.clone());
     membership.store(cluster, &mut dir)?;
-    let aside = dir.set_aside().map_err(|error| error.to_string())?;
+    let quarantine_dir = dir.quarantine().map_err(|error| error.to_string())?;
     let Fenced {
         lost, unverified, ..
     } = &fenced;
-    let path = aside.display();
+    let path = quarantine_dir.display();
     if !lost.is_empty() || !unverified.is_empty() {
         tracing::error!(%path, ?lost, ?unverified,
             "moved aside data with acknowledged writes that the cluster lacks or may lack; run `levada doctor`. This node will rejoin as a new member");
     } else if fenced.is_reverted
-        && discard_if_low_on_space(&aside, space).map_err(|e| e.to_string())?
+        && discard_if_low_on_space(&quarantine_dir, space).map_err(|e| e.to_string())?
     {
         tracing::warn!(
             "deleted the outdated data, because the volume has no space for a second copy; this node will rejoin as a new member"
@@ -139,11 +143,11 @@ pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Re
     Ok(())
 }
 
-fn discard_if_low_on_space(aside: &Path, space: &DiskSpaceProbe) -> io::Result<bool> {
-    let needed = dir_bytes(aside)? + 2 * FREE_SPACE_RESERVE_BYTES;
-    let is_low_on_space = space(aside)?.free_bytes < needed;
+fn discard_if_low_on_space(quarantine_dir: &Path, space: &DiskSpaceProbe) -> io::Result<bool> {
+    let needed = dir_bytes(quarantine_dir)? + 2 * FREE_SPACE_RESERVE_BYTES;
+    let is_low_on_space = space(quarantine_dir)?.free_bytes < needed;
     if is_low_on_space {
-        remove_dir(aside)?;
+        remove_dir(quarantine_dir)?;
     }
     Ok(is_low_on_space)
 }
@@ -164,7 +168,7 @@ pub(crate) fn find_diverged(data_dir: &Path) -> io::Result<Vec<proto::DivergedDa
             unverified,
         })
     };
-    let all = DataDir::list_set_aside(data_dir)?;
+    let all = DataDir::list_quarantined(data_dir)?;
     Ok(all.into_iter().filter_map(diverged).collect())
 }
 
@@ -176,7 +180,7 @@ mod tests {
 
     /// Quarantines a member's data. Returns how many quarantined directories remain, and how many are reported as
     /// diverged.
-    fn set_aside_with(fenced: Fenced, free_bytes: u64) -> (usize, usize) {
+    fn quarantine_and_count(fenced: Fenced, free_bytes: u64) -> (usize, usize) {
         let root = tempfile::tempdir().unwrap();
         let mut dir = DataDir::open(root.path()).unwrap();
         Membership::default().store(1, &mut dir).unwrap();
@@ -186,8 +190,8 @@ mod tests {
                 total_bytes: u64::MAX,
             })
         };
-        set_aside(dir, fenced, &space).unwrap();
-        let retained = DataDir::list_set_aside(root.path()).unwrap();
+        quarantine_fenced_data(dir, fenced, &space).unwrap();
+        let retained = DataDir::list_quarantined(root.path()).unwrap();
         (retained.len(), find_diverged(root.path()).unwrap().len())
     }
 
@@ -199,10 +203,13 @@ mod tests {
             unverified: unverified.to_vec(),
             ..Fenced::default()
         };
-        assert_eq!(set_aside_with(fenced(true, &[], &[]), u64::MAX), (1, 0));
-        assert_eq!(set_aside_with(fenced(true, &[], &[]), 0), (0, 0));
-        assert_eq!(set_aside_with(fenced(false, &[], &[]), 0), (1, 0));
-        assert_eq!(set_aside_with(fenced(true, &[1], &[]), 0), (1, 1));
-        assert_eq!(set_aside_with(fenced(false, &[], &[1]), 0), (1, 1));
+        assert_eq!(
+            quarantine_and_count(fenced(true, &[], &[]), u64::MAX),
+            (1, 0)
+        );
+        assert_eq!(quarantine_and_count(fenced(true, &[], &[]), 0), (0, 0));
+        assert_eq!(quarantine_and_count(fenced(false, &[], &[]), 0), (1, 0));
+        assert_eq!(quarantine_and_count(fenced(true, &[1], &[]), 0), (1, 1));
+        assert_eq!(quarantine_and_count(fenced(false, &[], &[1]), 0), (1, 1));
     }
 }

@@ -25,7 +25,7 @@ use crate::{Cluster, StartError};
 
 /// Interval at which the node queries its peers whether it was removed, while the catalog has no reachable leader or
 /// the local catalog shows the removal.
-const QUERY_INTERVAL: Duration = Duration::from_secs(1);
+const REMOVAL_QUERY_INTERVAL: Duration = Duration::from_secs(1);
 /// The same interval while the node appears healthy. It must still query, because a restarted node can reach its former
 /// leader even after its removal.
 const HEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(10);
@@ -48,9 +48,9 @@ pub fn removal_message(node: NodeId, removed_at: u64) -> String {
 pub fn empty_directory(path: &Path) -> Result<(), StartError> {
     let failed = |e: &dyn std::fmt::Display| StartError::DataDir(e.to_string());
     let dir = DataDir::open(path).map_err(|e| failed(&e))?;
-    let taken_out = serde_json::from_str::<Membership>(&dir.node().members)
+    let is_removed = serde_json::from_str::<Membership>(&dir.node().members)
         .is_ok_and(|membership| membership.removed_at.is_some());
-    if !taken_out {
+    if !is_removed {
         return Err(StartError::DataDir(format!(
             "refusing to clear the data directory {}: its node has not been removed from the cluster",
             path.display()
@@ -121,7 +121,7 @@ async fn poll_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
     let (router, state) = (&cluster.router, &cluster.state);
     let mut queried_at: Option<Instant> = None;
     loop {
-        tokio::time::sleep(QUERY_INTERVAL).await;
+        tokio::time::sleep(REMOVAL_QUERY_INTERVAL).await;
         let is_removal_known = state.removed.borrow().is_some();
         let is_healthy = !is_removal_known && router.is_healthy(router.catalog().group().leader());
         if is_healthy && queried_at.is_some_and(|at| at.elapsed() < HEALTHY_QUERY_INTERVAL) {

@@ -20,7 +20,7 @@ use crate::replica_placement::placement_plan;
 /// Timeout of the request for one member's report.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of dropped-record counters in one member's report. `/metrics` has all of them.
-const DROPPED_MAX: usize = 50;
+const DROPPED_COUNTERS_MAX: usize = 50;
 
 /// The cluster, as its members report it.
 #[derive(Clone, Debug, Default)]
@@ -238,7 +238,7 @@ fn recently_dropped(router: &Router) -> Vec<proto::DroppedRecords> {
         ranked.push((*rank, dropped));
     }
     ranked.sort_by_key(|(rank, _)| *rank);
-    let recent = ranked.into_iter().take(DROPPED_MAX);
+    let recent = ranked.into_iter().take(DROPPED_COUNTERS_MAX);
     let recent = recent.map(|(_, dropped)| proto::DroppedRecords {
         resource: dropped.resource,
         reason: dropped.reason.as_str().to_owned(),

@@ -15,10 +15,10 @@ use crate::StartError;
 
 /// The interval at which the timelines are stored. Each store also advances this node's write count, so that peers
 /// detect a rollback to a disk snapshot even if the node was idle.
-const STORE_INTERVAL: Duration = Duration::from_millis(500);
+const TIMELINE_STORE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a starting node waits for members that do not respond. After a power failure, they start at about the same time.
-const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+const PEER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Appends this process start to the node's timeline, and returns once that is durable.
 #[boxed]
@@ -41,7 +41,7 @@ pub async fn start_timeline(me: Identity, log: &LogStore) -> Result<Roster, Star
 /// Periodically writes the timelines of this node and its peers to the log, until the node stops.
 pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
     loop {
-        tokio::time::sleep(STORE_INTERVAL).await;
+        tokio::time::sleep(TIMELINE_STORE_INTERVAL).await;
         if peers.members().is_empty() {
             continue;
         }
@@ -59,7 +59,7 @@ pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
 /// return while a member has a conflicting history, because this node's replicas could overwrite that member's data.
 #[boxed]
 pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync)) {
-    let deadline = Instant::now() + PEER_TIMEOUT;
+    let deadline = Instant::now() + PEER_WAIT_TIMEOUT;
     let mut has_reported = false;
     while peers.roster().fence_reason().is_none() {
         let members = peers.members();
@@ -75,6 +75,6 @@ pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync))
         if is_overdue && !std::mem::replace(&mut has_reported, true) {
             on_divergence();
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(PEER_POLL_INTERVAL).await;
     }
 }

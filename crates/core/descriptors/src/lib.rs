@@ -16,15 +16,15 @@ use rustix::process::{Resource, getrlimit};
 pub const CACHED_FILES_MAX: usize = 512;
 /// Maximum number of descriptors withheld from clients. It covers storage, peers, deliveries and health checks, each at
 /// its own limit.
-pub const RESERVE_MAX: usize = 3_072;
+pub const RESERVED_DESCRIPTORS_MAX: usize = 3_072;
 /// Descriptors for the Raft log, the checkpoints, the listeners and the runtime.
 const FIXED_FILES: usize = 64;
 /// Number of files that one storage operation has open at the same time.
-const OPERATION_FILES: usize = 4;
+const FILES_PER_OPERATION: usize = 4;
 /// How long storage waits for free descriptors. After that, the operation fails and the node restarts, which closes all
 /// descriptors.
-const WAIT_MAX: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const DESCRIPTOR_WAIT_MAX: Duration = Duration::from_secs(120);
+const DESCRIPTOR_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How the limit on open files is divided among its uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl Budget {
     }
 
     fn for_limit(limit: usize) -> Self {
-        let reserve = (limit / 2 + FIXED_FILES).min(RESERVE_MAX);
+        let reserve = (limit / 2 + FIXED_FILES).min(RESERVED_DESCRIPTORS_MAX);
         Self {
             limit,
             clients: limit.saturating_sub(reserve).max(limit / 8),
@@ -94,7 +94,7 @@ pub fn check_socket(socket: &impl AsRawFd) -> io::Result<()> {
 /// # Errors
 /// The system's error, if there are too few free descriptors.
 pub fn check_available() -> io::Result<()> {
-    let files = (0..OPERATION_FILES).map(|_| File::open("/dev/null"));
+    let files = (0..FILES_PER_OPERATION).map(|_| File::open("/dev/null"));
     match files.collect::<io::Result<Vec<_>>>() {
         Err(error) if is_exhausted(&error) => Err(error),
         _ => Ok(()),
@@ -111,8 +111,8 @@ pub fn wait_until_available() {
         limit = Budget::current().limit,
         "storage is waiting for a free file descriptor; raise the limit on open files with LimitNOFILE or `ulimit -n`"
     );
-    for _ in 0..WAIT_MAX.as_millis() / POLL_INTERVAL.as_millis() {
-        std::thread::sleep(POLL_INTERVAL);
+    for _ in 0..DESCRIPTOR_WAIT_MAX.as_millis() / DESCRIPTOR_POLL_INTERVAL.as_millis() {
+        std::thread::sleep(DESCRIPTOR_POLL_INTERVAL);
         if check_available().is_ok() {
             tracing::info!("file descriptors are available again");
             return;
@@ -140,7 +140,7 @@ mod tests {
         for limit in 32..512 {
             let budget = Budget::for_limit(limit);
             assert!(budget.clients >= 4, "{budget:?}");
-            assert!(limit - budget.socket_ceiling() > OPERATION_FILES);
+            assert!(limit - budget.socket_ceiling() > FILES_PER_OPERATION);
         }
     }
 }

@@ -38,7 +38,7 @@ impl CommandContext<'_> {
     }
 
     /// The extension that a new claim needs if it is short and is the message's last before dead-lettering (`hold.rs`).
-    pub(crate) fn hold(&self, receive_count: u32, visible_at: Timestamp) -> Option<Hold> {
+    pub(crate) fn hold_for_claim(&self, receive_count: u32, visible_at: Timestamp) -> Option<Hold> {
         Hold::for_last_claim(self.format, self.at, visible_at)
             .filter(|_| self.is_at_receive_limit(receive_count))
     }
@@ -91,7 +91,7 @@ pub(crate) struct DeadLetter {
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: Timestamp,
     /// Selects a partition of the dead-letter queue: a hash of the position (standard) or the message group (FIFO).
-    pub(crate) spread: u64,
+    pub(crate) partition_hash: u64,
 }
 
 /// The result of a receive.

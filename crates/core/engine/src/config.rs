@@ -68,7 +68,7 @@ pub fn shard_config_of(stream: &proto::StreamRow, shard: &proto::ShardRow) -> pr
         closed: shard.end != 0 || is_replaced || stream.is_closed_feed(),
         records_per_s: limit(limits::SHARD_RECORDS_PER_S),
         bytes_per_s: limit(limits::SHARD_BYTES_PER_S),
-        queues: queues_on(stream, shard).collect(),
+        queues: shard_queue_configs(stream, shard).collect(),
     }
 }
 
@@ -106,7 +106,7 @@ pub fn topic_config_of(row: &proto::TopicRow) -> proto::TopicConfig {
 }
 
 /// The queues that read a shard: those whose start positions are set and that are not being deleted.
-fn queues_on(
+fn shard_queue_configs(
     stream: &proto::StreamRow,
     shard: &proto::ShardRow,
 ) -> impl Iterator<Item = proto::ShardQueueConfig> {

@@ -60,7 +60,7 @@ impl Row<'_> {
 }
 
 impl Catalog {
-    fn row_of(&self, number: LogId) -> Option<Row<'_>> {
+    fn resource_row(&self, number: LogId) -> Option<Row<'_>> {
         let shard = || {
             self.shard_of(number)
                 .map(|(stream, shard)| Row::Shard(stream, shard))
@@ -74,7 +74,7 @@ impl Catalog {
 
     /// The command that configures a partition from the row with this ID; `None` if there is no such row.
     pub fn configuration(&self, number: LogId) -> Option<command::Kind> {
-        Some(self.row_of(number)?.configure(self))
+        Some(self.resource_row(number)?.configure(self))
     }
 
     /// The command that reconciles a partition with this catalog; `None` if it is up to date. `current_version` is the
@@ -83,15 +83,16 @@ impl Catalog {
         &self,
         number: LogId,
         partition: PartitionId,
-        have: Option<u64>,
+        current_version: Option<u64>,
     ) -> Option<command::Kind> {
-        match self.row_of(number) {
+        match self.resource_row(number) {
             Some(row) => {
-                let is_behind = have.is_none_or(|have| have < row.version());
+                let is_behind =
+                    current_version.is_none_or(|current_version| current_version < row.version());
                 (is_behind && row.is_stored_in(partition)).then(|| row.configure(self))
             }
             // An ID that the local catalog has not assigned yet belongs to a newer resource, which must not be dropped.
-            None => (have.is_some() && self.is_deleted(number))
+            None => (current_version.is_some() && self.is_deleted(number))
                 .then_some(command::Kind::DropQueue(DropQueue { queue: number.0 })),
         }
     }
@@ -102,7 +103,7 @@ impl Catalog {
             return self.subscription(subscription).is_none()
                 && self.next_queue_id().0 > subscription;
         }
-        self.row_of(number).is_none()
+        self.resource_row(number).is_none()
             && self.stream(number.0).is_none()
             && self.stream_queue(number.0).is_none()
             && self.next_queue_id() > number

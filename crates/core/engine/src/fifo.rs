@@ -33,7 +33,7 @@ use self::dedup::Deduplication;
 use self::delay::Delay;
 use self::fences::Fences;
 use self::groups::{GroupNumber, Groups};
-use self::resolve::Repeats;
+use self::resolve::ClaimRetries;
 use crate::command_context::{
     CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
     exceeds_claim_limit,
@@ -42,7 +42,7 @@ use crate::log::Log;
 use crate::proto::{
     DeleteResult, Hold, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, VisibilityResult,
 };
-use crate::transfer::spread_of_group;
+use crate::transfer::hash_group;
 use crate::view::{Counts, MessageView};
 
 /// The claim on an in-flight message.
@@ -56,10 +56,10 @@ struct ClaimState {
     received_at: Timestamp,
     visible_at: Timestamp,
     /// The receive attempt that created the claim, as long as it can be retried.
-    attempt: Option<attempts::Key>,
+    attempt: Option<attempts::AttemptKey>,
     /// Whether a client has set the visibility timeout explicitly. Automatic renewals then do not override it.
-    is_explicit: bool,
-    repeats: Repeats,
+    has_explicit_timeout: bool,
+    retries: ClaimRetries,
 }
 
 /// A message that was received and is waiting again.
@@ -67,15 +67,15 @@ struct ClaimState {
 struct Returned {
     receive_count: u32,
     first_received_at: Timestamp,
-    repeats: Repeats,
+    retries: ClaimRetries,
 }
 
 /// The claimable messages of a group before a claim ended, used to compute how many receivers to wake.
 #[derive(Clone, Copy, Debug)]
-struct Claimable {
+struct ClaimableBefore {
     count: u32,
     /// Whether the queue was at its in-flight limit.
-    full: bool,
+    is_at_in_flight_limit: bool,
 }
 
 /// The index of a FIFO queue. Payloads are in the log.
@@ -122,8 +122,8 @@ impl FifoQueue {
         let default_ms = context.config.visibility_timeout_ms;
         let visibility_ms = receive.visibility_timeout_ms.unwrap_or(default_ms);
         let visible_at = context.at.plus_millis(visibility_ms.min(CLAIM_MS_MAX));
-        let attempt: Option<attempts::Key> = receive.attempt[..].try_into().ok();
-        let received = match attempt.and_then(|key| self.repeat(context, visible_at, &key)) {
+        let attempt: Option<attempts::AttemptKey> = receive.attempt[..].try_into().ok();
+        let received = match attempt.and_then(|key| self.retry_attempt(context, visible_at, &key)) {
             Some(claimed) => Received {
                 claimed,
                 ..Received::default()
@@ -144,7 +144,7 @@ impl FifoQueue {
         context: &mut CommandContext<'_>,
         messages_max: u32,
         visible_at: Timestamp,
-        attempt: Option<attempts::Key>,
+        attempt: Option<attempts::AttemptKey>,
     ) -> Received {
         let capacity = context
             .config
@@ -157,7 +157,7 @@ impl FifoQueue {
             && received.dead.len() < DEAD_LETTERS_PER_RECEIVE_MAX
             && let Some(group) = self.groups.next()
         {
-            self.serve(context, group, (max, visible_at, attempt), &mut received);
+            self.claim_from_group(context, group, (max, visible_at, attempt), &mut received);
         }
         if let Some(key) = attempt
             && !received.claimed.is_empty()
@@ -176,17 +176,23 @@ impl FifoQueue {
     }
 
     /// Claims as many messages as possible from one group.
-    fn serve(
+    fn claim_from_group(
         &mut self,
         context: &CommandContext<'_>,
         group: GroupNumber,
-        (max, visible_at, attempt): (usize, Timestamp, Option<attempts::Key>),
+        (max, visible_at, attempt): (usize, Timestamp, Option<attempts::AttemptKey>),
         received: &mut Received,
     ) {
-        let end = self.groups.end_of(group).min(self.delay.visible_below());
+        let end = self
+            .groups
+            .claimable_end(group)
+            .min(self.delay.visible_below());
         while received.claimed.len() < max
             && received.dead.len() < DEAD_LETTERS_PER_RECEIVE_MAX
-            && let Some(position) = self.groups.first_of(group).filter(|first| *first < end)
+            && let Some(position) = self
+                .groups
+                .first_waiting_of(group)
+                .filter(|first| *first < end)
         {
             self.delay.remove_waiting(position);
             let before = self.returned.remove(&position);
@@ -195,12 +201,12 @@ impl FifoQueue {
                 .receive_count_max()
                 .is_some_and(|max| received_before >= max)
             {
-                let spread = spread_of_group(self.groups.name(group));
+                let partition_hash = hash_group(self.groups.name(group));
                 let dead = DeadLetter {
                     position,
                     receive_count: received_before,
                     first_received_at: before.map_or(context.at, |r| r.first_received_at),
-                    spread,
+                    partition_hash,
                 };
                 received.dead.push(dead);
                 if !self.groups.remove_first(group) {
@@ -209,18 +215,18 @@ impl FifoQueue {
                 continue;
             }
             let receive_count = received_before.saturating_add(1);
-            let hold = context.hold(receive_count, visible_at);
+            let hold = context.hold_for_claim(receive_count, visible_at);
             let visible_at = Hold::claim_end(hold, visible_at);
             let counted = before.filter(|r| r.receive_count > 0);
             let claim = ClaimState {
                 group,
                 receive_count,
                 first_received_at: counted.map_or(context.at, |r| r.first_received_at),
-                repeats: before.map(|r| r.repeats).unwrap_or_default(),
+                retries: before.map(|r| r.retries).unwrap_or_default(),
                 received_at: context.at,
                 visible_at,
                 attempt,
-                is_explicit: false,
+                has_explicit_timeout: false,
             };
             self.groups.claim_first(group);
             received.claimed.push(claim_of(position, &claim, hold));
@@ -230,11 +236,11 @@ impl FifoQueue {
     }
 
     /// Handles a retried receive attempt: renews its claims for another full visibility timeout.
-    fn repeat(
+    fn retry_attempt(
         &mut self,
         context: &CommandContext<'_>,
         visible_at: Timestamp,
-        key: &attempts::Key,
+        key: &attempts::AttemptKey,
     ) -> Option<Vec<Claim>> {
         let positions = self.attempts.positions(key)?;
         let mut claims = Vec::with_capacity(positions.len());
@@ -242,10 +248,10 @@ impl FifoQueue {
             let Some(claim) = self.claims.get_mut(&position) else {
                 continue;
             };
-            let hold = context.hold(claim.receive_count, visible_at);
+            let hold = context.hold_for_claim(claim.receive_count, visible_at);
             let visible_at = Hold::claim_end(hold, visible_at);
             if context.format.has_releases() {
-                claim.repeats.add(claim.receive_count);
+                claim.retries.add(claim.receive_count);
             }
             self.timers.remove(&(claim.visible_at, position));
             self.timers.insert((visible_at, position));
@@ -291,7 +297,7 @@ impl FifoQueue {
         if claim.receive_count != receipt.generation {
             return VisibilityResult::NotInFlight;
         }
-        if change.is_renewal && claim.is_explicit {
+        if change.is_renewal && claim.has_explicit_timeout {
             return VisibilityResult::Changed;
         }
         if exceeds_claim_limit(context.at, claim.received_at, change.visibility_timeout_ms) {
@@ -305,7 +311,7 @@ impl FifoQueue {
         self.timers.remove(&(claim.visible_at, position));
         self.timers.insert((visible_at, position));
         claim.visible_at = visible_at;
-        claim.is_explicit = !change.is_renewal && context.format.has_renewals();
+        claim.has_explicit_timeout = !change.is_renewal && context.format.has_renewals();
         if let Some(key) = claim.attempt.take() {
             self.attempts.invalidate(&key, position);
         }
@@ -329,12 +335,12 @@ impl FifoQueue {
         let returned = Returned {
             receive_count: claim.receive_count,
             first_received_at: claim.first_received_at,
-            repeats: claim.repeats,
+            retries: claim.retries,
         };
         self.returned.insert(position, returned);
         self.groups.return_message(claim.group, position, after);
         self.delay.add_waiting(position);
-        self.wake_after(context, Some(claim.group), before);
+        self.wake_after_claim_end(context, Some(claim.group), before);
     }
 
     /// Removes the message at `position`, which is in flight. That may free its group.
@@ -345,30 +351,30 @@ impl FifoQueue {
         };
         let after = context.requeue_position(0);
         let group_exists = self.groups.end_claim(claim.group, position, after);
-        self.wake_after(context, group_exists.then_some(claim.group), before);
+        self.wake_after_claim_end(context, group_exists.then_some(claim.group), before);
     }
 
     /// Captures the claimable count of the message's group, and whether the in-flight limit is reached.
-    fn claimable_before(&self, context: &CommandContext<'_>, position: u64) -> Claimable {
+    fn claimable_before(&self, context: &CommandContext<'_>, position: u64) -> ClaimableBefore {
         let end = self.delay.visible_below();
         let claim = self.claims.get(&position);
-        Claimable {
-            count: claim.map_or(0, |claim| self.groups.claimable(claim.group, end)),
-            full: self.claims.len() as u64 >= context.config.in_flight_max,
+        ClaimableBefore {
+            count: claim.map_or(0, |claim| self.groups.claimable_count(claim.group, end)),
+            is_at_in_flight_limit: self.claims.len() as u64 >= context.config.in_flight_max,
         }
     }
 
     /// Wakes receivers after a claim has ended. `group` is the message's group, if it still exists. Even if that group
     /// gained no claimable messages, the in-flight limit may have been blocking another group.
-    fn wake_after(
+    fn wake_after_claim_end(
         &self,
         context: &mut CommandContext<'_>,
         group: Option<GroupNumber>,
-        before: Claimable,
+        before: ClaimableBefore,
     ) {
         let end = self.delay.visible_below();
-        let count = group.map_or(0, |group| self.groups.claimable(group, end));
-        let other = u32::from(before.full && self.has_claimable());
+        let count = group.map_or(0, |group| self.groups.claimable_count(group, end));
+        let other = u32::from(before.is_at_in_flight_limit && self.has_claimable());
         context.wake(count.saturating_sub(before.count).max(other));
     }
 
@@ -403,7 +409,7 @@ impl FifoQueue {
         if !visible.is_empty() {
             let groups = self.groups.free_in(visible);
             let count = groups
-                .map(|group| self.groups.claimable(group, end))
+                .map(|group| self.groups.claimable_count(group, end))
                 .fold(0, u32::saturating_add);
             context.wake(count);
         }
@@ -476,7 +482,7 @@ impl FifoQueue {
         let expiry = log.next_expiry(config.retention_ms);
         // Schedule a timer for the newest deduplication ID's expiry, not the oldest's. Each send evicts expired IDs
         // anyway, so the timer only has to free the table of an idle queue.
-        let idle = self.deduplication.last_end();
+        let idle = self.deduplication.last_expiry();
         [claims, delays, expiry, idle].into_iter().flatten().min()
     }
 

@@ -51,10 +51,10 @@ pub(crate) fn quantum_of(at: Timestamp) -> u64 {
 
 /// When the messages appended in second `quantum` expire: `retention_ms` after that second ends.
 pub(crate) fn expiry(quantum: u64, retention_ms: u64) -> Timestamp {
-    end_of(quantum, EXPIRY_QUANTUM_MS).plus_millis(retention_ms)
+    quantum_end(quantum, EXPIRY_QUANTUM_MS).plus_millis(retention_ms)
 }
 
-fn end_of(quantum: u64, quantum_ms: u64) -> Timestamp {
+fn quantum_end(quantum: u64, quantum_ms: u64) -> Timestamp {
     Timestamp::from_millis(quantum.saturating_add(1).saturating_mul(quantum_ms))
 }
 
@@ -84,9 +84,9 @@ pub(crate) struct Log {
     blocks: BTreeMap<u64, BlockMeta>,
     /// The time index: (first position, quantum) for each interval of `quantum_ms` with an append, both increasing.
     /// Leading entries are trimmed once all their positions are dead.
-    times: VecDeque<(u64, u64)>,
+    time_index: VecDeque<(u64, u64)>,
     /// Reference counts of the live positions that outboxes refer to.
-    held: BTreeMap<u64, u32>,
+    pin_counts: BTreeMap<u64, u32>,
 }
 
 impl Log {
@@ -105,8 +105,8 @@ impl Log {
             tail: VecDeque::new(),
             tail_bytes: 0,
             blocks: BTreeMap::new(),
-            times: VecDeque::new(),
-            held: BTreeMap::new(),
+            time_index: VecDeque::new(),
+            pin_counts: BTreeMap::new(),
         }
     }
 
@@ -144,8 +144,8 @@ impl Log {
         record.position = position;
         let encoded = Bytes::from(record.encode_to_vec());
         let quantum = at.as_millis() / self.quantum_ms;
-        if self.times.back().is_none_or(|(_, q)| *q < quantum) {
-            self.times.push_back((position, quantum));
+        if self.time_index.back().is_none_or(|(_, q)| *q < quantum) {
+            self.time_index.push_back((position, quantum));
         }
         self.next += 1;
         self.tail_bytes += encoded.len();
@@ -230,7 +230,7 @@ impl Log {
                 self.drop_block(first, effects);
             }
         }
-        self.trim_times();
+        self.trim_time_index();
     }
 
     fn remove_from_tail(&mut self, position: u64) {
@@ -253,17 +253,17 @@ impl Log {
     }
 
     /// Drops the time index entries that lie entirely before the first live position.
-    fn trim_times(&mut self) {
+    fn trim_time_index(&mut self) {
         let live_from = self.first_live_from();
         if live_from == self.next {
-            self.times.clear();
+            self.time_index.clear();
         }
         while self
-            .times
+            .time_index
             .get(1)
             .is_some_and(|(first, _)| *first <= live_from)
         {
-            self.times.pop_front();
+            self.time_index.pop_front();
         }
     }
 
@@ -277,27 +277,27 @@ impl Log {
     }
 
     /// Adds an outbox reference to `position`, which protects it from retention and purge.
-    pub(crate) fn hold(&mut self, position: u64) {
-        let count = self.held.entry(position).or_default();
+    pub(crate) fn pin(&mut self, position: u64) {
+        let count = self.pin_counts.entry(position).or_default();
         *count = count.saturating_add(1);
     }
 
     /// Removes one pin, and marks the position dead if that was its last pin.
-    pub(crate) fn release(&mut self, position: u64, effects: &mut Effects) {
-        if self.unhold(position) {
+    pub(crate) fn release_pin(&mut self, position: u64, effects: &mut Effects) {
+        if self.unpin(position) {
             self.mark_dead(position, effects);
         }
     }
 
     /// Removes one pin and leaves the position live. Returns whether that was its last pin.
-    pub(crate) fn unhold(&mut self, position: u64) -> bool {
-        match self.held.get_mut(&position) {
+    pub(crate) fn unpin(&mut self, position: u64) -> bool {
+        match self.pin_counts.get_mut(&position) {
             Some(count) if *count > 1 => {
                 *count -= 1;
                 false
             }
             Some(_) => {
-                self.held.remove(&position);
+                self.pin_counts.remove(&position);
                 true
             }
             None => false,
@@ -308,13 +308,13 @@ impl Log {
     /// `expire_through`.
     pub(crate) fn expired_through(&self, at: Timestamp, retention_ms: u64) -> Option<u64> {
         let expired = self
-            .times
+            .time_index
             .partition_point(|(_, q)| self.expiry(*q, retention_ms) <= at);
         if expired == 0 {
             return None;
         }
         Some(
-            self.times
+            self.time_index
                 .get(expired)
                 .map_or(self.next, |(first, _)| *first)
                 - 1,
@@ -323,20 +323,24 @@ impl Log {
 
     /// The earliest time at which `expired_through` returns a position.
     pub(crate) fn next_expiry(&self, retention_ms: u64) -> Option<Timestamp> {
-        let (_, quantum) = self.times.front()?;
+        let (_, quantum) = self.time_index.front()?;
         Some(self.expiry(*quantum, retention_ms))
     }
 
     fn expiry(&self, quantum: u64, retention_ms: u64) -> Timestamp {
-        end_of(quantum, self.quantum_ms).plus_millis(retention_ms)
+        quantum_end(quantum, self.quantum_ms).plus_millis(retention_ms)
     }
 
     /// Inclusive lower and upper bounds for the position of the first record that was appended at or after `at`.
-    pub(crate) fn first_since(&self, at: Timestamp) -> (u64, u64) {
+    pub(crate) fn position_bounds_at(&self, at: Timestamp) -> (u64, u64) {
         let quantum = at.as_millis() / self.quantum_ms;
-        let index = self.times.partition_point(|(_, q)| *q < quantum);
-        let first = |index: usize| self.times.get(index).map_or(self.next, |(first, _)| *first);
-        match self.times.get(index) {
+        let index = self.time_index.partition_point(|(_, q)| *q < quantum);
+        let first = |index: usize| {
+            self.time_index
+                .get(index)
+                .map_or(self.next, |(first, _)| *first)
+        };
+        match self.time_index.get(index) {
             Some((_, q)) if *q == quantum => (first(index), first(index + 1)),
             _ => (first(index), first(index)),
         }
@@ -386,7 +390,7 @@ impl Log {
     #[must_use]
     pub(crate) fn expire_through(&mut self, position: u64, effects: &mut Effects) -> Option<u64> {
         let straddling = self.expire_prefix(position, effects);
-        self.trim_times();
+        self.trim_time_index();
         straddling
     }
 
@@ -406,23 +410,26 @@ impl Log {
                 straddling = Some(first);
                 continue;
             }
-            meta.live = self.held.range(first..=meta.last).count() as u32;
+            meta.live = self.pin_counts.range(first..=meta.last).count() as u32;
             if meta.live == 0 {
                 self.drop_block(first, effects);
             }
         }
         for expired in self.tail_first..self.next.min(position.saturating_add(1)) {
-            if !self.held.contains_key(&expired) {
+            if !self.pin_counts.contains_key(&expired) {
                 self.remove_from_tail(expired);
             }
         }
         self.pop_dead_front();
-        while self.times.front().is_some() {
-            let end = self.times.get(1).map_or(self.next, |(first, _)| *first);
+        while self.time_index.front().is_some() {
+            let end = self
+                .time_index
+                .get(1)
+                .map_or(self.next, |(first, _)| *first);
             if end - 1 > position {
                 break;
             }
-            self.times.pop_front();
+            self.time_index.pop_front();
         }
         straddling
     }
@@ -443,8 +450,10 @@ impl Log {
 
     /// When the message at `position` was appended, rounded down to the quantum; `None` if it is not in the time index.
     pub(crate) fn time_of(&self, position: u64) -> Option<Timestamp> {
-        let after = self.times.partition_point(|(first, _)| *first <= position);
-        let (_, quantum) = self.times.get(after.checked_sub(1)?)?;
+        let after = self
+            .time_index
+            .partition_point(|(first, _)| *first <= position);
+        let (_, quantum) = self.time_index.get(after.checked_sub(1)?)?;
         Some(Timestamp::from_millis(
             quantum.saturating_mul(self.quantum_ms),
         ))
@@ -459,8 +468,8 @@ impl Log {
 
     /// The number of pinned positions.
     #[cfg(test)]
-    pub(crate) fn held_count(&self) -> u64 {
-        self.held.len() as u64
+    pub(crate) fn pinned_count(&self) -> u64 {
+        self.pin_counts.len() as u64
     }
 
     /// Every sealed block with a live record.
@@ -480,7 +489,7 @@ impl Log {
             w.u64(meta.last);
             w.u64(u64::from(meta.live));
         });
-        rows.put_all(SECTION_TIMES, &self.times, |w, (first, quantum)| {
+        rows.put_all(SECTION_TIMES, &self.time_index, |w, (first, quantum)| {
             w.u64(*first);
             w.u64(*quantum);
         });
@@ -536,13 +545,13 @@ impl Log {
 
     fn load_time(&mut self, first: u64, quantum: u64) -> Result<(), RestoreError> {
         let rises = self
-            .times
+            .time_index
             .back()
             .is_none_or(|(f, q)| *f < first && *q < quantum);
         if !(rises && (1..self.next).contains(&first)) {
             return Err(RestoreError::Row("time"));
         }
-        self.times.push_back((first, quantum));
+        self.time_index.push_back((first, quantum));
         Ok(())
     }
 

@@ -14,12 +14,12 @@ use crate::proto::{Outcome, ReceiveOutcome, outcome};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
 
 /// A proposer that is idle for this long is evicted. It far exceeds any caller's timeout.
-const IDLE_MS: u64 = 600_000;
+const PROPOSER_IDLE_MS_MAX: u64 = 600_000;
 /// Maximum number of cached outcomes per proposer, far more than it has proposals in flight. Beyond the limit, the
 /// oldest outcomes are evicted as if the proposer had acknowledged them.
 const OUTCOMES_PER_PROPOSER_MAX: usize = 4_096;
 /// The approximate size of the outcome of a single-message send.
-const OUTCOME_BYTES: usize = 32;
+const OUTCOME_BYTES_ESTIMATE: usize = 32;
 
 #[derive(Default)]
 struct Proposer {
@@ -43,17 +43,17 @@ pub(crate) enum ProposalStatus {
 pub(crate) struct ProposalDedup {
     proposers: BTreeMap<u64, Proposer>,
     /// Proposers by the time of their last proposal.
-    idle: BTreeSet<(Timestamp, u64)>,
+    by_last_proposal: BTreeSet<(Timestamp, u64)>,
 }
 
 impl ProposalDedup {
     /// Evicts idle proposers.
     pub(crate) fn advance(&mut self, at: Timestamp) {
-        while let Some((last_at, origin)) = self.idle.first().copied() {
-            if last_at.plus_millis(IDLE_MS) > at {
+        while let Some((last_at, origin)) = self.by_last_proposal.first().copied() {
+            if last_at.plus_millis(PROPOSER_IDLE_MS_MAX) > at {
                 return;
             }
-            self.idle.pop_first();
+            self.by_last_proposal.pop_first();
             self.proposers.remove(&origin);
         }
     }
@@ -67,8 +67,8 @@ impl ProposalDedup {
         acknowledged_through: u64,
     ) -> ProposalStatus {
         let proposer = self.proposers.entry(origin).or_default();
-        self.idle.remove(&(proposer.last_at, origin));
-        self.idle.insert((at, origin));
+        self.by_last_proposal.remove(&(proposer.last_at, origin));
+        self.by_last_proposal.insert((at, origin));
         proposer.last_at = at;
         // A proposer cannot acknowledge the proposal that it is sending.
         let acknowledged_through = acknowledged_through.min(sequence.saturating_sub(1));
@@ -86,7 +86,7 @@ impl ProposalDedup {
     }
 
     /// Caches the outcomes of a proposal that `lookup` reported as new.
-    pub(crate) fn remember(&mut self, origin: u64, sequence: u64, outcomes: &[Outcome]) {
+    pub(crate) fn cache_outcomes(&mut self, origin: u64, sequence: u64, outcomes: &[Outcome]) {
         let Some(proposer) = self.proposers.get_mut(&origin) else {
             return;
         };
@@ -128,7 +128,7 @@ impl ProposalDedup {
             let mut r = Reader::new(value, "lane");
             proposer.last_at = r.time()?;
             proposer.evicted_through = r.u64()?;
-            self.idle.insert((proposer.last_at, origin));
+            self.by_last_proposal.insert((proposer.last_at, origin));
         } else {
             let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);
             proposer.outcomes.insert(sequence, value.clone());
@@ -138,7 +138,7 @@ impl ProposalDedup {
 }
 
 fn encode_outcomes(outcomes: &[Outcome]) -> Bytes {
-    let mut out = Vec::with_capacity(outcomes.len() * OUTCOME_BYTES);
+    let mut out = Vec::with_capacity(outcomes.len() * OUTCOME_BYTES_ESTIMATE);
     for outcome in outcomes {
         // Encoding into a Vec cannot run out of space.
         let _ = match &outcome.kind {
@@ -198,7 +198,7 @@ mod tests {
         let mut r = ProposalDedup::default();
         for sequence in [2, 1, 3] {
             assert!(is_new(&r.lookup(t(1), 9, sequence, 0)));
-            r.remember(9, sequence, &[done()]);
+            r.cache_outcomes(9, sequence, &[done()]);
         }
         for sequence in [1, 2, 3] {
             let ProposalStatus::Duplicate(outcomes) = r.lookup(t(2), 9, sequence, 0) else {
@@ -217,13 +217,13 @@ mod tests {
     fn only_idle_proposers_are_evicted() {
         let mut r = ProposalDedup::default();
         r.lookup(t(0), 1, 1, 0);
-        r.remember(1, 1, &[done()]);
+        r.cache_outcomes(1, 1, &[done()]);
         r.lookup(t(0), 2, 1, 0);
-        r.remember(2, 1, &[done()]);
+        r.cache_outcomes(2, 1, &[done()]);
         r.lookup(t(5), 2, 2, 0);
-        r.advance(t(IDLE_MS - 1));
+        r.advance(t(PROPOSER_IDLE_MS_MAX - 1));
         assert_eq!(r.proposers.len(), 2);
-        r.advance(t(IDLE_MS));
+        r.advance(t(PROPOSER_IDLE_MS_MAX));
         assert_eq!(r.proposers.keys().collect::<Vec<_>>(), [&2]);
     }
 

@@ -24,7 +24,7 @@ impl DeliveryRank {
     }
 
     /// This rank, or the rank of `position` if none was assigned. Data format 1 assigns no ranks.
-    pub(crate) fn or_at(self, position: u64) -> Self {
+    pub(crate) fn or_position(self, position: u64) -> Self {
         if self == Self::default() {
             Self::at(position)
         } else {

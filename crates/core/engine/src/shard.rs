@@ -108,7 +108,7 @@ impl Shard {
                 continue;
             }
             let mut queue = ShardQueue::new(*config);
-            queue.arrived(self.horizon, self.log.next_position(), effects);
+            queue.add_records(self.horizon, self.log.next_position(), effects);
             self.queues.insert(config.queue, queue);
         }
     }
@@ -152,7 +152,7 @@ impl Shard {
         }
         effects.add_wake(QueueId(self.config.log), stored);
         for queue in self.queues.values_mut() {
-            queue.arrived(first, self.log.next_position(), effects);
+            queue.add_records(first, self.log.next_position(), effects);
         }
         PutRecordsOutcome {
             positions,
@@ -222,7 +222,7 @@ impl Shard {
     }
 
     /// Whether a position is in the readable range.
-    pub(crate) fn has(&self, position: u64) -> bool {
+    pub(crate) fn is_readable(&self, position: u64) -> bool {
         (self.horizon..self.log.next_position()).contains(&position)
     }
 
@@ -371,11 +371,11 @@ mod tests {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         put(&mut shard, 1_000, &[10, 10], &mut fx);
         put(&mut shard, 130_000, &[10], &mut fx);
-        assert_eq!(shard.log.first_since(t(0)), (1, 3));
-        assert_eq!(shard.log.first_since(t(59_999)), (1, 3));
-        assert_eq!(shard.log.first_since(t(60_000)), (3, 3));
-        assert_eq!(shard.log.first_since(t(125_000)), (3, 4));
-        assert_eq!(shard.log.first_since(t(200_000)), (4, 4));
+        assert_eq!(shard.log.position_bounds_at(t(0)), (1, 3));
+        assert_eq!(shard.log.position_bounds_at(t(59_999)), (1, 3));
+        assert_eq!(shard.log.position_bounds_at(t(60_000)), (3, 3));
+        assert_eq!(shard.log.position_bounds_at(t(125_000)), (3, 4));
+        assert_eq!(shard.log.position_bounds_at(t(200_000)), (4, 4));
     }
 
     #[test]

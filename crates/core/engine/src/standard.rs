@@ -36,13 +36,13 @@ use crate::proto::{
     DeleteResult, Hold, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
     VisibilityResult,
 };
-use crate::transfer::spread_of_position;
+use crate::transfer::hash_u64;
 use crate::view::{Counts, MessageView};
 use delayed::Delayed;
 use send_times::OriginalSendTimes;
 
 pub(crate) use ready::Ranges;
-use ready::{Picked, ReceiveHistory};
+use ready::{PickedMessage, ReceiveHistory};
 use tenants::{TenantId, TenantQueues};
 
 /// Maximum delay, in milliseconds.
@@ -56,7 +56,7 @@ struct ClaimState {
     history: ReceiveHistory,
     tenant: TenantId,
     /// Whether a client has set the visibility timeout explicitly. Automatic renewals then do not override it.
-    is_explicit: bool,
+    has_explicit_timeout: bool,
 }
 
 /// The index of a standard queue. Payloads are in the log.
@@ -92,7 +92,7 @@ impl StandardQueue {
         if delay_ms > 0 {
             self.delayed
                 .push(context.at.plus_millis(delay_ms), position, tenant);
-            self.tenants.delayed(tenant, 1);
+            self.tenants.add_delayed(tenant, 1);
         } else {
             self.tenants.add(tenant, position, position + 1);
             context.wake(1);
@@ -146,7 +146,7 @@ impl StandardQueue {
                 context.wake(u32::from(self.has_claimable()));
                 break;
             }
-            let Some(Picked {
+            let Some(PickedMessage {
                 position,
                 tenant,
                 history,
@@ -155,19 +155,19 @@ impl StandardQueue {
                 break;
             };
             if count_max.is_some_and(|max| history.receive_count >= max) {
-                let spread = spread_of_position(position);
+                let partition_hash = hash_u64(position);
                 let receive_count = history.receive_count;
                 received.dead.push(DeadLetter {
                     position,
                     receive_count,
                     first_received_at: history.first_received_at,
-                    spread,
+                    partition_hash,
                 });
-                self.tenants.ended(tenant);
+                self.tenants.remove_in_flight(tenant);
                 continue;
             }
-            let history = history.received(context.at);
-            let hold = context.hold(history.receive_count, visible_at);
+            let history = history.after_receive(context.at);
+            let hold = context.hold_for_claim(history.receive_count, visible_at);
             let visible_at = Hold::claim_end(hold, visible_at);
             received.claimed.push(Claim {
                 hold,
@@ -180,7 +180,7 @@ impl StandardQueue {
                 received_at: context.at,
                 history,
                 tenant,
-                is_explicit: false,
+                has_explicit_timeout: false,
             };
             if visible_at > context.at {
                 self.claims.insert(position, claim);
@@ -225,7 +225,7 @@ impl StandardQueue {
         let position = receipt.position;
         let Some(claim) = self.claims.get_mut(&position) else {
             // Only ready messages are checked: a delayed message was never received, so it has no receipt.
-            let is_ready = self.tenants.holds(position);
+            let is_ready = self.tenants.contains_ready(position);
             return if is_ready {
                 VisibilityResult::NotInFlight
             } else {
@@ -235,7 +235,7 @@ impl StandardQueue {
         if change.is_renewal && claim.history.receive_count != receipt.generation {
             return VisibilityResult::NotInFlight;
         }
-        if change.is_renewal && claim.is_explicit {
+        if change.is_renewal && claim.has_explicit_timeout {
             return VisibilityResult::Changed;
         }
         if exceeds_claim_limit(context.at, claim.received_at, change.visibility_timeout_ms) {
@@ -245,7 +245,7 @@ impl StandardQueue {
         self.timers.remove(&(claim.visible_at, position));
         if visible_at > context.at {
             claim.visible_at = visible_at;
-            claim.is_explicit = !change.is_renewal && context.format.has_renewals();
+            claim.has_explicit_timeout = !change.is_renewal && context.format.has_renewals();
             self.timers.insert((visible_at, position));
         } else {
             let (tenant, history) = (claim.tenant, claim.history);
@@ -276,7 +276,7 @@ impl StandardQueue {
             }
         }
         while let Some(run) = self.delayed.pop_due(context.at) {
-            self.tenants.delay_ended(run.tenant, run.first, run.end);
+            self.tenants.end_delay(run.tenant, run.first, run.end);
             woken += run.end - run.first;
         }
         self.expire(context);
@@ -348,14 +348,14 @@ impl StandardQueue {
     ) {
         for (due, run) in std::mem::take(&mut self.delayed).iter() {
             if run.first < positions.end && positions.start < run.end {
-                self.tenants.delay_ended(run.tenant, run.first, run.end);
+                self.tenants.end_delay(run.tenant, run.first, run.end);
             } else {
                 self.delayed.insert(due, run);
             }
         }
         for position in positions.clone() {
             if !self.end_claim(context, position) {
-                self.tenants.remove_anywhere(position);
+                self.tenants.remove_from_any_tenant(position);
             }
         }
     }
@@ -364,7 +364,7 @@ impl StandardQueue {
     pub(crate) fn purge(&mut self, context: &mut CommandContext<'_>) {
         context.log.purge(context.effects);
         *self = Self {
-            tenants: self.tenants.emptied(),
+            tenants: self.tenants.new_after_purge(),
             ..Self::default()
         };
     }
@@ -433,7 +433,7 @@ impl StandardQueue {
         generation: u32,
     ) -> bool {
         if generation == 0 {
-            return self.tenants.remove_anywhere(position);
+            return self.tenants.remove_from_any_tenant(position);
         }
         let claim = self.claims.get(&position);
         if claim.is_none_or(|claim| claim.history.receive_count != generation) {
@@ -456,7 +456,7 @@ impl StandardQueue {
             return false;
         };
         self.timers.remove(&(claim.visible_at, position));
-        self.tenants.ended(claim.tenant);
+        self.tenants.remove_in_flight(claim.tenant);
         context.wake(u32::from(was_full && self.has_claimable()));
         true
     }

@@ -34,7 +34,7 @@ use crate::view::ShardView;
 const EXPIRY_QUANTUM_MS: u64 = 60_000;
 /// Publishes are rejected once a partition's outboxes hold this many items, which take about 100 bytes each on every
 /// replica. A single command may exceed the limit.
-pub(crate) const WAITING_ITEMS_MAX: usize = 500_000;
+pub(crate) const OUTBOX_ITEMS_MAX: usize = 500_000;
 
 /// Sections of a topic's rows in a snapshot, in addition to those of its log.
 pub(crate) const SECTION_CONFIG: u8 = 0x00;
@@ -107,7 +107,7 @@ impl Topic {
         }
     }
 
-    fn archives(&self) -> bool {
+    fn has_archive(&self) -> bool {
         self.config.retention_ms > 0
     }
 
@@ -117,7 +117,7 @@ impl Topic {
         if config.version <= self.config.version {
             return;
         }
-        let (before, now) = (self.archives(), config.retention_ms > 0);
+        let (before, now) = (self.has_archive(), config.retention_ms > 0);
         self.config = config;
         if before && !now {
             self.log.purge(effects);
@@ -198,13 +198,13 @@ impl Topic {
         let mut is_stored = false;
         let number = self.log.next_position();
         for (variant, payload) in (0..).zip(message.variants) {
-            let is_original = variant == 0;
+            let is_first_variant = variant == 0;
             let mut destinations = message
                 .destinations
                 .iter_mut()
                 .filter(|to| to.variant == variant)
                 .peekable();
-            if destinations.peek().is_none() && !(is_original && self.archives()) {
+            if destinations.peek().is_none() && !(is_first_variant && self.has_archive()) {
                 continue;
             }
             is_stored = true;
@@ -220,8 +220,8 @@ impl Topic {
             };
             let position = self.log.append(record, at, out.effects);
             for to in destinations {
-                let to = numbered(std::mem::take(to), number);
-                push_to_outbox(&mut self.log, position, to, is_original, out);
+                let to = append_position_to_suffix(std::mem::take(to), number);
+                push_to_outbox(&mut self.log, position, to, is_first_variant, out);
             }
         }
         if !is_stored {
@@ -234,7 +234,7 @@ impl Topic {
     fn defers_to_replay(&mut self, to: &Destination) -> bool {
         let known = self.replays.get(&to.subscription).copied();
         let is_known = known.is_some_and(|known| known.replay >= to.replay);
-        if to.replay == 0 || is_known || !self.archives() {
+        if to.replay == 0 || is_known || !self.has_archive() {
             return known.is_some_and(|known| !known.is_done);
         }
         let started = self.start_replay(known, to.replay);
@@ -255,9 +255,14 @@ impl Topic {
     }
 
     /// Removes one pin from a position. Removing the last marks the position dead, unless the archive retains it.
-    pub(crate) fn release(&mut self, position: u64, is_original: bool, effects: &mut Effects) {
-        let is_archived = is_original && self.archives() && position >= self.archive_from;
-        if self.log.unhold(position) && !is_archived {
+    pub(crate) fn release_pin(
+        &mut self,
+        position: u64,
+        is_first_variant: bool,
+        effects: &mut Effects,
+    ) {
+        let is_archived = is_first_variant && self.has_archive() && position >= self.archive_from;
+        if self.log.unpin(position) && !is_archived {
             self.log.mark_dead(position, effects);
         }
     }
@@ -277,7 +282,7 @@ impl Topic {
             Some(known) if known.replay == c.replay => known,
             Some(known) if known.replay > c.replay => return not_started,
             before => {
-                if c.start_at.is_none() || c.remove || !self.archives() {
+                if c.start_at.is_none() || c.remove || !self.has_archive() {
                     return not_started;
                 }
                 self.start_replay(before, c.replay)
@@ -290,7 +295,7 @@ impl Topic {
         }
         let is_next = c.after != 0 && c.after == replaying.next && c.through >= c.after;
         if !replaying.is_done && is_next {
-            if out.transfers.waiting() >= WAITING_ITEMS_MAX {
+            if out.transfers.item_count() >= OUTBOX_ITEMS_MAX {
                 return ReplayOutcome {
                     status: ReplayStatus::Full.into(),
                     ..replaying.outcome()
@@ -303,7 +308,7 @@ impl Topic {
                     continue;
                 };
                 if scanned.contains(&message.position) && self.log.is_live(message.position) {
-                    let to = numbered(to, message.position);
+                    let to = append_position_to_suffix(to, message.position);
                     push_to_outbox(&mut self.log, message.position, to, true, out);
                 }
             }
@@ -317,7 +322,7 @@ impl Topic {
     /// Evicts old deduplication IDs, and expires archived messages whose retention has ended.
     pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
         self.deduplication.evict_expired(at);
-        if !self.archives() {
+        if !self.has_archive() {
             return;
         }
         if let Some(through) = self.log.expired_through(at, self.config.retention_ms) {
@@ -331,9 +336,9 @@ impl Topic {
         let expiry = self.log.next_expiry(self.config.retention_ms);
         // Schedule a timer for the newest deduplication ID's expiry only, because each publish evicts expired IDs
         // anyway.
-        let idle = self.deduplication.last_end();
+        let idle = self.deduplication.last_expiry();
         expiry
-            .filter(|_| self.archives())
+            .filter(|_| self.has_archive())
             .into_iter()
             .chain(idle)
             .min()
@@ -344,7 +349,7 @@ impl Topic {
         let next = self.log.next_position();
         ShardView {
             config_version: self.config.version,
-            horizon: if self.archives() {
+            horizon: if self.has_archive() {
                 self.archive_from
             } else {
                 next
@@ -459,7 +464,7 @@ impl Topic {
 }
 
 /// Appends the message's position to the destination's suffix, if the destination requests it.
-fn numbered(mut to: Destination, number: u64) -> Destination {
+fn append_position_to_suffix(mut to: Destination, number: u64) -> Destination {
     if to.numbered {
         to.suffix = [&to.suffix[..], &number.to_le_bytes()].concat().into();
     }
@@ -471,14 +476,14 @@ fn push_to_outbox(
     log: &mut Log,
     position: u64,
     to: Destination,
-    is_original: bool,
+    is_first_variant: bool,
     out: &mut OutboxContext<'_>,
 ) {
-    log.hold(position);
+    log.pin(position);
     let partition = PartitionId(to.partition);
     let kind = OutboxKind::Publish {
         suffix: to.suffix,
-        is_original,
+        is_first_variant,
     };
     let from = (log.queue(), position);
     out.transfers.push(partition, QueueId(to.queue), from, kind);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use levada_types::{QueueId, SpanContext, Timestamp};
 
 use crate::proto::Record;
-use crate::transfer::spread_of_position;
+use crate::transfer::hash_u64;
 
 /// Why a message entered a queue through an outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl Record {
     }
 
     /// Gives a traced record a new span for its arrival in `queue`. The span ID is the same on every replica.
-    pub(crate) fn arrive(
+    pub(crate) fn start_arrival_span(
         &mut self,
         queue: QueueId,
         position: u64,
@@ -54,7 +54,7 @@ impl Record {
         let parent = SpanContext::decode(&self.trace)?;
         let span = [queue.0, position, at.as_millis()]
             .into_iter()
-            .fold(parent.span, |hash, value| spread_of_position(hash ^ value));
+            .fold(parent.span, |hash, value| hash_u64(hash ^ value));
         let context = SpanContext {
             span: span.max(1),
             ..parent

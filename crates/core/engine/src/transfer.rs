@@ -52,7 +52,7 @@ pub enum OutboxKind {
         suffix: Bytes,
         /// Whether the record is the first of the message's payload variants, which is the one that the archive
         /// retains.
-        is_original: bool,
+        is_first_variant: bool,
     },
 }
 
@@ -79,7 +79,7 @@ impl Shipment {
     }
 
     /// Whether the shipment already has the item's record, so that the caller need not read it.
-    pub fn has(&self, item: &OutboxItem) -> bool {
+    pub fn has_record(&self, item: &OutboxItem) -> bool {
         self.shared_index(item).is_some()
     }
 
@@ -104,7 +104,7 @@ impl Shipment {
             OutboxKind::Publish { suffix, .. } => {
                 transfer.shared = match (index, record) {
                     (Some(index), _) => index,
-                    (None, Some(record)) => self.share((from, item.position), record),
+                    (None, Some(record)) => self.add_shared_record((from, item.position), record),
                     (None, None) => 0,
                 };
                 transfer.suffix = suffix;
@@ -153,7 +153,7 @@ impl Shipment {
         self.deliver.items.push(transfer);
     }
 
-    fn share(&mut self, from: (QueueId, u64), record: Record) -> u32 {
+    fn add_shared_record(&mut self, from: (QueueId, u64), record: Record) -> u32 {
         self.payload_bytes += record.payload.len();
         self.deliver.shared.push(record);
         // A command holds far fewer than 2^32 records.
@@ -184,7 +184,7 @@ impl Shipment {
 }
 
 /// Builds a queue's copy of a published message.
-pub(crate) fn published(record: &Record, queue: u64, suffix: &Bytes) -> Record {
+pub(crate) fn queue_copy_of_published(record: &Record, queue: u64, suffix: &Bytes) -> Record {
     let payload = if suffix.is_empty() {
         record.payload.clone()
     } else {
@@ -214,7 +214,7 @@ fn id_of_copy(message_id: &[u8], queue: u64) -> Bytes {
 }
 
 /// Hashes a position or other integer, so that consecutive values go to different partitions.
-pub(crate) fn spread_of_position(position: u64) -> u64 {
+pub(crate) fn hash_u64(position: u64) -> u64 {
     // The finalizer of SplitMix64: every input bit affects every output bit.
     let mut x = position.wrapping_add(0x9e37_79b9_7f4a_7c15);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -223,27 +223,27 @@ pub(crate) fn spread_of_position(position: u64) -> u64 {
 }
 
 /// Hashes a message group's name.
-pub(crate) fn spread_of_group(group: &str) -> u64 {
+pub(crate) fn hash_group(group: &str) -> u64 {
     // FNV-1a, then mixed: the same on every platform and in every version.
     let fnv = group
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
         });
-    spread_of_position(fnv)
+    hash_u64(fnv)
 }
 
 /// The partition of a FIFO queue that holds this message group. Sends and dead letters both use it, so that a group is
 /// never in two partitions. `None` if `partitions` is empty.
 pub fn partition_of_group(group: &str, partitions: &[u32]) -> Option<PartitionId> {
-    pick(spread_of_group(group), partitions)
+    partition_for_hash(hash_group(group), partitions)
 }
 
 /// Selects one of `partitions` by `partition_hash`. `None` if `partitions` is empty.
-pub(crate) fn pick(spread: u64, partitions: &[u32]) -> Option<PartitionId> {
+pub(crate) fn partition_for_hash(partition_hash: u64, partitions: &[u32]) -> Option<PartitionId> {
     let count = u64::try_from(partitions.len()).ok().filter(|n| *n > 0)?;
     partitions
-        .get(usize::try_from(spread % count).ok()?)
+        .get(usize::try_from(partition_hash % count).ok()?)
         .copied()
         .map(PartitionId)
 }
@@ -262,7 +262,7 @@ struct Outbox {
 pub(crate) struct Transfers {
     outboxes: BTreeMap<PartitionId, Outbox>,
     /// The number of items in all outboxes.
-    waiting: usize,
+    item_count: usize,
     /// The highest item number that was applied from each source partition.
     inbox: BTreeMap<PartitionId, u64>,
 }
@@ -287,16 +287,16 @@ impl Transfers {
             kind,
         };
         outbox.items.push_back(item);
-        self.waiting += 1;
+        self.item_count += 1;
     }
 
     /// Removes and returns the items that destination `to` has applied. The caller unpins their records.
-    pub(crate) fn delivered(&mut self, to: PartitionId, through: u64) -> Vec<OutboxItem> {
+    pub(crate) fn remove_delivered(&mut self, to: PartitionId, through: u64) -> Vec<OutboxItem> {
         let Some(outbox) = self.outboxes.get_mut(&to) else {
             return Vec::new();
         };
         let done = outbox.items.partition_point(|item| item.number <= through);
-        self.waiting -= done;
+        self.item_count -= done;
         outbox.items.drain(..done).collect()
     }
 
@@ -317,13 +317,13 @@ impl Transfers {
             outbox
                 .items
                 .retain(|item| item.from_queue != queue || !positions.contains(&item.position));
-            self.waiting -= before - outbox.items.len();
+            self.item_count -= before - outbox.items.len();
         }
     }
 
     /// The number of pending items for all destinations.
-    pub(crate) fn waiting(&self) -> usize {
-        self.waiting
+    pub(crate) fn item_count(&self) -> usize {
+        self.item_count
     }
 
     /// The destinations that have pending items.
@@ -367,7 +367,7 @@ impl Transfers {
     }
 
     /// The highest item number that was applied from each source partition.
-    pub(crate) fn marks(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
+    pub(crate) fn inbox_high_water_marks(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
         self.inbox.iter().map(|(source, mark)| (*source, *mark))
     }
 
@@ -420,7 +420,7 @@ impl Transfers {
                     return Err(RestoreError::Row("transfer"));
                 }
                 items.push_back(item);
-                self.waiting += 1;
+                self.item_count += 1;
             }
             _ => self.set_applied(peer, r.u64()?),
         }
@@ -451,10 +451,10 @@ fn encode_item(item: &OutboxItem) -> Bytes {
         }
         OutboxKind::Publish {
             suffix,
-            is_original,
+            is_first_variant,
         } => {
             w.u64(2);
-            w.u64(u64::from(*is_original));
+            w.u64(u64::from(*is_first_variant));
             w.bytes(suffix);
         }
     }
@@ -476,7 +476,7 @@ fn decode_item(number: u64, r: &mut Reader<'_>) -> Result<OutboxItem, RestoreErr
             message_id: Bytes::copy_from_slice(r.bytes()?),
         },
         2 => OutboxKind::Publish {
-            is_original: r.u64()? != 0,
+            is_first_variant: r.u64()? != 0,
             suffix: Bytes::copy_from_slice(r.bytes()?),
         },
         _ => return Err(RestoreError::Row("transfer")),

@@ -22,14 +22,14 @@ use levada_router::{
 use crate::environment::Environment;
 use crate::node::Node;
 use crate::options::{NodeOptions, RepairOptions};
-use crate::readiness::{Readiness, missing_replicas};
+use crate::readiness::{Readiness, missing_replica_count};
 
 /// Maximum bytes of proposals since the last checkpoints, summed over all partitions: roughly what a restart replays.
-const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
+const UNCHECKPOINTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// A partition with anything to replay is checkpointed this often, so that the log can be purged.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// Interval at which to check whether checkpoints are due.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log fills
 /// one file per interval, and after nine files it would have to rewrite those entries.
 const LOG_RELEASE_INTERVAL: Duration = Duration::from_millis(250);
@@ -40,7 +40,7 @@ const CATCH_UP_DELAY_MIN: Duration = Duration::from_millis(2);
 /// The interval at which the node checks its own readiness.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which the node checks whether quarantined data that the cluster lacks still exists.
-const DIVERGED_DATA_INTERVAL: Duration = Duration::from_secs(2);
+const DIVERGED_DATA_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts all background tasks of a node.
 pub(crate) fn start(
@@ -145,7 +145,7 @@ async fn watch_diverged_data((cluster, blocking): (Cluster, Blocking)) {
         if matches!(is_found, Ok(false)) {
             return;
         }
-        tokio::time::sleep(DIVERGED_DATA_INTERVAL).await;
+        tokio::time::sleep(DIVERGED_DATA_CHECK_INTERVAL).await;
     }
 }
 
@@ -172,7 +172,7 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
             delay = CATCH_UP_DELAY_MAX.min(2 * delay);
         }
     }
-    while missing_replicas(&router) > 0 {
+    while missing_replica_count(&router) > 0 {
         tokio::time::sleep(CATCH_UP_DELAY_MAX).await;
     }
     // The node serves clients from now on, so replicas that move here later are limited to the repair rate.
@@ -185,7 +185,7 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
 async fn checkpoint(router: Router) {
     let mut last = tokio::time::Instant::now();
     loop {
-        for _ in 0..CHECK_INTERVAL.as_millis() / LOG_RELEASE_INTERVAL.as_millis() {
+        for _ in 0..CHECKPOINT_POLL_INTERVAL.as_millis() / LOG_RELEASE_INTERVAL.as_millis() {
             tokio::time::sleep(LOG_RELEASE_INTERVAL).await;
             for group in router.replicas().take_checkpoint_requests() {
                 log_checkpoint_error(&group, group.release_log().await);
@@ -197,7 +197,7 @@ async fn checkpoint(router: Router) {
         let mut total: u64 = groups.iter().map(|g| g.bytes_since_checkpoint()).sum();
         let all = last.elapsed() >= CHECKPOINT_INTERVAL;
         for group in groups {
-            if total < UNCHECKPOINTED_BYTES && !all {
+            if total < UNCHECKPOINTED_BYTES_MAX && !all {
                 break;
             }
             total = total.saturating_sub(group.bytes_since_checkpoint());

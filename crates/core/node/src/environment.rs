@@ -117,7 +117,7 @@ fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartE
     let cipher = || paths.cipher.clone();
     let is_damaged_log = |error: &_| matches!(error, LogOpenError::Damaged { .. });
     Ok(Stores {
-        log: open_when_free(&paths.log, is_damaged_log, |path| {
+        log: open_when_unlocked(&paths.log, is_damaged_log, |path| {
             LogStore::open(
                 path,
                 LogOptions {
@@ -127,12 +127,12 @@ fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartE
             )
         })?,
         // Damaged blocks are skipped, and repaired one at a time.
-        blocks: open_when_free(
+        blocks: open_when_unlocked(
             &paths.blocks,
             |_| false,
             |path| BlockStore::open(path, BlockOptions::with_cipher(cipher())),
         )?,
-        checkpoints: open_when_free(&paths.checkpoints, CheckpointError::is_damage, |path| {
+        checkpoints: open_when_unlocked(&paths.checkpoints, CheckpointError::is_damage, |path| {
             CheckpointStore::open_and_reclaim(path).map(|store| store.with_cipher(cipher()))
         })?,
     })
@@ -148,7 +148,7 @@ pub(crate) fn storage_error(is_damage: bool, message: String) -> StartError {
 /// Opens a store, and waits while its lock is held. A held lock never counts as damage: a directory must not be
 /// quarantined while another process writes to it. A node that was stopped in this process releases the lock when its
 /// last task has ended.
-fn open_when_free<T, E: std::fmt::Display>(
+fn open_when_unlocked<T, E: std::fmt::Display>(
     path: &Path,
     is_damage: impl Fn(&E) -> bool,
     open: impl Fn(&Path) -> Result<T, E>,

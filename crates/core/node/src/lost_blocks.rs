@@ -59,10 +59,14 @@ async fn peek_marks_only_the_messages_of_a_lost_block_as_unreadable() {
     let lost = lost.count();
     assert!((1..30).contains(&lost), "{lost}");
     assert_eq!(peek.messages[lost..], whole.messages[lost..]);
-    let holds = broker.queue_stats(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
-    let holds = holds.unwrap();
+    let queue_stats = broker.queue_stats(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
+    let queue_stats = queue_stats.unwrap();
     assert_eq!(
-        (holds.counts.ready, holds.counts.in_flight, holds.accepted),
+        (
+            queue_stats.counts.ready,
+            queue_stats.counts.in_flight,
+            queue_stats.accepted
+        ),
         (30, 0, 30)
     );
     node.shutdown().await;

@@ -21,7 +21,7 @@ pub(crate) struct Handler {
 }
 
 impl Handler {
-    fn member(&self, from: Caller) -> Result<Router, RemoteError> {
+    fn router_for_caller(&self, from: Caller) -> Result<Router, RemoteError> {
         let router = self
             .router
             .get()
@@ -67,7 +67,7 @@ impl PeerHandler for Handler {
             }
             .boxed();
         }
-        let router = match self.member(from) {
+        let router = match self.router_for_caller(from) {
             Ok(router) => router,
             Err(error) => return futures::future::ready(Err(error)).boxed(),
         };
@@ -98,7 +98,7 @@ impl PeerHandler for Handler {
         inbound: StreamReceiver,
         outbound: StreamSender,
     ) -> BoxFuture<'static, ()> {
-        match self.member(from) {
+        match self.router_for_caller(from) {
             Ok(router) => async move {
                 router
                     .replicas()

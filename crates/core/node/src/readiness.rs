@@ -46,7 +46,7 @@ impl Readiness {
 
     /// Whether this node leads a partition without a reachable majority of voters. It then remains the leader, but
     /// commits nothing.
-    fn leads_a_minority(&self, route: &Route) -> bool {
+    fn leads_without_quorum(&self, route: &Route) -> bool {
         let leader_group = route.leader_group();
         leader_group.is_some_and(|group| !self.router.has_majority(&group.status().voters))
     }
@@ -59,7 +59,7 @@ impl Readiness {
         let routes = self.router.routes();
         let leaderless = routes
             .iter()
-            .filter(|r| !r.is_healthy() || self.leads_a_minority(r));
+            .filter(|r| !r.is_healthy() || self.leads_without_quorum(r));
         let leaderless: Vec<PartitionId> = leaderless.map(|r| r.partition()).collect();
         if self.router.is_leaving() {
             return Err("this node is shutting down".into());
@@ -71,7 +71,7 @@ impl Readiness {
                 "{} of {} partitions have no reachable leader: {}",
                 leaderless.len(),
                 routes.len(),
-                names(&leaderless)
+                format_partitions(&leaderless)
             ));
         }
         if !self.router.replicas().clock().is_known() {
@@ -79,7 +79,7 @@ impl Readiness {
         }
         // A replica that moves here later does not make the node unready: it is a learner, and serves no request.
         if !self.caught_up.load(Ordering::Relaxed) {
-            return Err(match missing_replicas(&self.router) {
+            return Err(match missing_replica_count(&self.router) {
                 0 => "this node is still catching up with the cluster after starting".into(),
                 missing => format!("this node is waiting for its replicas of {missing} partitions"),
             });
@@ -89,7 +89,7 @@ impl Readiness {
             return Err(format!(
                 "the replicas of {} partitions are behind and make no progress: {}",
                 stuck.len(),
-                names(&stuck)
+                format_partitions(&stuck)
             ));
         }
         // Skip replicas that are still moving here: they have no membership, or an outdated one from the log that they
@@ -114,7 +114,7 @@ impl Readiness {
             return Err(format!(
                 "the membership of {} partitions is changing: {}",
                 changing.len(),
-                names(&changing)
+                format_partitions(&changing)
             ));
         }
         Ok(())
@@ -150,7 +150,7 @@ impl Readiness {
 
 /// The number of partitions assigned to this node in which it is still catching up, or is neither a voter nor, for the
 /// catalog, a learner.
-pub(crate) fn missing_replicas(router: &Router) -> usize {
+pub(crate) fn missing_replica_count(router: &Router) -> usize {
     let node = router.node();
     let is_member = |group: Arc<Group>| {
         let status = group.status();
@@ -166,11 +166,14 @@ pub(crate) fn missing_replicas(router: &Router) -> usize {
 }
 
 /// Formats the first few partition IDs for a message.
-fn names(partitions: &[PartitionId]) -> String {
-    const NAMED_MAX: usize = 8;
-    let named = partitions.iter().take(NAMED_MAX).map(ToString::to_string);
+fn format_partitions(partitions: &[PartitionId]) -> String {
+    const PARTITIONS_LISTED_MAX: usize = 8;
+    let named = partitions
+        .iter()
+        .take(PARTITIONS_LISTED_MAX)
+        .map(ToString::to_string);
     let mut text = named.collect::<Vec<_>>().join(", ");
-    if partitions.len() > NAMED_MAX {
+    if partitions.len() > PARTITIONS_LISTED_MAX {
         text += ", ...";
     }
     text

@@ -28,7 +28,7 @@ const MAJORITY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Delay between two queries for the majority.
 const MAJORITY_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-const CANNOT_OPEN: &str = "cannot open the data directory";
+const CANNOT_OPEN_MESSAGE: &str = "cannot open the data directory";
 
 /// The state that a fenced node needs after its stores are closed.
 pub(crate) struct FencedNode {
@@ -57,7 +57,7 @@ pub(crate) async fn replace_fenced(
     tracing::error!("{}", node.fenced.reason);
     (environment.on_start_phase)(StartPhase::Fenced(rejoin::waiting_message(&node.fenced)));
     let dir = reopen_data_dir(&options.data_dir).await;
-    let dir = dir.ok_or_else(|| StartError::DataDir(CANNOT_OPEN.to_owned()))?;
+    let dir = dir.ok_or_else(|| StartError::DataDir(CANNOT_OPEN_MESSAGE.to_owned()))?;
     let peers = anonymous_peers(environment, node.cluster);
     let seeds = node
         .members
@@ -67,8 +67,8 @@ pub(crate) async fn replace_fenced(
         .collect();
     rejoin::wait_for_majority(&peers, seeds, &node.commits, &mut node.fenced).await;
     let space = environment.space.clone();
-    let set_aside = move || rejoin::set_aside(dir, node.fenced, &*space);
-    let result = environment.host.blocking.run(set_aside).await;
+    let quarantine = move || rejoin::quarantine_fenced_data(dir, node.fenced, &*space);
+    let result = environment.host.blocking.run(quarantine).await;
     let result = result.map_err(|e| StartError::Failed(e.to_string()))?;
     result.map_err(|e| StartError::DataDir(format!("failed to move the outdated data aside: {e}")))
 }
@@ -87,8 +87,8 @@ pub(crate) async fn replace_damaged(
         )));
     }
     let aside = match reopen_data_dir(&options.data_dir).await {
-        Some(dir) => dir.set_aside().map_err(|error| error.to_string()),
-        None => Err(CANNOT_OPEN.to_owned()),
+        Some(dir) => dir.quarantine().map_err(|error| error.to_string()),
+        None => Err(CANNOT_OPEN_MESSAGE.to_owned()),
     };
     let aside = aside.map_err(|e| {
         StartError::Damaged(format!(

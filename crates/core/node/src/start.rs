@@ -32,16 +32,16 @@ use crate::start_phase::StartPhase;
 
 /// A leader that has been silent for this long is replaced. This is shorter than the leader lease, so that an election
 /// can start as soon as the lease ends; a member that is only slow retains its leases.
-const SILENCE_TIMEOUT: Duration = Duration::from_millis(450);
+const LEADER_SILENCE_TIMEOUT: Duration = Duration::from_millis(450);
 
 /// Why one attempt to start has failed.
-enum Interruption {
+enum StartFailure {
     Failed(StartError),
     /// The node's data is outdated or conflicts with the cluster's, and must be replaced.
     Fenced(Box<FencedNode>),
 }
 
-impl From<StartError> for Interruption {
+impl From<StartError> for StartFailure {
     fn from(error: StartError) -> Self {
         Self::Failed(error)
     }
@@ -53,16 +53,16 @@ pub(crate) async fn start(
 ) -> Result<Node, StartError> {
     match start_once(environment, &options).await {
         Ok(node) => return Ok(node),
-        Err(Interruption::Fenced(node)) => replace_fenced(environment, &options, *node).await?,
-        Err(Interruption::Failed(StartError::Damaged(damage))) if !options.members.is_empty() => {
+        Err(StartFailure::Fenced(node)) => replace_fenced(environment, &options, *node).await?,
+        Err(StartFailure::Failed(StartError::Damaged(damage))) if !options.members.is_empty() => {
             replace_damaged(environment, &options, damage).await?;
         }
-        Err(Interruption::Failed(error)) => return Err(error),
+        Err(StartFailure::Failed(error)) => return Err(error),
     }
     let restarted = start_once(environment, &options).await;
     restarted.map_err(|interruption| match interruption {
-        Interruption::Failed(error) => error,
-        Interruption::Fenced(node) => StartError::Failed(node.fenced.reason),
+        StartFailure::Failed(error) => error,
+        StartFailure::Fenced(node) => StartError::Failed(node.fenced.reason),
     })
 }
 
@@ -82,7 +82,7 @@ struct EarlyComponents {
 async fn start_once(
     environment: &Environment,
     options: &NodeOptions,
-) -> Result<Node, Interruption> {
+) -> Result<Node, StartFailure> {
     let early = open_early_components(environment, options).await?;
     let open = async {
         let (cluster, membership) = become_member(environment, options, &early).await?;
@@ -117,7 +117,7 @@ async fn become_member(
     environment: &Environment,
     options: &NodeOptions,
     early: &EarlyComponents,
-) -> Result<(u64, Membership), Interruption> {
+) -> Result<(u64, Membership), StartFailure> {
     let (bootstrap, roster) = (&early.bootstrap, early.peers.roster());
     let on_phase = &environment.on_start_phase;
     if !options.members.is_empty() {
@@ -147,7 +147,7 @@ async fn become_member(
         }
     }
     if let Some(fenced) = membership.fenced.take() {
-        return Err(Interruption::Fenced(Box::new(FencedNode {
+        return Err(StartFailure::Fenced(Box::new(FencedNode {
             cluster,
             fenced,
             members: membership.members.into_values().collect(),
@@ -161,7 +161,7 @@ async fn become_member(
 }
 
 /// Releases the port and the directory, and returns the error.
-async fn close(early: EarlyComponents, error: Interruption) -> Interruption {
+async fn close(early: EarlyComponents, error: StartFailure) -> StartFailure {
     early.stop.cancel();
     if early.server.await.is_err() {
         tracing::warn!("the peer listener did not stop cleanly");
@@ -225,7 +225,7 @@ async fn open_early_components(
     };
     roster.set_members(membership.members());
     let peer_options = PeerOptions {
-        silence: SILENCE_TIMEOUT,
+        silence: LEADER_SILENCE_TIMEOUT,
         ..environment.peer_options()
     };
     let peers = Peers::with_roster(roster, peer_options);
@@ -340,14 +340,14 @@ async fn open_node(
     ))
 }
 
-fn unreadable(partition: PartitionId, error: &std::io::Error) -> StartError {
+fn unreadable_partition_error(partition: PartitionId, error: &std::io::Error) -> StartError {
     let message = format!("failed to read the stored data of {partition}: {error}");
     storage_error(error.kind() == std::io::ErrorKind::InvalidData, message)
 }
 
 async fn open_catalog(replicas: &Replicas) -> Result<Arc<Group>, StartError> {
     let opened = replicas.open(PartitionId::CATALOG).await;
-    opened.map_err(|error| unreadable(PartitionId::CATALOG, &error))
+    opened.map_err(|error| unreadable_partition_error(PartitionId::CATALOG, &error))
 }
 
 /// Opens the replicas that are on disk, and those that the catalog's last checkpoint assigns to this node. In a new or
@@ -372,7 +372,7 @@ async fn open_replicas(
             || router.is_assigned(partition) == Some(true);
         if should_open && partition != PartitionId::CATALOG {
             let opened = router.replicas().open(partition).await;
-            opened.map_err(|error| unreadable(partition, &error))?;
+            opened.map_err(|error| unreadable_partition_error(partition, &error))?;
         }
         router.add_route(partition);
     }

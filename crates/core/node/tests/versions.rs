@@ -10,15 +10,17 @@ use levada_node::{Node, NodeOptions};
 use levada_types::PartitionId;
 
 /// The environment variable with the child process's data directory.
-const DIR: &str = "LEVADA_TEST_VERSIONS_DIR";
+const DATA_DIR_VARIABLE: &str = "LEVADA_TEST_VERSIONS_DIR";
 /// A proposal with one command of a kind that no version knows: field 4, and in it field 2,000 with an empty message.
-const NEWER: [u8; 5] = [0x22, 0x03, 0x82, 0x7d, 0x00];
+const UNKNOWN_COMMAND_PROPOSAL: [u8; 5] = [0x22, 0x03, 0x82, 0x7d, 0x00];
 
 /// Not a test by itself: the child process of the test below.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "ends its process"]
 async fn child_process_applies_a_newer_command() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let Ok(dir) = std::env::var(DATA_DIR_VARIABLE) else {
+        return;
+    };
     let _ = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .try_init();
@@ -28,7 +30,9 @@ async fn child_process_applies_a_newer_command() {
     if is_new {
         node.wait_ready().await;
         let group = node.replicas().group(PartitionId(1)).expect("a partition");
-        let result = group.propose(Bytes::from_static(&NEWER), false).await;
+        let result = group
+            .propose(Bytes::from_static(&UNKNOWN_COMMAND_PROPOSAL), false)
+            .await;
         assert!(result.is_err(), "it was applied: {result:?}");
     }
     tokio::time::sleep(Duration::from_secs(20)).await;
@@ -37,7 +41,7 @@ async fn child_process_applies_a_newer_command() {
 #[test]
 fn command_from_newer_version_aborts_the_node_with_a_message() {
     let dir = tempfile::tempdir().expect("a directory");
-    let meet = || {
+    let assert_child_aborts = || {
         let done = Command::new(std::env::current_exe().expect("this program"))
             .args([
                 "--exact",
@@ -45,7 +49,7 @@ fn command_from_newer_version_aborts_the_node_with_a_message() {
                 "--nocapture",
                 "child_process_applies_a_newer_command",
             ])
-            .env(DIR, dir.path().join("data"))
+            .env(DATA_DIR_VARIABLE, dir.path().join("data"))
             .output()
             .expect("it runs");
         let stderr = String::from_utf8_lossy(&done.stderr).into_owned();
@@ -56,7 +60,7 @@ fn command_from_newer_version_aborts_the_node_with_a_message() {
         assert!(stderr.contains("aborting the process"), "{stderr}");
         assert!(stderr.contains("command from a newer version"), "{stderr}");
     };
-    meet();
+    assert_child_aborts();
     // The entry is in the log, so the same version aborts again after a restart.
-    meet();
+    assert_child_aborts();
 }

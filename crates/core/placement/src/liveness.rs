@@ -46,9 +46,9 @@ pub struct FailureDetector {
     member_count: usize,
     local: Observations,
     /// The latest observations of the other members.
-    shared: BTreeMap<NodeId, Observations>,
+    peer_observations: BTreeMap<NodeId, Observations>,
     /// Members that have responded since this node started.
-    seen: BTreeSet<NodeId>,
+    responded_since_start: BTreeSet<NodeId>,
 }
 
 impl FailureDetector {
@@ -58,8 +58,8 @@ impl FailureDetector {
             repair_after,
             member_count: 1,
             local: Observations::new(),
-            shared: BTreeMap::new(),
-            seen: BTreeSet::new(),
+            peer_observations: BTreeMap::new(),
+            responded_since_start: BTreeSet::new(),
         }
     }
 
@@ -77,8 +77,9 @@ impl FailureDetector {
     ) {
         responses.retain(|node, _| peers.contains(node));
         self.member_count = peers.len() + 1;
-        self.seen.retain(|node| peers.contains(node));
-        self.seen.extend(responses.keys());
+        self.responded_since_start
+            .retain(|node| peers.contains(node));
+        self.responded_since_start.extend(responses.keys());
         // A node that cannot reach a majority may itself be the isolated one, so it adds no downtime to its peers.
         let elapsed = if self.is_majority(responses.len() + 1) {
             elapsed.min(PROBE_INTERVAL_MAX)
@@ -87,8 +88,8 @@ impl FailureDetector {
         };
         let observe = |node: &NodeId| Some((*node, self.observe(*node, &responses, elapsed)?));
         self.local = peers.iter().filter_map(observe).collect();
-        self.shared.extend(responses);
-        self.shared.retain(|node, _| {
+        self.peer_observations.extend(responses);
+        self.peer_observations.retain(|node, _| {
             peers.contains(node) && downtime(&self.local, *node) < Some(DOWN_AFTER)
         });
     }
@@ -116,7 +117,7 @@ impl FailureDetector {
         };
         // This node's restart has reset its downtime counters, so resume from the lowest downtime that its peers
         // report.
-        if !self.seen.contains(&node) {
+        if !self.responded_since_start.contains(&node) {
             let confirmed = responses.values().map(|peer| downtime(peer, node)).min();
             time = time.max(confirmed.flatten().unwrap_or_default());
         }
@@ -152,7 +153,7 @@ impl FailureDetector {
     }
 
     fn observers(&self) -> impl Iterator<Item = &Observations> {
-        self.shared.values().chain([&self.local])
+        self.peer_observations.values().chain([&self.local])
     }
 
     fn majority_observes(&self, condition: impl Fn(&Observations) -> bool) -> bool {
@@ -203,7 +204,7 @@ mod tests {
             }
         }
 
-        fn state_of_last(&self) -> Option<Liveness> {
+        fn last_member_liveness(&self) -> Option<Liveness> {
             self.0[0].unhealthy().get(&NodeId(4)).copied()
         }
     }
@@ -222,7 +223,11 @@ mod tests {
         ];
         for (secs, down, expected) in steps {
             cluster.run_without(secs, down);
-            assert_eq!(cluster.state_of_last(), expected, "{secs} s, {down:?}");
+            assert_eq!(
+                cluster.last_member_liveness(),
+                expected,
+                "{secs} s, {down:?}"
+            );
         }
     }
 
@@ -231,7 +236,7 @@ mod tests {
         let mut cluster = Cluster::new(DELAY);
         for _ in 0..5 {
             cluster.run_without(50, &[4]);
-            assert_eq!(cluster.state_of_last(), Some(Liveness::Down));
+            assert_eq!(cluster.last_member_liveness(), Some(Liveness::Down));
             cluster.run_without(1, &[]);
         }
     }
@@ -251,7 +256,7 @@ mod tests {
         cluster.run_without(200, &[0, 1, 2, 3, 4]);
         cluster.probe_all(3_600, &|a, b| a.max(b) != 4);
         cluster.run_without(2, &[4]);
-        assert_eq!(cluster.state_of_last(), None);
+        assert_eq!(cluster.last_member_liveness(), None);
     }
 
     #[test]
@@ -262,13 +267,13 @@ mod tests {
             cluster.0[node] = FailureDetector::new(DELAY);
         }
         cluster.run_without(6, &[4]);
-        assert_eq!(cluster.state_of_last(), Some(Liveness::Dead));
+        assert_eq!(cluster.last_member_liveness(), Some(Liveness::Dead));
     }
 
     #[test]
     fn no_member_is_dead_while_repair_is_disabled() {
         let mut cluster = Cluster::new(None);
         cluster.run_without(1_000, &[4]);
-        assert_eq!(cluster.state_of_last(), Some(Liveness::Down));
+        assert_eq!(cluster.last_member_liveness(), Some(Liveness::Down));
     }
 }

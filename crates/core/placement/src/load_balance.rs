@@ -11,9 +11,9 @@ use levada_types::{NodeId, PartitionId};
 use crate::replica_sets::ReplicaSets;
 
 /// A node whose write load is below this many bytes per second never counts as busy.
-const BUSY_BYTES_MIN: u64 = 4 * 1024 * 1024;
+const BUSY_BYTES_PER_S_MIN: u64 = 4 * 1024 * 1024;
 /// A node counts as busy if its load exceeds this multiple of the mean load of all nodes.
-const BUSY_TIMES_MEAN: u64 = 2;
+const BUSY_LOAD_FACTOR: u64 = 2;
 /// Consecutive calls of [`LoadBalancer::check`] that must find the same node busy: one minute, at one call every ten
 /// seconds.
 const BUSY_CHECKS_MIN: u32 = 6;
@@ -44,7 +44,7 @@ pub struct LeaderSwap {
 /// Detects a node that stays overloaded across calls of [`LoadBalancer::check`].
 #[derive(Debug, Default)]
 pub struct LoadBalancer {
-    busiest: Option<NodeId>,
+    overloaded_node: Option<NodeId>,
     busy_checks: u32,
     cooldown: u32,
 }
@@ -56,14 +56,14 @@ impl LoadBalancer {
             self.cooldown -= 1;
             return None;
         }
-        let busiest = workload.busiest();
-        if busiest.is_none() || busiest != self.busiest {
-            self.busiest = busiest;
+        let busiest = workload.overloaded_node();
+        if busiest.is_none() || busiest != self.overloaded_node {
+            self.overloaded_node = busiest;
             self.busy_checks = 0;
         }
         self.busy_checks += 1;
         let swap = self
-            .busiest
+            .overloaded_node
             .filter(|_| self.busy_checks >= BUSY_CHECKS_MIN)
             .and_then(|node| workload.best_swap(node))?;
         *self = Self {
@@ -85,7 +85,7 @@ impl Workload<'_> {
     }
 
     /// The node with the highest load, if it counts as busy.
-    fn busiest(&self) -> Option<NodeId> {
+    fn overloaded_node(&self) -> Option<NodeId> {
         let loads = self
             .may_lead
             .iter()
@@ -93,7 +93,7 @@ impl Workload<'_> {
         let (load, node) = loads.max()?;
         let sum: u64 = self.may_lead.iter().map(|node| self.load_of(*node)).sum();
         let mean = sum.checked_div(self.may_lead.len() as u64)?;
-        (load >= BUSY_BYTES_MIN && load > BUSY_TIMES_MEAN * mean).then_some(node)
+        (load >= BUSY_BYTES_PER_S_MIN && load > BUSY_LOAD_FACTOR * mean).then_some(node)
     }
 
     /// The swap that minimizes the higher load of its two nodes, if the result is at least a quarter below the current

@@ -19,11 +19,11 @@ pub struct AvailablePartition {
 
 /// A partition with fewer bytes per second than this counts as idle. Higher loads are rounded to powers of two, so that
 /// small differences do not matter.
-const LOAD_BYTES_MIN: u64 = 64 * 1024;
+const ACTIVE_BYTES_PER_S_MIN: u64 = 64 * 1024;
 
 impl AvailablePartition {
-    fn load(&self) -> u32 {
-        (self.bytes_per_s / LOAD_BYTES_MIN)
+    fn load_level(&self) -> u32 {
+        (self.bytes_per_s / ACTIVE_BYTES_PER_S_MIN)
             .checked_ilog2()
             .map_or(0, |log| log + 1)
     }
@@ -50,7 +50,7 @@ pub fn choose_partitions(
             let distance = (index + count - hash % count) % count;
             (
                 leaders.contains(&partition.leader),
-                partition.load(),
+                partition.load_level(),
                 partition.queues,
                 distance,
             )
@@ -68,7 +68,7 @@ pub fn choose_partitions(
 mod tests {
     use super::*;
 
-    fn open(given: &[(u64, u64, usize)]) -> Vec<AvailablePartition> {
+    fn available_partitions(given: &[(u64, u64, usize)]) -> Vec<AvailablePartition> {
         let partition =
             |(n, (leader, bytes_per_s, queues)): (usize, &(u64, u64, usize))| AvailablePartition {
                 partition: n as u32 + 1,
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn new_queue_prefers_distinct_leaders_then_low_load_then_few_queues() {
-        let fresh = open(&[
+        let fresh = available_partitions(&[
             (1, 0, 0),
             (2, 0, 0),
             (3, 0, 0),
@@ -98,7 +98,7 @@ mod tests {
             "the choice depends on the name"
         );
         // A busy partition, partitions that other queues use, and several partitions with the same leader.
-        let used = open(&[
+        let used = available_partitions(&[
             (1, 9_000_000, 0),
             (1, 0, 1),
             (2, 0, 5),
@@ -115,7 +115,7 @@ mod tests {
             "the busy partition is last"
         );
         // A small difference in load is ignored.
-        let alike = open(&[(1, 70_000, 3), (2, 120_000, 2)]);
+        let alike = available_partitions(&[(1, 70_000, 3), (2, 120_000, 2)]);
         assert_eq!(choose_partitions(&alike, 1, "orders"), [2]);
         assert!(choose_partitions(&[], 3, "orders").is_empty());
     }

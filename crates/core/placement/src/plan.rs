@@ -165,7 +165,7 @@ impl Plan {
             ));
         }
         let current = self.sets();
-        let target = self.planned(&current);
+        let target = self.desired_sets(&current);
         let moves = target
             .iter()
             .filter(|(p, set)| current.get(p) != Some(set))
@@ -183,7 +183,7 @@ impl Plan {
             .collect()
     }
 
-    fn planned(&self, current: &ReplicaSets) -> ReplicaSets {
+    fn desired_sets(&self, current: &ReplicaSets) -> ReplicaSets {
         let mut data = current.clone();
         let catalog = data.remove(&PartitionId::CATALOG);
         let mut planned = plan(&self.candidates, &data, REPLICATION_FACTOR);
@@ -197,14 +197,14 @@ impl Plan {
     /// The rows to write next; empty if the plan is complete, or if moves in progress must finish first.
     pub fn next_rows(&self, report: &ObservedState) -> Vec<PartitionRow> {
         let sets = if self.lacks_rows() {
-            match self.first_sets(report) {
+            match self.initial_sets(report) {
                 Some(sets) => sets,
                 None => return Vec::new(),
             }
         } else {
-            self.cancelled_sets(report)
-                .or_else(|| self.repaired_sets(report))
-                .unwrap_or_else(|| self.moved_sets(report))
+            self.cancel_failed_moves(report)
+                .or_else(|| self.sets_after_next_repairs(report))
+                .unwrap_or_else(|| self.sets_after_next_moves(report))
         };
         let mut known = self.default_leaders.clone();
         known.extend(
@@ -230,7 +230,7 @@ impl Plan {
     /// Computes replica sets for the partitions that have no row, from the nodes that currently have a replica. No
     /// replica moves, but one that was lost with a replaced node is assigned to another node. Returns `None` until the
     /// leaders of all these partitions have responded.
-    fn first_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
+    fn initial_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let mut current = self.sets();
         let mut lost = BTreeSet::new();
         for (partition, _) in self.rows.iter().filter(|(_, row)| row.is_none()) {
@@ -241,7 +241,7 @@ impl Plan {
             let retained = found.voters.intersection(&self.members);
             current.insert(*partition, retained.copied().collect());
         }
-        let planned = self.planned(&current);
+        let planned = self.desired_sets(&current);
         for (partition, _) in self.rows.iter().filter(|(_, row)| row.is_none()) {
             let Some(set) = current.get_mut(partition) else {
                 continue;
@@ -265,9 +265,9 @@ impl Plan {
     }
 
     /// The replica sets after starting as many of the planned moves as the concurrency limit allows.
-    fn moved_sets(&self, report: &ObservedState) -> ReplicaSets {
+    fn sets_after_next_moves(&self, report: &ObservedState) -> ReplicaSets {
         let mut sets = self.sets();
-        let planned = self.planned(&sets);
+        let planned = self.desired_sets(&sets);
         let up = &report.up;
         let mut destinations: BTreeSet<NodeId> = BTreeSet::new();
         let mut moving = 0;
@@ -295,7 +295,9 @@ impl Plan {
             let added: BTreeSet<NodeId> = target.difference(set).copied().collect();
             let is_free = added.is_disjoint(&destinations)
                 && added.is_subset(up)
-                && added.iter().all(|node| report.fits(partition, *node));
+                && added
+                    .iter()
+                    .all(|node| report.has_space_for_replica(partition, *node));
             if added.is_empty() {
                 set.clone_from(target);
             } else if moving < CONCURRENT_MOVES_MAX && is_free {

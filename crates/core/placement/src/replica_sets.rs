@@ -62,10 +62,10 @@ pub fn plan(
             set.insert(best);
             *counts.entry(best).or_default() += 1;
         }
-        spread(candidates, set, &mut counts);
+        spread_across_zones(candidates, set, &mut counts);
     }
     let nodes: Vec<NodeId> = accepting_nodes(candidates).collect();
-    even_out(&mut sets, &nodes, |set, from, to| {
+    balance_counts(&mut sets, &nodes, |set, from, to| {
         let swapped = swap(set, from, to);
         crowding(&swapped) <= crowding(set)
     });
@@ -83,7 +83,7 @@ pub fn plan_leaders(
     let allowed = |partition: &PartitionId, node: &NodeId| {
         may_lead.contains(node) && sets.get(partition).is_some_and(|set| set.contains(node))
     };
-    // Represented as one-node sets, so that `even_out_with` can balance them.
+    // Represented as one-node sets, so that `balance_counts_with` can balance them.
     let mut leaders: ReplicaSets = BTreeMap::new();
     for partition in sets.keys() {
         let retained = current.get(partition).filter(|n| allowed(partition, n));
@@ -107,7 +107,7 @@ pub fn plan_leaders(
         }
     }
     let nodes: Vec<NodeId> = may_lead.iter().copied().collect();
-    even_out_with(&mut leaders, &nodes, |partition, _, _, to| {
+    balance_counts_with(&mut leaders, &nodes, |partition, _, _, to| {
         sets.get(&partition).is_some_and(|set| set.contains(&to))
     });
     leaders
@@ -140,7 +140,7 @@ pub(crate) fn swap(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet
 }
 
 /// Moves replicas of one set to other zones for as long as that spreads the set more evenly across zones.
-fn spread(
+fn spread_across_zones(
     candidates: &BTreeMap<NodeId, Candidate>,
     set: &mut BTreeSet<NodeId>,
     counts: &mut BTreeMap<NodeId, usize>,
@@ -173,17 +173,17 @@ fn spread(
     }
 }
 
-fn even_out(
+fn balance_counts(
     sets: &mut ReplicaSets,
     nodes: &[NodeId],
     is_allowed: impl Fn(&BTreeSet<NodeId>, NodeId, NodeId) -> bool,
 ) {
-    even_out_with(sets, nodes, |_, set, from, to| is_allowed(set, from, to));
+    balance_counts_with(sets, nodes, |_, set, from, to| is_allowed(set, from, to));
 }
 
 /// Moves replicas from nodes with more to nodes with fewer, directly or through a chain of moves, until no two nodes
 /// differ by more than one. `is_allowed` returns whether a set may replace one node with another.
-fn even_out_with(
+fn balance_counts_with(
     sets: &mut ReplicaSets,
     nodes: &[NodeId],
     is_allowed: impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
@@ -191,13 +191,13 @@ fn even_out_with(
     // Each iteration narrows the gap between two nodes, so the loop ends long before this limit.
     let iterations_max = sets.len() * nodes.len() * 4;
     for _ in 0..iterations_max {
-        if !even_out_once(sets, nodes, &is_allowed) {
+        if !balance_counts_once(sets, nodes, &is_allowed) {
             return;
         }
     }
 }
 
-fn even_out_once(
+fn balance_counts_once(
     sets: &mut ReplicaSets,
     nodes: &[NodeId],
     is_allowed: &impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
@@ -243,10 +243,10 @@ fn even_out_once(
 }
 
 /// For each pair of nodes, a partition whose replica can move from the first to the second.
-type Edges = BTreeMap<NodeId, BTreeMap<NodeId, PartitionId>>;
+type MoveGraph = BTreeMap<NodeId, BTreeMap<NodeId, PartitionId>>;
 
 fn shortest_path(
-    edges: &Edges,
+    edges: &MoveGraph,
     from: NodeId,
     to: NodeId,
 ) -> Option<Vec<(PartitionId, NodeId, NodeId)>> {
@@ -291,7 +291,7 @@ mod tests {
         (1..).map(NodeId).zip(zones.iter().map(member)).collect()
     }
 
-    fn empty(partitions: u32) -> ReplicaSets {
+    fn empty_sets(partitions: u32) -> ReplicaSets {
         (1..=partitions)
             .map(|p| (PartitionId(p), BTreeSet::new()))
             .collect()
@@ -326,14 +326,14 @@ mod tests {
         taken.values().map(|count| count * count).sum()
     }
 
-    fn moved(before: &ReplicaSets, after: &ReplicaSets) -> usize {
+    fn move_count(before: &ReplicaSets, after: &ReplicaSets) -> usize {
         let added = |(partition, set): (&PartitionId, &BTreeSet<NodeId>)| {
             set.difference(&before[partition]).count()
         };
         after.iter().map(added).sum()
     }
 
-    fn check(members: &BTreeMap<NodeId, Candidate>, sets: &ReplicaSets) {
+    fn assert_optimal_placement(members: &BTreeMap<NodeId, Candidate>, sets: &ReplicaSets) {
         let replica_count = members.len().min(3);
         let least = least_crowding(members, replica_count);
         for (partition, set) in sets {
@@ -376,17 +376,17 @@ mod tests {
             zones in vec(0u8..4, 1..10), partitions in 1u32..40, left in 0usize..10, added in 0u8..4,
         ) {
             let mut members = members(&zones);
-            let mut sets = plan(&members, &empty(partitions), 3);
-            check(&members, &sets);
+            let mut sets = plan(&members, &empty_sets(partitions), 3);
+            assert_optimal_placement(&members, &sets);
             let new = Candidate { zone: format!("z{added}"), accepts_replicas: true };
             members.insert(NodeId(99), new);
             sets = plan(&members, &sets, 3);
-            check(&members, &sets);
+            assert_optimal_placement(&members, &sets);
             let removed = *members.keys().nth(left % members.len()).unwrap();
             members.remove(&removed);
             sets = plan(&members, &sets, 3);
             if !members.is_empty() {
-                check(&members, &sets);
+                assert_optimal_placement(&members, &sets);
             }
         }
 
@@ -395,13 +395,13 @@ mod tests {
             count in 3usize..10, partitions in 1u32..60, left in 0usize..10,
         ) {
             let mut members = members(&vec![0; count]);
-            let before = plan(&members, &empty(partitions), 3);
+            let before = plan(&members, &empty_sets(partitions), 3);
             prop_assert!(is_even(&counts(&before, members.keys().copied())));
             members.insert(NodeId(99), Candidate { zone: "z0".into(), accepts_replicas: true });
             let joined = plan(&members, &before, 3);
             prop_assert!(is_even(&counts(&joined, members.keys().copied())));
             let newcomers = counts(&joined, std::iter::once(NodeId(99)))[0];
-            prop_assert_eq!(moved(&before, &joined), newcomers, "replicas move only to the new member");
+            prop_assert_eq!(move_count(&before, &joined), newcomers, "replicas move only to the new member");
             let removed = NodeId(left as u64 % count as u64 + 1);
             members.remove(&removed);
             let lost = counts(&joined, std::iter::once(removed))[0];
@@ -409,7 +409,7 @@ mod tests {
             prop_assert!(is_even(&counts(&after, members.keys().copied())));
             if members.len() > 3 {
                 // The removed node's replicas move, and occasionally a few more to rebalance the rest.
-                prop_assert!(moved(&joined, &after) <= lost + count, "{} of {}", moved(&joined, &after), lost);
+                prop_assert!(move_count(&joined, &after) <= lost + count, "{} of {}", move_count(&joined, &after), lost);
             }
         }
 
@@ -417,8 +417,8 @@ mod tests {
         fn equally_sized_zones_give_balanced_replica_counts(zones in 3u8..5, each in 1usize..4, partitions in 1u32..50) {
             let labels: Vec<u8> = (0..zones).flat_map(|zone| vec![zone; each]).collect();
             let members = members(&labels);
-            let sets = plan(&members, &empty(partitions), 3);
-            check(&members, &sets);
+            let sets = plan(&members, &empty_sets(partitions), 3);
+            assert_optimal_placement(&members, &sets);
             prop_assert!(is_even(&counts(&sets, members.keys().copied())));
         }
 
@@ -427,7 +427,7 @@ mod tests {
             count in 3usize..9, partitions in 1u32..60,
         ) {
             let mut members = members(&vec![0; count]);
-            let sets = plan(&members, &empty(partitions), 3);
+            let sets = plan(&members, &empty_sets(partitions), 3);
             let all: BTreeSet<NodeId> = members.keys().copied().collect();
             let leaders = plan_leaders(&sets, &BTreeMap::new(), &all);
             let leader_count = |leaders: &BTreeMap<PartitionId, NodeId>, node: NodeId| {
@@ -450,7 +450,7 @@ mod tests {
     #[test]
     fn drained_node_gets_additional_replicas_only_as_last_resort() {
         let mut members = members(&[0; 5]);
-        let before = plan(&members, &empty(15), 3);
+        let before = plan(&members, &empty_sets(15), 3);
         if let Some(drained) = members.get_mut(&NodeId(5)) {
             drained.accepts_replicas = false;
         }
@@ -474,8 +474,8 @@ mod tests {
         let all: BTreeSet<NodeId> = members.keys().copied().collect();
         let before: ReplicaSets = (1..=24).map(|p| (PartitionId(p), all.clone())).collect();
         let after = plan(&members, &before, 3);
-        check(&members, &after);
-        assert_eq!(moved(&before, &after), 0);
+        assert_optimal_placement(&members, &after);
+        assert_eq!(move_count(&before, &after), 0);
         assert_eq!(
             counts(&after, members.keys().copied()),
             [12, 12, 24, 12, 12]

@@ -11,10 +11,10 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// The wall clock has jumped if it differs by more than this from the value predicted by the monotonic clock.
-const JUMP_MS_MIN: u64 = 100;
+const CLOCK_JUMP_MS_MIN: u64 = 100;
 /// This node's wall clock is used as cluster time if the clocks of a majority differ by at most this much, and it lies
 /// between them.
-const PRECISE_MS_MAX: u64 = 100;
+const TRUSTED_SPREAD_MS_MAX: u64 = 100;
 /// A cluster starts only if the clocks of a majority are this close together.
 const START_SPREAD_MS_MAX: u64 = 10_000;
 /// A wall clock counts as skewed once it differs from cluster time by more than this, and until the difference is at
@@ -47,7 +47,7 @@ struct State {
     /// None until this node has learned the cluster time.
     anchor: Option<Anchor>,
     /// A single node is its own majority, and follows its wall clock immediately.
-    is_single: bool,
+    is_single_node: bool,
     is_skewed: bool,
 }
 
@@ -70,14 +70,14 @@ pub struct ClusterClock {
 impl ClusterClock {
     /// The clock of a node in a cluster of `members`. With more than one, it has no time until it is adjusted.
     pub fn new(wall: Arc<dyn Fn() -> Timestamp + Send + Sync>, members: usize) -> Self {
-        let is_single = members <= 1;
+        let is_single_node = members <= 1;
         Self {
             wall,
             state: Mutex::new(State {
-                is_single,
+                is_single_node,
                 ..State::default()
             }),
-            is_known: watch::Sender::new(is_single),
+            is_known: watch::Sender::new(is_single_node),
             jumped: Notify::new(),
         }
     }
@@ -89,14 +89,14 @@ impl ClusterClock {
     fn read(&self) -> Reading {
         let state = *self.lock();
         let wall = self.wall();
-        if state.is_single {
+        if state.is_single_node {
             return Reading::Verified(wall);
         }
         let Some(anchor) = state.anchor else {
             return Reading::Unknown;
         };
         let elapsed = anchor.monotonic.elapsed();
-        if distance_ms(wall, anchor.wall + elapsed) > JUMP_MS_MIN {
+        if distance_ms(wall, anchor.wall + elapsed) > CLOCK_JUMP_MS_MIN {
             self.jumped.notify_one();
             return Reading::Unverified(anchor.cluster + elapsed);
         }
@@ -174,12 +174,13 @@ impl ClusterClock {
             |sample: &ClockSample| Some(sample.cluster_time? + sample.received.elapsed());
         let current = match state.anchor {
             Some(anchor) => Some(anchor.cluster + (monotonic - anchor.monotonic)),
-            None if state.is_single => Some(wall),
+            None if state.is_single_node => Some(wall),
             None => samples.iter().filter_map(peer_time).min(),
         };
         let cluster = match (majority_range(members, wall, samples), current) {
             (Some((from, to)), _)
-                if to.millis_since(from) <= PRECISE_MS_MAX && (from..=to).contains(&wall) =>
+                if to.millis_since(from) <= TRUSTED_SPREAD_MS_MAX
+                    && (from..=to).contains(&wall) =>
             {
                 wall
             }
@@ -195,7 +196,7 @@ impl ClusterClock {
                 wall,
                 monotonic,
             }),
-            is_single: members <= 1,
+            is_single_node: members <= 1,
             is_skewed: distance_ms(wall, cluster) > tolerance_ms,
         };
         self.is_known.send_replace(true);

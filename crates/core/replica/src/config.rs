@@ -87,7 +87,7 @@ impl Default for ReplicaOptions {
 
 /// Timeout of a heartbeat request, in milliseconds. openraft also uses 13/64 of it as its timer interval, so a group
 /// that has received no heartbeat checks its election timeout every 81 ms (`Group::update_election_timer`).
-const CALL_TIMEOUT_MS: u64 = 400;
+const HEARTBEAT_TIMEOUT_MS: u64 = 400;
 
 impl ReplicaOptions {
     pub(crate) fn raft_config(&self) -> openraft::Config {
@@ -96,7 +96,7 @@ impl ReplicaOptions {
             // `Replicas::run_heartbeats` sends the heartbeats of all groups together. openraft would send each group's
             // separately, at the cost of a packet and a wake-up each.
             enable_heartbeat: false,
-            heartbeat_interval: CALL_TIMEOUT_MS,
+            heartbeat_interval: HEARTBEAT_TIMEOUT_MS,
             election_timeout_min: self.election_timeout_min_ms,
             election_timeout_max: self.election_timeout_max_ms,
             max_payload_entries: self.entries_per_append_max,

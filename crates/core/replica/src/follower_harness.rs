@@ -75,7 +75,7 @@ struct Stores {
 }
 
 /// Opens the log of a stopped replica. Polls, because nothing signals when the replica's last task releases the lock.
-fn open_when_free(path: &Path) -> LogStore {
+fn open_log_when_unlocked(path: &Path) -> LogStore {
     let until = Instant::now() + TIMEOUT;
     loop {
         let options = LogOptions {
@@ -96,7 +96,7 @@ fn open_when_free(path: &Path) -> LogStore {
 impl Stores {
     fn open(path: &Path) -> Self {
         let dir = DataDir::open(path).expect("a data directory");
-        let log = open_when_free(&dir.log_path());
+        let log = open_log_when_unlocked(&dir.log_path());
         let blocks = BlockStore::open(&dir.blocks_path(), BlockOptions::default());
         let checkpoints = CheckpointStore::open(&dir.checkpoints_path());
         Self {

@@ -100,8 +100,9 @@ impl GroupLog {
 
     pub(crate) async fn put(&self, key: StateKey, value: Bytes) -> io::Result<()> {
         let (tx, rx) = oneshot::channel();
-        self.store.put_state(self.partition, key, value, done(tx));
-        flushed(rx).await
+        self.store
+            .put_state(self.partition, key, value, completion_callback(tx));
+        wait_for_flush(rx).await
     }
 
     /// The ID of the last purged entry.
@@ -119,16 +120,16 @@ impl GroupLog {
     }
 }
 
-type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+type CompletionCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-fn done(tx: oneshot::Sender<io::Result<()>>) -> Done {
+fn completion_callback(tx: oneshot::Sender<io::Result<()>>) -> CompletionCallback {
     Box::new(move |result| {
         // The receiver is dropped only if the group has shut down.
         let _ = tx.send(result);
     })
 }
 
-async fn flushed(rx: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
+async fn wait_for_flush(rx: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     rx.await
         .unwrap_or_else(|_| Err(io::Error::other("the Raft log writer has stopped")))
 }
@@ -225,9 +226,12 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let (tx, rx) = oneshot::channel();
-        self.store
-            .truncate_after(self.partition, last.map_or(0, |id| id.index + 1), done(tx));
-        flushed(rx).await
+        self.store.truncate_after(
+            self.partition,
+            last.map_or(0, |id| id.index + 1),
+            completion_callback(tx),
+        );
+        wait_for_flush(rx).await
     }
 
     async fn purge(&mut self, through: LogId) -> io::Result<()> {

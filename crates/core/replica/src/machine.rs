@@ -29,7 +29,7 @@ use crate::config::{Command, TypeConfig};
 use crate::group::Events;
 use crate::host::Host;
 use crate::proto;
-use crate::snapshot::{Captured, PartitionSnapshot};
+use crate::snapshot::{CapturedState, PartitionSnapshot};
 use crate::time::PartitionClock;
 
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
@@ -43,7 +43,7 @@ pub(crate) struct Applied {
     log: Arc<LogStore>,
     blocks: Arc<BlockStore>,
     checkpoints: Arc<CheckpointStore>,
-    saved: watch::Sender<Saved>,
+    saved: watch::Sender<CheckpointIndexes>,
     bytes_since_checkpoint: AtomicU64,
     applied_bytes: AtomicU64,
     host: Host,
@@ -51,7 +51,7 @@ pub(crate) struct Applied {
 
 /// The last applied indexes of the two checkpoints on disk, as far as they are known since startup.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Saved {
+pub(crate) struct CheckpointIndexes {
     pub(crate) newest: Option<u64>,
     pub(crate) previous: Option<u64>,
 }
@@ -110,7 +110,7 @@ impl Applied {
             .map(|b| block_id(id, b))
             .collect();
         blocks.retain(id, &live);
-        let saved = watch::Sender::new(Saved {
+        let saved = watch::Sender::new(CheckpointIndexes {
             newest: state.last.map(|id| id.index),
             previous: None,
         });
@@ -148,7 +148,7 @@ impl Applied {
         self.lock().last.map(|id| id.index)
     }
 
-    pub(crate) fn saved(&self) -> watch::Receiver<Saved> {
+    pub(crate) fn saved(&self) -> watch::Receiver<CheckpointIndexes> {
         self.saved.subscribe()
     }
 
@@ -224,7 +224,7 @@ impl Applied {
         Ok(outcomes)
     }
 
-    pub(crate) fn capture(&self) -> Captured {
+    pub(crate) fn capture(&self) -> CapturedState {
         let state = self.lock();
         let blocks: Vec<BlockId> = state
             .partition
@@ -234,7 +234,7 @@ impl Applied {
             .collect();
         let pin = self.blocks.pin(&blocks);
         let rows = state.partition.snapshot();
-        Captured {
+        CapturedState {
             last: state.last,
             membership: state.membership.clone(),
             snapshot: PartitionSnapshot {
@@ -256,7 +256,11 @@ impl Applied {
     }
 
     /// Makes the blocks that a checkpoint refers to durable, and returns its metadata.
-    fn prepare_checkpoint(&self, captured: &Captured, last: LogId) -> io::Result<CheckpointMeta> {
+    fn prepare_checkpoint(
+        &self,
+        captured: &CapturedState,
+        last: LogId,
+    ) -> io::Result<CheckpointMeta> {
         self.blocks
             .sync_partition(self.id)
             .map_err(io::Error::other)?;
@@ -272,7 +276,7 @@ impl Applied {
     }
 
     /// Writes the state as a checkpoint; from then on a restart needs only the log after it. Blocks the thread.
-    fn save(&self, captured: &Captured) -> io::Result<()> {
+    fn save(&self, captured: &CapturedState) -> io::Result<()> {
         let Some(last) = captured.last else {
             return Ok(());
         };
@@ -294,7 +298,7 @@ impl Applied {
     fn install(&self, meta: &SnapshotMeta, snapshot: PartitionSnapshot) -> io::Result<()> {
         let partition =
             Partition::restore(self.id, snapshot.rows.iter().cloned()).map_err(io::Error::other)?;
-        let captured = Captured {
+        let captured = CapturedState {
             last: meta.last_log_id,
             membership: meta.last_membership.clone(),
             snapshot,
@@ -337,7 +341,7 @@ impl Machine {
     }
 }
 
-fn raft_snapshot(captured: Captured) -> RaftSnapshot {
+fn raft_snapshot(captured: CapturedState) -> RaftSnapshot {
     Snapshot {
         meta: SnapshotMeta {
             last_log_id: captured.last,

@@ -44,7 +44,7 @@ pub(crate) mod method {
     pub(crate) const SNAPSHOT_END: u32 = 8;
     pub(crate) const READ_INDEX: u32 = 9;
     /// Method numbers from this value up belong to other crates.
-    pub(crate) const RAFT_END: u32 = 32;
+    pub(crate) const RAFT_METHODS_END: u32 = 32;
 }
 
 /// The error codes that a replica returns to a peer.
@@ -99,7 +99,7 @@ pub(crate) struct Connection {
     batching_slot: BatchingSlot,
     heartbeat: bool,
     /// The member rejected a snapshot for lack of space.
-    is_full: AtomicBool,
+    is_disk_full: AtomicBool,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -129,7 +129,7 @@ impl Network {
             snapshot_chunks_sent: self.snapshot_chunks_sent.clone(),
             batching_slot: self.batching_slot.clone(),
             heartbeat,
-            is_full: AtomicBool::new(false),
+            is_disk_full: AtomicBool::new(false),
         }
     }
 }
@@ -170,7 +170,7 @@ impl Connection {
             .inspect_err(|error| {
                 let is_full =
                     matches!(error, CallError::Remote(error) if error.code == error_code::DISK_FULL);
-                self.is_full.store(is_full, Ordering::Relaxed);
+                self.is_disk_full.store(is_full, Ordering::Relaxed);
             })
             .map_err(rpc_error)
     }
@@ -299,7 +299,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         let send = async {
             let result = self.send_snapshot(vote, snapshot).await;
             // The snapshot has been dropped, so no blocks stay pinned during the delay.
-            if self.is_full.swap(false, Ordering::Relaxed) {
+            if self.is_disk_full.swap(false, Ordering::Relaxed) {
                 tokio::time::sleep(DISK_FULL_DELAY).await;
             }
             result
@@ -343,7 +343,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
 }
 
 impl Connection {
-    async fn bulk<M: prost::Message + Default>(
+    async fn call_bulk<M: prost::Message + Default>(
         &self,
         method: u32,
         body: impl prost::Message,
@@ -375,7 +375,8 @@ impl Connection {
             blocks: snapshot.blocks.iter().map(block_name).collect(),
             to: self.target,
         };
-        let reply: proto::SnapshotBeginReply = self.bulk(method::SNAPSHOT_BEGIN, begin).await?;
+        let reply: proto::SnapshotBeginReply =
+            self.call_bulk(method::SNAPSHOT_BEGIN, begin).await?;
         let mut chunk = proto::SnapshotChunk {
             transfer,
             ..Default::default()
@@ -415,7 +416,7 @@ impl Connection {
         bytes = usize::MAX;
         self.send_if_full(&mut chunk, &mut bytes).await?;
         let mut install =
-            std::pin::pin!(self.bulk(method::SNAPSHOT_END, proto::SnapshotEnd { transfer }));
+            std::pin::pin!(self.call_bulk(method::SNAPSHOT_END, proto::SnapshotEnd { transfer }));
         let reply: proto::SnapshotReply = loop {
             if let Ok(reply) = tokio::time::timeout(INSTALL_PROGRESS_INTERVAL, &mut install).await {
                 break reply?;
@@ -444,7 +445,7 @@ impl Connection {
             },
         );
         *bytes = 0;
-        self.bulk::<proto::SnapshotBeginReply>(method::SNAPSHOT_CHUNK, full)
+        self.call_bulk::<proto::SnapshotBeginReply>(method::SNAPSHOT_CHUNK, full)
             .await?;
         self.snapshot_chunks_sent.fetch_add(1, Ordering::Relaxed);
         Ok(())

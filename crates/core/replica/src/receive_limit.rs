@@ -20,7 +20,7 @@ use crate::throttle::Throttle;
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
 /// The longest time that one replication message is delayed, well below the time after which a leader drops a stalled
 /// learner.
-const DELAY_MAX: Duration = Duration::from_secs(4);
+const MESSAGE_DELAY_MAX: Duration = Duration::from_secs(4);
 /// A request of at most this size that ends with an uncommitted entry does not count as catching up. A replica on a
 /// full disk can therefore accept the few entries that it missed during a leader change.
 const SMALL_BATCH_BYTES: usize = 256 * 1024;
@@ -86,7 +86,7 @@ impl ReceiveLimit {
         }
         // During the wait the other replicas commit these entries, so this replica will be catching up in any case.
         let accepts = |limit: &SpaceLimit| !limit.rejects(partition, true);
-        tokio::time::timeout(DELAY_MAX, self.space.subscribe().wait_for(accepts))
+        tokio::time::timeout(MESSAGE_DELAY_MAX, self.space.subscribe().wait_for(accepts))
             .await
             .is_ok()
     }
@@ -97,7 +97,7 @@ impl ReceiveLimit {
         self.moves.get_or_init(|| Throttle::new(bytes_per_s.max(1)));
     }
 
-    pub(crate) fn opened(&self, partition: PartitionId) {
+    pub(crate) fn record_replica_opened(&self, partition: PartitionId) {
         if self.moves.get().is_some() {
             self.moving().insert(partition, None);
         }
@@ -105,12 +105,12 @@ impl ReceiveLimit {
 
     /// Lifts the rate limit of a moved replica after its snapshot. The replica becomes a voter now, and must catch up
     /// with the writes since the snapshot.
-    pub(crate) fn installed(&self, partition: PartitionId) {
+    pub(crate) fn record_snapshot_installed(&self, partition: PartitionId) {
         self.moving().remove(&partition);
     }
 
     /// Waits for as long as the rate limit requires for a snapshot chunk of `bytes`.
-    pub(crate) async fn snapshot(&self, partition: PartitionId, bytes: usize) {
+    pub(crate) async fn throttle_snapshot(&self, partition: PartitionId, bytes: usize) {
         let is_moving = self.moving().contains_key(&partition);
         if is_moving {
             self.delay_move(bytes).await;
@@ -121,7 +121,7 @@ impl ReceiveLimit {
 
     /// Applies backpressure to a snapshot that arrives faster than the disk can write it.
     pub(crate) async fn wait_for_disk(unwritten_bytes: impl Fn() -> usize) {
-        let deadline = Instant::now() + DELAY_MAX;
+        let deadline = Instant::now() + MESSAGE_DELAY_MAX;
         while unwritten_bytes() > UNWRITTEN_BYTES_MAX && Instant::now() < deadline {
             tokio::time::sleep(DISK_POLL_INTERVAL).await;
         }
@@ -185,7 +185,7 @@ impl ReceiveLimit {
     async fn delay_move(&self, bytes: usize) {
         if let Some(moves) = self.moves.get() {
             // After a timeout the bytes remain counted, and delay the next messages.
-            let _ = tokio::time::timeout(DELAY_MAX, moves.acquire(bytes)).await;
+            let _ = tokio::time::timeout(MESSAGE_DELAY_MAX, moves.acquire(bytes)).await;
         }
     }
 
@@ -205,7 +205,7 @@ mod tests {
         let wait = |bytes: usize| ReceiveLimit::wait_for_disk(move || bytes);
         assert!(wait(UNWRITTEN_BYTES_MAX).now_or_never().is_some());
         assert!(wait(UNWRITTEN_BYTES_MAX + 1).now_or_never().is_none());
-        let limited = tokio::time::timeout(2 * DELAY_MAX, wait(usize::MAX));
+        let limited = tokio::time::timeout(2 * MESSAGE_DELAY_MAX, wait(usize::MAX));
         assert!(limited.await.is_ok());
     }
 
@@ -213,21 +213,21 @@ mod tests {
     fn move_rate_limit_ends_after_first_snapshot() {
         let (limit, moved) = (ReceiveLimit::new(), PartitionId(1));
         limit.limit_moves(1_000);
-        limit.opened(moved);
+        limit.record_replica_opened(moved);
         assert!(limit.is_history(moved, 5, 100));
-        limit.installed(moved);
+        limit.record_snapshot_installed(moved);
         assert!(!limit.is_history(moved, 5, 100));
     }
 
     #[tokio::test(start_paused = true)]
     async fn move_rate_limit_applies_only_to_entries_committed_before_the_move() {
         let (limit, existing, moved) = (ReceiveLimit::new(), PartitionId(1), PartitionId(2));
-        limit.opened(existing);
+        limit.record_replica_opened(existing);
         limit.limit_moves(1_000);
-        limit.opened(moved);
+        limit.record_replica_opened(moved);
         let started = Instant::now();
-        limit.snapshot(existing, 2_000).await;
-        limit.snapshot(moved, 2_000).await;
+        limit.throttle_snapshot(existing, 2_000).await;
+        limit.throttle_snapshot(moved, 2_000).await;
         assert_eq!(started.elapsed().as_secs(), 2);
         assert!(!limit.is_history(existing, 5, 100));
         assert!(limit.is_history(moved, 5, 100) && limit.is_history(moved, 100, 200));

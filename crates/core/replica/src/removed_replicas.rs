@@ -28,7 +28,7 @@ use crate::proto;
 const TOMBSTONE_BIT: u32 = 1 << 31;
 /// The key of a tombstone's last entry. It reuses the purge marker's key, because this entry is no longer in the log
 /// either.
-const LAST: StateKey = StateKey::PURGED;
+const LAST_LOG_ID_KEY: StateKey = StateKey::PURGED;
 
 /// Whether this ID in the log belongs to the tombstone of a removed replica.
 pub fn is_tombstone(partition: PartitionId) -> bool {
@@ -58,7 +58,7 @@ pub(crate) async fn restore_vote(
     checkpoints: &CheckpointStore,
 ) -> io::Result<Option<LogId>> {
     let tombstone = tombstone_log(partition, log);
-    let last: Option<proto::LogId> = tombstone.read_state(LAST, "mark")?;
+    let last: Option<proto::LogId> = tombstone.read_state(LAST_LOG_ID_KEY, "mark")?;
     let vote: Option<proto::Vote> = tombstone.read_state(StateKey::VOTE, "mark")?;
     let Some(vote) = vote else {
         return Ok(None);
@@ -75,7 +75,7 @@ pub(crate) async fn restore_vote(
 }
 
 /// Whether the log reaches this entry.
-pub(crate) fn reaches(
+pub(crate) fn log_reaches(
     partition: PartitionId,
     required_log_id: LogId,
     log: &Arc<LogStore>,
@@ -92,7 +92,7 @@ pub(crate) async fn wait_until_reached(
 ) -> bool {
     let mut metrics = raft.data_metrics();
     loop {
-        match reaches(partition, required_log_id, &log) {
+        match log_reaches(partition, required_log_id, &log) {
             Ok(true) => return true,
             Ok(false) => {}
             Err(error) => {
@@ -120,7 +120,7 @@ pub(crate) async fn remove_replica(
         let tombstone = tombstone_log(partition, log);
         if let Some(last) = last {
             let last = codec::log_id_to_proto(&last).encode_to_vec();
-            tombstone.put(LAST, last.into()).await?;
+            tombstone.put(LAST_LOG_ID_KEY, last.into()).await?;
         }
         tombstone.put(StateKey::VOTE, vote).await?;
     }

@@ -15,7 +15,7 @@ use crate::codec::{self, Entry, LogId};
 use crate::proto;
 
 /// Bytes of entries per read.
-const READ_BYTES: usize = 1 << 20;
+const READ_BATCH_BYTES: usize = 1 << 20;
 
 /// Replays the log of a stopped replica on top of its checkpoint.
 pub struct Replay<'a> {
@@ -92,7 +92,7 @@ impl<'a> Replay<'a> {
 
 fn entries(stores: &OfflineStores, id: PartitionId, from: u64) -> io::Result<Vec<Entry>> {
     // Log store indexes start at 1, Raft indexes at 0.
-    let read = stores.log.read(id, from + 1..u64::MAX, READ_BYTES)?;
+    let read = stores.log.read(id, from + 1..u64::MAX, READ_BATCH_BYTES)?;
     read.into_iter()
         .map(|entry| codec::entry_from_bytes(entry.bytes))
         .collect()

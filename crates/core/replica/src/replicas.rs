@@ -36,7 +36,7 @@ use crate::{proto, removed_replicas};
 
 /// Whether an RPC method is handled by [`Replicas`].
 pub fn is_raft_method(method: u32) -> bool {
-    method < method::RAFT_END
+    method < method::RAFT_METHODS_END
 }
 
 /// The Raft groups of a node, and the resources that they share.
@@ -99,7 +99,7 @@ impl Replicas {
         if let Some(required_log_id) = required_log_id {
             self.required_log_id().insert(partition, required_log_id);
         }
-        self.receive_limit.opened(partition);
+        self.receive_limit.record_replica_opened(partition);
         let roster = self.peers.roster().clone();
         let guard = Arc::new(CommitGuard::new(partition, self.log.clone(), roster));
         let log = GroupLog::new(partition, self.log.clone()).with_guard(guard.clone());
@@ -218,7 +218,7 @@ impl Replicas {
         let Some(required_log_id) = required_log_id else {
             return Ok(false);
         };
-        let reached = removed_replicas::reaches(partition, required_log_id, &self.log)?;
+        let reached = removed_replicas::log_reaches(partition, required_log_id, &self.log)?;
         if reached {
             self.required_log_id().remove(&partition);
         }

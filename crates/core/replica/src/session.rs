@@ -84,7 +84,7 @@ impl InFlight {
         if let Some(last) = self.pending.back_mut() {
             last.is_sent = true;
         }
-        self.flow.sent(request, Instant::now())
+        self.flow.record_sent(request, Instant::now())
     }
 
     /// Completes the oldest sent request. Returns true if the response must be hidden from openraft, which would

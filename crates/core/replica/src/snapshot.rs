@@ -29,7 +29,7 @@ impl fmt::Debug for PartitionSnapshot {
 }
 
 /// A snapshot of a partition's state, with its last applied entry and Raft membership.
-pub(crate) struct Captured {
+pub(crate) struct CapturedState {
     pub(crate) last: Option<LogId>,
     pub(crate) membership: RaftMembership,
     pub(crate) snapshot: PartitionSnapshot,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The burst allowance: a transfer that fell behind the rate by up to this much may catch up.
-const BURST: Duration = Duration::from_millis(50);
+const BURST_ALLOWANCE: Duration = Duration::from_millis(50);
 
 /// A rate limit shared by all its callers.
 pub(crate) struct Throttle {
@@ -29,7 +29,7 @@ impl Throttle {
         let until = {
             let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
             let now = Instant::now();
-            *free_at = (*free_at).max(now.checked_sub(BURST).unwrap_or(now)) + cost;
+            *free_at = (*free_at).max(now.checked_sub(BURST_ALLOWANCE).unwrap_or(now)) + cost;
             *free_at
         };
         tokio::time::sleep_until(until).await;
@@ -53,7 +53,7 @@ mod tests {
         let took = started.elapsed();
         let paid = Duration::from_secs(2);
         assert!(
-            took >= paid - BURST && took <= paid + Duration::from_millis(20),
+            took >= paid - BURST_ALLOWANCE && took <= paid + Duration::from_millis(20),
             "{took:?}"
         );
     }
@@ -65,7 +65,7 @@ mod tests {
         let started = Instant::now();
         throttle.acquire(100_000).await;
         assert!(
-            started.elapsed() >= Duration::from_secs(1) - BURST,
+            started.elapsed() >= Duration::from_secs(1) - BURST_ALLOWANCE,
             "{:?}",
             started.elapsed()
         );

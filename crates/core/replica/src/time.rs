@@ -10,14 +10,14 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(crate) struct PartitionClock {
     last: Timestamp,
-    seen: Instant,
+    observed_at: Instant,
 }
 
 impl PartitionClock {
     pub(crate) fn new() -> Self {
         Self {
             last: Timestamp::ZERO,
-            seen: Instant::now(),
+            observed_at: Instant::now(),
         }
     }
 
@@ -34,18 +34,18 @@ impl PartitionClock {
     fn observe_at(&mut self, timestamp: Timestamp, monotonic: Instant) {
         // Only a timestamp ahead of the clock's extrapolated time moves the clock. An older one, such as that of a
         // replayed entry, must not set it back.
-        if timestamp >= self.running(monotonic) {
+        if timestamp >= self.extrapolate(monotonic) {
             self.last = timestamp;
-            self.seen = monotonic;
+            self.observed_at = monotonic;
         }
     }
 
     fn now_at(&self, cluster_time: Timestamp, monotonic: Instant) -> Timestamp {
-        cluster_time.max(self.running(monotonic))
+        cluster_time.max(self.extrapolate(monotonic))
     }
 
-    fn running(&self, monotonic: Instant) -> Timestamp {
-        self.last + monotonic.saturating_duration_since(self.seen)
+    fn extrapolate(&self, monotonic: Instant) -> Timestamp {
+        self.last + monotonic.saturating_duration_since(self.observed_at)
     }
 }
 
@@ -60,7 +60,7 @@ mod tests {
         let start = Instant::now();
         let mut clock = PartitionClock {
             last: Timestamp::ZERO,
-            seen: start,
+            observed_at: start,
         };
         clock.observe_at(Timestamp::from_millis(1_000_000), start);
         let later = start + Duration::from_millis(250);
@@ -73,7 +73,7 @@ mod tests {
         let start = Instant::now();
         let mut clock = PartitionClock {
             last: Timestamp::ZERO,
-            seen: start,
+            observed_at: start,
         };
         clock.observe_at(Timestamp::from_millis(1_000), start);
         clock.observe_at(Timestamp::from_millis(900), start);
@@ -88,7 +88,7 @@ mod tests {
         let start = Instant::now();
         let clock = PartitionClock {
             last: Timestamp::from_millis(7),
-            seen: start,
+            observed_at: start,
         };
         assert_eq!(
             clock.now_at(Timestamp::from_millis(9_000), start),

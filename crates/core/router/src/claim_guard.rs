@@ -8,7 +8,7 @@ use std::time::Duration;
 use levada_engine::proto::{ClaimResolution, Outcome, ReceiptRef, Resolution, outcome};
 use tokio::sync::oneshot;
 
-use crate::resolver::{Report, Resolver};
+use crate::resolver::{ClaimReport, Resolver};
 
 /// How long a receive with a visibility timeout of 0 waits for its confirmation to be applied.
 const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -16,7 +16,7 @@ const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The claims of one receive. Dropping the guard releases them: the receive then does not count.
 #[derive(Default)]
 #[must_use = "dropping the guard releases its messages"]
-pub struct ClaimGuard(Option<(Resolver, Report)>);
+pub struct ClaimGuard(Option<(Resolver, ClaimReport)>);
 
 impl ClaimGuard {
     /// Guards the claims in an outcome, if it has any.
@@ -37,7 +37,7 @@ impl ClaimGuard {
             hold: claimed.hold,
             resolution: Resolution::Release.into(),
         });
-        let report = Report {
+        let report = ClaimReport {
             queue: received.queue,
             has_attempt,
             claims: claims.collect(),
@@ -75,7 +75,7 @@ impl ClaimGuard {
                 .receipt
                 .is_some_and(|r| (r.log, r.position) == (log, position))
         });
-        let mut report = Report {
+        let mut report = ClaimReport {
             claims: selected.collect(),
             queue: rest.queue,
             has_attempt: rest.has_attempt,

@@ -19,9 +19,9 @@ use crate::Router;
 
 /// The interval between compaction passes. A block is compacted only if it is unchanged since the previous pass,
 /// because consumers that are still deleting will probably empty it.
-const INTERVAL: Duration = Duration::from_secs(10);
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between compaction passes while disk space is low.
-const URGENT_INTERVAL: Duration = Duration::from_secs(1);
+const URGENT_COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of blocks that one pass reads: about 500 MiB.
 const PASS_BLOCKS_MAX: usize = 2_048;
 /// The maximum number of bytes that one pass writes before any space is released.
@@ -30,14 +30,14 @@ const PASS_BYTES_MAX: u64 = 32 << 20;
 /// A stored block with deleted records. Blocks sort by their location on disk, so that compaction empties one segment
 /// after another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Candidate {
+struct SparseBlock {
     stored: StoredBlock,
     partition: PartitionId,
     block: BlockRef,
     live: u32,
 }
 
-impl Candidate {
+impl SparseBlock {
     fn is_half_empty(self) -> bool {
         self.live <= self.stored.records / 2
     }
@@ -47,17 +47,17 @@ impl Candidate {
 pub async fn compact_blocks(router: Router) {
     // The sparse blocks of the last pass, each with the disk space pressure at which compacting it was rejected as
     // freeing too little.
-    let mut previous = BTreeMap::<Candidate, Option<Pressure>>::new();
+    let mut previous = BTreeMap::<SparseBlock, Option<Pressure>>::new();
     let mut last_pass = Instant::now();
     loop {
-        tokio::time::sleep(URGENT_INTERVAL).await;
+        tokio::time::sleep(URGENT_COMPACTION_INTERVAL).await;
         let pressure = router.space_pressure();
-        if pressure == Pressure::None && last_pass.elapsed() < INTERVAL {
+        if pressure == Pressure::None && last_pass.elapsed() < COMPACTION_INTERVAL {
             continue;
         }
         let mut current = BTreeMap::new();
         let (mut blocks, mut bytes, bytes_max) = (0, 0, pass_bytes_max(&router));
-        for candidate in candidates(&router, pressure) {
+        for candidate in blocks_to_compact(&router, pressure) {
             let seen = previous.get(&candidate).copied();
             let mut rejected_at = seen.flatten();
             let is_due = seen.is_some() && rejected_at != Some(pressure);
@@ -82,13 +82,13 @@ pub(crate) fn pass_bytes_max(router: &Router) -> u64 {
     PASS_BYTES_MAX.min(router.spare_bytes() / 2)
 }
 
-fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {
+fn blocks_to_compact(router: &Router, pressure: Pressure) -> BTreeSet<SparseBlock> {
     let is_urgent = pressure != Pressure::None;
     let mut candidates = BTreeSet::new();
     for group in router.local_groups() {
         let sparse = group.read(|state| state.sparse_blocks(if is_urgent { 100 } else { 50 }));
         let stored = sparse.into_iter().filter_map(|(block, live)| {
-            Some(Candidate {
+            Some(SparseBlock {
                 stored: router
                     .records()
                     .blocks
@@ -107,7 +107,7 @@ fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {
 
 /// Compacts a block and returns the bytes written, or 0 if too few would be freed. A damaged block is skipped; the next
 /// read repairs it.
-async fn compact(router: &Router, candidate: Candidate, pressure: Pressure) -> Option<u64> {
+async fn compact(router: &Router, candidate: SparseBlock, pressure: Pressure) -> Option<u64> {
     let (group, block) = (
         router.replicas().group(candidate.partition)?,
         candidate.block,

@@ -20,16 +20,16 @@ pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 /// receives the send checks this: all members do similar work, so its disk is representative.
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// The interval at which free space is checked.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The check interval while free space is below [`LOW_SPACE_BYTES`]. A replica that is catching up could fill that
 /// space within a second.
-const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(100);
+const LOW_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The portion of the reserve that only deletes, checkpoints and the catalog may use.
 const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 /// The portion of the reserve that compaction leaves to the Raft log and the checkpoints.
 const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// The first partition format in which every member pauses replication when its disk is full.
-const PAUSE_FORMAT: u32 = 6;
+const REPLICATION_PAUSE_FORMAT: u32 = 6;
 
 /// Returns the free and total space of a directory's file system.
 pub type DiskSpaceProbe = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
@@ -70,7 +70,7 @@ impl Router {
         let full = self.full_members();
         full.is_empty()
             || !self.replica_set(partition).iter().any(|n| full.contains(n))
-            || (self.catalog().group().read(|state| state.format()) >= PAUSE_FORMAT
+            || (self.catalog().group().read(|state| state.format()) >= REPLICATION_PAUSE_FORMAT
                 && self.has_majority_with_space(partition))
     }
 
@@ -122,7 +122,7 @@ impl Router {
 pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe>) {
     let mut space = SpaceWatch::new(FREE_SPACE_RESERVE_BYTES);
     loop {
-        let mut interval = CHECK_INTERVAL;
+        let mut interval = SPACE_CHECK_INTERVAL;
         match probe(&dir) {
             Ok(found) => {
                 let has_space = space.accepts_writes(found);
@@ -142,7 +142,7 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
                     .blocks
                     .set_headroom(Headroom { pressure, bytes });
                 if pressure != Pressure::None {
-                    interval = LOW_SPACE_INTERVAL;
+                    interval = LOW_SPACE_CHECK_INTERVAL;
                 }
                 if was_full == has_space {
                     if has_space {

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 const COUNTERS_MAX: usize = 1_000;
 /// The number of counters that an account may still have once half of all counters are used, so that one account cannot
 /// take them all.
-const ACCOUNT_COUNTERS_MIN: usize = 10;
+const GUARANTEED_ACCOUNT_COUNTERS: usize = 10;
 /// The resource label used beyond these limits.
 const OTHER_RESOURCES: &str = "other";
 
@@ -77,7 +77,8 @@ impl Counters {
             return false;
         }
         let account_count = self.by_account.entry(account.to_owned()).or_default();
-        let is_allowed = self.all.len() < COUNTERS_MAX / 2 || *account_count < ACCOUNT_COUNTERS_MIN;
+        let is_allowed =
+            self.all.len() < COUNTERS_MAX / 2 || *account_count < GUARANTEED_ACCOUNT_COUNTERS;
         *account_count += usize::from(is_allowed);
         is_allowed
     }

@@ -17,9 +17,9 @@ use crate::compaction::{free_replaced_blocks, pass_bytes_max, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{PeerRequest, Route, RouteError, Router, method};
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of blocks whose record counts are requested from the leader at a time.
-const PAGE_BLOCKS: usize = 4_096;
+const BLOCKS_PER_REQUEST: usize = 4_096;
 /// The delay between two such requests, which limits the leader's work to about 80,000 lookups per second.
 const PAGE_DELAY: Duration = Duration::from_millis(50);
 
@@ -70,7 +70,7 @@ impl Router {
 /// Frees the space of paused replicas, and lets them serve reads once they have caught up. Runs until the node stops.
 pub async fn recover_paused_replicas(router: Router) {
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(RECOVERY_INTERVAL).await;
         let mut written = 0;
         for route in router.routes() {
             let Some(group) = route
@@ -85,7 +85,7 @@ pub async fn recover_paused_replicas(router: Router) {
                 .space_limit()
                 .rejects(group.id(), true)
             {
-                if let Err(error) = trim(&router, &route, &mut written).await {
+                if let Err(error) = trim_paused_replica(&router, &route, &mut written).await {
                     tracing::debug!(partition = %group.id(), %error, "failed to free the space of a paused replica");
                 }
             } else if router.catch_up(&group).await.is_ok() {
@@ -100,9 +100,13 @@ pub async fn recover_paused_replicas(router: Router) {
 }
 
 /// Drops the blocks that the leader has dropped, and copies those that it has compacted.
-async fn trim(router: &Router, route: &Route, written: &mut u64) -> Result<(), RouteError> {
+async fn trim_paused_replica(
+    router: &Router,
+    route: &Route,
+    written: &mut u64,
+) -> Result<(), RouteError> {
     let (partition, records) = (route.partition(), router.records());
-    for ids in records.blocks.ids(partition).chunks(PAGE_BLOCKS) {
+    for ids in records.blocks.ids(partition).chunks(BLOCKS_PER_REQUEST) {
         let blocks = ids
             .iter()
             .map(|id| FetchBlockRequest {

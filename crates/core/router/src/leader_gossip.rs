@@ -37,7 +37,7 @@ pub async fn follow_leaders(router: Router, address: String) {
         match reply.map(proto::LeadershipReply::decode) {
             Ok(Ok(reply)) => {
                 known_version = reply.version;
-                apply(&router, &reply);
+                record_leaders(&router, &reply);
                 tokio::time::sleep(POLL_DELAY).await;
             }
             _ => {
@@ -48,7 +48,7 @@ pub async fn follow_leaders(router: Router, address: String) {
     }
 }
 
-fn apply(router: &Router, reply: &proto::LeadershipReply) {
+fn record_leaders(router: &Router, reply: &proto::LeadershipReply) {
     let node = NodeId(reply.node);
     let leadership: BTreeMap<u32, &proto::Leadership> = reply
         .leader_partitions

@@ -19,17 +19,17 @@ pub(crate) const LINGER_MIN: Duration = Duration::from_millis(1);
 /// The longest wait, regardless of the last commit's latency, which may have included an election.
 const LINGER_MAX: Duration = Duration::from_millis(10);
 /// With fewer callers than this, a proposal that contains all of them is probably a coincidence rather than lockstep.
-const IN_STEP_CALLERS_MIN: usize = 4;
+const LOCKSTEP_CALLERS_MIN: usize = 4;
 /// Maximum number of proposals in flight on a single-node cluster: while one is written, the callers of the other get
 /// their responses and send again. With replication, a second entry costs more than waiting for the first.
-pub(crate) const OVERLAPPING_MAX: usize = 2;
+pub(crate) const OVERLAPPING_PROPOSALS_MAX: usize = 2;
 /// If even the fastest commit takes this long, proposals do not overlap, because the second sync would cost more than
 /// it gains.
-const SLOW_COMMIT: Duration = Duration::from_millis(2);
+const SLOW_COMMIT_LATENCY: Duration = Duration::from_millis(2);
 /// Only proposals up to this size are used to estimate sync latency. The latency of a larger one reflects its size.
-const SMALL_BYTES_MAX: usize = 128 * 1024;
+const SMALL_PROPOSAL_BYTES_MAX: usize = 128 * 1024;
 /// The estimates of the number of callers and of the fastest commit decay in steps of 1/16, one step per proposal.
-const DECAY: u8 = 16;
+const DECAY_DIVISOR: u8 = 16;
 /// A proposal queue that expects fewer commands than this is lightly loaded: a wait that times out costs more than an
 /// additional entry.
 const LIGHT_LOAD_COMMANDS: usize = 8;
@@ -38,13 +38,13 @@ const SKIPPED_WAITS_MAX: u32 = 255;
 
 /// A proposal is sent when it has `commands` commands, or at the deadline `until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Wait {
+pub(crate) struct BatchWait {
     pub(crate) commands: usize,
     pub(crate) until: Instant,
 }
 
-impl Wait {
-    pub(crate) const fn is_light(self) -> bool {
+impl BatchWait {
+    pub(crate) const fn is_light_load(self) -> bool {
         self.commands < LIGHT_LOAD_COMMANDS
     }
 }
@@ -59,20 +59,20 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     /// Whether a queue that has `queued` commands should wait for more.
-    pub(crate) fn should_wait(&mut self, wait: Wait, queued: usize) -> bool {
+    pub(crate) fn should_wait(&mut self, wait: BatchWait, queued: usize) -> bool {
         if queued >= wait.commands || Instant::now() >= wait.until {
             return false;
         }
-        let skips = wait.is_light() && self.remaining > 0;
+        let skips = wait.is_light_load() && self.remaining > 0;
         self.remaining -= u32::from(skips);
         !skips
     }
 
     /// Records that a wait ended with `queued` commands.
-    pub(crate) fn record(&mut self, wait: Wait, queued: usize) {
+    pub(crate) fn record(&mut self, wait: BatchWait, queued: usize) {
         if queued >= wait.commands {
             self.length -= self.length.div_ceil(4);
-        } else if wait.is_light() {
+        } else if wait.is_light_load() {
             self.remaining = self.length;
             self.length = (2 * self.length + 3).min(SKIPPED_WAITS_MAX);
         }
@@ -87,22 +87,22 @@ struct ExpectedCallers {
     commands: usize,
     responded_at: Instant,
     latency: Duration,
-    is_in_step: bool,
+    is_lockstep: bool,
 }
 
 impl ExpectedCallers {
     /// The wait of a proposal whose first command arrives at `now`.
-    fn wait(self, now: Instant) -> Wait {
+    fn wait(self, now: Instant) -> BatchWait {
         let mut until = self.responded_at + (self.latency / 2).clamp(LINGER_MIN, LINGER_MAX);
         // A command that arrives after this deadline is assumed to come from a new caller, so it does not wait for the
         // previous ones.
         let return_deadline =
             self.responded_at + (2 * self.latency).clamp(2 * LINGER_MIN, LINGER_MAX);
-        if self.is_in_step && now < return_deadline {
+        if self.is_lockstep && now < return_deadline {
             until = until.max(now + self.latency.min(LINGER_MAX));
         }
         let commands = self.commands;
-        Wait { commands, until }
+        BatchWait { commands, until }
     }
 }
 
@@ -119,16 +119,16 @@ pub(crate) struct Linger {
 
 impl Linger {
     /// Whether a single node benefits from overlapping proposals.
-    pub(crate) fn overlaps(&self) -> bool {
-        self.fastest_commit < SLOW_COMMIT
+    pub(crate) fn should_overlap(&self) -> bool {
+        self.fastest_commit < SLOW_COMMIT_LATENCY
     }
 
     /// Records the commit latency of a proposal of `bytes` bytes.
     pub(crate) fn record_commit(&mut self, bytes: usize, latency: Duration) {
-        self.fastest_commit = if bytes > SMALL_BYTES_MAX {
+        self.fastest_commit = if bytes > SMALL_PROPOSAL_BYTES_MAX {
             Duration::ZERO
         } else {
-            latency.min(self.fastest_commit + SLOW_COMMIT / u32::from(DECAY))
+            latency.min(self.fastest_commit + SLOW_COMMIT_LATENCY / u32::from(DECAY_DIVISOR))
         };
     }
 
@@ -138,27 +138,27 @@ impl Linger {
             commands: completed + waiting,
             responded_at: Instant::now(),
             latency,
-            is_in_step: waiting == 0 && completed >= IN_STEP_CALLERS_MIN,
+            is_lockstep: waiting == 0 && completed >= LOCKSTEP_CALLERS_MIN,
         });
     }
 
     /// The wait of the next proposal, whose first command has just arrived.
-    pub(crate) fn wait(&self, overlap: bool) -> Wait {
+    pub(crate) fn wait(&self, overlap: bool) -> BatchWait {
         let now = Instant::now();
         let commands = match self.expected {
-            _ if overlap => self.callers.div_ceil(OVERLAPPING_MAX),
+            _ if overlap => self.callers.div_ceil(OVERLAPPING_PROPOSALS_MAX),
             Some(expected) => return expected.wait(now),
             None => self.last_count,
         };
         let until = now + LINGER_MIN;
-        Wait { commands, until }
+        BatchWait { commands, until }
     }
 
     /// Records that `count` commands were batched while `in_flight` commands were in flight.
     pub(crate) fn record_batch(&mut self, count: usize, in_flight: usize) {
         self.expected = None;
         self.last_count = count;
-        let fewer = self.callers - self.callers.div_ceil(usize::from(DECAY));
+        let fewer = self.callers - self.callers.div_ceil(usize::from(DECAY_DIVISOR));
         self.callers = fewer.max(count + in_flight);
     }
 }
@@ -167,7 +167,7 @@ impl Linger {
 mod tests {
     use super::*;
 
-    const COMMIT: Duration = Duration::from_millis(8);
+    const COMMIT_LATENCY: Duration = Duration::from_millis(8);
 
     fn waits(linger: &Linger) -> (usize, Duration) {
         let wait = linger.wait(false);
@@ -177,19 +177,19 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn proposal_waits_for_queued_commands_plus_one_per_previous_caller() {
         let mut linger = Linger::default();
-        linger.record_responses(12, 9, COMMIT);
-        assert_eq!(waits(&linger), (21, COMMIT / 2));
+        linger.record_responses(12, 9, COMMIT_LATENCY);
+        assert_eq!(waits(&linger), (21, COMMIT_LATENCY / 2));
         linger.record_batch(21, 0);
         linger.record_responses(21, 0, Duration::from_secs(1));
         assert_eq!(waits(&linger), (21, LINGER_MAX));
-        linger.record_responses(1, 0, COMMIT);
+        linger.record_responses(1, 0, COMMIT_LATENCY);
         assert_eq!(waits(&linger).0, 1, "a single caller never waits");
     }
 
     #[tokio::test(start_paused = true)]
     async fn proposal_does_not_linger_long_after_previous_one_completed() {
         let mut linger = Linger::default();
-        linger.record_responses(10, 0, COMMIT);
+        linger.record_responses(10, 0, COMMIT_LATENCY);
         tokio::time::advance(LINGER_MAX).await;
         assert_eq!(waits(&linger).1, Duration::ZERO);
     }
@@ -197,13 +197,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn first_command_of_lockstep_callers_lingers_for_one_commit() {
         for (completed, waiting, wait) in [
-            (IN_STEP_CALLERS_MIN, 0, COMMIT),
-            (IN_STEP_CALLERS_MIN - 1, 0, Duration::ZERO),
+            (LOCKSTEP_CALLERS_MIN, 0, COMMIT_LATENCY),
+            (LOCKSTEP_CALLERS_MIN - 1, 0, Duration::ZERO),
             (20, 1, Duration::ZERO),
         ] {
             let mut linger = Linger::default();
-            linger.record_responses(completed, waiting, COMMIT);
-            tokio::time::advance(COMMIT).await;
+            linger.record_responses(completed, waiting, COMMIT_LATENCY);
+            tokio::time::advance(COMMIT_LATENCY).await;
             assert_eq!(waits(&linger), (completed + waiting, wait));
         }
     }
@@ -211,13 +211,16 @@ mod tests {
     #[test]
     fn proposals_overlap_unless_all_small_commits_are_slow() {
         let mut linger = Linger::default();
-        for (bytes, latency) in [(1, LINGER_MIN), (SMALL_BYTES_MAX + 1, COMMIT)] {
-            linger.record_commit(1, COMMIT);
-            assert!(linger.overlaps());
-            (0..DECAY).for_each(|_| linger.record_commit(1, COMMIT));
-            assert!(!linger.overlaps());
+        for (bytes, latency) in [
+            (1, LINGER_MIN),
+            (SMALL_PROPOSAL_BYTES_MAX + 1, COMMIT_LATENCY),
+        ] {
+            linger.record_commit(1, COMMIT_LATENCY);
+            assert!(linger.should_overlap());
+            (0..DECAY_DIVISOR).for_each(|_| linger.record_commit(1, COMMIT_LATENCY));
+            assert!(!linger.should_overlap());
             linger.record_commit(bytes, latency);
-            assert!(linger.overlaps());
+            assert!(linger.should_overlap());
         }
     }
 
@@ -245,7 +248,7 @@ mod tests {
         let until = Instant::now() + LINGER_MIN;
         for (commands, arrived, expected) in [(2, 1, 6), (2, 2, 100), (LIGHT_LOAD_COMMANDS, 1, 100)]
         {
-            let (mut backoff, wait) = (Backoff::default(), Wait { commands, until });
+            let (mut backoff, wait) = (Backoff::default(), BatchWait { commands, until });
             let mut waits = 0;
             for _ in 0..100 {
                 if backoff.should_wait(wait, 1) {

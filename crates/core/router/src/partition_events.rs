@@ -21,7 +21,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(5);
 
 /// A former leader still reports the arrival of traced messages for this long, because its last entries can be applied
 /// while no node leads.
-const ARRIVALS_OVERLAP: Duration = Duration::from_secs(5);
+const ARRIVALS_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Handles the events of the local replica, for as long as the node has one.
 pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: Arc<Group>) {
@@ -91,7 +91,7 @@ pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: A
                 if [known.leader, leadership.leader].contains(&Some(router.node())) {
                     router.shared.leadership.send_modify(|version| *version = version.wrapping_add(1));
                     router.catalog().row_changes().request_rescan();
-                    overlap_ends = Instant::now() + ARRIVALS_OVERLAP;
+                    overlap_ends = Instant::now() + ARRIVALS_GRACE_PERIOD;
                 }
                 known = leadership;
                 leadership_changed = group.leadership_changed(known);

@@ -18,9 +18,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::inbox::{self, Inbox};
-use crate::linger::{Backoff, Linger, OVERLAPPING_MAX, Wait};
+use crate::linger::{Backoff, BatchWait, Linger, OVERLAPPING_PROPOSALS_MAX};
 use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
-use crate::resolver::{Resolver, Unresolved};
+use crate::resolver::{Resolver, UnresolvedProposals};
 use crate::{ClaimGuard, RouteError};
 
 /// Maximum number of commands in a proposal queue. Further callers are rejected immediately.
@@ -34,7 +34,7 @@ pub(crate) const PROPOSAL_CLAIMS_MAX: usize = 32;
 const PROPOSAL_BYTES_MAX: usize = 1024 * 1024;
 /// The next batch normally grows while a proposal is in flight, because each proposal costs a sync and several thread
 /// wake-ups. A proposal of at least this size gains nothing from more batching, so the next one is pipelined behind it.
-const BULK_BYTES: usize = PROPOSAL_BYTES_MAX / 4 * 3;
+const BULK_PROPOSAL_BYTES_MIN: usize = PROPOSAL_BYTES_MAX / 4 * 3;
 /// Maximum number of bulk proposals in flight: one being encoded, one being sent and one being written.
 const BULK_IN_FLIGHT_MAX: usize = 3;
 /// With this many deletes and no claims, a proposal is assumed to come from consumers that are draining a backlog.
@@ -121,7 +121,7 @@ impl InFlightProposal {
         // After a claim, a consumer soon submits a delete. After a delete, it usually waits in a long poll, so deletes
         // are not counted. The exception is consumers of a backlog, which soon delete again.
         let deletes = jobs.iter().filter(|job| job.command.is_delete()).count();
-        let has_backlog = deletes >= BACKLOG_DELETES_MIN && claims_in(jobs) == 0;
+        let has_backlog = deletes >= BACKLOG_DELETES_MIN && claim_count(jobs) == 0;
         Self {
             commands: jobs.len() - if has_backlog { 0 } else { deletes },
             bytes: jobs.iter().map(|job| job.command.size()).sum(),
@@ -130,7 +130,7 @@ impl InFlightProposal {
     }
 
     const fn is_bulk(&self) -> bool {
-        self.bytes >= BULK_BYTES
+        self.bytes >= BULK_PROPOSAL_BYTES_MIN
     }
 }
 
@@ -139,7 +139,7 @@ struct Sequencer {
     origin: u64,
     next: u64,
     in_flight: BTreeMap<u64, InFlightProposal>,
-    unresolved: Unresolved,
+    unresolved: UnresolvedProposals,
 }
 
 impl Sequencer {
@@ -148,7 +148,7 @@ impl Sequencer {
             origin,
             next: 1,
             in_flight: BTreeMap::new(),
-            unresolved: Unresolved::default(),
+            unresolved: UnresolvedProposals::default(),
         }
     }
 
@@ -169,7 +169,7 @@ impl Sequencer {
         let count = self.in_flight.len();
         let mut proposals = self.in_flight.values();
         count == 0
-            || (overlap && count < OVERLAPPING_MAX)
+            || (overlap && count < OVERLAPPING_PROPOSALS_MAX)
             || (count < BULK_IN_FLIGHT_MAX && proposals.all(InFlightProposal::is_bulk))
     }
 
@@ -193,7 +193,7 @@ async fn run(
     let mut linger = Linger::default();
     let mut backoff = Backoff::default();
     loop {
-        let overlap = lingers && proposer.is_single_node() && linger.overlaps();
+        let overlap = lingers && proposer.is_single_node() && linger.should_overlap();
         tokio::select! {
             Some(sequence) = in_flight.next() => {
                 if let Some(proposal) = sequencer.in_flight.remove(&sequence) {
@@ -213,7 +213,7 @@ async fn run(
                     let on_completed = |sequence| {
                         sequencer.in_flight.remove(&sequence);
                     };
-                    if wait.is_light() {
+                    if wait.is_light_load() {
                         // Yield, so that requests that have already arrived join the proposal without the delay of a
                         // timer.
                         tokio::task::yield_now().await;
@@ -245,7 +245,7 @@ async fn run(
 /// Waits for more jobs, and meanwhile calls `on_completed` for each proposal that completes.
 async fn wait_for_batch<T>(
     queue: &mut Inbox<Job>,
-    Wait { commands, until }: Wait,
+    BatchWait { commands, until }: BatchWait,
     in_flight: &mut (impl Stream<Item = T> + Unpin),
     mut on_completed: impl FnMut(T),
 ) {
@@ -295,7 +295,7 @@ fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
         return;
     }
     let partition = proposer.tracker.partition();
-    let mut capacity = PROPOSAL_CLAIMS_MAX.saturating_sub(claims_in(jobs));
+    let mut capacity = PROPOSAL_CLAIMS_MAX.saturating_sub(claim_count(jobs));
     for (queue, messages) in sent {
         let offers = proposer
             .pending_receives
@@ -312,7 +312,7 @@ fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
     }
 }
 
-fn claims_in(jobs: &[Job]) -> usize {
+fn claim_count(jobs: &[Job]) -> usize {
     jobs.iter().filter(|job| job.claims_from != 0).count()
 }
 
@@ -459,7 +459,7 @@ mod tests {
         let mut sequencer = Sequencer::new(1);
         for index in 0..proposals {
             sequencer.register(InFlightProposal::from_jobs(&[job(if index < bulk {
-                BULK_BYTES
+                BULK_PROPOSAL_BYTES_MIN
             } else {
                 1
             })]));
@@ -480,12 +480,20 @@ mod tests {
             "new commands join the next proposal"
         );
         assert!(sequencer(1, 0).has_capacity(true));
-        assert!(!InFlightProposal::from_jobs(&[job(BULK_BYTES / 2), job(1)]).is_bulk());
-        assert!(InFlightProposal::from_jobs(&[job(BULK_BYTES / 2), job(BULK_BYTES / 2)]).is_bulk());
+        assert!(
+            !InFlightProposal::from_jobs(&[job(BULK_PROPOSAL_BYTES_MIN / 2), job(1)]).is_bulk()
+        );
+        assert!(
+            InFlightProposal::from_jobs(&[
+                job(BULK_PROPOSAL_BYTES_MIN / 2),
+                job(BULK_PROPOSAL_BYTES_MIN / 2)
+            ])
+            .is_bulk()
+        );
     }
 
-    fn wait(commands: usize) -> Wait {
-        Wait {
+    fn wait(commands: usize) -> BatchWait {
+        BatchWait {
             commands,
             until: Instant::now() + LINGER_MIN,
         }

@@ -14,12 +14,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::Router;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+const PRESSURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A purge writes checkpoints of all partitions, so purges are at least this far apart.
 const PURGE_INTERVAL: Duration = Duration::from_secs(4);
 /// The interval at which the checkpoints' unused space is reclaimed. A node with a full disk first writes new
 /// checkpoints, which omit the deleted rows.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
+const CHECKPOINT_RECLAIM_INTERVAL: Duration = Duration::from_secs(20);
 /// How long to wait for Raft to purge its log, which it does in the background after a checkpoint.
 const PURGE_DELAY: Duration = Duration::from_millis(200);
 /// The free space needed to shrink the log, which copies the entries since the last two checkpoints out of old files.
@@ -31,9 +31,9 @@ const UNAPPLIED_ENTRIES_MAX: u64 = 32;
 pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
     let (mut next_purge, mut next_review) = (Instant::now(), Instant::now());
     loop {
-        sleep(INTERVAL).await;
+        sleep(PRESSURE_CHECK_INTERVAL).await;
         let (pressure, now) = (router.space_pressure(), Instant::now());
-        let is_long = log.file_count() > files_max(pressure);
+        let is_long = log.file_count() > log_files_max(pressure);
         let is_review = pressure != Pressure::None && now >= next_review;
         let is_full = pressure == Pressure::Full;
         if pressure != Pressure::None {
@@ -56,13 +56,13 @@ pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
         }
         if is_review {
             run_blocking(&router, |router| router.replicas().reclaim_checkpoints()).await;
-            next_review = Instant::now() + REVIEW_INTERVAL;
+            next_review = Instant::now() + CHECKPOINT_RECLAIM_INTERVAL;
         }
     }
 }
 
 /// The number of files, of 32 MiB each, above which the log is shortened.
-fn files_max(pressure: Pressure) -> u64 {
+fn log_files_max(pressure: Pressure) -> u64 {
     match pressure {
         Pressure::None => u64::MAX,
         Pressure::Low => 3,

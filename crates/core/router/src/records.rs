@@ -74,7 +74,7 @@ impl Records {
             Location::Block(block) => block,
         };
         let id = block_id(group.id(), block);
-        let bytes = match self.blocks.try_resident(id, position) {
+        let bytes = match self.blocks.resident_record(id, position) {
             Some(bytes) => bytes,
             None => self.read_or_fetch(group, id, position).await?,
         };

@@ -23,12 +23,12 @@ use crate::inbox::{self, Inbox};
 use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
 
 /// Maximum number of queued claim reports for one partition. Beyond it, claims end with their visibility timeout.
-const REPORTS_MAX: usize = 16_384;
+const QUEUED_REPORTS_MAX: usize = 16_384;
 /// Maximum number of claim reports in one proposal.
 const PROPOSAL_REPORTS_MAX: usize = 256;
 /// Maximum number of failed proposals that wait for an [`OutcomeProbe`]. Later ones are dropped: during an outage, only
 /// the oldest are likely to have been applied.
-const PROBES_MAX: usize = 256;
+const OUTCOME_PROBES_MAX: usize = 256;
 /// How long a [`ClaimReport`] or an [`OutcomeProbe`] is retried: well within the ten minutes for which a partition
 /// detects duplicates.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
@@ -40,14 +40,14 @@ const UNCOUNT_FORMAT: u32 = 4;
 pub static NO_RELEASE_CANARY: AtomicBool = AtomicBool::new(false);
 
 /// Tells a partition how claims of one queue have ended. All have the same resolution, such as confirm or release.
-pub(crate) struct Report {
+pub(crate) struct ClaimReport {
     pub(crate) queue: u64,
     /// Whether the receive had an attempt ID, with which a retry can get the same claims.
     pub(crate) has_attempt: bool,
     pub(crate) claims: Vec<ClaimResolution>,
 }
 
-impl Report {
+impl ClaimReport {
     /// Sets the resolution of all claims. A confirmation only ends a hold (the extension of a short claim), so claims
     /// without one are omitted from it.
     pub(crate) fn set(&mut self, resolution: Resolution) {
@@ -92,7 +92,7 @@ impl Report {
 }
 
 struct QueuedReport {
-    report: Report,
+    report: ClaimReport,
     /// Dropped when the report has been applied, or has failed.
     _waiter: Option<oneshot::Sender<()>>,
     _pending: TaskTrackerToken,
@@ -101,18 +101,18 @@ struct QueuedReport {
 /// The sequence numbers of a proposal queue's failed proposals, whose outcomes the partition must retain for an
 /// [`OutcomeProbe`].
 #[derive(Clone, Default)]
-pub(crate) struct Unresolved(Arc<Mutex<BTreeSet<u64>>>);
+pub(crate) struct UnresolvedProposals(Arc<Mutex<BTreeSet<u64>>>);
 
-impl Unresolved {
+impl UnresolvedProposals {
     pub(crate) fn oldest(&self) -> Option<u64> {
         self.lock().first().copied()
     }
 
     /// Creates the probe for a failed proposal. The partition retains the proposal's outcome until the probe is
     /// dropped.
-    pub(crate) fn probe(&self, origin: u64, sequence: u64, attempts: Vec<bool>) -> Probe {
+    pub(crate) fn probe(&self, origin: u64, sequence: u64, attempts: Vec<bool>) -> OutcomeProbe {
         self.lock().insert(sequence);
-        Probe {
+        OutcomeProbe {
             origin,
             sequence,
             attempts,
@@ -128,15 +128,15 @@ impl Unresolved {
 /// Finds out whether a failed proposal was applied, by sending an empty one with the same origin and sequence number.
 /// If it was, the partition returns the stored outcome. Otherwise the probe consumes the sequence number, so that the
 /// failed proposal is never applied.
-pub(crate) struct Probe {
+pub(crate) struct OutcomeProbe {
     origin: u64,
     sequence: u64,
     /// For each command, whether it has a receive attempt ID.
     attempts: Vec<bool>,
-    unresolved: Unresolved,
+    unresolved: UnresolvedProposals,
 }
 
-impl Drop for Probe {
+impl Drop for OutcomeProbe {
     fn drop(&mut self) {
         self.unresolved.lock().remove(&self.sequence);
     }
@@ -148,7 +148,7 @@ pub(crate) struct Resolver(Arc<Senders>);
 
 struct Senders {
     reports: inbox::Sender<QueuedReport>,
-    probes: inbox::Sender<(Probe, Resolver, TaskTrackerToken)>,
+    probes: inbox::Sender<(OutcomeProbe, Resolver, TaskTrackerToken)>,
     pending: TaskTracker,
 }
 
@@ -159,8 +159,8 @@ impl Resolver {
         catalog: Arc<Group>,
         pending: TaskTracker,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
-        let (reports, report_inbox) = inbox::bounded(REPORTS_MAX);
-        let (probes, probe_inbox) = inbox::bounded(PROBES_MAX);
+        let (reports, report_inbox) = inbox::bounded(QUEUED_REPORTS_MAX);
+        let (probes, probe_inbox) = inbox::bounded(OUTCOME_PROBES_MAX);
         let task = async move {
             tokio::join!(
                 send_reports(&proposer, &catalog, report_inbox),
@@ -183,7 +183,7 @@ impl Resolver {
     }
 
     /// Queues a claim report. `waiter` is dropped when the report has been applied, or has failed.
-    pub(crate) fn report(&self, report: Report, waiter: Option<oneshot::Sender<()>>) {
+    pub(crate) fn report(&self, report: ClaimReport, waiter: Option<oneshot::Sender<()>>) {
         let Some(first) = report.claims.first() else {
             return;
         };
@@ -203,7 +203,7 @@ impl Resolver {
     }
 
     /// Queues a lookup of a failed proposal's outcome. Any messages that the proposal claimed are then released.
-    pub(crate) fn probe(&self, probe: Probe) {
+    pub(crate) fn probe(&self, probe: OutcomeProbe) {
         if self
             .0
             .probes
@@ -242,7 +242,10 @@ async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<Que
     }
 }
 
-async fn send_probes(proposer: &Proposer, mut inbox: Inbox<(Probe, Resolver, TaskTrackerToken)>) {
+async fn send_probes(
+    proposer: &Proposer,
+    mut inbox: Inbox<(OutcomeProbe, Resolver, TaskTrackerToken)>,
+) {
     while inbox.wait_for_len(1).await {
         for (probe, resolver, _pending) in inbox.take(1) {
             let proposal = proto::Proposal {
@@ -299,7 +302,7 @@ mod tests {
                 receipt,
                 ..ClaimResolution::default()
             }];
-            let mut report = Report {
+            let mut report = ClaimReport {
                 queue: 1,
                 has_attempt,
                 claims,

@@ -19,13 +19,13 @@ use tokio_util::sync::CancellationToken;
 use crate::leader_tracker::LeaderTracker;
 use crate::proposal_queue::{PROPOSAL_CLAIMS_MAX, PROPOSAL_COMMANDS_MAX, ProposalQueue};
 use crate::proposer::{EncodedProposal, Proposer};
-use crate::resolver::{Report, Resolver};
+use crate::resolver::{ClaimReport, Resolver};
 use crate::{ClaimGuard, RouteError};
 
 /// Timeout of a tick command.
 const TICK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages up to this age are normally still in memory.
-const RECENT_MS: u64 = 2_000;
+const RECENT_MESSAGE_AGE_MS: u64 = 2_000;
 
 /// This node's route to one partition.
 pub struct Route {
@@ -201,7 +201,7 @@ impl Route {
         timeout: Duration,
     ) -> Result<(Outcome, ClaimGuard), RouteError> {
         let permit = self
-            .shares_entry(QueueId(queue))
+            .should_batch_with_writes(QueueId(queue))
             .then(|| self.shared_claims.try_acquire());
         let proposal_queue = match &permit {
             Some(Ok(_)) => &self.writes,
@@ -218,7 +218,7 @@ impl Route {
             resolution: resolution.into(),
             hold: None,
         });
-        let report = Report {
+        let report = ClaimReport {
             queue: queue.0,
             has_attempt: false,
             claims: claims.collect(),
@@ -228,7 +228,7 @@ impl Route {
 
     /// Whether a claim should share a log entry with sends and deletes. It should not if the queue has a backlog, whose
     /// disk reads would delay them, or on a single node, where a separate entry is faster than waiting for the batch.
-    fn shares_entry(&self, queue: QueueId) -> bool {
+    fn should_batch_with_writes(&self, queue: QueueId) -> bool {
         let Some(group) = self
             .serving_group()
             .filter(|_| !self.proposer.is_single_node())
@@ -237,7 +237,7 @@ impl Route {
         };
         let view = group.read(|partition| partition.queue(queue));
         view.and_then(|view| view.oldest_ready_at)
-            .is_some_and(|sent_at| sent_at.plus_millis(RECENT_MS) > group.now())
+            .is_some_and(|sent_at| sent_at.plus_millis(RECENT_MESSAGE_AGE_MS) > group.now())
     }
 
     /// Applies commands in one entry, under the caller's origin and sequence number (from 1), and returns the last outcome.

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 /// stored record.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// How long a failure is reported as a problem.
-const REPORT_DURATION: Duration = Duration::from_secs(600);
+const RECENT_FAILURE_PERIOD: Duration = Duration::from_secs(600);
 
 /// The failures of one kind of task since the node started.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ pub struct TaskFailures {
 impl TaskFailures {
     /// Whether the task may still be failing.
     pub fn is_recent(&self) -> bool {
-        self.last_at.elapsed() < REPORT_DURATION
+        self.last_at.elapsed() < RECENT_FAILURE_PERIOD
     }
 }
 
@@ -108,7 +108,7 @@ mod tests {
             .await;
         let failures = supervisor.failures()["flaky"];
         assert_eq!((failures.count, failures.is_recent()), (2, true));
-        sleep(REPORT_DURATION).await;
+        sleep(RECENT_FAILURE_PERIOD).await;
         assert!(!failures.is_recent());
     }
 }

@@ -20,12 +20,12 @@ use crate::route::Route;
 use crate::{RouteError, Router};
 
 /// Maximum number of items in one shipment.
-const ITEMS_MAX: usize = 4_096;
+const SHIPMENT_ITEMS_MAX: usize = 4_096;
 /// A shipment is closed once its payloads exceed this size.
 const SHIPMENT_BYTES: usize = 512 * 1024;
 /// A shipment is also closed once its payloads would occupy this much at the destination: a published message is sent
 /// once, but stored once for each queue, initially in memory.
-const ARRIVING_BYTES: usize = 8 * 1024 * 1024;
+const DESTINATION_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Maximum number of destinations that are served concurrently. A partition rarely has more, and those with a reachable
 /// leader come first.
 const CONCURRENT_DESTINATIONS_MAX: usize = 32;
@@ -78,7 +78,7 @@ async fn ship_to(router: &Router, group: &Group, destination: PartitionId) -> Pa
             wait_before_retry().await;
             break;
         }
-        let Some(shipment) = load(router, group, destination, arrived).await else {
+        let Some(shipment) = build_shipment(router, group, destination, arrived).await else {
             wait_before_retry().await;
             break;
         };
@@ -113,22 +113,22 @@ async fn wait_before_retry() {
 }
 
 /// Builds the next shipment, which is empty if nothing is pending. Returns `None` if its first message cannot be read.
-async fn load(
+async fn build_shipment(
     router: &Router,
     group: &Group,
     destination: PartitionId,
     after: u64,
 ) -> Option<Shipment> {
-    let outbox = group.read(|p| p.outbox_after(destination, after, ITEMS_MAX));
+    let outbox = group.read(|p| p.outbox_after(destination, after, SHIPMENT_ITEMS_MAX));
     let mut shipment = Shipment::from(group.id());
     for item in outbox {
-        let is_full =
-            shipment.payload_bytes() > SHIPMENT_BYTES || shipment.arriving_bytes() > ARRIVING_BYTES;
+        let is_full = shipment.payload_bytes() > SHIPMENT_BYTES
+            || shipment.arriving_bytes() > DESTINATION_BYTES_MAX;
         if is_full {
             break;
         }
         let mut record = None;
-        if !shipment.has(&item) {
+        if !shipment.has_record(&item) {
             let records = router.records();
             record = records
                 .next_record(group, item.from_queue, item.position)

@@ -12,11 +12,11 @@ use tokio::sync::Notify;
 #[derive(Default)]
 /// The long polls and listeners of this node.
 pub struct Waiters {
-    queues: Mutex<HashMap<QueueId, Queue>>,
+    queues: Mutex<HashMap<QueueId, WaitList>>,
 }
 
 #[derive(Default)]
-struct Queue {
+struct WaitList {
     notify: Arc<Notify>,
     count: u32,
     /// Notifies all listeners of every wake-up.
@@ -100,7 +100,7 @@ impl Waiters {
         self.lock().get(&queue).is_some_and(|p| p.count > 0)
     }
 
-    fn leave(&self, queue: QueueId, leave: impl FnOnce(&mut Queue)) {
+    fn leave(&self, queue: QueueId, leave: impl FnOnce(&mut WaitList)) {
         let mut queues = self.lock();
         if let Some(parked) = queues.get_mut(&queue) {
             leave(parked);
@@ -110,7 +110,7 @@ impl Waiters {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, Queue>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, WaitList>> {
         self.queues.lock().unwrap_or_else(|e| e.into_inner())
     }
 }

@@ -195,7 +195,7 @@ impl ActiveConnection {
             match pinged {
                 None => {
                     let ping = frame(0, FrameKind::Ping);
-                    let _ = self.links[Class::Raft.index()].outbox.push_small(ping);
+                    let _ = self.links[Class::Raft.index()].outbox.push_control(ping);
                     pinged = Some(now);
                 }
                 Some(_) if !silent => self.publish_silent(last_received),

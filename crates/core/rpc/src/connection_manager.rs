@@ -12,7 +12,7 @@ use crate::active_connection::{ActiveConnection, PeerState, PeerStatus};
 use crate::dial::{self, DialError, OpenedConnection};
 use crate::handshake;
 use crate::limits::{
-    BACKOFF_MAX, BACKOFF_MIN, DIRECT_RETRY_MAX, DIRECT_RETRY_MIN, RELAY_DRAIN, SILENCE_MAX,
+    BACKOFF_MAX, BACKOFF_MIN, DIRECT_RETRY_MAX, DIRECT_RETRY_MIN, RELAY_DRAIN_TIMEOUT, SILENCE_MAX,
     STABLE_AFTER,
 };
 use crate::peer::{PeerOptions, WeakPeers};
@@ -203,7 +203,7 @@ impl ConnectionManager {
 
     /// Resolves when the peer is silent and a process with its ID connects to this node, as after a restart at a new IP
     /// address.
-    async fn restarted(&self) {
+    async fn wait_for_restart(&self) {
         loop {
             self.redial.notified().await;
             if self.status.is(PeerState::Silent) {
@@ -233,7 +233,7 @@ impl ConnectionManager {
                 () = live.watch(options.ping_interval, options.silence) => {
                     Err("the peer stopped responding".to_owned())
                 }
-                () = self.restarted() => Err("the peer has restarted".to_owned()),
+                () = self.wait_for_restart() => Err("the peer has restarted".to_owned()),
                 opened = self.bypass_silence() => Ok(opened),
                 opened = self.retry_directly(*direct_retry), if is_relayed => Ok(opened),
             };
@@ -255,7 +255,7 @@ impl ConnectionManager {
                 draining.shutdown().await;
                 draining.spawn(async move {
                     // Let calls in flight on the replaced connection finish. Close it early if one of its links breaks.
-                    let _ = timeout(RELAY_DRAIN, readers.join_next()).await;
+                    let _ = timeout(RELAY_DRAIN_TIMEOUT, readers.join_next()).await;
                     drop(live);
                 });
             }

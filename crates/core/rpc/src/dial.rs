@@ -94,14 +94,14 @@ pub(crate) async fn open(
     let client = PeerClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let floors = roster.floors();
+    let known_write_counts = roster.known_write_counts();
     let verify = |metadata: &MetadataMap| -> Result<Option<Greeting>, DialError> {
         let greeting = handshake::read(metadata).map_err(DialError::Link)?;
         let Some(greeting) = greeting.filter(|greeting| roster.applies_to(greeting)) else {
             return Ok(None);
         };
         roster.receive_verdict(&greeting);
-        match roster.check_server(address, &greeting, &floors) {
+        match roster.check_server(address, &greeting, &known_write_counts) {
             Verdict::Accepted => Ok(Some(greeting)),
             verdict => Err(DialError::Reverted(greeting.sender(), verdict)),
         }

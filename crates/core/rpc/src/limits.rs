@@ -80,7 +80,7 @@ pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Maximum number of process runs recorded in a timeline. A peer that has missed more restarts than this compares only
 /// the write counts.
-pub const RUNS_MAX: usize = 16;
+pub const TIMELINE_RUNS_MAX: usize = 16;
 /// Maximum number of peers whose timelines are retained: all members, and some former ones.
 pub const TIMELINES_MAX: usize = 48;
 /// How long a member with a diverged history must report the support of a majority before this node fences itself. It
@@ -100,4 +100,4 @@ pub const DIRECT_RETRY_MIN: Duration = Duration::from_secs(1);
 pub const DIRECT_RETRY_MAX: Duration = Duration::from_secs(30);
 /// How long a relayed connection stays open for its calls in flight after a direct one has replaced it. It is not
 /// pinged meanwhile, so this also limits how long its streams hang if it fails.
-pub const RELAY_DRAIN: Duration = Duration::from_secs(1);
+pub const RELAY_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);

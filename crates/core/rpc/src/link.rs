@@ -119,14 +119,14 @@ impl Link {
         match kind {
             FrameKind::Reply => self.complete_call(frame.call, Ok(frame.body)),
             FrameKind::Error => self.complete_call(frame.call, Err(remote_error(&frame))),
-            FrameKind::StreamItem => self.item(frame.call, frame.body),
-            FrameKind::StreamClose => self.update(frame.call, |open| open.inbound = None),
-            FrameKind::StreamStop => self.update(frame.call, |open| {
+            FrameKind::StreamItem => self.handle_stream_item(frame.call, frame.body),
+            FrameKind::StreamClose => self.update_stream(frame.call, |open| open.inbound = None),
+            FrameKind::StreamStop => self.update_stream(frame.call, |open| {
                 if let Some(credit) = open.credit.take() {
                     credit.close();
                 }
             }),
-            FrameKind::StreamCredit => self.update(frame.call, |open| {
+            FrameKind::StreamCredit => self.update_stream(frame.call, |open| {
                 if let Some(credit) = &open.credit {
                     let window = STREAM_WINDOW_UNITS as usize;
                     let missing = window.saturating_sub(credit.available_permits());
@@ -142,9 +142,9 @@ impl Link {
         }
     }
 
-    fn item(&self, call: u64, body: Bytes) {
+    fn handle_stream_item(&self, call: u64, body: Bytes) {
         let mut overrun = false;
-        self.update(call, |open| {
+        self.update_stream(call, |open| {
             if let Some(inbound) = &open.inbound
                 && let Err(mpsc::error::TrySendError::Full(_)) = inbound.try_send(body)
             {
@@ -157,11 +157,11 @@ impl Link {
                 call,
                 "closed an RPC stream because the peer exceeded its flow control window"
             );
-            let _ = self.outbox.push_small(frame(call, FrameKind::StreamStop));
+            let _ = self.outbox.push_control(frame(call, FrameKind::StreamStop));
         }
     }
 
-    fn update(&self, call: u64, change: impl FnOnce(&mut OpenStream)) {
+    fn update_stream(&self, call: u64, change: impl FnOnce(&mut OpenStream)) {
         let mut streams = lock(&self.streams);
         if let Some(open) = streams.open.get_mut(&call) {
             change(open);
@@ -203,18 +203,20 @@ impl Link {
     /// Called when the local sender is dropped.
     pub(crate) fn close_stream(&self, call: u64) {
         let mut was_open = false;
-        self.update(call, |open| was_open = open.credit.take().is_some());
+        self.update_stream(call, |open| was_open = open.credit.take().is_some());
         if was_open {
-            let _ = self.outbox.push_small(frame(call, FrameKind::StreamClose));
+            let _ = self
+                .outbox
+                .push_control(frame(call, FrameKind::StreamClose));
         }
     }
 
     /// Called when the local receiver is dropped.
     pub(crate) fn stop_stream(&self, call: u64) {
         let mut was_open = false;
-        self.update(call, |open| was_open = open.inbound.take().is_some());
+        self.update_stream(call, |open| was_open = open.inbound.take().is_some());
         if was_open {
-            let _ = self.outbox.push_small(frame(call, FrameKind::StreamStop));
+            let _ = self.outbox.push_control(frame(call, FrameKind::StreamStop));
         }
     }
 
@@ -293,7 +295,7 @@ impl Drop for CallGuard<'_> {
         let was_pending = lock(&self.link.calls).waiting.remove(&self.call).is_some();
         if was_pending {
             let cancel = frame(self.call, FrameKind::Cancel);
-            let _ = self.link.outbox.push_small(cancel);
+            let _ = self.link.outbox.push_control(cancel);
         }
     }
 }

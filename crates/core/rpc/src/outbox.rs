@@ -41,13 +41,13 @@ enum State {
 
 #[derive(Debug)]
 struct Queue {
-    frames: VecDeque<Queued>,
+    frames: VecDeque<QueuedFrame>,
     waker: Option<Waker>,
     state: State,
 }
 
 #[derive(Debug)]
-struct Queued {
+struct QueuedFrame {
     frame: Frame,
     units: usize,
 }
@@ -91,17 +91,17 @@ impl Outbox {
     /// Queues a frame, using its reservation.
     pub(crate) fn push(&self, reservation: Reservation<'_>, frame: Frame) -> Result<(), Ended> {
         let units = reservation.0.num_permits();
-        self.add(Queued { frame, units })?;
+        self.add(QueuedFrame { frame, units })?;
         reservation.0.forget();
         Ok(())
     }
 
     /// Queues a control frame without a reservation.
-    pub(crate) fn push_small(&self, frame: Frame) -> Result<(), Ended> {
-        self.add(Queued { frame, units: 0 })
+    pub(crate) fn push_control(&self, frame: Frame) -> Result<(), Ended> {
+        self.add(QueuedFrame { frame, units: 0 })
     }
 
-    fn add(&self, queued: Queued) -> Result<(), Ended> {
+    fn add(&self, queued: QueuedFrame) -> Result<(), Ended> {
         let mut queue = self.lock();
         if queue.state != State::Open {
             return Err(Ended);
@@ -222,7 +222,7 @@ mod tests {
         }
     }
 
-    fn sized(call: u64, bytes: usize) -> Frame {
+    fn frame_with_size(call: u64, bytes: usize) -> Frame {
         Frame {
             body: vec![0; bytes].into(),
             ..frame(call, FrameKind::Call)
@@ -231,7 +231,9 @@ mod tests {
 
     fn add(outbox: &Outbox, call: u64, bytes: usize) {
         let reservation = outbox.try_reserve(bytes).expect("capacity");
-        outbox.push(reservation, sized(call, bytes)).expect("open");
+        outbox
+            .push(reservation, frame_with_size(call, bytes))
+            .expect("open");
     }
 
     async fn next_batch(source: &Source<Outbox>) -> Option<Vec<u64>> {
@@ -287,10 +289,10 @@ mod tests {
         let source = Source(Arc::clone(&outbox));
         for call in 0..OUTBOX_FRAMES_MAX as u64 + 1 {
             outbox
-                .push_small(frame(call, FrameKind::Cancel))
+                .push_control(frame(call, FrameKind::Cancel))
                 .expect("open");
         }
-        assert!(outbox.push_small(frame(0, FrameKind::Cancel)).is_err());
+        assert!(outbox.push_control(frame(0, FrameKind::Cancel)).is_err());
         assert!(matches!(outbox.try_reserve(0), Err(ReserveError::Ended)));
         assert_eq!(next_batch(&source).await, None);
     }
@@ -301,7 +303,7 @@ mod tests {
         let source = Source(Arc::clone(&outbox));
         add(&outbox, 1, 1);
         outbox.finish();
-        assert!(outbox.push_small(frame(2, FrameKind::Ping)).is_err());
+        assert!(outbox.push_control(frame(2, FrameKind::Ping)).is_err());
         assert_eq!(next_batch(&source).await, Some(vec![1]));
         assert_eq!(next_batch(&source).await, None);
 

@@ -74,7 +74,7 @@ struct State {
 }
 
 impl State {
-    fn compare(&self, greeting: &Greeting, floor: u64) -> Verdict {
+    fn compare(&self, greeting: &Greeting, writes_min: u64) -> Verdict {
         let (Some(known), Some(now)) = (self.known.get(&greeting.node), &greeting.timeline) else {
             return Verdict::Accepted;
         };
@@ -84,7 +84,7 @@ impl State {
         // Compare with the write count from before the request, because later messages on other links can have
         // overtaken the greeting.
         now.compare(&Timeline {
-            writes: floor,
+            writes: writes_min,
             ..known.clone()
         })
     }
@@ -239,22 +239,25 @@ impl Roster {
     }
 
     /// The highest write count that each peer has reported so far. A response to a later request must not report less.
-    pub(crate) fn floors(&self) -> BTreeMap<u64, u64> {
+    pub(crate) fn known_write_counts(&self) -> BTreeMap<u64, u64> {
         let state = self.lock();
         let known = state.known.iter();
         known.map(|(node, known)| (*node, known.writes)).collect()
     }
 
-    /// Checks the process that responded at `address`. `floors` must have been read before the request was sent.
+    /// Checks the process that responded at `address`. `known_write_counts` must have been read before the request was sent.
     pub(crate) fn check_server(
         &self,
         address: &str,
         greeting: &Greeting,
-        floors: &BTreeMap<u64, u64>,
+        known_write_counts: &BTreeMap<u64, u64>,
     ) -> Verdict {
         let node = NodeId(greeting.node);
         let mut state = self.lock();
-        let verdict = state.compare(greeting, floors.get(&node.0).copied().unwrap_or(0));
+        let verdict = state.compare(
+            greeting,
+            known_write_counts.get(&node.0).copied().unwrap_or(0),
+        );
         if state.members.get(&node).is_some_and(|at| at != address) {
             return verdict;
         }

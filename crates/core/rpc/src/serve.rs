@@ -37,7 +37,7 @@ pub(crate) struct ServedLink {
     peers: Option<Peers>,
     handler: Arc<dyn PeerHandler>,
     link: Arc<Link>,
-    running: Arc<Running>,
+    running: Arc<RunningCalls>,
     /// One permit for each call that the handler is working on.
     permits: Arc<Semaphore>,
     /// One permit for each stream that the handler is serving.
@@ -46,9 +46,9 @@ pub(crate) struct ServedLink {
 
 /// The tasks of calls in progress, by call number.
 #[derive(Default)]
-struct Running(Mutex<HashMap<u64, AbortHandle>>);
+struct RunningCalls(Mutex<HashMap<u64, AbortHandle>>);
 
-impl Running {
+impl RunningCalls {
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, AbortHandle>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -99,7 +99,7 @@ impl StreamReceiver {
                     ..frame(self.call, FrameKind::StreamCredit)
                 };
                 // Fails only if the link has closed, which ends the stream anyway.
-                let _ = self.link.outbox.push_small(credit);
+                let _ = self.link.outbox.push_control(credit);
             }
         }
         Poll::Ready(item)

@@ -1,6 +1,6 @@
 //! Compares two histories of a data directory, to detect that it has lost synced writes (ADR 83).
 
-use crate::limits::RUNS_MAX;
+use crate::limits::TIMELINE_RUNS_MAX;
 use crate::proto::{Run, Timeline, Verdict};
 
 impl Timeline {
@@ -10,7 +10,7 @@ impl Timeline {
     }
 
     /// The write count at the end of a run, or the current count for the last run.
-    fn end_of(&self, id: u64) -> Option<u64> {
+    fn writes_at_end_of_run(&self, id: u64) -> Option<u64> {
         let position = self.runs.iter().position(|run| run.id == id)?;
         let next = self.runs.get(position + 1);
         Some(next.map_or(self.writes, |run| run.first_write))
@@ -19,10 +19,14 @@ impl Timeline {
     /// Whether this timeline contains every write of `known`, which its node reported earlier.
     pub(crate) fn compare(&self, known: &Self) -> Verdict {
         let mut known_runs = known.runs.iter().rev();
-        let Some(common) = known_runs.find(|run| self.end_of(run.id).is_some()) else {
-            return self.compare_unrelated(known);
+        let Some(common) = known_runs.find(|run| self.writes_at_end_of_run(run.id).is_some())
+        else {
+            return self.compare_without_common_run(known);
         };
-        let (end, known_end) = (self.end_of(common.id), known.end_of(common.id));
+        let (end, known_end) = (
+            self.writes_at_end_of_run(common.id),
+            known.writes_at_end_of_run(common.id),
+        );
         if common.id == known.run() && end >= known_end {
             return Verdict::Accepted;
         }
@@ -42,9 +46,11 @@ impl Timeline {
 
     /// Compares timelines that share no run. Either the data directory is very old, or the node has restarted so often
     /// that the common runs were dropped.
-    fn compare_unrelated(&self, known: &Self) -> Verdict {
+    fn compare_without_common_run(&self, known: &Self) -> Verdict {
         match &self.runs[..] {
-            [first, ..] if self.runs.len() >= RUNS_MAX && first.first_write >= known.writes => {
+            [first, ..]
+                if self.runs.len() >= TIMELINE_RUNS_MAX && first.first_write >= known.writes =>
+            {
                 Verdict::Accepted
             }
             [.., last] if last.has_replicated => Verdict::Diverged,
@@ -61,7 +67,7 @@ pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
         first_write: writes,
         has_replicated: false,
     });
-    runs.drain(..runs.len().saturating_sub(RUNS_MAX));
+    runs.drain(..runs.len().saturating_sub(TIMELINE_RUNS_MAX));
 }
 
 #[cfg(test)]
@@ -104,7 +110,7 @@ mod tests {
     #[test]
     fn one_lost_write_is_detected_after_any_number_of_restarts() {
         let mut now = first(99);
-        for id in 2..=RUNS_MAX as u64 {
+        for id in 2..=TIMELINE_RUNS_MAX as u64 {
             now = start(now, id);
             assert_eq!(now.compare(&first(100)), Verdict::Reverted, "{now:?}");
         }
@@ -114,8 +120,8 @@ mod tests {
     fn data_directory_restored_from_old_snapshot_is_detected_as_reverted() {
         let known = (2..50).fold(first(100), |known, id| run(known, id, id * 100));
         let recent = Timeline {
-            runs: known.runs[..RUNS_MAX - 1].to_vec(),
-            writes: known.runs[RUNS_MAX - 1].first_write,
+            runs: known.runs[..TIMELINE_RUNS_MAX - 1].to_vec(),
+            writes: known.runs[TIMELINE_RUNS_MAX - 1].first_write,
         };
         for snapshot in [recent, first(50), Timeline::default()] {
             assert_eq!(start(snapshot, 99).compare(&known), Verdict::Reverted);

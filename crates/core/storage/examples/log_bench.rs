@@ -18,9 +18,9 @@ const APPENDS: u64 = 4_000;
 const ENTRY_BYTES: usize = 1_024;
 const PARTITIONS: u32 = 16;
 /// Entries that each partition of the throughput run has in flight.
-const IN_FLIGHT: usize = 256;
+const IN_FLIGHT_ENTRIES_MAX: usize = 256;
 /// How long to wait for an append.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() -> io::Result<()> {
     let dir = std::env::args()
@@ -30,28 +30,31 @@ fn main() -> io::Result<()> {
         std::fs::remove_dir_all(&dir)?;
     }
     std::fs::create_dir_all(&dir)?;
-    report(
+    print_percentiles(
         "bare fdatasync, growing file",
-        &bare(&dir.join("growing"), 0)?,
+        &measure_raw_fdatasync(&dir.join("growing"), 0)?,
     )?;
-    report(
+    print_percentiles(
         "bare fdatasync, written file",
-        &bare(&dir.join("written"), APPENDS * 4_096)?,
+        &measure_raw_fdatasync(&dir.join("written"), APPENDS * 4_096)?,
     )?;
     let started = Instant::now();
     let log = LogStore::open(&dir.join("log"), LogOptions::default()).map_err(io::Error::other)?;
     print_line(&format!("first open {:?}", started.elapsed()))?;
-    report("append 1 KiB, first file", &one_writer(&log, 1)?)?;
-    throughput(&log)?;
-    report(
+    print_percentiles(
+        "append 1 KiB, first file",
+        &measure_append_latency(&log, 1)?,
+    )?;
+    measure_throughput(&log)?;
+    print_percentiles(
         "append 1 KiB, recycled file",
-        &one_writer(&log, 1 + APPENDS)?,
+        &measure_append_latency(&log, 1 + APPENDS)?,
     )?;
     drop(log);
     let started = Instant::now();
     drop(LogStore::open(&dir.join("log"), LogOptions::default()).map_err(io::Error::other)?);
     print_line(&format!("second open {:?}", started.elapsed()))?;
-    blocks(&dir.join("blocks"))?;
+    measure_block_store(&dir.join("blocks"))?;
     std::fs::remove_dir_all(&dir)
 }
 
@@ -59,7 +62,7 @@ fn print_line(line: &str) -> io::Result<()> {
     writeln!(io::stdout(), "{line}")
 }
 
-fn report(what: &str, times: &[Duration]) -> io::Result<()> {
+fn print_percentiles(what: &str, times: &[Duration]) -> io::Result<()> {
     let at = |permille: usize| times[(times.len() - 1) * permille / 1_000];
     print_line(&format!(
         "{what:32} p50 {:?} p99 {:?} p99.9 {:?}",
@@ -69,7 +72,7 @@ fn report(what: &str, times: &[Duration]) -> io::Result<()> {
     ))
 }
 
-fn bare(path: &Path, filled: u64) -> io::Result<Vec<Duration>> {
+fn measure_raw_fdatasync(path: &Path, filled: u64) -> io::Result<Vec<Duration>> {
     let file = File::create(path)?;
     if filled > 0 {
         file.write_all_at(
@@ -101,7 +104,7 @@ fn payload(index: u64) -> Bytes {
     (0..ENTRY_BYTES).map(|_| next()).collect()
 }
 
-fn one_writer(log: &LogStore, first: u64) -> io::Result<Vec<Duration>> {
+fn measure_append_latency(log: &LogStore, first: u64) -> io::Result<Vec<Duration>> {
     let partition = PartitionId(PARTITIONS);
     let mut times = Vec::new();
     for index in first..first + APPENDS {
@@ -122,14 +125,14 @@ fn one_writer(log: &LogStore, first: u64) -> io::Result<Vec<Duration>> {
     Ok(times)
 }
 
-/// Appends entries with up to [`IN_FLIGHT`] in flight, and waits for the last one.
-fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads: &[Bytes]) {
+/// Appends entries with up to [`IN_FLIGHT_ENTRIES_MAX`] in flight, and waits for the last one.
+fn append_pipelined(log: &LogStore, partition: PartitionId, entries: u64, payloads: &[Bytes]) {
     let (give, take) = channel();
-    for _ in 0..IN_FLIGHT {
+    for _ in 0..IN_FLIGHT_ENTRIES_MAX {
         let _open = give.send(());
     }
     for index in 1..=entries {
-        let _in_time = take.recv_timeout(TIMEOUT);
+        let _in_time = take.recv_timeout(APPEND_TIMEOUT);
         if index % 4_096 == 0 {
             log.purge_through(partition, index - 1_024);
         }
@@ -141,12 +144,12 @@ fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads:
         });
         log.append(partition, vec![LogEntry { index, bytes }], done);
     }
-    for _ in 0..IN_FLIGHT {
-        let _in_time = take.recv_timeout(TIMEOUT);
+    for _ in 0..IN_FLIGHT_ENTRIES_MAX {
+        let _in_time = take.recv_timeout(APPEND_TIMEOUT);
     }
 }
 
-fn throughput(log: &LogStore) -> io::Result<()> {
+fn measure_throughput(log: &LogStore) -> io::Result<()> {
     let entries = 20_000_u64;
     // The payloads are distinct, so that compression cannot inflate the results.
     let payloads: Vec<Bytes> = (0..4_096).map(payload).collect();
@@ -155,7 +158,7 @@ fn throughput(log: &LogStore) -> io::Result<()> {
     std::thread::scope(|scope| {
         for partition in 0..PARTITIONS {
             let payloads = &payloads;
-            scope.spawn(move || one_partition(log, PartitionId(partition), entries, payloads));
+            scope.spawn(move || append_pipelined(log, PartitionId(partition), entries, payloads));
         }
     });
     let took = started.elapsed().as_secs_f64();
@@ -171,7 +174,7 @@ fn throughput(log: &LogStore) -> io::Result<()> {
     ))
 }
 
-fn blocks(dir: &Path) -> io::Result<()> {
+fn measure_block_store(dir: &Path) -> io::Result<()> {
     const BLOCKS: u64 = 20_000;
     std::fs::create_dir_all(dir)?;
     let store = BlockStore::open(dir, BlockOptions::default())?;

@@ -94,10 +94,10 @@ struct State {
     ignores_syncs: bool,
     paths: HashMap<PathBuf, u64>,
     next_file: u64,
-    files: BTreeMap<u64, Tracked>,
+    files: BTreeMap<u64, TrackedFile>,
 }
 
-struct Tracked {
+struct TrackedFile {
     file: Arc<dyn DiskFile>,
     unsynced: Vec<Change>,
 }
@@ -117,7 +117,7 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn power_is_off() -> io::Error {
+fn power_off_error() -> io::Error {
     io::Error::other("simulated power failure")
 }
 
@@ -322,7 +322,7 @@ impl State {
             self.next_file += 1;
             self.files.insert(
                 id,
-                Tracked {
+                TrackedFile {
                     file: file.clone(),
                     unsynced: Vec::new(),
                 },
@@ -333,18 +333,18 @@ impl State {
 }
 
 impl FaultDisk {
-    fn powered(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn lock_if_powered(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = lock(&self.state);
         match state.power {
             Power::On => Ok(state),
-            Power::Off | Power::Discarding => Err(power_is_off()),
+            Power::Off | Power::Discarding => Err(power_off_error()),
         }
     }
 
-    fn opened(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+    fn open_tracked(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         // Always writable: `restore` must be able to undo changes.
         let file = RealDisk.open(path, true)?;
-        let id = self.powered()?.track(path, &file);
+        let id = self.lock_if_powered()?.track(path, &file);
         Ok(Arc::new(FaultFile {
             id,
             file,
@@ -355,14 +355,14 @@ impl FaultDisk {
 
 impl Disk for FaultDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        drop(self.powered()?);
+        drop(self.lock_if_powered()?);
         drop(RealDisk.create(path)?);
-        self.opened(path)
+        self.open_tracked(path)
     }
 
     fn open(&self, path: &Path, _writable: bool) -> io::Result<Arc<dyn DiskFile>> {
-        drop(self.powered()?);
-        self.opened(path)
+        drop(self.lock_if_powered()?);
+        self.open_tracked(path)
     }
 
     fn open_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
@@ -370,7 +370,7 @@ impl Disk for FaultDisk {
     }
 
     fn delete(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.powered()?;
+        let mut state = self.lock_if_powered()?;
         if let Some(id) = state.paths.remove(path) {
             state.files.remove(&id);
         }
@@ -378,12 +378,12 @@ impl Disk for FaultDisk {
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        drop(self.powered()?);
+        drop(self.lock_if_powered()?);
         RealDisk.link(from, to)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let mut state = self.powered()?;
+        let mut state = self.lock_if_powered()?;
         RealDisk.rename(from, to)?;
         if let Some(id) = state.paths.remove(from) {
             state.paths.insert(to.to_owned(), id);
@@ -398,7 +398,7 @@ impl FaultFile {
         let mut state = lock(&self.state);
         match state.power {
             Power::On => {}
-            Power::Off => return Err(power_is_off()),
+            Power::Off => return Err(power_off_error()),
             Power::Discarding => return Ok(()),
         }
         let fault = state.take_due_fault(call);
@@ -429,7 +429,7 @@ impl FaultFile {
         }
         if fault.is_some() {
             state.power = Power::Off;
-            return Err(power_is_off());
+            return Err(power_off_error());
         }
         Ok(())
     }
@@ -439,7 +439,7 @@ impl DiskFile for FaultFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = lock(&self.state);
         if state.power != Power::On {
-            return Err(power_is_off());
+            return Err(power_off_error());
         }
         let fault = state.take_due_fault(Call::Read);
         let read = self.file.read_at(buf, offset)?;
@@ -479,13 +479,13 @@ impl DiskFile for FaultFile {
             Power::On => {}
             // While unwinding, only destructors run, and an error would make them panic again.
             Power::Off if std::thread::panicking() => return Ok(()),
-            Power::Off => return Err(power_is_off()),
+            Power::Off => return Err(power_off_error()),
             Power::Discarding => return Ok(()),
         }
         match state.take_due_fault(Call::Sync) {
             Some(Fault::PowerCut) => {
                 state.power = Power::Off;
-                return Err(power_is_off());
+                return Err(power_off_error());
             }
             Some(_) => return Err(io::Error::other("simulated sync failure")),
             None => {}
@@ -503,7 +503,7 @@ impl DiskFile for FaultFile {
 mod tests {
     use super::*;
 
-    fn write_both(disk: &FaultDisk, path: &Path) {
+    fn write_synced_and_unsynced(disk: &FaultDisk, path: &Path) {
         let file = disk.create(path).unwrap();
         file.write_at(&[1; 2_000], 0).unwrap();
         file.sync().unwrap();
@@ -518,7 +518,7 @@ mod tests {
         let mut outcomes = std::collections::BTreeSet::new();
         for seed in 0..200 {
             let disk = FaultDisk::new(seed);
-            write_both(&disk, &path);
+            write_synced_and_unsynced(&disk, &path);
             disk.cut_power();
             assert!(disk.open(&path, true).is_err());
             disk.restore().unwrap();

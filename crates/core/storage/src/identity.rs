@@ -22,7 +22,7 @@ use crate::{encrypt, private, set_aside};
 pub const FORMAT_VERSION: u32 = 1;
 /// A flag in the format version of an encrypted directory. Releases without encryption see a newer format, and reject
 /// it.
-const ENCRYPTED: u32 = 1 << 16;
+const ENCRYPTED_FLAG: u32 = 1 << 16;
 
 const NODE_FILE: &str = "node.json";
 pub(crate) const LOCK_FILE: &str = "LOCK";
@@ -34,7 +34,7 @@ const CHECKPOINTS_DIR: &str = "checkpoints";
 const SIGNING_DIR: &str = "sns";
 
 /// Entries of a data directory that other users must not read.
-const PRIVATE: [&str; 7] = [
+const PRIVATE_ENTRIES: [&str; 7] = [
     NODE_FILE,
     LOCK_FILE,
     LOG_DIR,
@@ -158,7 +158,7 @@ impl DataDir {
         private::create_dir_all(path).map_err(io(path))?;
         let lock = take_lock(path)?;
         let node = if set_aside::is_started(path, NODE_FILE).map_err(io(path))? {
-            finish_set_aside(path)?.0
+            finish_quarantine(path)?.0
         } else {
             match owner(path)? {
                 Some(node) => node,
@@ -168,7 +168,7 @@ impl DataDir {
         for sub in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR] {
             private::create_dir_within(path, sub).map_err(io(&path.join(sub)))?;
         }
-        private::tighten(path, &PRIVATE);
+        private::restrict_permissions(path, &PRIVATE_ENTRIES);
         sync_dir(path).map_err(io(path))?;
         Ok(Self {
             path: path.to_owned(),
@@ -210,7 +210,7 @@ impl DataDir {
                         .map_err(io)?;
                 }
                 node.encryption = Some(wrapped);
-                node.format_version |= ENCRYPTED;
+                node.format_version |= ENCRYPTED_FLAG;
                 key
             }
             (Some(wrapped), keys) => {
@@ -249,11 +249,11 @@ impl DataDir {
 
     /// The subdirectories that [`Self::quarantine`] has created, each with its `node.json`. Those without a readable
     /// `node.json` are skipped.
-    pub fn list_set_aside(path: &Path) -> io::Result<Vec<(PathBuf, NodeFile)>> {
+    pub fn list_quarantined(path: &Path) -> io::Result<Vec<(PathBuf, NodeFile)>> {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(path)? {
             let entry = entry?;
-            if set_aside::is_aside(&entry.file_name())
+            if set_aside::is_quarantine_dir(&entry.file_name())
                 && let Ok(Some(node)) = owner(&entry.path())
             {
                 found.push((entry.path(), node));
@@ -306,12 +306,12 @@ impl DataDir {
 
     /// Quarantines the node's data: moves all of it into a `damaged-N` subdirectory, and returns that path. The data
     /// directory then belongs to a new node. If the move is interrupted, the next start resumes it.
-    pub fn set_aside(self) -> Result<PathBuf, DataDirError> {
+    pub fn quarantine(self) -> Result<PathBuf, DataDirError> {
         set_aside::start(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: self.path.clone(),
             source,
         })?;
-        finish_set_aside(&self.path).map(|(_, aside)| aside)
+        finish_quarantine(&self.path).map(|(_, aside)| aside)
     }
 
     /// Moves the node's data to another directory, which must hold no such data. `node.json` is moved last: until then
@@ -404,10 +404,10 @@ fn is_unowned(name: &OsStr) -> bool {
 
 /// Whether the directory contains anything except unowned entries, leftovers of an interrupted first start, and
 /// quarantined data.
-fn holds_anything_else(path: &Path) -> io::Result<bool> {
+fn has_unexpected_entries(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let name = entry?.file_name();
-        if !is_unowned(&name) && name != "node.tmp" && !set_aside::is_aside(&name) {
+        if !is_unowned(&name) && name != "node.tmp" && !set_aside::is_quarantine_dir(&name) {
             return Ok(true);
         }
     }
@@ -425,7 +425,7 @@ fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
         Ok(bytes) => parse(&node_path, &bytes).map(Some),
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
             let exists = path.try_exists().map_err(|e| io(path, e))?;
-            if exists && holds_anything_else(path).map_err(|e| io(path, e))? {
+            if exists && has_unexpected_entries(path).map_err(|e| io(path, e))? {
                 return Err(DataDirError::Foreign {
                     path: path.to_owned(),
                 });
@@ -436,8 +436,8 @@ fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
     }
 }
 
-/// Completes [`DataDir::set_aside`]. Everything is moved before the directory gets a new `node.json`.
-fn finish_set_aside(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
+/// Completes [`DataDir::quarantine`]. Everything is moved before the directory gets a new `node.json`.
+fn finish_quarantine(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
     let failed = |source| DataDirError::Io {
         path: path.to_owned(),
         source,
@@ -475,7 +475,7 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<NodeFile, DataDirError> {
         reason,
     };
     let version: VersionOnly = serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))?;
-    if version.format_version & !ENCRYPTED > FORMAT_VERSION {
+    if version.format_version & !ENCRYPTED_FLAG > FORMAT_VERSION {
         return Err(DataDirError::TooNew {
             path: path.to_owned(),
             found: version.format_version,

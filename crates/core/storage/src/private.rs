@@ -16,9 +16,9 @@ const OWNER: u32 = 0o700;
 const GROUP: u32 = 0o070;
 const OTHERS: u32 = 0o007;
 const SET_GROUP_ID: u32 = 0o2000;
-const MODE: u32 = 0o7777;
+const MODE_MASK: u32 = 0o7777;
 /// The mode bits that a file inherits from its directory: all except execute.
-const FILE: u32 = 0o666;
+const FILE_MODE_MASK: u32 = 0o666;
 
 /// The group's mode bits for new entries in a directory.
 fn group_bits(dir: &Metadata) -> u32 {
@@ -28,7 +28,7 @@ fn group_bits(dir: &Metadata) -> u32 {
     if is_shared { dir.mode() & GROUP } else { 0 }
 }
 
-fn mode_within(dir: &Path) -> u32 {
+fn inherited_mode(dir: &Path) -> u32 {
     OWNER | std::fs::metadata(dir).map_or(0, |found| group_bits(&found))
 }
 
@@ -39,7 +39,7 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
 
 /// Creates a subdirectory, if it is missing, with the user and group permissions of `dir`.
 pub(crate) fn create_dir_within(dir: &Path, name: &str) -> io::Result<()> {
-    let mode = mode_within(dir);
+    let mode = inherited_mode(dir);
     let path = dir.join(name);
     DirBuilder::new().recursive(true).mode(mode).create(path)
 }
@@ -47,14 +47,14 @@ pub(crate) fn create_dir_within(dir: &Path, name: &str) -> io::Result<()> {
 /// Options for creating a file with the user and group permissions of its directory. The caller adds `truncate` or
 /// `create_new` to choose how an existing file is handled.
 pub fn new_file(path: &Path) -> OpenOptions {
-    let mode = mode_within(path.parent().unwrap_or(Path::new(""))) & FILE;
+    let mode = inherited_mode(path.parent().unwrap_or(Path::new(""))) & FILE_MODE_MASK;
     let mut options = OpenOptions::new();
     options.write(true).create(true).mode(mode);
     options
 }
 
 /// Removes other users' access to a data directory and to the named entries in it.
-pub(crate) fn tighten(dir: &Path, names: &[&str]) {
+pub(crate) fn restrict_permissions(dir: &Path, names: &[&str]) {
     let Ok(found) = std::fs::metadata(dir) else {
         return;
     };
@@ -78,7 +78,10 @@ fn remove_bits(path: &Path, bits: u32) -> io::Result<()> {
     if !is_ours || found.mode() & bits == 0 {
         return Ok(());
     }
-    std::fs::set_permissions(path, Permissions::from_mode(found.mode() & MODE & !bits))
+    std::fs::set_permissions(
+        path,
+        Permissions::from_mode(found.mode() & MODE_MASK & !bits),
+    )
 }
 
 #[cfg(test)]
@@ -86,37 +89,37 @@ mod tests {
     use super::*;
 
     fn mode(path: &Path) -> u32 {
-        std::fs::metadata(path).unwrap().mode() & MODE
+        std::fs::metadata(path).unwrap().mode() & MODE_MASK
     }
 
     fn set_mode(path: &Path, mode: u32) {
         std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
     }
 
-    /// The modes of an existing directory and of a file in it after [`tighten`].
-    fn tightened(dir_mode: u32) -> (u32, u32) {
+    /// The modes of an existing directory and of a file in it after [`restrict_permissions`].
+    fn modes_after_restricting(dir_mode: u32) -> (u32, u32) {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("data");
         std::fs::create_dir(&dir).unwrap();
         std::fs::write(dir.join("file"), "x").unwrap();
         set_mode(&dir.join("file"), 0o644);
         set_mode(&dir, dir_mode);
-        tighten(&dir, &["file", "absent"]);
+        restrict_permissions(&dir, &["file", "absent"]);
         (mode(&dir), mode(&dir.join("file")))
     }
 
     #[test]
     fn world_readable_directory_is_restricted_to_owner() {
-        assert_eq!(tightened(0o755), (0o700, 0o600));
-        assert_eq!(tightened(0o777), (0o700, 0o600));
-        assert_eq!(tightened(0o700), (0o700, 0o600));
+        assert_eq!(modes_after_restricting(0o755), (0o700, 0o600));
+        assert_eq!(modes_after_restricting(0o777), (0o700, 0o600));
+        assert_eq!(modes_after_restricting(0o700), (0o700, 0o600));
     }
 
     #[test]
     fn deliberate_group_access_is_preserved() {
-        assert_eq!(tightened(0o750), (0o750, 0o640));
+        assert_eq!(modes_after_restricting(0o750), (0o750, 0o640));
         // The mode of a Kubernetes volume with `fsGroup`.
-        assert_eq!(tightened(0o2775), (0o2770, 0o640));
+        assert_eq!(modes_after_restricting(0o2775), (0o2770, 0o640));
     }
 
     #[test]

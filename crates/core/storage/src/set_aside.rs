@@ -22,14 +22,14 @@ const DAMAGED_DIR_PREFIX: &str = "damaged-";
 const DAMAGED_DIRS_MAX: u32 = 100;
 
 /// Whether an entry of a data directory is `set-aside` or `damaged-N`.
-pub(crate) fn is_aside(name: &OsStr) -> bool {
+pub(crate) fn is_quarantine_dir(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name == IN_PROGRESS_DIR || name.starts_with(DAMAGED_DIR_PREFIX)
 }
 
 /// Starts the quarantine by moving `first`, the node's identity file.
 pub(crate) fn start(dir: &Path, first: &str) -> io::Result<()> {
-    free_name(dir)?;
+    next_damaged_dir(dir)?;
     private::create_dir_within(dir, IN_PROGRESS_DIR)?;
     let in_progress = dir.join(IN_PROGRESS_DIR);
     std::fs::rename(dir.join(first), in_progress.join(first))?;
@@ -45,10 +45,10 @@ pub(crate) fn is_started(dir: &Path, first: &str) -> io::Result<bool> {
 /// Moves all entries into the quarantine directory, except those for which `stays` returns true.
 pub(crate) fn move_all(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
     let in_progress = dir.join(IN_PROGRESS_DIR);
-    for name in names(dir, stays)? {
+    for name in entries_to_move(dir, stays)? {
         let from = dir.join(&name);
         match std::fs::rename(&from, in_progress.join(&name)) {
-            Err(e) if is_mounted(&e) => set_mounted_aside(&from, stays)?,
+            Err(e) if is_mount_point_error(&e) => quarantine_mount_point(&from, stays)?,
             moved => moved?,
         }
     }
@@ -58,16 +58,18 @@ pub(crate) fn move_all(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result
 
 /// Finishes the quarantine. Returns the `damaged-N` subdirectory that holds the contents.
 pub(crate) fn end(dir: &Path) -> io::Result<PathBuf> {
-    let done = free_name(dir)?;
+    let done = next_damaged_dir(dir)?;
     std::fs::rename(dir.join(IN_PROGRESS_DIR), &done)?;
     sync_dir(dir)?;
     Ok(done)
 }
 
 /// Handles an entry that is itself a mount point: it stays, and its contents are moved into a subdirectory of it.
-fn set_mounted_aside(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
+fn quarantine_mount_point(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
     // Leave a mounted file alone, because the node did not create it. An empty directory has nothing to move.
-    if !dir.is_dir() || names(dir, stays)?.is_empty() && !dir.join(IN_PROGRESS_DIR).try_exists()? {
+    if !dir.is_dir()
+        || entries_to_move(dir, stays)?.is_empty() && !dir.join(IN_PROGRESS_DIR).try_exists()?
+    {
         return Ok(());
     }
     private::create_dir_within(dir, IN_PROGRESS_DIR)?;
@@ -75,25 +77,25 @@ fn set_mounted_aside(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<(
     end(dir).map(drop)
 }
 
-fn is_mounted(error: &io::Error) -> bool {
+fn is_mount_point_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ResourceBusy | io::ErrorKind::CrossesDevices
     )
 }
 
-fn names(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<Vec<OsString>> {
+fn entries_to_move(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<Vec<OsString>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let name = entry?.file_name();
-        if !stays(&name) && !is_aside(&name) {
+        if !stays(&name) && !is_quarantine_dir(&name) {
             names.push(name);
         }
     }
     Ok(names)
 }
 
-fn free_name(dir: &Path) -> io::Result<PathBuf> {
+fn next_damaged_dir(dir: &Path) -> io::Result<PathBuf> {
     for n in 1..=DAMAGED_DIRS_MAX {
         let path = dir.join(format!("{DAMAGED_DIR_PREFIX}{n}"));
         if !path.try_exists()? {

@@ -14,8 +14,8 @@ use levada_storage::{CheckpointMeta, CheckpointStore};
 use levada_types::PartitionId;
 
 const PARTITIONS: u32 = 3;
-const DIR: &str = "LEVADA_KILL_DIR";
-const CYCLES: &str = "LEVADA_KILL_CYCLES";
+const DIR_ENV_VAR: &str = "LEVADA_KILL_DIR";
+const CYCLES_ENV_VAR: &str = "LEVADA_KILL_CYCLES";
 const CYCLES_DEFAULT: u64 = 15;
 
 /// The rows of a save, about a tenth of which differ from the previous save. Every third save needs several batches,
@@ -48,7 +48,7 @@ fn verify(store: &CheckpointStore) -> Vec<u64> {
 #[test]
 #[ignore = "run as a child process by the kill test"]
 fn child_process_saves_checkpoints_until_killed() {
-    let Some(dir) = std::env::var_os(DIR) else {
+    let Some(dir) = std::env::var_os(DIR_ENV_VAR) else {
         return;
     };
     let store = CheckpointStore::open(Path::new(&dir)).unwrap();
@@ -70,7 +70,7 @@ fn child_process_saves_checkpoints_until_killed() {
 #[test]
 fn kill_during_save_loses_no_acknowledged_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
-    let cycles = std::env::var(CYCLES)
+    let cycles = std::env::var(CYCLES_ENV_VAR)
         .ok()
         .and_then(|n| n.parse().ok())
         .unwrap_or(CYCLES_DEFAULT);
@@ -80,7 +80,7 @@ fn kill_during_save_loses_no_acknowledged_checkpoint() {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "child_process_saves_checkpoints_until_killed"])
             .args(["--ignored", "--nocapture"])
-            .env(DIR, dir.path())
+            .env(DIR_ENV_VAR, dir.path())
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();

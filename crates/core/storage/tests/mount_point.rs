@@ -12,15 +12,15 @@ const RETAINED_FILES: [&str; 3] = ["tls/file", "root-key", "operator-token"];
 /// The test reruns itself in a new mount namespace, with the data directory and its log each bind-mounted on itself.
 #[test]
 fn quarantine_moves_the_contents_of_a_mount_point() {
-    const MOUNTED: &str = "LEVADA_TEST_MOUNTED";
+    const MOUNTED_DIR_ENV_VAR: &str = "LEVADA_TEST_MOUNTED";
     const NAME: &str = "quarantine_moves_the_contents_of_a_mount_point";
-    if let Some(path) = std::env::var_os(MOUNTED) {
+    if let Some(path) = std::env::var_os(MOUNTED_DIR_ENV_VAR) {
         let path = Path::new(&path);
         let beside = path.with_file_name("beside");
         let rename_error = std::fs::rename(path, beside).unwrap_err();
         assert_eq!(rename_error.kind(), io::ErrorKind::ResourceBusy);
         let old_id = DataDir::open(path).unwrap().node_id();
-        let aside = DataDir::open(path).unwrap().set_aside().unwrap();
+        let aside = DataDir::open(path).unwrap().quarantine().unwrap();
         // The mounted log directory stays, and its contents were quarantined inside it.
         let log = path.join("log").join("damaged-1").join("file");
         std::fs::create_dir(aside.join("log")).unwrap();
@@ -63,7 +63,7 @@ fn quarantine_moves_the_contents_of_a_mount_point() {
         .arg(&path)
         .arg(std::env::current_exe().unwrap())
         .args([NAME, "--exact", "--nocapture"])
-        .env(MOUNTED, &path)
+        .env(MOUNTED_DIR_ENV_VAR, &path)
         .output();
     match ran {
         Ok(ran) if ran.status.success() => {

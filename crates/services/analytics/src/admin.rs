@@ -14,9 +14,9 @@ use crate::model::{Application, ApplicationKey, Outcome};
 use crate::shapes::ApplicationStatus;
 
 /// Timeout for querying Flink for an application's lag. After a timeout, the lag is omitted.
-const LAG_WAIT_MAX: Duration = Duration::from_millis(1_500);
+const LAG_QUERY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of applications per page whose lag is queried.
-const LAGS_MAX: usize = 50;
+const LAG_QUERIES_MAX: usize = 50;
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("applications/list"),
@@ -40,7 +40,12 @@ async fn list(scope: &Scope, engine: Option<&Engine>, request: &Request) -> Valu
     let rows: Vec<Application> = rows.take(PAGE).collect();
     let last = rows.last().filter(|_| rows.len() == PAGE);
     let last = last.map(|row| row.name.clone());
-    let lags = join_all(rows.iter().take(LAGS_MAX).map(|row| lag_ms(engine, row))).await;
+    let lags = join_all(
+        rows.iter()
+            .take(LAG_QUERIES_MAX)
+            .map(|row| lag_ms(engine, row)),
+    )
+    .await;
     let lags = lags.into_iter().chain(std::iter::repeat(None));
     json!(model::ApplicationList {
         origin: scope.origin(),
@@ -101,7 +106,9 @@ async fn lag_ms(engine: Option<&Engine>, row: &Application) -> Option<u64> {
         let job = cluster.job(&run.job).await.ok()??;
         cluster.lag_ms(&job).await.ok()?
     };
-    tokio::time::timeout(LAG_WAIT_MAX, lag_query).await.ok()?
+    tokio::time::timeout(LAG_QUERY_TIMEOUT, lag_query)
+        .await
+        .ok()?
 }
 
 fn to_admin_model(row: &Application, lag_ms: Option<u64>) -> model::Application {

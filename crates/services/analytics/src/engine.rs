@@ -207,16 +207,19 @@ impl Engine {
         let permanent = SubmitError::Permanent;
         let text = std::str::from_utf8(text)
             .map_err(|_| permanent("the SQL is not valid UTF-8".to_owned()))?;
-        let text = script::fill(text, &row.properties).map_err(permanent)?;
+        let text = script::substitute_properties(text, &row.properties).map_err(permanent)?;
         let job = script::job(&text).map_err(permanent)?;
         let session = gateway.open(&settings).await?;
         let run = async {
             for statement in &job.setup {
                 let result = session.run(statement.text).await;
-                result.map_err(|error| located(error, row, |problem| statement.locate(problem)))?;
+                result.map_err(|error| {
+                    located_submit_error(error, row, |problem| statement.locate(problem))
+                })?;
             }
             let result = session.run(&job.text).await;
-            result.map_err(|error| located(error, row, |problem| job.locate(problem)))?;
+            result
+                .map_err(|error| located_submit_error(error, row, |problem| job.locate(problem)))?;
             Ok(())
         };
         let result = run.await;
@@ -228,7 +231,7 @@ impl Engine {
     }
 }
 
-fn located(
+fn located_submit_error(
     error: FlinkError,
     row: &Application,
     locate: impl Fn(levada_flink::Problem) -> levada_flink::Problem,

@@ -24,8 +24,8 @@ pub(crate) const CHECKPOINTS_SKIPPED_MAX: u32 = 30;
 /// How long a job may take until all of its tasks run.
 pub(crate) const START_MAX: Duration = Duration::from_secs(10 * 60);
 /// How long a highly available Flink may report a job as unknown before it counts as lost.
-pub(crate) const RECOVERY_MAX: Duration = Duration::from_secs(30);
+pub(crate) const JOB_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The polling interval during a state transition.
-pub(crate) const POLL_FAST: Duration = Duration::from_millis(250);
+pub(crate) const FAST_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The polling interval for a running job, and after an error.
-pub(crate) const POLL_SLOW: Duration = Duration::from_secs(2);
+pub(crate) const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -299,7 +299,8 @@ impl Application {
 
     /// The streams that the application's SQL writes to.
     pub(crate) fn outputs(&self, sql: &str) -> Vec<String> {
-        script::fill(sql, &self.properties).map_or_else(|_| Vec::new(), |sql| script::outputs(&sql))
+        script::substitute_properties(sql, &self.properties)
+            .map_or_else(|_| Vec::new(), |sql| script::outputs(&sql))
     }
 
     /// Records a new operation, and cancels the one in progress. Returns its id.

@@ -41,7 +41,10 @@ async fn describe(cx: &StackContext<'_>, name: &str) -> Result<ApplicationDetail
 }
 
 /// Describes an application once no operation is in progress. A completed deletion gives a not-found error.
-async fn settled(cx: &StackContext<'_>, name: &str) -> Result<ApplicationDetail, Failure> {
+async fn describe_when_idle(
+    cx: &StackContext<'_>,
+    name: &str,
+) -> Result<ApplicationDetail, Failure> {
     for _ in 0..POLLS_MAX {
         let detail = describe(cx, name).await?;
         if matches!(
@@ -130,7 +133,7 @@ impl Application {
             .call(&API, "UpdateApplication", input)
             .await?
             .text("/OperationId")?;
-        settled(cx, name).await?;
+        describe_when_idle(cx, name).await?;
         let input = json!({"ApplicationName": name, "OperationId": operation});
         let output = cx.call(&API, "DescribeApplicationOperation", input).await?;
         match output
@@ -184,7 +187,7 @@ impl ResourceType for Application {
         old: Option<&Self>,
     ) -> Result<(), Failure> {
         let Some(old) = old else { return Ok(()) };
-        let detail = settled(cx, &physical.id).await?;
+        let detail = describe_when_idle(cx, &physical.id).await?;
         if self.application_description.as_deref().unwrap_or_default()
             != detail
                 .application_description
@@ -216,7 +219,7 @@ impl ResourceType for Application {
             let input = json!({"ApplicationName": physical.id, "CreateTimestamp": created});
             cx.call(&API, "DeleteApplication", input).await?;
         }
-        settled(cx, &physical.id).await.map(drop)
+        describe_when_idle(cx, &physical.id).await.map(drop)
     }
 }
 

@@ -21,7 +21,10 @@ pub(crate) struct Job<'a> {
 }
 
 /// Replaces each `${Group.key}` with its property, escaped for an SQL string literal.
-pub(crate) fn fill(script: &str, properties: &Properties) -> Result<String, String> {
+pub(crate) fn substitute_properties(
+    script: &str,
+    properties: &Properties,
+) -> Result<String, String> {
     let mut filled = String::with_capacity(script.len());
     let mut rest = script;
     while let Some((before, after)) = rest.split_once("${") {
@@ -126,7 +129,7 @@ pub(crate) fn outputs(script: &str) -> Vec<String> {
             };
             let name = if is(at + 1, "IF") { at + 4 } else { at + 1 };
             if let Some(name) = words.get(name) {
-                declared.insert((*name).to_owned(), stream_of(&words));
+                declared.insert((*name).to_owned(), stream_in_options(&words));
             }
         }
         for at in 0..words.len() {
@@ -146,7 +149,7 @@ pub(crate) fn outputs(script: &str) -> Vec<String> {
 }
 
 /// The stream that a table's options name.
-fn stream_of(words: &[&str]) -> Option<String> {
+fn stream_in_options(words: &[&str]) -> Option<String> {
     let option = |name: &str| {
         let at = words.iter().position(|word| *word == name)?;
         words.get(at + 1).copied()
@@ -179,10 +182,10 @@ mod tests {
     fn substitutes_and_escapes_properties() {
         let group = BTreeMap::from([("endpoint".to_owned(), "it's".to_owned())]);
         let properties = Properties::from([("Levada".to_owned(), group)]);
-        let filled = fill("a '${Levada.endpoint}' b", &properties);
+        let filled = substitute_properties("a '${Levada.endpoint}' b", &properties);
         assert_eq!(filled.as_deref(), Ok("a 'it''s' b"));
         for invalid in ["${Levada.key}", "${endpoint}", "${Levada"] {
-            assert!(fill(invalid, &properties).is_err());
+            assert!(substitute_properties(invalid, &properties).is_err());
         }
     }
 

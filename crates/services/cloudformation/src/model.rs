@@ -216,7 +216,7 @@ pub(crate) struct Parameter {
 }
 
 impl Parameter {
-    pub(crate) fn effective(&self) -> &str {
+    pub(crate) fn effective_value(&self) -> &str {
         self.resolved.as_ref().unwrap_or(&self.value)
     }
 }

@@ -18,7 +18,7 @@ pub(crate) async fn deploy(
     name: &str,
     template: &str,
 ) -> Result<Option<String>, Failure> {
-    let before = call.until_idle(name).await?;
+    let before = call.wait_until_idle(name).await?;
     let (stack_name, template_body) = (name.to_owned(), Some(template.to_owned()));
     let (capabilities, client_request_token) = (Some(Capability::ALL.to_vec()), Some(new_uuid()));
     let started = match &before {
@@ -55,7 +55,7 @@ pub(crate) async fn deploy(
             operations::create(call, &input).await.map(drop)
         }
     };
-    let after = call.until_idle(name).await?;
+    let after = call.wait_until_idle(name).await?;
     match (started, after) {
         (Err(failure), Some(stack)) if failure == invalid(NO_UPDATES) => {
             Ok(stack.deployment.warning)

@@ -14,7 +14,7 @@ use crate::shapes::{
 /// The default and the largest page size.
 const PAGE_MAX: u32 = 50;
 /// Records that one request examines, whether they match or not.
-const SCANNED_MAX: u64 = 2_000;
+const SCANNED_RECORDS_MAX: u64 = 2_000;
 /// Request parameters with these suffixes name resources.
 const RESOURCE_SUFFIXES: [&str; 5] = ["Name", "name", "Arn", "ARN", "Url"];
 
@@ -97,7 +97,7 @@ pub(crate) async fn lookup_events(
     let next = match input.event_category {
         // There are no Insights events.
         Some(EventCategory::Insight) => None,
-        None => scan_backwards(host, stream, cursor, SCANNED_MAX, visit).await?,
+        None => scan_backwards(host, stream, cursor, SCANNED_RECORDS_MAX, visit).await?,
     };
     Ok(LookupEventsResponse {
         events: Some(events),

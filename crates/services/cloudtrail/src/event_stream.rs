@@ -12,13 +12,13 @@ use tokio::sync::mpsc;
 use tracing::{error, warn};
 
 /// Records per write.
-const BATCH_MAX: usize = 500;
+const WRITE_RECORDS_MAX: usize = 500;
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(250), Duration::from_secs(1));
 /// Records per read.
-const READ_MAX: u64 = 200;
+const READ_RECORDS_MAX: u64 = 200;
 const READ_BYTES_MAX: usize = 1 << 20;
 /// How long to wait for a new stream to become active.
-const READY_MAX: Duration = Duration::from_secs(5);
+const STREAM_READY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A pagination cursor: the shard and position of the last record that was examined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,8 +43,8 @@ impl Cursor {
 
 /// Appends audit records to the stream until the channel closes. A batch is retried until it is stored.
 pub(crate) async fn write_events(host: &Host, name: &str, mut events: mpsc::Receiver<Bytes>) {
-    let mut batch = Vec::with_capacity(BATCH_MAX);
-    while events.recv_many(&mut batch, BATCH_MAX).await > 0 {
+    let mut batch = Vec::with_capacity(WRITE_RECORDS_MAX);
+    while events.recv_many(&mut batch, WRITE_RECORDS_MAX).await > 0 {
         let mut failures = 0_u32;
         while let Err(error) = put_events(host, name, &mut batch).await {
             warn!(
@@ -121,7 +121,7 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
             }
         }
     };
-    let found = tokio::time::timeout(READY_MAX, ready).await;
+    let found = tokio::time::timeout(STREAM_READY_TIMEOUT, ready).await;
     found.unwrap_or_else(|_| Err("the audit stream is not ready".to_owned()))
 }
 
@@ -157,7 +157,7 @@ pub(crate) async fn scan_backwards(
         let ShardEnds { horizon, next, .. } = broker.shard_ends(shard, None).await?;
         let mut end = from.unwrap_or(next).min(next);
         while end > horizon {
-            let start = end.saturating_sub(READ_MAX).max(horizon);
+            let start = end.saturating_sub(READ_RECORDS_MAX).max(horizon);
             let mut records = Vec::new();
             let mut at = start;
             while at < end {

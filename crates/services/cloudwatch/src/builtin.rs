@@ -163,7 +163,7 @@ pub(crate) fn unit(name: &str) -> &'static str {
 }
 
 /// The namespace and resource name of a series that has implicit zeros.
-fn zero_filled(series: &Series) -> Option<(Namespace, &str)> {
+fn zero_filled_resource(series: &Series) -> Option<(Namespace, &str)> {
     let [(dimension, resource)] = &series.dimensions[..] else {
         return None;
     };
@@ -176,12 +176,12 @@ fn zero_filled(series: &Series) -> Option<(Namespace, &str)> {
 }
 
 pub(crate) fn has_implicit_zeros(series: &Series) -> bool {
-    zero_filled(series).is_some()
+    zero_filled_resource(series).is_some()
 }
 
 /// When the implicit zeros of a series start, if it has any and its resource exists.
 pub(crate) fn zeros_since_ms(broker: &Broker, series: &Series) -> Option<u64> {
-    let (namespace, resource) = zero_filled(series)?;
+    let (namespace, resource) = zero_filled_resource(series)?;
     let (account, region) = (series.account.parse().ok()?, series.region.parse().ok()?);
     (namespace.created_ms)(broker, account, &region, resource)
 }

@@ -12,29 +12,29 @@ pub(crate) const POINTS_BYTES_MAX: usize = 384 << 20;
 /// The share of [`POINTS_BYTES_MAX`] that is reserved for built-in metrics.
 pub(crate) const BUILT_IN_POINTS_BYTES: usize = 64 << 20;
 /// Memory for high-resolution points. Above it, the oldest remain only at one-minute resolution.
-pub(crate) const SECONDS_BYTES_MAX: usize = 64 << 20;
+pub(crate) const HIGH_RESOLUTION_BYTES_MAX: usize = 64 << 20;
 /// The retention of high-resolution points.
 pub(crate) const SECONDS_MS: u64 = 3 * HOUR_MS;
 /// Points that a node buffers while the owner is unavailable. The oldest are dropped first.
-pub(crate) const PENDING_MAX: usize = 100_000;
+pub(crate) const BUFFERED_POINTS_MAX: usize = 100_000;
 /// Points per RPC and per record.
 pub(crate) const BATCH_POINTS_MAX: usize = 10_000;
 /// Bytes per append to a log.
-pub(crate) const PUT_BYTES: usize = 4 << 20;
+pub(crate) const LOG_APPEND_BYTES: usize = 4 << 20;
 /// Series per stored chunk. Reading one series loads its whole chunk.
 pub(crate) const SERIES_PER_CHUNK: u32 = 16;
 /// Maximum runs (immutable blocks of points) for one hour before they are merged. Each flush of late points adds a run.
-pub(crate) const HOUR_RUNS_MAX: usize = 3;
+pub(crate) const RUNS_PER_HOUR_MAX: usize = 3;
 /// Maximum number of cached run directories, which locate the chunks of a stored block.
-pub(crate) const DIRECTORIES_MAX: usize = 512;
+pub(crate) const CACHED_DIRECTORIES_MAX: usize = 512;
 /// Series without a point for more than this many days are not listed.
-pub(crate) const LISTED_DAYS: u64 = 14;
+pub(crate) const LISTING_IDLE_DAYS_MAX: u64 = 14;
 /// Retention at one-minute, five-minute and one-hour resolution, from the end of a day.
 pub(crate) const MINUTES_DAYS: u64 = 15;
 pub(crate) const FIVES_DAYS: u64 = 63;
 pub(crate) const HOURS_DAYS: u64 = 365;
 /// Writes that wait for the journal. Further ones are throttled.
-pub(crate) const ADDS_WAITING_MAX: usize = 256;
+pub(crate) const QUEUED_WRITES_MAX: usize = 256;
 /// Memory for the points that one read returns: a million of them without percentile buckets.
 pub(crate) const READ_BYTES_MAX: usize = 64 << 20;
 /// Encoded bytes of the points that are returned to another node. A message between nodes holds 16 MiB.
@@ -67,5 +67,5 @@ pub(crate) const DATA_MAX: usize = 1_000;
 /// The largest value of a custom metric: 2^360.
 pub(crate) const MAGNITUDE_MAX: f64 = 2.348_542_582_773_833_3e108;
 /// The maximum age of a custom metric's timestamp.
-pub(crate) const PAST_MS_MAX: u64 = 14 * DAY_MS;
+pub(crate) const TIMESTAMP_AGE_MS_MAX: u64 = 14 * DAY_MS;
 pub(crate) const FUTURE_MS_MAX: u64 = 2 * HOUR_MS;

@@ -11,7 +11,7 @@ const GAMMA: f64 = 1.02;
 const BUCKETS_MAX: usize = 256;
 const ZERO_BUCKET: i32 = 0;
 /// The smallest magnitude that the histogram distinguishes from 0.
-const SIZE_MIN: f64 = 1e-9;
+const MAGNITUDE_MIN: f64 = 1e-9;
 
 /// The aggregate of the samples in one interval.
 #[derive(Clone, PartialEq, Message)]
@@ -42,26 +42,26 @@ pub struct Bucket {
     count: f32,
 }
 
-fn bucket_of(value: f64) -> i32 {
+fn bucket_for_value(value: f64) -> i32 {
     let size = value.abs();
-    if size < SIZE_MIN {
+    if size < MAGNITUDE_MIN {
         return ZERO_BUCKET;
     }
     #[expect(clippy::cast_possible_truncation, reason = "sizes are within 2^360")]
-    let index = ((size / SIZE_MIN).ln() / GAMMA.ln()).ceil() as i32 + 1;
+    let index = ((size / MAGNITUDE_MIN).ln() / GAMMA.ln()).ceil() as i32 + 1;
     if value < 0.0 { -index } else { index }
 }
 
-fn value_of(bucket: i32) -> f64 {
+fn bucket_value(bucket: i32) -> f64 {
     if bucket == ZERO_BUCKET {
         return 0.0;
     }
-    let size = SIZE_MIN * GAMMA.powi(bucket.abs() - 1) * 2.0 / (1.0 + GAMMA);
+    let size = MAGNITUDE_MIN * GAMMA.powi(bucket.abs() - 1) * 2.0 / (1.0 + GAMMA);
     if bucket < 0 { -size } else { size }
 }
 
 /// Like `f64::clamp`, but does not panic on reversed bounds, which a client's statistic set or trimmed range can have.
-fn within(value: f64, low: f64, high: f64) -> f64 {
+fn clamp_to_bounds(value: f64, low: f64, high: f64) -> f64 {
     value.max(low).min(high)
 }
 
@@ -105,7 +105,7 @@ impl Point {
         #[expect(clippy::cast_possible_truncation, reason = "a share, not an amount")]
         let count = self.count as f32;
         // A statistic set has no distribution, so use its mean.
-        let size = bucket_of(self.sum / self.count);
+        let size = bucket_for_value(self.sum / self.count);
         vec![Bucket { size, count }]
     }
 
@@ -148,18 +148,18 @@ impl Point {
         for bucket in self.histogram() {
             seen += f64::from(bucket.count);
             if seen >= rank * (1.0 - 1e-6) {
-                return within(value_of(bucket.size), self.minimum, self.maximum);
+                return clamp_to_bounds(bucket_value(bucket.size), self.minimum, self.maximum);
             }
         }
         self.maximum
     }
 
     /// The count and sum of the samples between two percentiles or two values.
-    fn between(&self, low: f64, high: f64, is_percent: bool) -> (f64, f64) {
+    fn count_and_sum_between(&self, low: f64, high: f64, is_percent: bool) -> (f64, f64) {
         let (mut seen, mut count, mut sum) = (0.0, 0.0, 0.0);
         for bucket in self.histogram() {
             let (value, weight) = (
-                within(value_of(bucket.size), self.minimum, self.maximum),
+                clamp_to_bounds(bucket_value(bucket.size), self.minimum, self.maximum),
                 f64::from(bucket.count),
             );
             let share = if is_percent {
@@ -187,7 +187,7 @@ impl Point {
             Statistic::Maximum => self.maximum,
             Statistic::Percentile(percent) => self.percentile(*percent),
             Statistic::Trimmed(kind, low, high, is_percent) => {
-                let (count, sum) = self.between(*low, *high, *is_percent);
+                let (count, sum) = self.count_and_sum_between(*low, *high, *is_percent);
                 match kind {
                     Trimmed::Mean => average((count, sum)),
                     Trimmed::Count => count,
@@ -198,7 +198,8 @@ impl Point {
                         let clamped = self.histogram().into_iter().map(|bucket| {
                             (
                                 f64::from(bucket.count),
-                                within(value_of(bucket.size), low, high) * f64::from(bucket.count),
+                                clamp_to_bounds(bucket_value(bucket.size), low, high)
+                                    * f64::from(bucket.count),
                             )
                         });
                         average(clamped.fold((0.0, 0.0), |all, one| (all.0 + one.0, all.1 + one.1)))

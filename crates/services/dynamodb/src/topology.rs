@@ -10,7 +10,7 @@ use levada_types::{AccountId, Region};
 use crate::actions::arn_of;
 
 /// Number of tables that are read from the catalog at a time.
-const BATCH: usize = 64;
+const TABLES_PER_CATALOG_READ: usize = 64;
 
 pub(crate) struct Tables;
 
@@ -53,9 +53,14 @@ pub(crate) fn tables_after<'a>(
     region: &'a Region,
     after: Option<&str>,
 ) -> impl Iterator<Item = Table> + use<'a> {
-    let first = broker.tables(account, region, after, BATCH);
+    let first = broker.tables(account, region, after, TABLES_PER_CATALOG_READ);
     std::iter::successors(Some(first), move |batch| {
-        Some(broker.tables(account, region, Some(&batch.last()?.row.name), BATCH))
+        Some(broker.tables(
+            account,
+            region,
+            Some(&batch.last()?.row.name),
+            TABLES_PER_CATALOG_READ,
+        ))
     })
     .flatten()
 }

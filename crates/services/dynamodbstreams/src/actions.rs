@@ -22,7 +22,7 @@ const RECORDS_MAX: u32 = 1_000;
 const STREAMS_LISTED_MAX: u32 = 100;
 const ITERATOR_LIFETIME_MS: u64 = 15 * 60_000;
 /// How far a `Timestamp` can be in the future, because the caller's clock may be ahead.
-const CLOCK_AHEAD_MS: u64 = 1_000;
+const CLOCK_SKEW_MAX_MS: u64 = 1_000;
 /// The position that precedes every record. Reading from it starts at the oldest record that has not expired.
 const SHARD_START: u64 = 0;
 
@@ -50,7 +50,7 @@ fn invalid(reason: &str) -> AwsError {
     ))
 }
 
-fn trimmed() -> Failure {
+fn trimmed_data_error() -> Failure {
     ErrorKind::TrimmedDataAccess
         .error("The records at this position have expired. Continue from TRIM_HORIZON.")
         .into()
@@ -88,7 +88,7 @@ async fn open(cx: Context<'_>, action: Action, text: &str) -> Result<TableStream
 
 /// Returns a sort key that puts the newest stream first. It is derived from the ARN alone, so paging can continue after
 /// a stream that has expired.
-fn list_order(arn: &str) -> Option<(Reverse<String>, String)> {
+fn list_sort_key(arn: &str) -> Option<(Reverse<String>, String)> {
     let (table, label) = arn.rsplit_once("/stream/")?;
     Some((Reverse(label.to_owned()), table.to_owned()))
 }
@@ -115,10 +115,10 @@ async fn list(
     );
     let after = input.exclusive_start_stream_arn.as_deref();
     let after = after
-        .map(|arn| list_order(arn).ok_or_else(|| invalid("Invalid ExclusiveStartStreamArn")))
+        .map(|arn| list_sort_key(arn).ok_or_else(|| invalid("Invalid ExclusiveStartStreamArn")))
         .transpose()?;
-    streams.retain(|stream| stream.is_public() && list_order(&stream.arn()) > after);
-    streams.sort_by_cached_key(|stream| list_order(&stream.arn()));
+    streams.retain(|stream| stream.is_public() && list_sort_key(&stream.arn()) > after);
+    streams.sort_by_cached_key(|stream| list_sort_key(&stream.arn()));
     let limit = input.limit.unwrap_or(u32::MAX).min(STREAMS_LISTED_MAX) as usize;
     streams.truncate(limit);
     // As on AWS, every full page has a cursor, even the last one.
@@ -214,7 +214,7 @@ fn check_members(input: &shapes::GetShardIteratorInput, now_ms: u64) -> Result<(
         (_, Some(_)) if kind != AtTimestamp => {
             "Timestamp should not be passed for this iterator type"
         }
-        (_, Some(at)) if at.as_millis() > now_ms + CLOCK_AHEAD_MS => {
+        (_, Some(at)) if at.as_millis() > now_ms + CLOCK_SKEW_MAX_MS => {
             "Timestamp parameter cannot be greater than the current timestamp"
         }
         _ => return Ok(()),
@@ -259,7 +259,7 @@ async fn get_iterator(
                 .shard
                 .resume_position(position.saturating_add(skips.into()), epoch);
             if position != SHARD_START && position < ends.horizon {
-                return Err(trimmed());
+                return Err(trimmed_data_error());
             }
             position.min(ends.next)
         }
@@ -320,7 +320,7 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
             .map_or(read.next, |first| first.position)
             > from
     {
-        return Err(trimmed());
+        return Err(trimmed_data_error());
     }
     let output = Records {
         records: read

@@ -22,7 +22,7 @@ const BATCH: BatchLimit = BatchLimit {
     bytes: 256 * 1024,
 };
 /// Bytes of memory to reserve per byte of a change record, for its decoded items and their JSON.
-const EXPANSION: usize = 8;
+const MEMORY_EXPANSION_FACTOR: usize = 8;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -191,7 +191,7 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
         let bytes: usize = pending.iter().map(|each| each.record.payload.len()).sum();
         let output = &self.host.memory.output;
         let _memory = output
-            .acquire(batch.permit.owner(), EXPANSION * bytes)
+            .acquire(batch.permit.owner(), MEMORY_EXPANSION_FACTOR * bytes)
             .await;
         let (route, keys): (_, Vec<_>) = (
             self.route(),

@@ -95,11 +95,11 @@ impl BusKey {
 
     /// The bus in the local catalog.
     pub(crate) fn find(&self, broker: &Broker) -> Option<BusRow> {
-        self.or_implicit(broker.document(&self.row_name()))
+        self.stored_or_default(broker.document(&self.row_name()))
     }
 
     /// The stored row, or the settings of a default bus that was never modified.
-    pub(crate) fn or_implicit(&self, stored: Option<BusRow>) -> Option<BusRow> {
+    pub(crate) fn stored_or_default(&self, stored: Option<BusRow>) -> Option<BusRow> {
         stored.or_else(|| self.is_default().then(BusRow::default))
     }
 

@@ -90,7 +90,7 @@ struct DestinationUpdate {
 impl DestinationUpdate {
     /// Builds an update that replaces all settings. Defaults are explicit, because `UpdateDestination` retains omitted
     /// members.
-    fn replacing(kind: Kind, mut settings: DestinationSettings) -> Self {
+    fn with_explicit_defaults(kind: Kind, mut settings: DestinationSettings) -> Self {
         fill_defaults(kind, &mut settings);
         for text in [
             &mut settings.prefix,
@@ -200,7 +200,7 @@ async fn update_destination(
     kind: Kind,
     settings: DestinationSettings,
 ) -> Result<(), Failure> {
-    let update = DestinationUpdate::replacing(kind, settings);
+    let update = DestinationUpdate::with_explicit_defaults(kind, settings);
     if matches!(kind, Kind::OpenSearch | Kind::Elasticsearch)
         && kind == row.destination.kind()
         && row

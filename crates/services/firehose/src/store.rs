@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::store_error::{ErrorResponse, TypedErrors};
 
 /// AWS's environment variables, and the client option that each sets. A later entry overrides an earlier one.
-const VARIABLES: [(&str, Key); 7] = [
+const AWS_ENV_VARIABLES: [(&str, Key); 7] = [
     ("AWS_ACCESS_KEY_ID", Key::AccessKeyId),
     ("AWS_SECRET_ACCESS_KEY", Key::SecretAccessKey),
     ("AWS_SESSION_TOKEN", Key::Token),
@@ -79,7 +79,7 @@ pub fn open_bucket_with(
         }
     }
     // Reject control characters, because the client panics when it signs a request with them.
-    for (name, _) in VARIABLES {
+    for (name, _) in AWS_ENV_VARIABLES {
         if variable(name).is_some_and(|value| value.contains(char::is_control)) {
             return Err(format!(
                 "{name}, or the setting that overrides it, contains a line break or another control character; remove it"
@@ -127,7 +127,7 @@ pub fn open_bucket_with(
     {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
-    for (name, key) in VARIABLES {
+    for (name, key) in AWS_ENV_VARIABLES {
         if let Some(value) = variable(name) {
             builder = builder.with_config(key, value);
         }
@@ -156,12 +156,12 @@ type Bucket = (AmazonS3, Option<String>);
 /// Clients for the buckets of the node's object store.
 pub struct Stores {
     open: Mutex<HashMap<String, Bucket>>,
-    variable: Box<Variable>,
+    variable: Box<EnvLookup>,
     builder: AmazonS3Builder,
 }
 
 /// Looks up one of AWS's variables.
-type Variable = dyn Fn(&str) -> Option<String> + Send + Sync;
+type EnvLookup = dyn Fn(&str) -> Option<String> + Send + Sync;
 
 impl fmt::Debug for Stores {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -171,7 +171,7 @@ impl fmt::Debug for Stores {
 
 impl Stores {
     /// `variable` looks up AWS's environment variables, or the settings that override them.
-    pub fn new(variable: Box<Variable>) -> Self {
+    pub fn new(variable: Box<EnvLookup>) -> Self {
         Self {
             open: Mutex::default(),
             variable,

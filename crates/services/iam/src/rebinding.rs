@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::shapes::{Action, Request};
 
 /// Kinds of catalog values that hold grants.
-const KINDS: [&str; 4] = ["function", "iam/role", "kms/grant", "kms/key"];
+const GRANT_ROW_KINDS: [&str; 4] = ["function", "iam/role", "kms/grant", "kms/key"];
 /// The reserved tag that holds a table's policy.
 const TABLE_TAG: &str = "aws:levada:policy";
 
@@ -92,7 +92,7 @@ impl Rebinding {
     /// Returns false if a write was rejected. Rows are edited as JSON, which preserves fields that a newer version
     /// wrote.
     async fn edit_values(&self, broker: &Broker) -> Result<bool, RouteError> {
-        for kind in KINDS {
+        for kind in GRANT_ROW_KINDS {
             for (name, _) in broker.values(kind, "", None, usize::MAX) {
                 if let Some((bytes, version)) = broker.value(kind, &name)
                     && str::from_utf8(&bytes).is_ok_and(|text| self.may_occur_in(text))

@@ -10,7 +10,7 @@ use crate::call::Call;
 use crate::shapes;
 
 /// The characters to percent-encode: all but RFC 3986's unreserved ones.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
@@ -31,7 +31,7 @@ pub(crate) fn date(at_ms: u64) -> Timestamp {
 
 /// IAM returns policy documents URL-encoded.
 pub(crate) fn document(document: &str) -> String {
-    utf8_percent_encode(document, ESCAPED).to_string()
+    utf8_percent_encode(document, ESCAPED_CHARS).to_string()
 }
 
 pub(crate) fn tags(tags: BTreeMap<String, String>) -> Vec<shapes::Tag> {

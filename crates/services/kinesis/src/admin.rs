@@ -58,14 +58,14 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let shard_ends = scope.broker.inspect_shards(&stream).await;
     let at_ms = scope.broker.now_ms();
     let shards = shard_ends.iter().map(|(row, ends)| model::Shard {
-        shard: name_of(row.number),
+        shard: format_shard_id(row.number),
         open: row.closed_at == 0,
         first_hash: hash_of(&row.first_hash).to_string(),
         last_hash: hash_of(&row.last_hash).to_string(),
         parents: [row.parent, row.adjacent_parent]
             .into_iter()
             .flatten()
-            .map(name_of)
+            .map(format_shard_id)
             .collect(),
         partition: row.partition,
         ..shard_usage(ends.as_ref(), at_ms)
@@ -122,7 +122,7 @@ fn shard_usage(ends: Option<&ShardEnds>, at_ms: u64) -> model::Shard {
 }
 
 /// Formats a shard number as an AWS shard ID.
-fn name_of(number: u32) -> String {
+fn format_shard_id(number: u32) -> String {
     format!("shardId-{number:012}")
 }
 
@@ -154,7 +154,7 @@ mod tests {
         };
         assert_eq!(shard_usage(Some(&empty), 9).estimated_bytes, Some(0));
         assert_eq!(shard_usage(None, 9).records, None);
-        assert_eq!(name_of(7), "shardId-000000000007");
+        assert_eq!(format_shard_id(7), "shardId-000000000007");
         assert_eq!(status("STREAM_STATUS_ACTIVE"), "ACTIVE");
     }
 }

@@ -124,6 +124,6 @@ impl ports::Streams for Kinesis {
         caller: &Caller,
         stream: &Stream,
     ) -> Result<(), codec::KinesisError> {
-        actions::check_key(host, caller, stream, actions::TO_READ)
+        actions::check_key(host, caller, stream, actions::READ_KEY_OPERATIONS)
     }
 }

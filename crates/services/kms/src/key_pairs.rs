@@ -20,20 +20,20 @@ static OPERATIONS: Semaphore = Semaphore::const_new(CONCURRENT_OPERATIONS_MAX);
 static GENERATIONS: Semaphore = Semaphore::const_new(CONCURRENT_GENERATIONS_MAX);
 
 /// A new key pair in DER.
-pub(crate) struct Generated {
+pub(crate) struct GeneratedKeyPair {
     pub(crate) private: Vec<u8>,
     pub(crate) public: Vec<u8>,
 }
 
 /// Generates a key pair. It takes the spec by name, because the API model has three enums for it.
-pub(crate) async fn generate(spec: &str) -> Result<Generated, AwsError> {
+pub(crate) async fn generate(spec: &str) -> Result<GeneratedKeyPair, AwsError> {
     let Some(Primitive::Pair(kind)) = KeySpec::from_name(spec).map(KeySpec::primitive) else {
         return Err(AwsError::internal_failure());
     };
     let generated = run_limited(&GENERATIONS, move || {
         let private = Pair::generate(kind).ok()?;
         let public = Pair::new(kind, &private).public().ok()?;
-        Some(Generated { private, public })
+        Some(GeneratedKeyPair { private, public })
     });
     generated.await?.ok_or_else(AwsError::internal_failure)
 }

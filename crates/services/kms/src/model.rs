@@ -145,7 +145,7 @@ impl Key {
         let Some(due) = self.rotation.filter(|rotation| rotation.next_ms <= now_ms) else {
             return false;
         };
-        self.rotation = Some(Rotation::every(due.days, now_ms));
+        self.rotation = Some(Rotation::with_period_days(due.days, now_ms));
         self.materials.push(Material::symmetric(now_ms));
         true
     }
@@ -203,7 +203,7 @@ pub(crate) struct Rotation {
 }
 
 impl Rotation {
-    pub(crate) fn every(days: u32, now_ms: u64) -> Self {
+    pub(crate) fn with_period_days(days: u32, now_ms: u64) -> Self {
         let next_ms = now_ms + u64::from(days) * DAY_MS;
         Self { days, next_ms }
     }
@@ -302,7 +302,7 @@ mod tests {
     fn key_rotates_once_per_period() {
         let mut key = Key::default();
         assert!(!key.rotate_if_due(u64::MAX), "rotation is disabled");
-        key.rotation = Some(Rotation::every(90, 0));
+        key.rotation = Some(Rotation::with_period_days(90, 0));
         assert!(!key.rotate_if_due(90 * DAY_MS - 1));
         assert!(key.rotate_if_due(90 * DAY_MS));
         assert!(!key.rotate_if_due(180 * DAY_MS - 1));

@@ -12,7 +12,7 @@ use levada_host::consumers::{
 use levada_types::AccountId;
 
 use crate::dispatch::dispatcher::fetch_status;
-use crate::dispatch::pool::{OK, PROBLEM};
+use crate::dispatch::pool::{OK, PROBLEM_PREFIX};
 use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::mapping::{self, Mapping, SourceKind};
@@ -106,7 +106,7 @@ impl ConsumerState for State {
             let is_stopped = status.stats.idle + status.stats.busy == 0;
             let error = result
                 .as_deref()
-                .map(|text| text.trim_start_matches(PROBLEM));
+                .map(|text| text.trim_start_matches(PROBLEM_PREFIX));
             error
                 .or(is_stopped.then_some("The function is not running."))
                 .map(str::to_owned)

@@ -11,7 +11,7 @@ use crate::format::to_json;
 use crate::shapes::ErrorKind;
 
 /// The prefix of `json_type` that makes [`encode`] omit `Type`, as AWS does for a few errors.
-const UNTYPED: &str = "lambda#";
+const UNTYPED_ERROR_PREFIX: &str = "lambda#";
 
 pub(crate) fn invalid(message: impl Into<Cow<'static, str>>) -> Failure {
     ErrorKind::InvalidParameterValue.error(message).into()
@@ -93,7 +93,7 @@ pub(crate) fn encode(error: &AwsError) -> Encoded {
     let message = Some(&*error.message).filter(|text| !text.is_empty());
     let mut body = BTreeMap::from([(message_key, message)]);
     if !matches!(name, "ValidationException" | "AccessDeniedException")
-        && !error.json_type.starts_with(UNTYPED)
+        && !error.json_type.starts_with(UNTYPED_ERROR_PREFIX)
     {
         let is_user = error.fault == Fault::Sender;
         body.insert("Type", Some(if is_user { "User" } else { "Service" }));

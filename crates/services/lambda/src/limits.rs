@@ -34,7 +34,7 @@ pub(crate) const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
 /// The interval of the heartbeats that the node with a busy worker's connection sends to the function's owner.
 pub(crate) const WORKER_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// After this many missed heartbeats, a worker's job counts as lost.
-pub(crate) const SILENT_INTERVALS_MAX: u32 = 5;
+pub(crate) const MISSED_HEARTBEATS_MAX: u32 = 5;
 /// Maximum workers of one function.
 pub(crate) const WORKERS_MAX: usize = 10_000;
 

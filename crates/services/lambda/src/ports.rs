@@ -12,13 +12,13 @@ use crate::model::name::FunctionRef;
 use crate::model::version::{Resolved, Routing};
 use crate::trace::InvocationTrace;
 
-fn local(host: &Host, arn: &str) -> Option<FunctionRef> {
+fn find_local_function(host: &Host, arn: &str) -> Option<FunctionRef> {
     FunctionRef::from_arn(arn).filter(|target| Function::exists(host.broker(), &target.key))
 }
 
 impl ports::Functions for Dispatcher {
     fn is_invocable(&self, host: &Host, arn: &str) -> bool {
-        host.outbound.function_endpoint.is_some() || local(host, arn).is_some()
+        host.outbound.function_endpoint.is_some() || find_local_function(host, arn).is_some()
     }
 
     fn call<'a>(
@@ -28,7 +28,7 @@ impl ports::Functions for Dispatcher {
         event: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, String>> {
         Box::pin(async move {
-            let Some(target) = local(host, arn) else {
+            let Some(target) = find_local_function(host, arn) else {
                 let endpoint = host
                     .outbound
                     .function_endpoint

@@ -23,7 +23,7 @@ const UNLIMITED_DAYS: u32 = 100 * 365;
 /// One shard for events, and one for the index.
 pub(crate) const SHARDS: u32 = 2;
 /// Rows that a listing copies from the catalog at a time.
-const LIST_PAGE: usize = 100;
+const LIST_PAGE_ROWS: usize = 100;
 
 /// One version of a log group.
 #[derive(Clone, Debug)]
@@ -195,7 +195,7 @@ impl Group {
             return Ok(groups);
         };
         while groups.len() < limit {
-            let page = broker.streams(account, &region, after.as_deref(), LIST_PAGE);
+            let page = broker.streams(account, &region, after.as_deref(), LIST_PAGE_ROWS);
             let Some(last) = page.last() else { break };
             after = Some(last.row.name.clone());
             for group in page.into_iter().map(Arc::new).filter_map(Self::from_stream) {

@@ -119,15 +119,19 @@ impl Event {
     /// Whether the producer's data is a JSON object or array.
     pub(crate) fn has_json_payload(&self) -> bool {
         let payload = self.payload.as_ref();
-        payload
-            .is_some_and(|(_, payload)| str::from_utf8(payload).ok().and_then(structured).is_some())
+        payload.is_some_and(|(_, payload)| {
+            str::from_utf8(payload)
+                .ok()
+                .and_then(compact_json)
+                .is_some()
+        })
     }
 
     /// The event as filters and paths see it: its payload is decoded, and parsed if it is an object or array.
     pub(crate) fn parsed(&self) -> Cow<'_, str> {
         let replaced = self.payload.as_ref().and_then(|(member, payload)| {
             let text = str::from_utf8(payload).ok()?;
-            let value = structured(text).unwrap_or_else(|| json!(text).to_string());
+            let value = compact_json(text).unwrap_or_else(|| json!(text).to_string());
             // The member precedes all of the producer's own keys, and quotes inside strings are escaped.
             let (before, rest) = self.json.split_once(&format!("\"{member}\":"))?;
             let encoded = JsonPath::parse("$")?.select(rest)?;
@@ -141,7 +145,7 @@ impl Event {
 }
 
 /// The text without whitespace, if it is a JSON object or array.
-fn structured(text: &str) -> Option<String> {
+fn compact_json(text: &str) -> Option<String> {
     compact(text)
         .ok()
         .filter(|json| json.starts_with(['{', '[']))

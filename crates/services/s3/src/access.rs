@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::storage::bucket::{Bucket, attribute};
 
 /// The same caller, for a request that crosses no network and therefore satisfies `aws:SecureTransport`.
-pub(crate) fn secure(caller: &Caller) -> Caller {
+pub(crate) fn with_secure_transport(caller: &Caller) -> Caller {
     caller.clone().sent_with(&http::HeaderMap::new(), true)
 }
 
@@ -55,7 +55,10 @@ pub(crate) fn permit(
     match actor {
         BucketActor::Caller(caller) => {
             // A caller without an address is inside the node, such as a stack.
-            let internal = caller.address().is_none().then(|| secure(caller));
+            let internal = caller
+                .address()
+                .is_none()
+                .then(|| with_secure_transport(caller));
             let caller = internal.as_ref().unwrap_or(caller);
             // As on AWS, a policy can neither lock out the owner's root nor let another account change the policy.
             let is_root = caller

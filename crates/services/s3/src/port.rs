@@ -10,7 +10,7 @@ use levada_host::ports::Buckets;
 use levada_host::{Caller, Host, Pending};
 use levada_types::{AccountId, Region};
 
-use crate::access::{self, secure};
+use crate::access::{self, with_secure_transport};
 use crate::error::{Code, Result, no_such_bucket, no_such_key, unavailable};
 use crate::model::object::Object;
 use crate::protocol::request::check_version;
@@ -85,7 +85,7 @@ fn permit(
     action: &str,
     key: &str,
 ) -> Result<()> {
-    let caller = secure(&caller_of(host, actor));
+    let caller = with_secure_transport(&caller_for_actor(host, actor));
     let actor = match actor {
         BucketActor::Caller(_) => BucketActor::Caller(&caller),
         worker @ BucketActor::Worker { .. } => worker,
@@ -101,7 +101,7 @@ fn permit(
     )
 }
 
-fn caller_of(host: &Host, actor: BucketActor<'_>) -> Caller {
+fn caller_for_actor(host: &Host, actor: BucketActor<'_>) -> Caller {
     match actor {
         BucketActor::Caller(caller) => caller.clone(),
         BucketActor::Worker { account, .. } => {
@@ -121,7 +121,7 @@ async fn get(
         return Err(no_such_bucket(location.bucket));
     }
     if let Some(store) = &service.external {
-        let caller = caller_of(host, actor);
+        let caller = caller_for_actor(host, actor);
         host.options
             .buckets
             .permit(caller.account, &bucket_arn(&caller.region, location.bucket))?;

@@ -7,7 +7,7 @@ use levada_wire::sns::timestamp;
 use serde_json::{Value, json};
 
 /// The default parent directory of buckets.
-const BUCKETS: &str = "/buckets/";
+const BUCKETS_DIRECTORY: &str = "/buckets/";
 /// Holds the parts of multipart uploads.
 const UPLOADS: &str = ".uploads/";
 
@@ -54,7 +54,7 @@ fn entry<'a>(change: &'a Value, name: &str) -> Option<&'a Value> {
 }
 
 fn object_at(path: &str) -> Option<(&str, &str)> {
-    let (bucket, key) = path.strip_prefix(BUCKETS)?.split_once('/')?;
+    let (bucket, key) = path.strip_prefix(BUCKETS_DIRECTORY)?.split_once('/')?;
     (!bucket.is_empty() && !key.is_empty() && !key.starts_with(UPLOADS)).then_some((bucket, key))
 }
 

@@ -27,7 +27,7 @@ use levada_wire::{Api, ApiRequest, AwsError, Encoded};
 use crate::actions::dispatch;
 use crate::error::{Error, unavailable};
 use crate::limits::BUFFERED_BYTES_MAX;
-use crate::protocol::payload::{Payload, Source, buffered, incomplete};
+use crate::protocol::payload::{Payload, Source, buffered_source, incomplete};
 use crate::protocol::request::Request;
 use crate::protocol::routes::{self, Action};
 use crate::state::S3;
@@ -67,10 +67,14 @@ impl S3 {
         body: Bytes,
     ) -> Result<Response, Error> {
         let size = body.len() as u64;
-        let (head, mut body) =
-            dispatch(self, cx, &request, Payload::new(buffered(body), Some(size)))
-                .await?
-                .into_parts();
+        let (head, mut body) = dispatch(
+            self,
+            cx,
+            &request,
+            Payload::new(buffered_source(body), Some(size)),
+        )
+        .await?
+        .into_parts();
         let mut data = Vec::new();
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|_| unavailable("Failed to read the object."))?;

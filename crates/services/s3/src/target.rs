@@ -11,7 +11,7 @@ use levada_wire::AwsError;
 use crate::access::effective_policy;
 use crate::error::{Result, no_such_bucket};
 use crate::model::event::{Event, EventKind};
-use crate::protocol::payload::{Payload, buffered};
+use crate::protocol::payload::{Payload, buffered_source};
 use crate::protocol::request::check_key;
 use crate::state::S3;
 use crate::storage::bucket::Bucket;
@@ -108,7 +108,7 @@ async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
     let mut staged = Staged::write(
         admission,
         &bucket,
-        Payload::new(buffered(record.body), Some(size)),
+        Payload::new(buffered_source(record.body), Some(size)),
     )
     .await?;
     for (name, value) in [
@@ -122,7 +122,7 @@ async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
     }
     let event = Event::new(EventKind::Put, &key, Some(caller), None);
     staged
-        .commit_object(Transaction::traced(&bucket, host, caller)?, event)
+        .commit_object(Transaction::with_tracing(&bucket, host, caller)?, event)
         .await
         .map(drop)
 }

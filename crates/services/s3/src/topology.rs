@@ -11,7 +11,7 @@ use crate::destination::{is_bus, route};
 use crate::error::Result;
 use crate::model::keys;
 use crate::state::S3;
-use crate::storage::bucket::{Bucket, page_of};
+use crate::storage::bucket::{Bucket, first_page_request};
 
 const CONCURRENT_READS_MAX: usize = 32;
 
@@ -58,7 +58,10 @@ impl Topology for S3 {
 
 /// Counts at most one page of the backlog.
 async fn measure(bucket: &Bucket, edge: &mut Edge) -> Result<()> {
-    let pending = bucket.list(page_of(keys::events(&edge.to))).await?.blobs;
+    let pending = bucket
+        .list(first_page_request(keys::events(&edge.to)))
+        .await?
+        .blobs;
     edge.backlog = Some(pending.len() as u64);
     if let Some(oldest) = pending.first() {
         edge.oldest_age_ms = Some(bucket.broker.now_ms().saturating_sub(oldest.modified_at));

@@ -98,7 +98,7 @@ async fn forward(
         head.uri.path().strip_prefix(PREFIX).unwrap_or_default(),
     )
     .decode_utf8_lossy();
-    let target = target_of(arn.trim_end_matches('/'))?;
+    let target = parse_target_arn(arn.trim_end_matches('/'))?;
     let (account, region) = (target.account, &target.region);
     let now_ms = host.now_ms();
     let events = normalize(body, region.as_str(), are_keys_plain, now_ms).map_err(bad_request)?;
@@ -159,7 +159,7 @@ fn rejection(failure: Failure) -> Rejection {
     (status, error.message.into_owned())
 }
 
-fn target_of(arn: &str) -> Result<Arn<'_>, Rejection> {
+fn parse_target_arn(arn: &str) -> Result<Arn<'_>, Rejection> {
     let target = Arn::parse(arn).filter(|arn| matches!(arn.service, "sqs" | "sns"));
     let target = target.ok_or_else(|| {
         bad_request("the URL must end in the ARN of a queue or a topic: /_s3/arn:aws:sqs:us-east-1:000000000000:uploads")

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::failures::{LastAttempt, index_key};
 use crate::limits::{EVENT_AGE_SECS_MAX, RETRIES_MAX};
-use crate::listing::{self, Loaded, Page, split_key};
+use crate::listing::{self, LoadedSchedule, Page, split_key};
 use crate::model::{DEFAULT_GROUP, Group, GroupKey, TIMER_KIND};
 use crate::shapes::ActionAfterCompletion;
 use crate::timetable::Timetable;
@@ -26,7 +26,7 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
 /// The results of `schedules/search` in each region.
 const SEARCH_RESULTS_MAX: usize = 20;
 /// The upcoming invocations that `schedules/show` lists.
-const NEXT_TIMES: usize = 5;
+const NEXT_TIMES_COUNT: usize = 5;
 /// The cursor prefix of a substring search. No key contains it.
 const SCAN_CURSOR: &str = "~";
 
@@ -218,7 +218,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns `None` if the schedule's group is being deleted.
-    fn summary(self, loaded: &Loaded) -> Option<model::Schedule> {
+    fn summary(self, loaded: &LoadedSchedule) -> Option<model::Schedule> {
         let (host, group) = (self.call.host, self.key(&loaded.group));
         let (settings, progress) = (&loaded.schedule.settings, &loaded.progress);
         if matches!(group.is_active(host.broker()), Ok(false)) {
@@ -291,7 +291,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn next_times(host: &Host, loaded: &Loaded) -> Vec<u64> {
+fn next_times(host: &Host, loaded: &LoadedSchedule) -> Vec<u64> {
     let (zones, now_ms) = (host.options.time_zones.current(), host.now_ms());
     let Some(timetable) = Timetable::new(&loaded.schedule, &zones)
         .ok()
@@ -302,6 +302,6 @@ fn next_times(host: &Host, loaded: &Loaded) -> Vec<u64> {
     let first = timetable.next(now_ms.saturating_sub(timetable.offset_ms));
     std::iter::successors(first, |at_ms| timetable.next(*at_ms))
         .map(|at_ms| at_ms + timetable.offset_ms)
-        .take(NEXT_TIMES)
+        .take(NEXT_TIMES_COUNT)
         .collect()
 }

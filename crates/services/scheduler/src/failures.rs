@@ -17,9 +17,9 @@ use crate::shapes::ScheduleState;
 use crate::timetable::FIXED_RULES;
 
 /// Precedes the key of a failing schedule in its index entry.
-pub(crate) const FAILING: &str = "!";
+pub(crate) const FAILING_PREFIX: &str = "!";
 /// Precedes the key of a schedule that deleted itself after a failure.
-pub(crate) const DELETED: &str = "#";
+pub(crate) const DELETED_PREFIX: &str = "#";
 /// Sorts after all index entries and before all schedules.
 pub(crate) const INDEX_END: &str = "$";
 
@@ -131,7 +131,7 @@ impl Progress {
 
 /// The key of the index entry for a timer's key, or the prefix of the entries for a prefix.
 pub(crate) fn index_key(timer_key: &str) -> String {
-    format!("{FAILING}{timer_key}")
+    format!("{FAILING_PREFIX}{timer_key}")
 }
 
 /// Updates the index after an attempt. `had_failed` describes the attempt before it.
@@ -157,7 +157,7 @@ pub(crate) async fn update_index(
             ),
             NextTimer::Delete => {
                 (entry.target, entry.error) = (schedule.settings.target.arn.clone(), error);
-                (format!("{DELETED}{key}"), now_ms + DELETED_TTL_MS)
+                (format!("{DELETED_PREFIX}{key}"), now_ms + DELETED_TTL_MS)
             }
         };
         BlobWrite {

@@ -7,7 +7,7 @@ use levada_engine::proto::{Blob, ListBlobs};
 use levada_worker::Timers;
 use prost::Message as _;
 
-use crate::failures::{FAILING, INDEX_END};
+use crate::failures::{FAILING_PREFIX, INDEX_END};
 use crate::model::{Progress, Schedule};
 
 /// Maximum number of keys that one substring search examines.
@@ -123,7 +123,7 @@ pub(crate) async fn with_prefixes(
 /// The prefixes of the index entries, one for each group that has any.
 pub(crate) async fn failing_groups(timers: Timers<'_>) -> Result<Vec<String>, RouteError> {
     let request = ListBlobs {
-        prefix: FAILING.to_owned(),
+        prefix: FAILING_PREFIX.to_owned(),
         delimiter: "/".to_owned(),
         count_max: crate::limits::GROUPS_MAX as u64 + 1,
         ..ListBlobs::default()
@@ -140,7 +140,7 @@ pub(crate) fn split_key(key: &str) -> (&str, &str) {
 }
 
 /// A schedule with the state of its timer.
-pub(crate) struct Loaded {
+pub(crate) struct LoadedSchedule {
     pub(crate) group: String,
     pub(crate) schedule: Schedule,
     pub(crate) progress: Progress,
@@ -148,9 +148,12 @@ pub(crate) struct Loaded {
 }
 
 /// Reads the schedule of a timer or of an index entry. Returns `None` if it has been deleted.
-pub(crate) async fn load(broker: &Broker, entry: &Entry) -> Result<Option<Loaded>, RouteError> {
+pub(crate) async fn load(
+    broker: &Broker,
+    entry: &Entry,
+) -> Result<Option<LoadedSchedule>, RouteError> {
     let (store, blob) = entry;
-    let key = blob.key.trim_start_matches(FAILING);
+    let key = blob.key.trim_start_matches(FAILING_PREFIX);
     let mut timer = Some(blob.clone()).filter(|blob| !blob.chunks.is_empty());
     // The second attempt follows a concurrent update.
     for _ in 0..2 {
@@ -161,7 +164,7 @@ pub(crate) async fn load(broker: &Broker, entry: &Entry) -> Result<Option<Loaded
             return Ok(None);
         };
         if let Some(schedule) = Schedule::read(broker, store, &blob).await? {
-            return Ok(Some(Loaded {
+            return Ok(Some(LoadedSchedule {
                 group: split_key(key).0.to_owned(),
                 schedule,
                 progress: Progress::decode(blob.value).unwrap_or_default(),
@@ -176,7 +179,7 @@ pub(crate) async fn load(broker: &Broker, entry: &Entry) -> Result<Option<Loaded
 pub(crate) async fn load_all<T: Send>(
     broker: &Broker,
     entries: Vec<Entry>,
-    convert: &(dyn Fn(Loaded) -> Option<T> + Sync),
+    convert: &(dyn Fn(LoadedSchedule) -> Option<T> + Sync),
 ) -> Result<Vec<T>, RouteError> {
     let results =
         stream::iter(entries)

@@ -71,7 +71,7 @@ impl<'a> GroupKey<'a> {
         }
     }
 
-    pub(crate) fn or_implicit(self, stored: Option<Group>) -> Option<Group> {
+    pub(crate) fn stored_or_default(self, stored: Option<Group>) -> Option<Group> {
         stored.or_else(|| {
             (self.name == DEFAULT_GROUP).then(|| Group {
                 name: DEFAULT_GROUP.to_owned(),
@@ -82,7 +82,7 @@ impl<'a> GroupKey<'a> {
 
     /// The group in the local catalog.
     pub(crate) fn find(self, broker: &Broker) -> Result<Option<Group>, RouteError> {
-        Ok(self.or_implicit(broker.try_document(&self.row_name())?))
+        Ok(self.stored_or_default(broker.try_document(&self.row_name())?))
     }
 
     pub(crate) fn is_active(self, broker: &Broker) -> Result<bool, RouteError> {
@@ -151,7 +151,9 @@ impl Group {
             .documents::<Self>(&key("").row_name())
             .into_iter()
             .map(|(_, group)| group);
-        let mut groups: Vec<_> = stored.chain(key(DEFAULT_GROUP).or_implicit(None)).collect();
+        let mut groups: Vec<_> = stored
+            .chain(key(DEFAULT_GROUP).stored_or_default(None))
+            .collect();
         groups.sort_by(|a, b| a.name.cmp(&b.name));
         groups.dedup_by(|a, b| a.name == b.name);
         groups

@@ -15,7 +15,7 @@ use crate::shapes::FlexibleTimeWindowMode;
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 /// Maximum candidate times to try. A change of the UTC offset can invalidate at most the minutes of one day.
-const CANDIDATES_MAX: usize = 1_500;
+const CANDIDATE_TIMES_MAX: usize = 1_500;
 /// The value of [`Timetable::rules`] if no time zone database can change the times.
 pub(crate) const FIXED_RULES: u32 = 1;
 
@@ -123,8 +123,8 @@ impl Timetable {
                 }),
             Expression::Cron { cron, is_hourly } => {
                 let after_ms = after_ms.max(self.start_ms.saturating_sub(1));
-                let regular =
-                    occurrences(cron, zone, local(zone, after_ms)).find(|at_ms| *at_ms > after_ms);
+                let regular = occurrences(cron, zone, to_local_ms(zone, after_ms))
+                    .find(|at_ms| *at_ms > after_ms);
                 let repeated = || {
                     let offset_ms = zone.offset_ms((after_ms + HOUR_MS).cast_signed());
                     let local_ms = cron.next(0, after_ms.checked_add_signed(offset_ms)?)?;
@@ -162,7 +162,7 @@ impl Timetable {
         let old_local_ms = cursor
             .at_ms
             .saturating_add_signed(cursor.offset_secs * 1_000);
-        let new_local_ms = local(&self.zone, cursor.at_ms);
+        let new_local_ms = to_local_ms(&self.zone, cursor.at_ms);
         let cron = match &self.expression {
             Expression::Cron { cron, .. }
                 if old_local_ms != new_local_ms
@@ -178,7 +178,7 @@ impl Timetable {
         } else {
             old_local_ms.min(new_local_ms)
         };
-        let before_start_ms = local(&self.zone, self.start_ms.saturating_sub(1));
+        let before_start_ms = to_local_ms(&self.zone, self.start_ms.saturating_sub(1));
         occurrences(cron, &self.zone, local_ms.max(before_start_ms))
             .find(|at_ms| *at_ms >= self.start_ms)
             .filter(|at_ms| *at_ms <= self.end_ms)
@@ -208,11 +208,11 @@ impl Timetable {
         let Some(legacy) = self.legacy_zone() else {
             return at_ms;
         };
-        let local_ms = local(&self.zone, at_ms);
+        let local_ms = to_local_ms(&self.zone, at_ms);
         if self.is_one_time() {
             return self.next_in(&legacy, 0).unwrap_or(at_ms);
         }
-        if self.is_periodic(local(&legacy, at_ms), local_ms) {
+        if self.is_periodic(to_local_ms(&legacy, at_ms), local_ms) {
             return at_ms;
         }
         match resolve(&legacy, local_ms) {
@@ -238,7 +238,7 @@ impl Timetable {
             pending_ms.saturating_sub(1),
         );
         let is_equivalent = |at_ms: &u64| {
-            let is_repeated = resolve(&legacy, local(&legacy, *at_ms))
+            let is_repeated = resolve(&legacy, to_local_ms(&legacy, *at_ms))
                 .earliest()
                 .map(instant)
                 != Some(*at_ms);
@@ -255,11 +255,11 @@ impl Timetable {
 /// The first instants of the expression's local times after `local_ms`.
 fn occurrences(cron: &Cron, zone: &Zone, local_ms: u64) -> impl Iterator<Item = u64> {
     std::iter::successors(cron.next(0, local_ms), |local_ms| cron.next(0, *local_ms))
-        .take(CANDIDATES_MAX)
+        .take(CANDIDATE_TIMES_MAX)
         .filter_map(|local_ms| resolve(zone, local_ms).earliest().map(instant))
 }
 
-fn local(zone: &Zone, at_ms: u64) -> u64 {
+fn to_local_ms(zone: &Zone, at_ms: u64) -> u64 {
     at_ms.saturating_add_signed(zone.offset_ms(at_ms.cast_signed()))
 }
 

@@ -15,15 +15,15 @@ use levada_types::AccountId;
 use levada_worker::Timers;
 use prost::Message as _;
 
-use crate::failures::{DELETED, IndexEntry, index_key};
-use crate::listing::{self, Entry, Loaded};
+use crate::failures::{DELETED_PREFIX, IndexEntry, index_key};
+use crate::listing::{self, Entry, LoadedSchedule};
 use crate::model::{Group, GroupKey, TIMER_KIND};
 use crate::target::Invocation;
 
 /// The size of each of a region's two samples: the first schedules by name, with an equal share for each group, and the next that are due.
-const SAMPLE_MAX: usize = 200;
+const SAMPLED_SCHEDULES_MAX: usize = 200;
 /// Maximum failing schedules of a region that are shown by name. Each group has an equal share.
-const NAMED_MAX: usize = 20;
+const NAMED_FAILURES_MAX: usize = 20;
 /// Maximum failing schedules of a region that are counted. Each group has an equal share.
 const COUNTED_MAX: usize = 1_000;
 
@@ -39,7 +39,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
         };
         let mut upcoming = next_due(timers).await?;
         let failing = BTreeSet::from_iter(listing::failing_groups(timers).await?);
-        let deleted = listing::scan(timers, DELETED, "", "", NAMED_MAX).await?;
+        let deleted = listing::scan(timers, DELETED_PREFIX, "", "", NAMED_FAILURES_MAX).await?;
         let share = |total: usize| total.div_ceil(failing.len().max(1));
         for group in &groups {
             let key = GroupKey {
@@ -48,11 +48,11 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
                 name: &group.name,
             };
             let prefix = key.timer_key("");
-            let mut builder = GroupGraph::new(host, key, share(NAMED_MAX));
+            let mut builder = GroupGraph::new(host, key, share(NAMED_FAILURES_MAX));
             if failing.contains(&index_key(&prefix)) {
                 builder.add_failing(share(COUNTED_MAX)).await?;
             }
-            let count = SAMPLE_MAX.div_ceil(groups.len());
+            let count = SAMPLED_SCHEDULES_MAX.div_ceil(groups.len());
             let mut sample = listing::scan(timers, &prefix, "", "", count).await?.entries;
             // The first schedules by name may all have completed.
             sample.extend(upcoming.extract_if(.., |(_, blob)| blob.key.starts_with(&prefix)));
@@ -64,7 +64,11 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
                 }
             }
             for (_, blob) in &deleted.entries {
-                if let Some(name) = blob.key.trim_start_matches(DELETED).strip_prefix(&prefix) {
+                if let Some(name) = blob
+                    .key
+                    .trim_start_matches(DELETED_PREFIX)
+                    .strip_prefix(&prefix)
+                {
                     builder.add_deleted(name, &blob.value);
                 }
             }
@@ -76,20 +80,20 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
     Ok(graph)
 }
 
-/// Returns the [`SAMPLE_MAX`] schedules of all groups that are due next.
+/// Returns the [`SAMPLED_SCHEDULES_MAX`] schedules of all groups that are due next.
 async fn next_due(timers: Timers<'_>) -> Result<Vec<Entry>, RouteError> {
     let mut found = Vec::new();
     for store in timers.stores() {
         let request = ListBlobs {
             due_by: u64::MAX,
-            count_max: SAMPLE_MAX as u64,
+            count_max: SAMPLED_SCHEDULES_MAX as u64,
             ..ListBlobs::default()
         };
         let page = timers.broker.list_blobs(&store, request).await?;
         found.extend(page.blobs.into_iter().map(|blob| (store.clone(), blob)));
     }
     found.sort_by_key(|(_, blob)| blob.due_at);
-    found.truncate(SAMPLE_MAX);
+    found.truncate(SAMPLED_SCHEDULES_MAX);
     Ok(found)
 }
 
@@ -153,7 +157,7 @@ impl<'a> GroupGraph<'a> {
         Ok(())
     }
 
-    fn error_of(&self, loaded: &Loaded) -> Option<String> {
+    fn error_of(&self, loaded: &LoadedSchedule) -> Option<String> {
         let (progress, now_ms) = (&loaded.progress, self.host.now_ms());
         (progress.state(&loaded.schedule, loaded.due_at, now_ms) == State::Failing).then(|| {
             let last = progress.last_attempt.as_ref();
@@ -169,7 +173,7 @@ impl<'a> GroupGraph<'a> {
     }
 
     /// Adds a schedule's connections: under its own name if it has a problem, and otherwise to those of the group.
-    fn add(&mut self, loaded: &Loaded) {
+    fn add(&mut self, loaded: &LoadedSchedule) {
         let (host, name) = (self.host, &loaded.schedule.settings.name);
         let invocation = Invocation::new(self.key, &loaded.schedule, 0, 1);
         if self.named.contains_key(&invocation.schedule_arn) {

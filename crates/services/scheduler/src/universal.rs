@@ -14,12 +14,13 @@ const QUEUE: &str = "QueueUrl Id MessageBody DelaySeconds MessageAttributes Mess
 const TOPIC: &str = "TopicArn TargetArn Id Message Subject MessageStructure MessageAttributes MessageGroupId MessageDeduplicationId";
 /// The supported members of a Kinesis request. `SequenceNumberForOrdering` needs no handling, because sequence numbers
 /// always increase. AWS ignores `StreamId`.
-const STREAM: &str = "StreamName StreamARN StreamId Data PartitionKey ExplicitHashKey SequenceNumberForOrdering DryRun";
+const STREAM_MEMBERS: &str = "StreamName StreamARN StreamId Data PartitionKey ExplicitHashKey SequenceNumberForOrdering DryRun";
 const DELIVERY_STREAM: &str = "DeliveryStreamName Data";
 const BUS: &str = "EventBusName Source DetailType Detail Resources Time TraceHeader";
 /// The supported members of a Lambda request. `LogType` and `ClientContext` have no effect on an asynchronous
 /// invocation.
-const FUNCTION: &str = "FunctionName Qualifier Payload InvocationType LogType ClientContext";
+const FUNCTION_MEMBERS: &str =
+    "FunctionName Qualifier Payload InvocationType LogType ClientContext";
 /// The longest trace header that a delivery carries.
 const TRACE_BYTES_MAX: usize = 1_024;
 /// The start of the year 10000, which RFC 3339 cannot express.
@@ -37,12 +38,12 @@ const ACTIONS: [(&str, List, &str); 10] = [
     ("sqs:sendMessageBatch", Some(("Entries", ENTRIES_MAX)), QUEUE),
     ("sns:publish", None, TOPIC),
     ("sns:publishBatch", Some(("PublishBatchRequestEntries", ENTRIES_MAX)), TOPIC),
-    ("kinesis:putRecord", None, STREAM),
-    ("kinesis:putRecords", Some(("Records", RECORDS_MAX)), STREAM),
+    ("kinesis:putRecord", None, STREAM_MEMBERS),
+    ("kinesis:putRecords", Some(("Records", RECORDS_MAX)), STREAM_MEMBERS),
     ("firehose:putRecord", Some(("Record", ENTRIES_MAX)), DELIVERY_STREAM),
     ("firehose:putRecordBatch", Some(("Records", RECORDS_MAX)), DELIVERY_STREAM),
     ("eventbridge:putEvents", Some(("Entries", ENTRIES_MAX)), BUS),
-    ("lambda:invoke", None, FUNCTION),
+    ("lambda:invoke", None, FUNCTION_MEMBERS),
 ];
 
 /// A timestamp, as the API's JSON or its documentation writes it.

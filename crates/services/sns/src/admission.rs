@@ -23,9 +23,9 @@ pub(crate) struct Admitted {
 
 /// The bytes that messages add to one account.
 #[derive(Clone, Copy, Default)]
-struct Demand {
-    first_copies: usize,
-    further_copies: usize,
+struct AddedBytes {
+    first_copy_bytes: usize,
+    further_copy_bytes: usize,
 }
 
 /// Checks quotas, and diverts copies for blocked queues to their subscriptions' internal queues. `caller` is `None` for
@@ -40,12 +40,12 @@ pub(crate) async fn admit(
     let (broker, quotas) = (host.broker(), &host.quotas);
     let (mut admitted, mut full) = (Admitted::default(), BTreeSet::new());
     if quotas.is_enabled() {
-        for (owner, demand) in demands(topic, messages)
+        for (owner, demand) in added_bytes_by_account(topic, messages)
             .into_iter()
             .filter(|(owner, _)| *owner != topic.account)
         {
-            let reserved = if quotas.try_deliver(owner, demand.first_copies) {
-                quotas.reserve_copies(owner, demand.further_copies)
+            let reserved = if quotas.try_deliver(owner, demand.first_copy_bytes) {
+                quotas.reserve_copies(owner, demand.further_copy_bytes)
             } else {
                 Err(quotas.reject_write(owner))
             };
@@ -68,17 +68,17 @@ pub(crate) async fn admit(
             })
     });
     if quotas.is_enabled() {
-        let demand = demands(topic, messages)
+        let demand = added_bytes_by_account(topic, messages)
             .remove(&topic.account)
             .unwrap_or_default();
         if let Some(caller) = caller {
             quotas
-                .admit_write("sns", caller, topic.account, demand.first_copies)
+                .admit_write("sns", caller, topic.account, demand.first_copy_bytes)
                 .await?;
         }
         admitted.reservations.push(
             quotas
-                .reserve_copies(topic.account, demand.further_copies)
+                .reserve_copies(topic.account, demand.further_copy_bytes)
                 .map_err(error)?,
         );
     }
@@ -108,8 +108,8 @@ fn hold_back(
     held
 }
 
-fn demands(topic: &Topic, messages: &[Outgoing]) -> BTreeMap<AccountId, Demand> {
-    let mut demands = BTreeMap::<_, Demand>::new();
+fn added_bytes_by_account(topic: &Topic, messages: &[Outgoing]) -> BTreeMap<AccountId, AddedBytes> {
+    let mut demands = BTreeMap::<_, AddedBytes>::new();
     for message in messages {
         let bytes = message.variants.iter().map(Bytes::len).max().unwrap_or(0);
         let mut copies = BTreeMap::from([(topic.account, 0_usize)]);
@@ -118,8 +118,8 @@ fn demands(topic: &Topic, messages: &[Outgoing]) -> BTreeMap<AccountId, Demand> 
         }
         for (owner, copies) in copies {
             let demand = demands.entry(owner).or_default();
-            demand.first_copies += bytes;
-            demand.further_copies += bytes * copies.saturating_sub(1);
+            demand.first_copy_bytes += bytes;
+            demand.further_copy_bytes += bytes * copies.saturating_sub(1);
         }
     }
     demands

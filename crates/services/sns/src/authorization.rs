@@ -27,7 +27,7 @@ pub(crate) fn authorize_account_action(
         {
             return Ok(());
         }
-        _ if is_about_topic(request.action()) => return Ok(()),
+        _ if is_topic_action(request.action()) => return Ok(()),
         _ => "*".to_owned(),
     };
     let action = format!("SNS:{}", request.action().name());
@@ -37,7 +37,7 @@ pub(crate) fn authorize_account_action(
 }
 
 /// Whether the action's handler authorizes it against a topic.
-const fn is_about_topic(action: codec::Action) -> bool {
+const fn is_topic_action(action: codec::Action) -> bool {
     use codec::Action as A;
     matches!(
         action,

@@ -15,7 +15,7 @@ use crate::signer::MessageSigner;
 use crate::signing_load::SigningLoad;
 
 /// The signature version, and the digest of the signed text.
-type Key = (u8, [u8; 32]);
+type SignatureKey = (u8, [u8; 32]);
 
 /// A signature, which the first task that needs it computes.
 type SignatureCell = Arc<OnceCell<String>>;
@@ -26,20 +26,20 @@ type SignatureCell = Arc<OnceCell<String>>;
 pub(crate) struct DocumentSigner {
     signer: Arc<dyn MessageSigner>,
     permits: Arc<Semaphore>,
-    recent: Mutex<Recent>,
+    recent: Mutex<SignatureCache>,
     threads: usize,
     load: Mutex<SigningLoad>,
 }
 
 /// A cache of recent signatures in two generations. When the new one is full, the old one is dropped.
 #[derive(Debug, Default)]
-struct Recent {
-    new: HashMap<Key, SignatureCell>,
-    old: HashMap<Key, SignatureCell>,
+struct SignatureCache {
+    new: HashMap<SignatureKey, SignatureCell>,
+    old: HashMap<SignatureKey, SignatureCell>,
 }
 
-impl Recent {
-    fn get(&mut self, key: Key) -> SignatureCell {
+impl SignatureCache {
+    fn get(&mut self, key: SignatureKey) -> SignatureCell {
         // A hit in the old generation is not copied to the new one. That would make a lagging consumer evict the
         // signatures that it needs next.
         if let Some(cell) = self.new.get(&key).or_else(|| self.old.get(&key)) {
@@ -153,9 +153,9 @@ mod tests {
 
     /// A signer that counts its calls.
     #[derive(Debug, Default)]
-    struct Counting(AtomicUsize);
+    struct CountingSigner(AtomicUsize);
 
-    impl MessageSigner for Counting {
+    impl MessageSigner for CountingSigner {
         fn sign(&self, text: &str, version: u8) -> Option<String> {
             self.0.fetch_add(1, Ordering::Relaxed);
             Some(format!("{version} {}", text.len()))
@@ -186,7 +186,7 @@ mod tests {
 
     #[tokio::test]
     async fn message_is_signed_once_for_all_queues() {
-        let counting = Arc::new(Counting::default());
+        let counting = Arc::new(CountingSigner::default());
         let signer = DocumentSigner::for_receivers(counting.clone());
         let (mut first, mut second, mut raw) = (message(0, "a"), message(0, "b"), message(0, ""));
         tokio::join!(
@@ -204,8 +204,8 @@ mod tests {
 
     #[test]
     fn bounded_signature_cache_still_serves_lagging_consumer() {
-        let key = |id: usize| -> Key { (1, Sha256::digest(id.to_le_bytes()).into()) };
-        let mut recent = Recent::default();
+        let key = |id: usize| -> SignatureKey { (1, Sha256::digest(id.to_le_bytes()).into()) };
+        let mut recent = SignatureCache::default();
         for id in 0..2 * CACHED_SIGNATURES_MAX {
             recent.get(key(id)).set(String::new()).unwrap();
             let lagging = id.saturating_sub(CACHED_SIGNATURES_MAX / 2);

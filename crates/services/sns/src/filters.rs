@@ -25,7 +25,7 @@ use crate::codec::{
 };
 
 /// The cost of comparing a subscription with its previous version, in equivalent policy bytes.
-const SUBSCRIPTION_BYTES: usize = 16;
+const SUBSCRIPTION_COST_BYTES: usize = 16;
 
 /// Checks the filter policy among a subscription's attributes, if there is one, as AWS does.
 pub(crate) async fn check(
@@ -132,7 +132,7 @@ async fn policies_of(
             .iter()
             .map(|one| one.row.attribute("FilterPolicy"));
         let bytes = texts
-            .map(|text| SUBSCRIPTION_BYTES + text.map_or(0, str::len))
+            .map(|text| SUBSCRIPTION_COST_BYTES + text.map_or(0, str::len))
             .sum();
         expressions
             .run_sized(subscribers.topic.account, bytes, || {
@@ -209,7 +209,7 @@ impl Policies {
 }
 
 /// Whether each archived message passes a subscription's policy.
-pub(crate) async fn passing(
+pub(crate) async fn match_archived_messages(
     expressions: &Expressions,
     row: &Row,
     account: AccountId,

@@ -56,9 +56,9 @@ pub(crate) const REPLAY_CLOCK_SKEW_MS: u64 = 60_000;
 /// The retry delay of an attempt that was skipped because no socket was free.
 pub(crate) const SOCKET_BUSY_DELAY: Duration = Duration::from_secs(5);
 /// Timeout of a whole HTTP delivery, including the wait for sockets and the renewal of credentials.
-pub(crate) const REQUESTS_TIME_MAX: Duration = Duration::from_secs(50);
+pub(crate) const HTTP_DELIVERY_TIMEOUT: Duration = Duration::from_secs(50);
 /// Timeout of any delivery. An email can take nearly this long if the server uses the full timeout of each step.
-pub(crate) const DELIVERY_TIME_MAX: Duration = Duration::from_secs(3_600);
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The minimum duration of an inbox's claims. Claims of messages in flight are renewed, so that no other worker takes
 /// them.
 pub(crate) const CLAIM_TIME_MIN: Duration = levada_worker::LEASE;
@@ -66,9 +66,9 @@ pub(crate) const CLAIM_TIME_MIN: Duration = levada_worker::LEASE;
 pub(crate) const CLAIM_RENEWAL_INTERVAL: Duration = levada_worker::LEASE_RENEWAL;
 /// The minimum delay before an in-doubt message is resent to a receiver that cannot detect duplicates. Later delays
 /// equal the time since the first attempt.
-pub(crate) const REPEAT_WAIT_MIN: Duration = Duration::from_secs(300);
+pub(crate) const IN_DOUBT_RESEND_DELAY_MIN: Duration = Duration::from_secs(300);
 /// An in-doubt message is abandoned after this time, which is how long AWS retries email, SMS and mobile push.
-pub(crate) const REPEAT_SPAN_MAX: Duration = Duration::from_secs(6 * 3_600);
+pub(crate) const IN_DOUBT_RESEND_PERIOD_MAX: Duration = Duration::from_secs(6 * 3_600);
 /// Timeout for connecting to the mail server, across all its addresses. The SMTP timeouts below follow RFC 5321,
 /// section 4.5.3.2.
 pub(crate) const MAIL_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -83,7 +83,7 @@ pub(crate) const MAIL_END_OF_DATA_TIMEOUT: Duration = Duration::from_secs(600);
 /// Timeout of the reply to QUIT, which is ignored.
 pub(crate) const MAIL_QUIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of platform credentials whose tokens and connections are cached.
-pub(crate) const CREDENTIALS_MAX: usize = 256;
+pub(crate) const CACHED_CREDENTIALS_MAX: usize = 256;
 /// Maximum number of deliveries in flight for one subscription.
 pub(crate) const IN_FLIGHT_MAX: usize = 32;
 /// Maximum number of deliveries in flight to a failing endpoint.
@@ -91,7 +91,7 @@ pub(crate) const IN_FLIGHT_FAILING_MAX: usize = 1;
 /// Failures in a row after which an endpoint counts as failing.
 pub(crate) const FAILURE_THRESHOLD: u32 = 3;
 /// Maximum number of messages that a worker claims in one command.
-pub(crate) const CLAIM_MAX: usize = 10;
+pub(crate) const CLAIM_MESSAGES_MAX: usize = 10;
 /// The first pause between two messages to a failing endpoint; it doubles with each failure.
 pub(crate) const FAILING_DELAY_MIN: Duration = Duration::from_millis(50);
 /// The longest pause between two messages to a failing endpoint. A dead endpoint costs one attempt a second, and its

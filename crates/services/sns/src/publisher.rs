@@ -79,7 +79,7 @@ impl<'a> Message<'a> {
 
 /// The number of copies per outcome.
 #[derive(Default)]
-struct Tally {
+struct DeliveryCounts {
     delivered: usize,
     failed: usize,
     redriven: usize,
@@ -130,7 +130,7 @@ impl Publisher<'_> {
                 .ok_or(RouteError::NoSuchTopic)?;
             let topic_attributes = attributes_for_publishing(&subscribers.topic.row);
             let (mut matches, mut copies) = (Vec::with_capacity(messages.len()), 0);
-            let mut tally = Tally::default();
+            let mut tally = DeliveryCounts::default();
             for message in messages {
                 let attributes = message.outgoing.attributes;
                 let selected = match filters::matching_subscribers(
@@ -223,7 +223,7 @@ impl Publisher<'_> {
     }
 
     /// Updates the metrics for published messages and their queue deliveries. Pushed messages are counted on delivery.
-    fn count(&self, topic: &Topic, messages: &[Message<'_>], tally: &Tally) {
+    fn count(&self, topic: &Topic, messages: &[Message<'_>], tally: &DeliveryCounts) {
         self.host
             .deliveries
             .count("sns", "sqs", None, tally.delivered);
@@ -255,7 +255,7 @@ impl Publisher<'_> {
         subscribers: &Subscribers,
         topic_attributes: &TopicAttributes,
         message: &Message<'_>,
-        tally: &mut Tally,
+        tally: &mut DeliveryCounts,
     ) -> Result<(Outgoing, BTreeMap<usize, bool>), RouteError> {
         let topic = &subscribers.topic;
         let archives = topic_attributes.archive_retention_days.is_some();

@@ -15,9 +15,9 @@ pub(crate) const SENDER: Sender = Sender {
     ..Sender::with_principal("sns", "sns.amazonaws.com")
 };
 /// Condition keys that can change a verdict as time passes, though queue and topic stay the same.
-const TIME_KEYS: [&str; 2] = ["aws:currenttime", "aws:epochtime"];
+const TIME_CONDITION_KEYS: [&str; 2] = ["aws:currenttime", "aws:epochtime"];
 /// How long a verdict is cached if the policy has a time condition.
-const TIMED_VERDICT_MS: u64 = 1_000;
+const TIME_DEPENDENT_VERDICT_TTL_MS: u64 = 1_000;
 
 /// Checks that the queue's policy allows the topic to send, by the same rules as for other services' deliveries.
 pub(crate) fn check(access: &Access, topic: &Topic, queue: &Queue) -> Result<(), DeliveryError> {
@@ -47,9 +47,10 @@ struct CachedVerdict {
 }
 
 impl CachedVerdict {
-    fn holds(&self, queue: &Queue, now_ms: u64) -> bool {
+    fn is_still_valid(&self, queue: &Queue, now_ms: u64) -> bool {
         (self.queue, self.version) == (queue.id, queue.version)
-            && (!self.depends_on_time || now_ms.abs_diff(self.at_ms) < TIMED_VERDICT_MS)
+            && (!self.depends_on_time
+                || now_ms.abs_diff(self.at_ms) < TIME_DEPENDENT_VERDICT_TTL_MS)
     }
 }
 
@@ -63,7 +64,7 @@ impl VerdictCache {
         now_ms: u64,
     ) -> bool {
         let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(cached) = cache.filter(|cached| cached.holds(queue, now_ms)) {
+        if let Some(cached) = cache.filter(|cached| cached.is_still_valid(queue, now_ms)) {
             return cached.allows;
         }
         let policy = queue
@@ -72,8 +73,8 @@ impl VerdictCache {
             .and_then(|text| access.policies.parsed(text));
         let allows = (policy.is_none() && topic.account == queue.account)
             || topic_may_send(access, topic, queue);
-        let depends_on_time =
-            policy.is_some_and(|policy| TIME_KEYS.iter().any(|key| policy.depends_on(key)));
+        let depends_on_time = policy
+            .is_some_and(|policy| TIME_CONDITION_KEYS.iter().any(|key| policy.depends_on(key)));
         *cache = Some(CachedVerdict {
             queue: queue.id,
             version: queue.version,
@@ -123,7 +124,7 @@ mod tests {
         Queue::from_row(&row).unwrap()
     }
 
-    fn allowing(condition: &str) -> String {
+    fn policy_with_condition(condition: &str) -> String {
         format!(
             r#"{{"Statement": {{"Effect": "Allow", "Principal": {{"Service": "sns.amazonaws.com"}}, "Action": "SQS:SendMessage",
                 "Resource": "arn:aws:sqs:eu-west-3:444455556666:orders", "Condition": {condition}}}}}"#
@@ -142,7 +143,7 @@ mod tests {
         assert!(topic_may_send(
             &access(),
             &theirs,
-            &queue(1, Some(&allowing("{}")))
+            &queue(1, Some(&policy_with_condition("{}")))
         ));
         for (condition, allows) in [
             (
@@ -164,7 +165,7 @@ mod tests {
             (r#"{"Bool": {"aws:SecureTransport": "true"}}"#, true),
             (r#"{"Null": {"aws:PrincipalAccount": "false"}}"#, false),
         ] {
-            let target = queue(1, Some(&allowing(condition)));
+            let target = queue(1, Some(&policy_with_condition(condition)));
             assert_eq!(
                 topic_may_send(&access(), &theirs, &target),
                 allows,
@@ -182,7 +183,7 @@ mod tests {
     #[test]
     fn verdict_is_cached_per_queue_version() {
         let (theirs, cache) = (topic("111122223333"), VerdictCache::default());
-        let open = allowing("{}");
+        let open = policy_with_condition("{}");
         assert!(cache.may_send(&access(), &theirs, &queue(1, Some(&open)), NOW_MS));
         // The policy is not read again, as the queue's version is the same.
         assert!(cache.may_send(&access(), &theirs, &queue(1, None), NOW_MS));
@@ -203,13 +204,15 @@ mod tests {
             assert!(cache.may_send(&access(), &theirs, &queue(1, Some(policy)), NOW_MS));
             cache.0.into_inner().unwrap().unwrap()
         };
-        let timed = allowing(r#"{"NumericGreaterThan": {"aws:EpochTime": "1"}}"#);
-        for (policy, holds_longer) in [(allowing("{}"), true), (timed, false)] {
+        let timed = policy_with_condition(r#"{"NumericGreaterThan": {"aws:EpochTime": "1"}}"#);
+        for (policy, holds_longer) in [(policy_with_condition("{}"), true), (timed, false)] {
             let cached = cached(&policy);
             let target = queue(1, Some(&policy));
-            assert!(cached.holds(&target, cached.at_ms + TIMED_VERDICT_MS - 1));
+            assert!(
+                cached.is_still_valid(&target, cached.at_ms + TIME_DEPENDENT_VERDICT_TTL_MS - 1)
+            );
             assert_eq!(
-                cached.holds(&target, cached.at_ms + TIMED_VERDICT_MS),
+                cached.is_still_valid(&target, cached.at_ms + TIME_DEPENDENT_VERDICT_TTL_MS),
                 holds_longer
             );
         }

@@ -58,11 +58,11 @@ pub(crate) async fn run_replays(host: Arc<Host>) {
 pub(crate) fn published_at(record: &Record) -> Timestamp {
     let stored = StoredMessage::from_payload(record.payload.clone());
     stored.map_or(Timestamp::from_millis(record.sent_at), |stored| {
-        time_of(&stored, record)
+        publish_time(&stored, record)
     })
 }
 
-fn time_of(stored: &StoredMessage, record: &Record) -> Timestamp {
+fn publish_time(stored: &StoredMessage, record: &Record) -> Timestamp {
     let notification = stored.notification.as_ref();
     let time_ms = notification.map_or(record.sent_at, |notification| notification.time_ms);
     Timestamp::from_millis(time_ms)
@@ -212,7 +212,7 @@ impl ReplayTask {
         if read.next <= known.next {
             return Ok(None);
         }
-        let passing = filters::passing(
+        let passing = filters::match_archived_messages(
             &self.host.expressions,
             &subscription.row,
             only.topic.account,
@@ -274,7 +274,7 @@ fn select_messages<'a>(
     let mut messages = Vec::new();
     for (record, passes) in read.records.iter().zip(passing) {
         let is_replayed = record.position < known.live_from;
-        if is_replayed && policy.is_none_or(|policy| ends_before(policy, record)) {
+        if is_replayed && policy.is_none_or(|policy| is_past_replay_end(policy, record)) {
             // The rest of the archive is out of range, so skip to the messages published since the replay started.
             let through = known.live_from - 1;
             return Selection { messages, through };
@@ -286,7 +286,7 @@ fn select_messages<'a>(
                 continue;
             }
         };
-        let is_in_range = |policy: ReplayPolicy| policy.has(time_of(&stored, record));
+        let is_in_range = |policy: ReplayPolicy| policy.has(publish_time(&stored, record));
         if is_replayed && !policy.is_some_and(is_in_range) {
             continue;
         }
@@ -304,7 +304,7 @@ fn select_messages<'a>(
 }
 
 /// Whether a message reached the topic partition so late that it and all later ones are past the policy's end.
-fn ends_before(policy: ReplayPolicy, record: &Record) -> bool {
+fn is_past_replay_end(policy: ReplayPolicy, record: &Record) -> bool {
     policy.ending_point.is_some_and(|end| {
         let end_ms = end.as_millis().saturating_add(REPLAY_CLOCK_SKEW_MS);
         record.sent_at > end_ms

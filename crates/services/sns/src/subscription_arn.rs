@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use crate::codec::SubscriptionArn;
 
 /// The bits available for the row number, next to the UUID's variant.
-const NUMBER_BITS: u32 = 62;
+const ROW_NUMBER_BITS: u32 = 62;
 
 /// A subscription's ARN.
 pub(crate) fn from_row(topic: &Topic, row: &Subscription) -> String {
@@ -27,8 +27,8 @@ pub(crate) fn from_number(topic: &Topic, number: u64, created_at_ms: u64) -> Str
 pub(crate) fn number_of(arn: &SubscriptionArn) -> Option<u64> {
     let digits: String = arn.id.chars().filter(|c| *c != '-').collect();
     let bits = u128::from_str_radix(&digits, 16).ok()?;
-    Some(mixed(
-        (bits as u64) & (u64::MAX >> (64 - NUMBER_BITS)),
+    Some(xor_with_hash(
+        (bits as u64) & (u64::MAX >> (64 - ROW_NUMBER_BITS)),
         (bits >> 64) as u64,
     ))
 }
@@ -44,14 +44,14 @@ fn uuid_of(topic: u64, number: u64, created_at_ms: u64) -> Uuid {
     bytes[6] = (bytes[6] & 0x0f) | 0x40;
     let mut head = [0; 8];
     head.copy_from_slice(&bytes[..8]);
-    let tail = mixed(number, u64::from_be_bytes(head)) | (0b10 << NUMBER_BITS);
+    let tail = xor_with_hash(number, u64::from_be_bytes(head)) | (0b10 << ROW_NUMBER_BITS);
     bytes[8..].copy_from_slice(&tail.to_be_bytes());
     Uuid(bytes)
 }
 
 /// XORs a number with a hash, and is thus its own inverse.
-const fn mixed(number: u64, with: u64) -> u64 {
-    (number ^ with) & (u64::MAX >> (64 - NUMBER_BITS))
+const fn xor_with_hash(number: u64, with: u64) -> u64 {
+    (number ^ with) & (u64::MAX >> (64 - ROW_NUMBER_BITS))
 }
 
 #[cfg(test)]

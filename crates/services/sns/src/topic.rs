@@ -8,7 +8,7 @@ use crate::codec::TopicAttributes;
 pub(crate) const DATA_PROTECTION: &str = "DataProtectionPolicy";
 
 /// The attributes that publishing needs.
-const FOR_PUBLISHING: &[&str] = &[
+const PUBLISH_ATTRIBUTES: &[&str] = &[
     "ArchivePolicy",
     "ContentBasedDeduplication",
     "FifoTopic",
@@ -20,7 +20,7 @@ const FOR_PUBLISHING: &[&str] = &[
 pub(crate) fn attributes_for_publishing(row: &TopicRow) -> TopicAttributes {
     let attributes = row.attributes.iter();
     TopicAttributes::from_stored(
-        attributes.filter(|(name, _)| FOR_PUBLISHING.contains(&name.as_str())),
+        attributes.filter(|(name, _)| PUBLISH_ATTRIBUTES.contains(&name.as_str())),
     )
 }
 

@@ -21,9 +21,9 @@ use levada_types::{PartitionId, QueueId};
 use serde_json::{Value, json};
 
 /// The default number of messages for `queues/peek`.
-const PEEKED_DEFAULT: usize = 10;
+const PEEK_MESSAGES_DEFAULT: usize = 10;
 /// Maximum number of source queues that are listed for a dead-letter queue.
-const SOURCES_MAX: usize = 1_000;
+const DEAD_LETTER_SOURCES_MAX: usize = 1_000;
 /// Maximum number of blocked FIFO groups that `queues/show` lists.
 const BLOCKED_GROUPS_MAX: usize = 5;
 
@@ -92,7 +92,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let partitions = holds.get(&queue.id).map_or(&[][..], Vec::as_slice);
     let sources = scope
         .broker
-        .dead_letter_sources(queue.id, None, SOURCES_MAX);
+        .dead_letter_sources(queue.id, None, DEAD_LETTER_SOURCES_MAX);
     let names = NodeNames::new(scope.broker.peer_addresses());
     let blocked_groups = if may_be_blocked(&queue, total_counts(queue.id, &holds)) {
         in_flight::blocked_groups(&scope.broker, &queue, BLOCKED_GROUPS_MAX).await
@@ -125,7 +125,7 @@ async fn peek(
     scope: &Scope,
     request: &Request,
 ) -> Result<Value, ViewError> {
-    let count = request.count.unwrap_or(PEEKED_DEFAULT);
+    let count = request.count.unwrap_or(PEEK_MESSAGES_DEFAULT);
     if !(1..=PEEKED_MAX).contains(&count) {
         return Err(ViewError::Malformed(format!(
             "the message count must be 1 to {PEEKED_MAX}, not {count}; use the cursor in the response to get more"
@@ -245,7 +245,7 @@ mod tests {
 
     use super::*;
 
-    fn holds(ready: u64, oldest_age_ms: Option<u64>) -> PartitionStats {
+    fn partition_stats(ready: u64, oldest_age_ms: Option<u64>) -> PartitionStats {
         PartitionStats {
             counts: QueueCounts {
                 ready,
@@ -270,11 +270,14 @@ mod tests {
 
     #[test]
     fn queue_total_requires_responses_from_all_partitions() {
-        let all = queue_stats(&[Some(holds(3, Some(70))), Some(holds(0, None))]);
+        let all = queue_stats(&[
+            Some(partition_stats(3, Some(70))),
+            Some(partition_stats(0, None)),
+        ]);
         let sum = total_counts(QueueId(1), &all).unwrap();
         assert_eq!((sum.counts.ready, sum.counts.in_flight), (3, 2));
         assert_eq!((sum.accepted, sum.oldest_age_ms), (20, Some(70)));
-        let some = queue_stats(&[Some(holds(3, Some(70))), None]);
+        let some = queue_stats(&[Some(partition_stats(3, Some(70))), None]);
         assert_eq!(total_counts(QueueId(1), &some), None);
         assert_eq!(counts(None).waiting, None);
     }

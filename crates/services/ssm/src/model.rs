@@ -39,16 +39,21 @@ impl Document for ParameterRow {
 pub(crate) const DATA_TYPE: &str = "text";
 
 /// A name without its leading slash.
-pub(crate) fn relative(name: &str) -> &str {
+pub(crate) fn relative_name(name: &str) -> &str {
     name.strip_prefix('/').unwrap_or(name)
 }
 
 pub(crate) fn row_name(caller: &Caller, name: &str) -> String {
-    format!("{}/{}/{}", caller.account, caller.region, relative(name))
+    format!(
+        "{}/{}/{}",
+        caller.account,
+        caller.region,
+        relative_name(name)
+    )
 }
 
 pub(crate) fn arn(caller: &Caller, name: &str) -> String {
-    caller.regional_arn("ssm", &format!("parameter/{}", relative(name)))
+    caller.regional_arn("ssm", &format!("parameter/{}", relative_name(name)))
 }
 
 /// The parameters of the caller's account and region whose names follow `after`, in order.

@@ -5,7 +5,7 @@ use levada_host::stacks::{Physical, Provider, ResourceType, Schema, StackContext
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::model::relative;
+use crate::model::relative_name;
 use crate::service::API;
 
 /// The resource types that stacks can deploy.
@@ -74,7 +74,7 @@ impl ResourceType for Parameter {
         physical: &mut Physical,
         old: Option<&Self>,
     ) -> Result<(), Failure> {
-        let arn = cx.arn("ssm", &format!("parameter/{}", relative(&physical.id)));
+        let arn = cx.arn("ssm", &format!("parameter/{}", relative_name(&physical.id)));
         physical.set("Arn", arn.as_str());
         physical.set("Type", self.r#type.as_str());
         physical.set("Value", self.value.as_str());

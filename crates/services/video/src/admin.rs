@@ -10,9 +10,9 @@ use crate::model::{StreamKey, VideoStream};
 use crate::store::{Clock, Span, Store};
 
 /// How many recent fragments the bit rate is computed from.
-const LATEST: usize = 10;
+const BIT_RATE_FRAGMENTS: usize = 10;
 /// A stream without a new fragment for this long is not live. A fragment lasts at most 10 s.
-const SILENT_MS: u64 = 30_000;
+const LIVE_IDLE_MS_MAX: u64 = 30_000;
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("video/list"),
@@ -84,7 +84,7 @@ async fn describe_stream(
         to_ms: u64::MAX,
     };
     let oldest = recording.range(all, 0, 1).await?;
-    let latest = recording.latest(LATEST).await?;
+    let latest = recording.latest(BIT_RATE_FRAGMENTS).await?;
     let (bytes, played_ms) = latest.iter().fold((0, 0), |(bytes, played_ms), fragment| {
         (bytes + fragment.bytes, played_ms + fragment.duration_ms)
     });
@@ -93,7 +93,7 @@ async fn describe_stream(
     let is_live = latest.first().zip(last).is_some_and(|(first, last)| {
         let arrival_span_ms = last.server_ms - first.server_ms;
         let silent_ms = scope.broker.now_ms().saturating_sub(last.server_ms);
-        silent_ms < SILENT_MS && arrival_span_ms * 2 >= played_ms - first.duration_ms
+        silent_ms < LIVE_IDLE_MS_MAX && arrival_span_ms * 2 >= played_ms - first.duration_ms
     });
     Ok(model::VideoStream {
         name: name.to_owned(),

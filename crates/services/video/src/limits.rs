@@ -30,13 +30,13 @@ pub(crate) const LIVE_RETENTION: Duration = Duration::from_secs(300);
 pub(crate) const PAGE_ENTRIES: u64 = 256;
 
 /// Index pages that a node caches, about 16 MiB.
-pub(crate) const PAGES_MAX: usize = 512;
+pub(crate) const CACHED_PAGES_MAX: usize = 512;
 
 /// A search by producer timestamp covers this many of the most recent backward jumps of the producer's clock.
-pub(crate) const RUNS_MAX: usize = 4_096;
+pub(crate) const SEARCHED_RUNS_MAX: usize = 4_096;
 
 /// How long a new connection waits for the previous one to finish its fragment.
-pub(crate) const TAKEOVER_MAX: Duration = Duration::from_secs(12);
+pub(crate) const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Fragments that one index query returns.
 pub(crate) const FRAGMENTS_MAX: usize = 5_000;

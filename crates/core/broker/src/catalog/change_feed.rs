@@ -17,7 +17,7 @@ use crate::broker::Broker;
 /// Minimum interval between full rescans, which limits the work that a series of elections causes.
 const RESCAN_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Maximum number of keys in a batch. A larger batch becomes [`Changes::All`].
-const BATCH_ROWS_MAX: usize = 4_096;
+const CHANGED_KEYS_MAX: usize = 4_096;
 
 /// What has changed since a feed's previous batch.
 #[derive(Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl CatalogFeed {
 
     fn add(&mut self, change: Option<RowKey>) {
         match (&mut self.pending, change) {
-            (Changes::Rows(keys), Some(key)) if keys.len() < BATCH_ROWS_MAX => {
+            (Changes::Rows(keys), Some(key)) if keys.len() < CHANGED_KEYS_MAX => {
                 keys.insert(key);
             }
             (pending, _) => *pending = Changes::All,

@@ -10,7 +10,7 @@ use thiserror::Error;
 use crate::broker::Broker;
 
 /// Maximum number of attempts at an update that conflicts with concurrent updates.
-const ATTEMPTS_MAX: usize = 16;
+const UPDATE_ATTEMPTS_MAX: usize = 16;
 /// Number of rows that a listing reads each time it locks the catalog.
 const PAGE_SIZE: usize = 1_000;
 
@@ -105,7 +105,7 @@ impl Broker {
         edit: impl Fn(Option<T>) -> Result<(Option<T>, A), E>,
     ) -> Result<A, DocumentError<E>> {
         let name = name.as_ref();
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..UPDATE_ATTEMPTS_MAX {
             self.catch_up_catalog().await?;
             let stored = self.value(T::KIND, name);
             let version = stored.as_ref().map_or(0, |(_, version)| *version);

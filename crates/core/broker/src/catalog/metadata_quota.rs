@@ -12,8 +12,8 @@ use crate::state::metadata_quota::{Admission, ConfiguredQuota, State};
 
 /// When all accounts together use this much, the built-in quota drops to [`REDUCED_QUOTA_BYTES`]. Each account counts
 /// only up to the default quota.
-const SHARED_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
-const REDUCED_BYTES: u64 = 16 * 1024 * 1024;
+const ALL_ACCOUNTS_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
+const REDUCED_QUOTA_BYTES: u64 = 16 * 1024 * 1024;
 /// An update that adds at most this much may use a reserve beyond the quota, because disabling or stopping a resource
 /// can enlarge its row.
 const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
@@ -61,10 +61,10 @@ impl Broker {
         match self
             .router
             .catalog()
-            .read(|catalog| catalog.usage().within_default())
+            .read(|catalog| catalog.usage().bytes_within_default_quota())
         {
-            ..SHARED_BYTES_MAX => METADATA_BYTES_DEFAULT,
-            _ => REDUCED_BYTES,
+            ..ALL_ACCOUNTS_BYTES_MAX => METADATA_BYTES_DEFAULT,
+            _ => REDUCED_QUOTA_BYTES,
         }
     }
 

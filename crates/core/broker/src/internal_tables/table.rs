@@ -17,16 +17,16 @@ use crate::broker::Broker;
 use crate::model::{INTERNAL_PREFIX, Table};
 use crate::state::metadata_quota::Admission;
 
-const KIND: &str = "kind";
-const NAME: &str = "name";
-const VALUE: &str = "value";
+const KIND_ATTRIBUTE: &str = "kind";
+const NAME_ATTRIBUTE: &str = "name";
+const VALUE_ATTRIBUTE: &str = "value";
 /// Maximum size of a page of results, and of a single value.
 const PAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Writes up to this size are accepted even on a nearly full disk. A worker that cannot store its checkpoint stops, and
 /// its records would expire undelivered.
 const RESERVE_WRITE_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of attempts to create a table that other nodes may be creating concurrently.
-const ATTEMPTS_MAX: usize = 4;
+const CREATE_ATTEMPTS_MAX: usize = 4;
 
 /// The condition that the stored value must meet for a write to be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl<'a> InternalTable<'a> {
     /// Opens a table, and creates it if necessary.
     #[boxed]
     pub async fn open_or_create(broker: &'a Broker, table_name: &str) -> Result<Self, RouteError> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..CREATE_ATTEMPTS_MAX {
             if let Some(table) = Self::open(broker, table_name).await? {
                 return Ok(table);
             }
@@ -236,8 +236,8 @@ fn catalog_row(table_name: &str) -> Result<TableRow, RouteError> {
         region: region.to_string(),
         name,
         key: Some(KeySchema {
-            hash: Some(string_key(KIND)),
-            range: Some(string_key(NAME)),
+            hash: Some(string_key(KIND_ATTRIBUTE)),
+            range: Some(string_key(NAME_ATTRIBUTE)),
         }),
         on_demand: true,
         protected: true,
@@ -251,7 +251,7 @@ fn encode_write(table: &Table, write: InternalWrite<'_>) -> ItemWrite {
         None => item_write::Action::Delete(WriteDelete {}),
         Some(value) => {
             let mut item = key.clone();
-            item.insert(VALUE.to_owned(), AttributeValue::B(value));
+            item.insert(VALUE_ATTRIBUTE.to_owned(), AttributeValue::B(value));
             item_write::Action::Put(encode_item(&item))
         }
     };
@@ -267,12 +267,15 @@ fn encode_write(table: &Table, write: InternalWrite<'_>) -> ItemWrite {
 
 fn key(kind: &str, name: &str) -> Item {
     let text = |text: &str| AttributeValue::S(text.to_owned());
-    Item::from([(KIND.to_owned(), text(kind)), (NAME.to_owned(), text(name))])
+    Item::from([
+        (KIND_ATTRIBUTE.to_owned(), text(kind)),
+        (NAME_ATTRIBUTE.to_owned(), text(name)),
+    ])
 }
 
 fn decode(item: &[u8]) -> Result<(String, Bytes), RouteError> {
     let mut item = decode_item(item).map_err(|error| RouteError::Unreadable(error.to_string()))?;
-    match (item.remove(NAME), item.remove(VALUE)) {
+    match (item.remove(NAME_ATTRIBUTE), item.remove(VALUE_ATTRIBUTE)) {
         (Some(AttributeValue::S(name)), Some(AttributeValue::B(value))) => Ok((name, value)),
         _ => Err(RouteError::Unreadable(
             "invalid item in an internal table".to_owned(),
@@ -283,7 +286,7 @@ fn decode(item: &[u8]) -> Result<(String, Bytes), RouteError> {
 fn condition(precondition: &Precondition) -> Vec<ConditionStep> {
     let path = AttributePath {
         steps: vec![PathStep {
-            kind: Some(path_step::Kind::Name(VALUE.to_owned())),
+            kind: Some(path_step::Kind::Name(VALUE_ATTRIBUTE.to_owned())),
         }],
     };
     let kind = match precondition {

@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::state::peer_handlers::{OwnerHandler, OwnerHandlers, OwnerKind};
 
 /// How long a call waits for the partition to have a leader.
-const LEADERLESS_MAX: Duration = Duration::from_secs(10);
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Delay before a retry if the last known leader is unreachable or no longer leads.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
@@ -56,7 +56,7 @@ impl Broker {
             .router
             .route(partition)
             .ok_or(RouteError::Unavailable)?;
-        let deadline = Instant::now() + LEADERLESS_MAX;
+        let deadline = Instant::now() + LEADER_WAIT_MAX;
         while Instant::now() < deadline {
             let leader = route.leader();
             if leader == Some(self.router.node()) {
@@ -86,7 +86,7 @@ impl Broker {
             let delay = if leader.is_some() {
                 RETRY_DELAY
             } else {
-                LEADERLESS_MAX
+                LEADER_WAIT_MAX
             };
             let until = deadline.min(Instant::now() + delay);
             // The result does not matter: the leader is looked up again.

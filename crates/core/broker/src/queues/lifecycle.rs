@@ -208,7 +208,7 @@ impl Broker {
         if let Some(source) = self.queue(QueueId(command.source)) {
             command.to_move = self.counts(&source).await?.ready;
         }
-        self.task_change(catalog::Kind::StartMoveTask(command))
+        self.change_move_task(catalog::Kind::StartMoveTask(command))
             .await
     }
 
@@ -220,7 +220,7 @@ impl Broker {
             cancel: true,
             ..UpdateMoveTask::default()
         };
-        self.task_change(catalog::Kind::UpdateMoveTask(update))
+        self.change_move_task(catalog::Kind::UpdateMoveTask(update))
             .await
     }
 
@@ -285,7 +285,7 @@ impl Broker {
         self.router.configure(queue, partition).await
     }
 
-    async fn task_change(&self, kind: catalog::Kind) -> Change<MoveTaskRow> {
+    async fn change_move_task(&self, kind: catalog::Kind) -> Change<MoveTaskRow> {
         match self.change_catalog(kind).await? {
             Ok(catalog_outcome::Kind::MoveTask(row)) => Ok(Ok(row)),
             other => unexpected_outcome(other),

@@ -21,7 +21,7 @@ use crate::broker::Broker;
 use crate::model::{PartitionSet, Queue, ReceiveOptions, Received};
 
 /// When a partition has had no live leader for this long, a receive moves on to the queue's other partitions.
-const RECEIVE_FAILOVER: Duration = Duration::from_millis(120);
+const RECEIVE_FAILOVER_DELAY: Duration = Duration::from_millis(120);
 
 /// A source of messages for a receive: a queue, a single queue partition, or a queue on a stream.
 pub(crate) trait Source: Sync {
@@ -312,9 +312,12 @@ impl Broker {
             }
         });
         let results = futures::future::try_join_all(deletes).await?;
-        Ok(in_order(receipts.len(), groups.values(), results, |r| {
-            DeleteResult::try_from(r).unwrap_or(DeleteResult::Deleted)
-        }))
+        Ok(restore_request_order(
+            receipts.len(),
+            groups.values(),
+            results,
+            |r| DeleteResult::try_from(r).unwrap_or(DeleteResult::Deleted),
+        ))
     }
 
     /// Sets visibility timeouts, in milliseconds from now; results are in the order of the receipts.
@@ -401,9 +404,12 @@ impl Broker {
             }
         });
         let results = futures::future::try_join_all(all).await?;
-        Ok(in_order(changes.len(), groups.values(), results, |r| {
-            VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound)
-        }))
+        Ok(restore_request_order(
+            changes.len(),
+            groups.values(),
+            results,
+            |r| VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound),
+        ))
     }
 }
 
@@ -443,7 +449,7 @@ pub(super) async fn next_late_claim(
     .await
 }
 
-/// Resolves when the partition has had no healthy leader for [`RECEIVE_FAILOVER`].
+/// Resolves when the partition has had no healthy leader for [`RECEIVE_FAILOVER_DELAY`].
 async fn leader_is_lost(route: &Route) {
     let mut healthy = route.health();
     loop {
@@ -451,7 +457,7 @@ async fn leader_is_lost(route: &Route) {
             std::future::pending::<()>().await;
         }
         let recovered = healthy.wait_for(|healthy| *healthy);
-        if tokio::time::timeout(RECEIVE_FAILOVER, recovered)
+        if tokio::time::timeout(RECEIVE_FAILOVER_DELAY, recovered)
             .await
             .is_err()
         {
@@ -480,7 +486,7 @@ pub(crate) fn by_partition<T>(
 }
 
 /// Puts the partitions' results back into the order of the request.
-pub(crate) fn in_order<'a, T: 'a, R: Copy>(
+pub(crate) fn restore_request_order<'a, T: 'a, R: Copy>(
     count: usize,
     groups: impl Iterator<Item = &'a Vec<(usize, T)>>,
     results: Vec<Vec<i32>>,

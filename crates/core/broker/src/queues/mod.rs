@@ -25,7 +25,7 @@ use crate::broker::Broker;
 use crate::state::State;
 
 pub use guarded_receive::GuardedReceive;
-pub(crate) use messages::{Source, by_partition, in_order};
+pub(crate) use messages::{Source, by_partition, restore_request_order};
 pub use peek::{
     DeadLetters, MessageState, PEEKED_MAX, PartitionStats, Peek, PeekedMessage, QueuePartition,
 };

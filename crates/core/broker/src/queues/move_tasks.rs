@@ -17,7 +17,7 @@ use crate::broker::Broker;
 /// Maximum number of messages that one command moves.
 const STEP_MESSAGES_MAX: usize = 64;
 /// The task pauses while the partition's outbox has this many items.
-const OUTBOX_MAX: usize = 1_000;
+const OUTBOX_ITEMS_MAX: usize = 1_000;
 /// Interval between progress reports to the catalog.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before the task list is read again, and before a step is retried.
@@ -75,13 +75,13 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         .copied()
         .unwrap_or(0);
     let mut reported = Instant::now();
-    let mut limiter = Rate::new(task.rate_max, source_partition_count(broker, &task));
+    let mut limiter = RateLimiter::new(task.rate_max, source_partition_count(broker, &task));
     while group.is_leader() {
         let Some(current) = broker.move_task(task.task) else {
             return;
         };
         let step = if current.status == MoveTaskStatus::Running as i32 {
-            step(broker, group, &task, limiter.allowance()).await
+            step(broker, group, &task, limiter.next_step_size()).await
         } else {
             Step::Finished
         };
@@ -92,20 +92,20 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
             }
             Step::Wait => tokio::time::sleep(RETRY_DELAY).await,
             Step::Finished => {
-                if report(broker, &task, partition, moved, true, String::new()).await {
+                if report_progress(broker, &task, partition, moved, true, String::new()).await {
                     return;
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
             }
             Step::Failed(reason) => {
-                if report(broker, &task, partition, moved, false, reason).await {
+                if report_progress(broker, &task, partition, moved, false, reason).await {
                     return;
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
         if reported.elapsed() >= REPORT_INTERVAL {
-            report(broker, &task, partition, moved, false, String::new()).await;
+            report_progress(broker, &task, partition, moved, false, String::new()).await;
             reported = Instant::now();
         }
     }
@@ -127,7 +127,7 @@ fn source_partition_count(broker: &Broker, task: &MoveTaskRow) -> usize {
 async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) -> Step {
     let source = QueueId(task.source);
     let waiting = group.read(|p| p.outbox_waiting());
-    if waiting >= OUTBOX_MAX {
+    if waiting >= OUTBOX_ITEMS_MAX {
         return Step::Wait;
     }
     let positions = group.read(|p| p.peek_ready(source, max));
@@ -177,7 +177,7 @@ async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) ->
     }
 }
 
-async fn report(
+async fn report_progress(
     broker: &Broker,
     task: &MoveTaskRow,
     partition: PartitionId,
@@ -198,13 +198,13 @@ async fn report(
 }
 
 /// Limits a task to its rate, of which each partition gets an equal share.
-struct Rate {
+struct RateLimiter {
     per_second: Option<f64>,
     start: Instant,
     count: u64,
 }
 
-impl Rate {
+impl RateLimiter {
     fn new(rate_max: u32, partition_count: usize) -> Self {
         let per_second = (rate_max > 0).then(|| f64::from(rate_max) / partition_count as f64);
         Self {
@@ -216,7 +216,7 @@ impl Rate {
 
     /// The number of messages to move next: what the rate allows in 200 ms, so that a cancellation takes effect
     /// quickly.
-    fn allowance(&self) -> usize {
+    fn next_step_size(&self) -> usize {
         match self.per_second {
             None => STEP_MESSAGES_MAX,
             Some(rate) => ((rate / 5.0) as usize).clamp(1, STEP_MESSAGES_MAX),

@@ -22,7 +22,7 @@ use crate::state::queues::delivery_failures::DeliveryFailure;
 /// Maximum number of messages in one peek. Each may need a separate disk read.
 pub const PEEKED_MAX: usize = 100;
 /// Maximum number of messages in one sequential read of a partition.
-const SCANNED_MAX: usize = 4_096;
+const SCAN_MESSAGES_MAX: usize = 4_096;
 /// Maximum total size of the messages in one peek, unless a single message is larger.
 const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
@@ -281,7 +281,7 @@ impl Broker {
         let request = proto::PeekRequest {
             queue: queue.id.0,
             from,
-            messages_max: max.min(SCANNED_MAX) as u32,
+            messages_max: max.min(SCAN_MESSAGES_MAX) as u32,
             bytes_max: PEEKED_BYTES_MAX as u64,
             selection: selection.into(),
         };
@@ -442,7 +442,7 @@ pub(super) async fn handle_peek(
         route.tick_if_due(&group).await;
     }
     let queue = QueueId(request.queue);
-    let max = SCANNED_MAX.min(request.messages_max as usize);
+    let max = SCAN_MESSAGES_MAX.min(request.messages_max as usize);
     let bytes_max = usize::try_from(request.bytes_max).unwrap_or(usize::MAX);
     let selection = Selection::try_from(request.selection).map_err(malformed)?;
     let mut waiting = group.read(|p| p.select(queue, selection, request.from, max + 1));
@@ -510,7 +510,7 @@ mod tests {
         }
     }
 
-    fn seen(peek: &Peek) -> Vec<(u32, u64)> {
+    fn message_positions(peek: &Peek) -> Vec<(u32, u64)> {
         let messages = peek.messages.iter();
         messages.map(|m| (m.partition.0, m.position)).collect()
     }
@@ -526,12 +526,15 @@ mod tests {
             ]
         };
         let all = merge(pages(), 10, usize::MAX);
-        assert_eq!(seen(&all), [(1, 4), (1, 5), (2, 1), (2, 2), (1, 9)]);
+        assert_eq!(
+            message_positions(&all),
+            [(1, 4), (1, 5), (2, 1), (2, 2), (1, 9)]
+        );
         assert!(!all.more);
         let after = [(1, 10), (2, 3), (3, 1)].map(|(p, from)| (PartitionId(p), from));
         assert_eq!(all.after, after.into());
         let some = merge(pages(), 3, usize::MAX);
-        assert_eq!(seen(&some), [(1, 4), (1, 5), (2, 1)]);
+        assert_eq!(message_positions(&some), [(1, 4), (1, 5), (2, 1)]);
         assert!(some.more);
         assert_eq!(some.after[&PartitionId(1)], 6);
         assert_eq!(some.after[&PartitionId(2)], 2);
@@ -545,16 +548,19 @@ mod tests {
         ];
         let peek = merge(pages, 10, usize::MAX);
         // The first partition has more messages, which may be older than the second partition's next one.
-        assert_eq!(seen(&peek), [(2, 1), (1, 1)]);
+        assert_eq!(message_positions(&peek), [(2, 1), (1, 1)]);
         assert!(peek.more);
     }
 
     #[test]
     fn byte_limit_ends_page_but_allows_one_message() {
         let pages = || vec![page(1, false, &[(1, 10), (2, 11), (3, 12)])];
-        assert_eq!(seen(&merge(pages(), 10, 1)), [(1, 1)]);
+        assert_eq!(message_positions(&merge(pages(), 10, 1)), [(1, 1)]);
         let peek = merge(pages(), 10, 250);
-        assert_eq!((seen(&peek), peek.more), (vec![(1, 1), (1, 2)], true));
+        assert_eq!(
+            (message_positions(&peek), peek.more),
+            (vec![(1, 1), (1, 2)], true)
+        );
     }
 
     #[test]
@@ -570,7 +576,7 @@ mod tests {
         };
         let lost = Page::from_reply(PartitionId(2), 1, reply).unwrap();
         let peek = merge(vec![page(1, false, &[(1, 10)]), lost], 10, usize::MAX);
-        assert_eq!(seen(&peek), [(2, 7), (1, 1)]);
+        assert_eq!(message_positions(&peek), [(2, 7), (1, 1)]);
         assert_eq!(peek.messages[0].record, None);
         assert_eq!(peek.messages[0].receive_count, 2);
     }

@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::model::PartitionSet;
 
 /// Maximum number of queue partitions that are watched on other nodes. Further polls are rejected.
-const WATCHED_MAX: usize = 8_192;
+const WATCHED_PARTITIONS_MAX: usize = 8_192;
 /// The leader responds after this time even without a message. This also bounds the cost of abandoned polls.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Timeout of a request to the leader. It must exceed [`LEADER_WAIT_MAX`].
@@ -43,7 +43,7 @@ impl Broker {
             if watched.contains(&(queue.id, *partition)) {
                 continue;
             }
-            if watched.len() >= WATCHED_MAX {
+            if watched.len() >= WATCHED_PARTITIONS_MAX {
                 return Err(RouteError::Overloaded);
             }
             watched.insert((queue.id, *partition));
@@ -124,14 +124,14 @@ pub(super) async fn handle_request(
         if !group.is_leader() {
             return Err(not_leader());
         }
-        let messages = claimable(&group, queue);
+        let messages = claimable_count(&group, queue);
         if messages > 0 || tokio::time::timeout_at(deadline, notified).await.is_err() {
             return Ok(proto::AwaitReply { messages }.encode_to_vec().into());
         }
     }
 }
 
-fn claimable(group: &Group, queue: QueueId) -> u32 {
+fn claimable_count(group: &Group, queue: QueueId) -> u32 {
     let now = group.now();
     group.read(|partition| {
         let is_due = partition.next_due().is_some_and(|due| due <= now);

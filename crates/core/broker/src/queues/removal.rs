@@ -8,12 +8,12 @@ use crate::broker::Broker;
 use crate::model::Queue;
 
 /// The first partition format with `RemoveMessages`.
-const FORMAT: u32 = 5;
+const REMOVE_MESSAGES_FORMAT: u32 = 5;
 
 impl Broker {
     /// Whether every member supports [`Self::remove_messages`].
     pub fn can_remove_messages(&self) -> bool {
-        self.format() >= FORMAT
+        self.format() >= REMOVE_MESSAGES_FORMAT
     }
 
     /// Deletes or moves ready messages of one partition atomically, and returns how many were still ready.

@@ -21,7 +21,7 @@ use crate::broker::Broker;
 use crate::model::{Queue, ReceiveOptions};
 
 /// The first partition format whose nodes all route sends by group.
-const FORMAT: u32 = 5;
+const SPREAD_FIFO_FORMAT: u32 = 5;
 /// Limits of the random backoff between sends that compete for a deduplication ID.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// for an election.
 const ATTEMPT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 
-enum Stored {
+enum StoreOutcome {
     All(Vec<Sent>),
     /// Nothing was stored, because the send's fencing token did not exceed this value, which a competing send has set.
     Fenced(u64),
@@ -39,7 +39,8 @@ impl Broker {
     /// Whether a new FIFO queue gets several partitions.
     pub(super) fn should_spread(&self, queue: &CreateQueue) -> bool {
         let limit = queue.attributes.get("FifoThroughputLimit");
-        limit.is_some_and(|limit| limit == "perMessageGroupId") && self.format() >= FORMAT
+        limit.is_some_and(|limit| limit == "perMessageGroupId")
+            && self.format() >= SPREAD_FIFO_FORMAT
     }
 
     /// Like [`Self::send`] for a queue that [is spread](Queue::is_spread_fifo), with one result per message. If a
@@ -53,7 +54,8 @@ impl Broker {
         let mut results = vec![Err(RouteError::Unavailable); messages.len()];
         // If two messages have the same deduplication ID, the first must be the one that is stored, so they are sent
         // one at a time.
-        let in_sequence = !queue.settings.deduplicate_by_group && repeats_an_id(&messages);
+        let in_sequence =
+            !queue.settings.deduplicate_by_group && has_repeated_deduplication_id(&messages);
         let mut routed = Vec::with_capacity(messages.len());
         for message in messages {
             let Some(partition) = queue.partition_for(&message.group, 0) else {
@@ -66,7 +68,7 @@ impl Broker {
                 let sent = self
                     .send_to_partition(queue, partition, vec![message])
                     .await;
-                record(&mut results, &[index], sent);
+                record_results(&mut results, &[index], sent);
                 if results[index].is_err() {
                     break;
                 }
@@ -82,7 +84,7 @@ impl Broker {
             )
         });
         for (indexes, sent) in join_all(sends).await {
-            record(&mut results, &indexes, sent);
+            record_results(&mut results, &indexes, sent);
         }
         results
     }
@@ -97,7 +99,7 @@ impl Broker {
         // With deduplication by group, no fencing is needed. If this node's settings are stale and deduplication has
         // become queue-wide, the partition rejects token 0.
         if queue.settings.deduplicate_by_group
-            && let Stored::All(sent) = self
+            && let StoreOutcome::All(sent) = self
                 .store_in_partition(queue, partition, messages.clone(), 0)
                 .await?
         {
@@ -135,14 +137,14 @@ impl Broker {
                 .store_in_partition(queue, partition, new, token)
                 .await?
             {
-                Stored::All(sent) => {
+                StoreOutcome::All(sent) => {
                     let mut sent = sent.into_iter();
                     let all = duplicates
                         .into_iter()
                         .map(|found| found.or_else(|| sent.next()));
                     return all.collect::<Option<_>>().ok_or(RouteError::Unavailable);
                 }
-                Stored::Fenced(highest) => fence = highest,
+                StoreOutcome::Fenced(highest) => fence = highest,
             }
             // The competing send needs about as long as this attempt took. Retrying sooner would invalidate its token,
             // and neither would finish.
@@ -191,9 +193,9 @@ impl Broker {
         partition: PartitionId,
         messages: Vec<NewMessage>,
         token: u64,
-    ) -> Result<Stored, RouteError> {
+    ) -> Result<StoreOutcome, RouteError> {
         if messages.is_empty() {
-            return Ok(Stored::All(Vec::new()));
+            return Ok(StoreOutcome::All(Vec::new()));
         }
         let send = Some(proto::Send {
             queue: queue.id.0,
@@ -202,8 +204,10 @@ impl Broker {
         });
         let kind = command::Kind::FencedSend(FencedSend { send, token });
         match self.propose_to_queue(queue, partition, kind).await? {
-            outcome::Kind::Send(out) => Ok(Stored::All(with_sequences(queue, partition, out.sent))),
-            outcome::Kind::StaleToken(stale) => Ok(Stored::Fenced(stale.fence)),
+            outcome::Kind::Send(out) => Ok(StoreOutcome::All(with_sequences(
+                queue, partition, out.sent,
+            ))),
+            outcome::Kind::StaleToken(stale) => Ok(StoreOutcome::Fenced(stale.fence)),
             _ => Err(RouteError::Unavailable),
         }
     }
@@ -239,7 +243,7 @@ impl Broker {
     }
 }
 
-fn repeats_an_id(messages: &[NewMessage]) -> bool {
+fn has_repeated_deduplication_id(messages: &[NewMessage]) -> bool {
     let mut ids = BTreeSet::new();
     !messages.iter().all(|m| ids.insert(&m.deduplication[..]))
 }
@@ -253,7 +257,7 @@ fn with_sequences(queue: &Queue, partition: PartitionId, mut sent: Vec<Sent>) ->
 }
 
 /// Copies one partition's result to the batch entries that were sent to it.
-fn record(
+fn record_results(
     results: &mut [Result<Sent, RouteError>],
     indexes: &[usize],
     sent: Result<Vec<Sent>, RouteError>,

@@ -7,7 +7,7 @@ use levada_types::{QueueId, boxed};
 use crate::broker::Broker;
 
 /// The attribute of a queue or topic that holds its policy.
-const ATTRIBUTE: &str = "Policy";
+const POLICY_ATTRIBUTE: &str = "Policy";
 
 /// An edit to apply to all matching policies.
 pub struct PolicyEdit<'a> {
@@ -32,10 +32,10 @@ impl Broker {
         let (queues, topics, tables, streams) = self.router.catalog().read(|catalog| {
             let queues = catalog
                 .queues()
-                .filter(|row| selects(row.attributes.get(ATTRIBUTE)));
+                .filter(|row| selects(row.attributes.get(POLICY_ATTRIBUTE)));
             let topics = catalog
                 .topics()
-                .filter(|row| selects(row.attributes.get(ATTRIBUTE)));
+                .filter(|row| selects(row.attributes.get(POLICY_ATTRIBUTE)));
             let tables = catalog
                 .tables()
                 .filter(|row| selects(row.tags.get(edit.table_tag)));
@@ -54,16 +54,20 @@ impl Broker {
         let mut errors = Vec::new();
         for id in queues {
             if let Some(queue) = self.queue(id)
-                && let Some(mut policy) = queue.attributes.get(ATTRIBUTE).cloned()
+                && let Some(mut policy) = queue.attributes.get(POLICY_ATTRIBUTE).cloned()
                 && (edit.apply)(&mut policy)
             {
-                let attributes = [(ATTRIBUTE.to_owned(), policy)].into();
+                let attributes = [(POLICY_ATTRIBUTE.to_owned(), policy)].into();
                 let changed = self.set_queue_attributes(&queue, attributes, Some(queue.version));
                 errors.extend(changed.await?.err());
             }
         }
         for mut row in topics {
-            if row.attributes.get_mut(ATTRIBUTE).is_some_and(edit.apply) {
+            if row
+                .attributes
+                .get_mut(POLICY_ATTRIBUTE)
+                .is_some_and(edit.apply)
+            {
                 errors.extend(self.set_topic(row).await?.err());
             }
         }

@@ -14,9 +14,9 @@ use levada_types::QueueId;
 
 use crate::broker::Broker;
 
-const WINDOW: Duration = Duration::from_secs(5);
+const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 /// A queue or topic is busy if it stores this many messages in one partition within [`MEASURE_INTERVAL`].
-const BUSY_MESSAGES: u64 = 500;
+const BUSY_MESSAGES_MIN: u64 = 500;
 /// Lower bound of a message's size in the log. It lets a leader skip a partition that is too quiet to have a busy
 /// resource.
 const MESSAGE_BYTES_MIN: u64 = 16;
@@ -32,8 +32,8 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
     let mut before = BTreeMap::new();
     loop {
         let applied = group.applied_bytes();
-        tokio::time::sleep(WINDOW).await;
-        let is_active = group.applied_bytes() - applied >= BUSY_MESSAGES * MESSAGE_BYTES_MIN;
+        tokio::time::sleep(MEASURE_INTERVAL).await;
+        let is_active = group.applied_bytes() - applied >= BUSY_MESSAGES_MIN * MESSAGE_BYTES_MIN;
         if !is_active
             || !group.is_leader()
             || broker.router.members().count() < 2
@@ -46,7 +46,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
         for (id, appended) in &now {
             if before
                 .get(id)
-                .is_some_and(|before| appended.saturating_sub(*before) >= BUSY_MESSAGES)
+                .is_some_and(|before| appended.saturating_sub(*before) >= BUSY_MESSAGES_MIN)
             {
                 grow(&broker, *id).await;
             }

@@ -9,14 +9,14 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::options::ScrubSchedule;
 use crate::broker::Broker;
 use crate::state::scrub::progress::{Item, Progress};
-use crate::state::scrub::{Active, Shared};
+use crate::state::scrub::{RunningScrubber, Shared};
 
 /// Each check counts as at least this many bytes towards the rate limit, which bounds the rate of small reads.
 const CHECK_BYTES_MIN: u64 = 64 << 10;
 /// Delay after a failure to list items.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// An idle scrubber reads the clock this often, in case it has jumped.
-const IDLE_MAX: Duration = Duration::from_secs(3_600);
+const IDLE_SLEEP_MAX: Duration = Duration::from_secs(3_600);
 
 /// What a scrubber verifies.
 pub(crate) trait Target {
@@ -47,7 +47,7 @@ pub(crate) async fn run<T: Target>(
     target: T,
     stored: Option<Bytes>,
 ) {
-    *shared.lock() = Some(Active {
+    *shared.lock() = Some(RunningScrubber {
         interval: schedule.interval,
         progress: Progress::load(stored.as_deref(), now_ms(broker)),
         list_error: None,
@@ -84,7 +84,7 @@ impl<T> Drop for Worker<'_, T> {
 }
 
 impl<T: Target> Worker<'_, T> {
-    fn update<R: Default>(&self, update: impl FnOnce(&mut Active) -> R) -> R {
+    fn update<R: Default>(&self, update: impl FnOnce(&mut RunningScrubber) -> R) -> R {
         self.shared.lock().as_mut().map(update).unwrap_or_default()
     }
 
@@ -109,7 +109,10 @@ impl<T: Target> Worker<'_, T> {
             self.advance().await;
         } else if due.is_none() {
             let waits = [next_pass, retry.map(|(_, wait)| wait), save_in];
-            let wait = waits.into_iter().flatten().fold(IDLE_MAX, Duration::min);
+            let wait = waits
+                .into_iter()
+                .flatten()
+                .fold(IDLE_SLEEP_MAX, Duration::min);
             // Both a timeout and a request lead to the next step.
             let _ = timeout(wait, self.shared.requested.notified()).await;
         }
@@ -133,7 +136,7 @@ impl<T: Target> Worker<'_, T> {
     async fn check(&mut self, item: Item, is_retry: bool) {
         let started = Instant::now();
         let (verdict, bytes) = self.target.check(item, is_retry).await;
-        self.update(|Active { progress, .. }| {
+        self.update(|RunningScrubber { progress, .. }| {
             progress.record(item, verdict, T::RETRY_MAX);
             if !is_retry {
                 progress.cursor = Some(item);

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 /// Number of lock stripes, which reduce contention between requests.
-const STRIPES: usize = 16;
+const LOCK_STRIPES: usize = 16;
 
 /// The quantity that a sample measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -120,7 +120,7 @@ type Table = HashMap<(SampleKind, SampleSource), Samples>;
 
 /// The samples that a node has recorded since they were last drained.
 #[derive(Default)]
-pub(crate) struct SampleBuffer([Mutex<Table>; STRIPES]);
+pub(crate) struct SampleBuffer([Mutex<Table>; LOCK_STRIPES]);
 
 impl SampleBuffer {
     pub(crate) fn add(
@@ -140,7 +140,7 @@ impl SampleBuffer {
             SampleSource::Id(number) => usize::try_from(*number).unwrap_or(0),
             SampleSource::Name(name) => name.len(),
         };
-        let mut table = self.0[index % STRIPES]
+        let mut table = self.0[index % LOCK_STRIPES]
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         table

@@ -9,7 +9,7 @@ use levada_router::LocalCatalog;
 use levada_types::{AccountId, Region};
 
 /// Maximum number of rows in one cache. A full cache is cleared.
-const CACHED_MAX: usize = 65_536;
+const CACHED_ROWS_MAX: usize = 65_536;
 
 /// A resource name with its account and region.
 pub(crate) type ScopedName = (AccountId, Region, Box<str>);
@@ -55,7 +55,7 @@ impl<K: Eq + Hash, T> RowCache<K, T> {
         }
         let found = Arc::new(catalog.read(read)?);
         let mut inner = self.0.write().unwrap_or_else(|e| e.into_inner());
-        if inner.generation != generation || inner.rows.len() >= CACHED_MAX {
+        if inner.generation != generation || inner.rows.len() >= CACHED_ROWS_MAX {
             *inner = Inner {
                 generation,
                 rows: HashMap::new(),

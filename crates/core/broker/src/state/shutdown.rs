@@ -9,12 +9,12 @@ pub use tokio_util::task::task_tracker::TaskTrackerToken as WorkGuard;
 
 /// How long work in flight may take before leadership is transferred. Work that finishes in this time is never repeated
 /// by the next owner.
-const FINISH_MAX: Duration = Duration::from_secs(2);
+const FINISH_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long running invocations may continue after a shutdown starts. The whole shutdown fits in Kubernetes' default
 /// grace period of 30 s.
 const LONG_WORK_MAX: Duration = Duration::from_secs(20);
 /// How long workers may then take to release unfinished work and store their last results.
-const RELEASE_MAX: Duration = Duration::from_secs(1);
+const RELEASE_WORK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The shutdown of one node's workers.
 #[derive(Default)]
@@ -63,7 +63,7 @@ impl Shutdown {
             self.long_work.wait().await;
         };
         // A timeout is not an error: it starts the next phase.
-        let _ = timeout(FINISH_MAX, idle()).await;
+        let _ = timeout(FINISH_WORK_TIMEOUT, idle()).await;
         if self.long_work.is_empty() {
             return;
         }
@@ -74,6 +74,6 @@ impl Shutdown {
         step_down.await;
         let _ = timeout_at(deadline, self.long_work.wait()).await;
         self.expired.cancel();
-        let _ = timeout(RELEASE_MAX, idle()).await;
+        let _ = timeout(RELEASE_WORK_TIMEOUT, idle()).await;
     }
 }

@@ -92,7 +92,7 @@ impl Broker {
         let partitions = self
             .router
             .place_shards(shards.div_ceil(SHARDS_PER_PARTITION) as usize);
-        row.shards = reshard::equal_shares(shards, &partitions);
+        row.shards = reshard::evenly_split_shards(shards, &partitions);
         self.set_stream(row, 0).await
     }
 

@@ -24,16 +24,16 @@ const DAY_MS: u64 = 86_400_000;
 /// Capacity is provisioned for this multiple of the load.
 const HEADROOM_FACTOR: u64 = 2;
 /// A day's peak is written to the catalog only when it has grown by more than the stored value divided by this.
-const PEAK_STEP: u64 = 8;
+const PEAK_GROWTH_DIVISOR: u64 = 8;
 
 /// A shard's write rate per second, averaged over one measurement window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Rate {
+struct ShardLoad {
     bytes: u64,
     records: u64,
 }
 
-impl Rate {
+impl ShardLoad {
     /// The load as a share of AWS's limits for a shard, in thousandths.
     fn per_mille(self) -> u64 {
         let share = |rate: u64, limit: u64| rate.saturating_mul(1_000) / limit;
@@ -111,7 +111,7 @@ impl Autoscaler {
                     None
                 }
                 .unwrap_or(row);
-                let steps = steps(&row, day, &rates);
+                let steps = plan_resharding(&row, day, &rates);
                 if !steps.is_empty() {
                     tracing::info!(
                         stream = row.name,
@@ -132,7 +132,7 @@ impl Autoscaler {
     }
 
     /// Samples all open shards, and returns the write rates, by log ID, of those that have an earlier sample.
-    async fn measure(&mut self, broker: &Broker, rows: &[StreamRow]) -> HashMap<u64, Rate> {
+    async fn measure(&mut self, broker: &Broker, rows: &[StreamRow]) -> HashMap<u64, ShardLoad> {
         let shards = rows.iter().flat_map(|row| &row.shards);
         let shards: Vec<&ShardRow> = shards.filter(|shard| is_open(shard)).collect();
         let queries = shards.iter().map(|shard| broker.shard_progress(shard));
@@ -164,18 +164,18 @@ impl Autoscaler {
     }
 }
 
-fn rate(before: &Sample, after: &Sample) -> Rate {
+fn rate(before: &Sample, after: &Sample) -> ShardLoad {
     let ms = u64::try_from(after.at.duration_since(before.at).as_millis()).unwrap_or(u64::MAX);
     let per_s =
         |before: u64, after: u64| after.saturating_sub(before).saturating_mul(1_000) / ms.max(1);
-    Rate {
+    ShardLoad {
         bytes: per_s(before.bytes, after.bytes),
         records: per_s(before.next, after.next),
     }
 }
 
 /// The row with the day's new peak, if that has grown enough to be written.
-fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Option<StreamRow> {
+fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -> Option<StreamRow> {
     let of_open = row.shards.iter().filter_map(|shard| rates.get(&shard.log));
     let (bytes, records) = of_open.fold((0, 0), |(b, r), rate| (b + rate.bytes, r + rate.records));
     let mut row = row.clone();
@@ -189,7 +189,7 @@ fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Option<St
         });
         return Some(row);
     };
-    let has_grown = |now: u64, before: u64| now > before + before / PEAK_STEP;
+    let has_grown = |now: u64, before: u64| now > before + before / PEAK_GROWTH_DIVISOR;
     if !has_grown(bytes, today.bytes_per_s) && !has_grown(records, today.records_per_s) {
         return None;
     }
@@ -216,7 +216,7 @@ fn required_shards(row: &StreamRow) -> u32 {
 }
 
 /// The shards to split or merge now.
-fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Resharding> {
+fn plan_resharding(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     let desired = required_shards(row) as usize;
     let rate_of = |shard: &ShardRow| rates.get(&shard.log).copied().unwrap_or_default();
@@ -238,7 +238,7 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
         open[hot..].sort_by_key(|shard| (std::cmp::Reverse(width(shard)), shard.number));
         let splits = open.iter().filter(|shard| width(shard) > 0).take(missing);
         return splits
-            .map(|shard| Resharding::Split(shard.number, middle(shard)))
+            .map(|shard| Resharding::Split(shard.number, middle_hash_key(shard)))
             .collect();
     }
     let has_full_history = row
@@ -257,14 +257,14 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
 }
 
 /// The first hash key of the upper half of a shard's range.
-fn middle(shard: &ShardRow) -> u128 {
+fn middle_hash_key(shard: &ShardRow) -> u128 {
     let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
     first + (last - first) / 2 + 1
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::reshard::equal_shares;
+    use super::super::reshard::evenly_split_shards;
     use super::*;
 
     const MIB: u64 = 1_048_576;
@@ -272,7 +272,7 @@ mod tests {
     fn stream(shards: u32) -> StreamRow {
         let mut row = StreamRow {
             on_demand: true,
-            shards: equal_shares(shards, &vec![1; shards as usize]),
+            shards: evenly_split_shards(shards, &vec![1; shards as usize]),
             ..StreamRow::default()
         };
         for shard in &mut row.shards {
@@ -281,13 +281,13 @@ mod tests {
         row
     }
 
-    fn bytes(rates: &[u64]) -> HashMap<u64, Rate> {
+    fn bytes(rates: &[u64]) -> HashMap<u64, ShardLoad> {
         let rates = (100..).zip(rates);
         rates
             .map(|(log, bytes)| {
                 (
                     log,
-                    Rate {
+                    ShardLoad {
                         bytes: *bytes,
                         records: 0,
                     },
@@ -307,29 +307,32 @@ mod tests {
     #[test]
     fn hot_shard_is_split_at_its_midpoint() {
         let row = stream(4);
-        assert!(steps(&row, 0, &bytes(&[MIB / 2; 4])).is_empty());
-        let found = steps(&row, 0, &bytes(&[0, MIB / 2 + 2_000, 0, 0]));
+        assert!(plan_resharding(&row, 0, &bytes(&[MIB / 2; 4])).is_empty());
+        let found = plan_resharding(&row, 0, &bytes(&[0, MIB / 2 + 2_000, 0, 0]));
         assert_eq!(found, [Resharding::Split(1, (1 << 126) + (1 << 125))]);
         let records = HashMap::from([(
             103,
-            Rate {
+            ShardLoad {
                 bytes: 0,
                 records: 502,
             },
         )]);
-        assert_eq!(splits(&steps(&row, 0, &records)), [3]);
+        assert_eq!(splits(&plan_resharding(&row, 0, &records)), [3]);
     }
 
     #[test]
     fn shard_count_covers_twice_the_peak_and_the_warm_throughput() {
         let mut row = with_peak(&stream(4), 7, &bytes(&[MIB, MIB, MIB / 2, MIB / 4])).unwrap();
         assert_eq!(required_shards(&row), 6);
-        assert_eq!(splits(&steps(&row, 7, &HashMap::new())), [0, 1]);
+        assert_eq!(splits(&plan_resharding(&row, 7, &HashMap::new())), [0, 1]);
         row.warm_mib_per_s = 7;
-        assert_eq!(splits(&steps(&row, 7, &HashMap::new())), [0, 1, 2]);
+        assert_eq!(
+            splits(&plan_resharding(&row, 7, &HashMap::new())),
+            [0, 1, 2]
+        );
         // One iteration can at most double the shard count. The next one adds the rest.
         row.warm_mib_per_s = 30;
-        assert_eq!(splits(&steps(&row, 7, &HashMap::new())).len(), 4);
+        assert_eq!(splits(&plan_resharding(&row, 7, &HashMap::new())).len(), 4);
     }
 
     #[test]
@@ -354,24 +357,24 @@ mod tests {
             });
         }
         assert!(
-            steps(&row, 29, &HashMap::new()).is_empty(),
+            plan_resharding(&row, 29, &HashMap::new()).is_empty(),
             "only 29 days of history"
         );
-        let merges = steps(&row, 30, &HashMap::new());
+        let merges = plan_resharding(&row, 30, &HashMap::new());
         assert_eq!(merges.len(), 8);
         assert_eq!(merges[0], Resharding::Merge(0, 1));
         assert!(
-            steps(&stream(2), 30, &HashMap::new()).is_empty(),
+            plan_resharding(&stream(2), 30, &HashMap::new()).is_empty(),
             "a stream below the default count is not merged"
         );
         row.shards.truncate(7);
         assert!(
-            steps(&row, 30, &HashMap::new()).is_empty(),
+            plan_resharding(&row, 30, &HashMap::new()).is_empty(),
             "fewer than half of the shards are surplus"
         );
         row.warm_mib_per_s = 7;
         assert!(
-            steps(&stream(200), 30, &bytes(&[MIB; 200])).is_empty(),
+            plan_resharding(&stream(200), 30, &bytes(&[MIB; 200])).is_empty(),
             "the shard limit stops further splits"
         );
     }

@@ -14,7 +14,7 @@ use levada_types::{AccountId, PartitionId, QueueId, Region, boxed};
 
 use crate::broker::Broker;
 use crate::model::{PartitionSet, ReceiveOptions, ReceivedMessage, Stream};
-use crate::queues::{GuardedReceive, Source, by_partition, in_order};
+use crate::queues::{GuardedReceive, Source, by_partition, restore_request_order};
 
 /// A queue and the stream that it consumes.
 #[derive(Clone, Debug)]
@@ -262,9 +262,12 @@ impl Broker {
             }
         });
         let results = futures::future::try_join_all(all).await?;
-        Ok(in_order(receipts.len(), groups.values(), results, |r| {
-            DeleteResult::try_from(r).unwrap_or(DeleteResult::NotFound)
-        }))
+        Ok(restore_request_order(
+            receipts.len(),
+            groups.values(),
+            results,
+            |r| DeleteResult::try_from(r).unwrap_or(DeleteResult::NotFound),
+        ))
     }
 
     /// Sets visibility timeouts, in milliseconds from now; results are in the order of the receipts.
@@ -302,9 +305,12 @@ impl Broker {
             }
         });
         let results = futures::future::try_join_all(all).await?;
-        Ok(in_order(changes.len(), groups.values(), results, |r| {
-            VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound)
-        }))
+        Ok(restore_request_order(
+            changes.len(),
+            groups.values(),
+            results,
+            |r| VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound),
+        ))
     }
 
     /// Proposes a command for a queue on a stream. See [`Self::propose_to_queue`].

@@ -291,7 +291,7 @@ pub(super) async fn handle_read(
         request.records_max as usize,
         usize::try_from(request.bytes_max).unwrap_or(usize::MAX),
     );
-    let read = read.await.map_err(unreadable)?;
+    let read = read.await.map_err(to_remote_error)?;
     // A shard that is not configured yet is empty.
     let read = read.unwrap_or(ShardRead {
         next: request.from,
@@ -330,9 +330,9 @@ pub(super) async fn handle_ends(
     let (horizon, next) = view.map_or((1, 1), |view| (view.horizon, view.next));
     let bytes_written = view.map_or(0, |view| view.bytes_written);
     let since = match request.since {
-        Some(at) => first_since(records, &group, log, Timestamp::from_millis(at))
+        Some(at) => first_position_since(records, &group, log, Timestamp::from_millis(at))
             .await
-            .map_err(unreadable)?,
+            .map_err(to_remote_error)?,
         None => next,
     };
     let newest = (request.newest && horizon < next).then(|| next - 1);
@@ -507,7 +507,7 @@ async fn record_at(
     read.into_iter().flatten().next().map(decode).transpose()
 }
 
-fn unreadable(error: RouteError) -> RemoteError {
+fn to_remote_error(error: RouteError) -> RemoteError {
     match error {
         RouteError::TierUnreadable(message) => RemoteError::new(TIER_UNREADABLE, message),
         other => RemoteError::new(UNREADABLE, other.to_string()),
@@ -516,7 +516,7 @@ fn unreadable(error: RouteError) -> RemoteError {
 
 /// The position of the first record that arrived at `at` or later. The time index narrows it to a minute, and a binary
 /// search does the rest.
-async fn first_since(
+async fn first_position_since(
     records: &Records,
     group: &Group,
     log: LogId,

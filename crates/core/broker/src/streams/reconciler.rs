@@ -42,8 +42,8 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
             delay = SCAN_INTERVAL;
         }
         if broker.is_leader_of(PartitionId::CATALOG) {
-            for row in unfinished(&router, &changes) {
-                if let Err(error) = step(&finisher, row).await {
+            for row in streams_with_pending_work(&router, &changes) {
+                if let Err(error) = reconcile_stream(&finisher, row).await {
                     tracing::warn!(%error, "a step of a stream update failed; will retry");
                     delay = RETRY_DELAY;
                 }
@@ -61,14 +61,14 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
 }
 
 /// The changed streams that have an unfinished update.
-fn unfinished(router: &Router, changes: &Changes) -> Vec<StreamRow> {
+fn streams_with_pending_work(router: &Router, changes: &Changes) -> Vec<StreamRow> {
     let now_ms = router.catalog().group().now().as_millis();
     router.catalog().read(|catalog| {
         let rows = changes.streams(catalog).into_iter().filter(|row| {
             row.status() != StreamStatus::Active
                 || is_expired_feed(row)
                 || row.consumers.iter().any(|consumer| !consumer.active)
-                || row.queues.iter().any(is_unsettled)
+                || row.queues.iter().any(has_pending_change)
                 || row
                     .shards
                     .iter()
@@ -88,7 +88,7 @@ fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
     shard.closed_at != 0 && shard.closed_at.saturating_add(retention_ms) < now_ms
 }
 
-async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
+async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
     if row.status() == StreamStatus::Deleting || is_expired_feed(&row) {
         // A rejection means that another node has already dropped the stream.
         return broker.drop_stream(row.stream).await.map(|_| ());
@@ -101,14 +101,14 @@ async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
         // The next step configures the shards from the stored row.
         return broker.change_stream(row).await.map(|_| ());
     }
-    settle_queues(broker, &mut row).await?;
+    apply_queue_changes(broker, &mut row).await?;
     match row.status() {
         StreamStatus::Creating => {
             let shards = row.shards.iter().map(|s| broker.configure_shard(&row, s));
             try_join_all(shards).await?;
             row.set_status(StreamStatus::Active);
         }
-        StreamStatus::Updating => row = update(broker, row).await?,
+        StreamStatus::Updating => row = advance_resharding(broker, row).await?,
         StreamStatus::Active | StreamStatus::Deleting => {}
     }
     row.consumers.iter_mut().for_each(|c| c.active = true);
@@ -116,7 +116,7 @@ async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
     broker.change_stream(row).await.map(|_| ())
 }
 
-fn is_unsettled(queue: &StreamQueueRow) -> bool {
+fn has_pending_change(queue: &StreamQueueRow) -> bool {
     queue.status() != StreamStatus::Active
 }
 
@@ -139,7 +139,7 @@ async fn init_queue_starts(
             StreamQueueStart::TrimHorizon => (oldest_ms, Some(0)),
             StreamQueueStart::AtTimestamp => (oldest_ms.max(queue.start_at), Some(queue.start_at)),
         };
-        queue.starts = starts(broker, row, from).await?;
+        queue.starts = start_positions(broker, row, from).await?;
         queue.started_at = at.max(1);
         any = true;
     }
@@ -149,7 +149,7 @@ async fn init_queue_starts(
 
 /// For each shard, the position of the first record that arrived at `from` or later, or of its next record if `from` is
 /// `None`.
-async fn starts(
+async fn start_positions(
     broker: &Broker,
     row: &StreamRow,
     from: Option<u64>,
@@ -180,8 +180,8 @@ async fn starts(
 }
 
 /// Configures every shard with the current queues; after that new queues are active, and deleted ones are removed.
-async fn settle_queues(broker: &Broker, row: &mut StreamRow) -> Result<(), RouteError> {
-    if !row.queues.iter().any(is_unsettled) {
+async fn apply_queue_changes(broker: &Broker, row: &mut StreamRow) -> Result<(), RouteError> {
+    if !row.queues.iter().any(has_pending_change) {
         return Ok(());
     }
     let shards = row.shards.iter();
@@ -197,7 +197,7 @@ async fn settle_queues(broker: &Broker, row: &mut StreamRow) -> Result<(), Route
 }
 
 /// Closes parents and opens their children. If the desired shard count needs more steps, adds the next children.
-async fn update(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
+async fn advance_resharding(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
     let parents: BTreeSet<u32> = replaced_shards(&row).collect();
     let indexes = (0..row.shards.len())
         .filter(|p| row.is_closed_feed() || parents.contains(&row.shards[*p].number));

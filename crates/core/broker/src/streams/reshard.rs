@@ -15,7 +15,7 @@ pub enum Resharding {
 
 /// Creates `shards` open shards with equal hash key ranges, spread evenly over the partitions, with adjacent shards
 /// together.
-pub(super) fn equal_shares(shards: u32, partitions: &[u32]) -> Vec<ShardRow> {
+pub(super) fn evenly_split_shards(shards: u32, partitions: &[u32]) -> Vec<ShardRow> {
     let partition_index = |index: u32| index as usize * partitions.len() / shards as usize;
     let shares =
         (0..shards).filter_map(|index| Some((index, partitions.get(partition_index(index))?)));
@@ -145,7 +145,7 @@ mod tests {
     fn stream(shards: u32) -> StreamRow {
         let partitions = vec![1; shards as usize];
         StreamRow {
-            shards: equal_shares(shards, &partitions),
+            shards: evenly_split_shards(shards, &partitions),
             next_shard: shards,
             ..StreamRow::default()
         }
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn adjacent_shards_share_a_partition() {
         let partitions = |shards: u32, partitions: &[u32]| -> Vec<u32> {
-            let shards = equal_shares(shards, partitions);
+            let shards = evenly_split_shards(shards, partitions);
             shards.iter().map(|shard| shard.partition).collect()
         };
         assert_eq!(partitions(3, &[7]), [7, 7, 7]);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     /// Completes the steps as the reconciler and the catalog do.
-    fn settle(mut row: StreamRow) -> StreamRow {
+    fn finish_resharding(mut row: StreamRow) -> StreamRow {
         let parents: Vec<u32> = levada_engine::replaced_shards(&row).collect();
         for shard in &mut row.shards {
             if parents.contains(&shard.number) {
@@ -214,14 +214,14 @@ mod tests {
 
     #[test]
     fn split_and_merge_record_parents_and_hash_ranges_of_children() {
-        let row = settle(with_children(&stream(1), &[Resharding::Split(0, 7)], &[5]));
+        let row = finish_resharding(with_children(&stream(1), &[Resharding::Split(0, 7)], &[5]));
         assert_eq!(ranges(&row), [(0, 6), (7, u128::MAX)]);
         assert_eq!(
             (row.shards[1].parent, row.shards[2].parent),
             (Some(0), Some(0))
         );
         assert_eq!((row.shards[1].partition, row.shards[2].partition), (1, 5));
-        let row = settle(with_children(&row, &[Resharding::Merge(2, 1)], &[]));
+        let row = finish_resharding(with_children(&row, &[Resharding::Merge(2, 1)], &[]));
         assert_eq!(ranges(&row), [(0, u128::MAX)]);
         let merged = &row.shards[3];
         assert_eq!(
@@ -252,7 +252,7 @@ mod tests {
                 if steps.is_empty() {
                     break;
                 }
-                row = settle(with_children(&row, &steps, &[]));
+                row = finish_resharding(with_children(&row, &steps, &[]));
                 prop_assert!(covers_hash_range(&ranges(&row)));
                 iterations += 1;
                 prop_assert!(iterations < 20);

@@ -75,7 +75,13 @@ impl Broker {
             }
             let puts = shards.into_values().map(|(shard, records)| {
                 let stream = &stream;
-                async move { (shard, self.put_into(stream, shard, &records).await, records) }
+                async move {
+                    (
+                        shard,
+                        self.put_into_shard(stream, shard, &records).await,
+                        records,
+                    )
+                }
             });
             let mut closed = Vec::new();
             for (shard, result, records) in futures::future::join_all(puts).await {
@@ -135,7 +141,7 @@ impl Broker {
         }
     }
 
-    async fn put_into(
+    async fn put_into_shard(
         &self,
         stream: &Stream,
         shard: &ShardRow,

@@ -25,12 +25,12 @@ use crate::model::Table;
 pub const BLOB_CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
 /// The first partition format with blobs.
-const FORMAT: u32 = 5;
+const BLOB_STORE_FORMAT: u32 = 5;
 /// The region name under which the catalog stores the tables of blob stores.
-const REGION: &str = "blobs";
+const BLOB_STORE_REGION: &str = "blobs";
 /// Maximum number of attempts at a read or write. The first may find that the store is not configured in its partition
 /// yet.
-const ATTEMPTS_MAX: usize = 2;
+const REQUEST_ATTEMPTS_MAX: usize = 2;
 /// Blob writes pause while more bytes than this wait to be written to the local disk. The block store normally buffers
 /// up to 64 MiB.
 const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
@@ -80,14 +80,14 @@ impl BlobStore {
 impl Broker {
     /// Whether every member supports blob stores. It becomes true an hour after an upgrade from a version without them.
     pub fn has_blob_stores(&self) -> bool {
-        self.format() >= FORMAT
+        self.format() >= BLOB_STORE_FORMAT
     }
 
     /// The store with this name, according to the local catalog.
     pub fn blob_store(&self, name: &str) -> Option<BlobStore> {
         self.known_table(
             AccountId::DEFAULT,
-            &REGION.parse().ok()?,
+            &BLOB_STORE_REGION.parse().ok()?,
             &format!(":{name}"),
         )
         .map(BlobStore)
@@ -98,7 +98,7 @@ impl Broker {
         let prefix = format!(":{prefix}");
         let account = AccountId::DEFAULT.to_string();
         self.router.catalog().read(|catalog| {
-            let mut rows = catalog.tables_after(&account, REGION, None, usize::MAX);
+            let mut rows = catalog.tables_after(&account, BLOB_STORE_REGION, None, usize::MAX);
             rows.retain(|row| !row.blob_owner.is_empty() && row.name.starts_with(&prefix));
             rows.sort_by_key(|row| row.table);
             rows.into_iter().filter_map(BlobStore::from_row).collect()
@@ -125,7 +125,7 @@ impl Broker {
         }
         let row = TableRow {
             account: AccountId::DEFAULT.to_string(),
-            region: REGION.to_owned(),
+            region: BLOB_STORE_REGION.to_owned(),
             name: format!(":{name}"),
             blob_owner: owner.to_string(),
             tags: attributes,
@@ -176,7 +176,7 @@ impl Broker {
             writes,
             metadata_bytes_max: metadata_bytes_max.unwrap_or(0),
         }));
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..REQUEST_ATTEMPTS_MAX {
             let (outcome, _) = self
                 .router
                 .write(store.partition(), command.clone())
@@ -222,7 +222,7 @@ impl Broker {
         mut request: ListBlobs,
     ) -> Result<BlobPage, RouteError> {
         request.table = store.id();
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..REQUEST_ATTEMPTS_MAX {
             let page: BlobPage = self
                 .router
                 .query_leader(store.partition(), method::LIST_BLOBS, &request)

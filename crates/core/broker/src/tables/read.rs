@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::model::Table;
 
 /// Maximum number of attempts at a read. Each may configure one more table that the partition lacks.
-const ATTEMPTS_MAX: usize = 8;
+const READ_ATTEMPTS_MAX: usize = 8;
 
 impl Broker {
     /// Reads items from tables of one partition, as a consistent snapshot.
@@ -28,7 +28,7 @@ impl Broker {
         read: &ReadItems,
     ) -> Result<ReadItemsReply, RouteError> {
         let partition = tables.first().ok_or(RouteError::NoSuchTable)?.partition();
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..READ_ATTEMPTS_MAX {
             let reply: ReadItemsReply = self
                 .router
                 .query_leader(partition, method::READ_ITEMS, read)
@@ -50,7 +50,7 @@ impl Broker {
         table: &Arc<Table>,
         query: &QueryTable,
     ) -> Result<TablePage, RouteError> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..READ_ATTEMPTS_MAX {
             let page: TablePage = self
                 .router
                 .query_leader(table.partition(), method::QUERY_TABLE, query)

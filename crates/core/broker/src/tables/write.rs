@@ -11,7 +11,7 @@ use crate::broker::Broker;
 use crate::model::Table;
 
 /// Maximum number of attempts at a write. Each may configure one more table that the partition lacks.
-const ATTEMPTS_MAX: usize = 8;
+const WRITE_ATTEMPTS_MAX: usize = 8;
 
 impl Broker {
     /// Applies all writes or none. `tables` must contain every table that they name, all in one partition.
@@ -42,7 +42,7 @@ impl Broker {
     ) -> Result<WriteItemsOutcome, RouteError> {
         let partition = tables.first().ok_or(RouteError::NoSuchTable)?.partition();
         let command = EncodedCommand::from(command::Kind::WriteItems(writes));
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..WRITE_ATTEMPTS_MAX {
             let (outcome, _) = self.router.write(partition, command.clone()).await?;
             match outcome.kind {
                 Some(outcome::Kind::WriteItems(done)) => return Ok(done),

@@ -8,13 +8,13 @@ use levada_router::tier::{TierError, TierStore, request};
 use levada_types::PartitionId;
 use tokio::time::sleep;
 
-use super::timing::{INTERVAL, REQUEST_TIMEOUT, RETRY_DELAY};
+use super::timing::{POLL_INTERVAL, REQUEST_TIMEOUT, RETRY_DELAY};
 use crate::broker::Broker;
 
 /// Maximum number of batches that are deleted concurrently.
-const BATCHES_MAX: usize = 8;
+const CONCURRENT_BATCHES_MAX: usize = 8;
 /// Maximum number of requests in flight for one batch.
-const REQUESTS_MAX: usize = 4;
+const CONCURRENT_DELETES_MAX: usize = 4;
 
 pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     let state = &broker.state.tiering;
@@ -23,7 +23,8 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
         for group in broker.router.local_groups() {
             if group.is_leader() && state.is_verified.load(Relaxed) {
                 let now = group.now();
-                let due: Vec<_> = group.read(|p| p.due_deletions(now).take(BATCHES_MAX).collect());
+                let due: Vec<_> =
+                    group.read(|p| p.due_deletions(now).take(CONCURRENT_BATCHES_MAX).collect());
                 let batches = due
                     .into_iter()
                     .map(|batch| delete_batch(broker, store, group.id(), batch));
@@ -35,7 +36,7 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
             .deletes
             .record(results.into_iter().filter_map(Result::err));
         if !has_progress {
-            sleep(if is_idle { INTERVAL } else { RETRY_DELAY }).await;
+            sleep(if is_idle { POLL_INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 }
@@ -49,7 +50,7 @@ async fn delete_batch(
     // Objects inherited through a recovery are not deleted, because the source cluster may still need them.
     objects.retain(|object| object.cluster == broker.cluster());
     let keys: Vec<_> = objects.iter().map(TieredObject::key).collect();
-    for keys in keys.chunks(REQUESTS_MAX) {
+    for keys in keys.chunks(CONCURRENT_DELETES_MAX) {
         let deleted = try_join_all(keys.iter().map(|key| delete(store, key))).await;
         deleted.map_err(|error| error.to_string())?;
     }

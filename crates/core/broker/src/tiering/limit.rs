@@ -19,7 +19,7 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::plan;
-use super::timing::INTERVAL;
+use super::timing::POLL_INTERVAL;
 use crate::broker::Broker;
 use crate::state::tiering::State;
 
@@ -76,14 +76,14 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
         // A failed request is repeated in the next iteration.
         join_all(partitions.into_iter().map(|partition| {
             timeout(
-                INTERVAL,
+                POLL_INTERVAL,
                 broker
                     .router
                     .query_leader_bytes(partition, method::TIER_LIMIT, &limit),
             )
         }))
         .await;
-        sleep(INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) fn handle(state: &State, request: PeerRequest) -> Result<Bytes, Remot
 }
 
 /// The smallest size that a replica currently requests for the shards of a partition.
-pub(super) fn requested(state: &State, partition: PartitionId) -> Option<u64> {
+pub(super) fn requested_shard_limit(state: &State, partition: PartitionId) -> Option<u64> {
     let limits = state.limits();
     let current = limits
         .iter()

@@ -11,16 +11,16 @@ use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_router::tier::{StoreError, TierError, TierStore, request};
 use tokio::time::sleep;
 
-use super::timing::{INTERVAL, REQUEST_TIMEOUT};
+use super::timing::{POLL_INTERVAL, REQUEST_TIMEOUT};
 use crate::broker::Broker;
 
 /// The kind of the catalog value that stores the marker's key. The value is named after the cluster's ID, so a restored
 /// cluster writes its own marker.
 pub(super) const KIND: &str = "tiering-marker";
-const CONTENT: &[u8] =
+const MARKER_CONTENT: &[u8] =
     b"This prefix holds stream data of a Levada cluster. Do not delete or modify its objects.\n";
 /// The interval at which the marker is read again after a successful check.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     let state = &broker.state.tiering;
@@ -30,11 +30,13 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
         let marker = broker.value(KIND, &cluster);
         let result = match &marker {
             Some((key, _)) => check(store, &String::from_utf8_lossy(key)).await,
-            None if is_needed(broker) => create(broker, store, &cluster).await,
+            None if has_data_to_tier(broker) => create(broker, store, &cluster).await,
             None if is_probed => Ok(()),
             None => {
                 let key = format!("{cluster}/probe-{}", broker.router.node());
-                probe(store, &key).await.map_err(|error| error.to_string())
+                test_store_access(store, &key)
+                    .await
+                    .map_err(|error| error.to_string())
             }
         };
         is_probed = result.is_ok();
@@ -42,16 +44,16 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
         state.is_verified.store(is_verified, Relaxed);
         state.checks.record(result.err());
         sleep(if is_verified {
-            CHECK_INTERVAL
+            MARKER_CHECK_INTERVAL
         } else {
-            INTERVAL
+            POLL_INTERVAL
         })
         .await;
     }
 }
 
 /// Whether the cluster has data to tier. No marker is written before that, so the operator can still change the store.
-fn is_needed(broker: &Broker) -> bool {
+fn has_data_to_tier(broker: &Broker) -> bool {
     let status = broker.tiering_status();
     status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
 }
@@ -134,7 +136,7 @@ async fn check_existing_objects(
 }
 
 /// Tests the settings and permissions before there is any data.
-async fn probe(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
+async fn test_store_access(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
     write(store, key).await?;
     read(store, key).await?;
     super::delete::delete(store, key).await
@@ -145,7 +147,7 @@ async fn write(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
         store,
         ("write", key),
         REQUEST_TIMEOUT,
-        store.put(key, Bytes::from_static(CONTENT)),
+        store.put(key, Bytes::from_static(MARKER_CONTENT)),
     )
     .await
 }

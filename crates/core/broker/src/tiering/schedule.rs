@@ -6,7 +6,7 @@ use levada_types::LogId;
 use tokio::time::Instant;
 
 use super::plan::OBJECT_BYTES;
-use super::timing::{INTERVAL, RETRY_DELAY};
+use super::timing::{POLL_INTERVAL, RETRY_DELAY};
 
 #[derive(Default)]
 pub(super) struct Schedule {
@@ -32,7 +32,7 @@ impl Schedule {
         self.errors.remove(&log);
         let delay = match result {
             Ok(bytes) if bytes >= OBJECT_BYTES / 2 => return,
-            Ok(_) => INTERVAL,
+            Ok(_) => POLL_INTERVAL,
             Err(error) => {
                 self.errors.insert(log, error);
                 RETRY_DELAY
@@ -71,7 +71,7 @@ mod tests {
         schedule.finish(logs[2], Err("denied".to_owned()), now);
         let ready = |at: Instant| logs.map(|log| schedule.is_ready(log, at));
         assert_eq!(ready(now), [true, false, false, false]);
-        assert_eq!(ready(now + INTERVAL), [true, true, false, false]);
+        assert_eq!(ready(now + POLL_INTERVAL), [true, true, false, false]);
         assert_eq!(ready(now + RETRY_DELAY), [true, true, true, false]);
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// How often each loop polls for work.
-pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before a failed upload or deletion is retried.
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Timeout of a request that transfers no records.

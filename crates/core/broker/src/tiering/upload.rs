@@ -22,13 +22,13 @@ use super::delete::delete;
 use super::limit::{self, LocalShard};
 use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_BYTES};
 use super::schedule::Schedule;
-use super::timing::INTERVAL;
+use super::timing::POLL_INTERVAL;
 use crate::broker::Broker;
 
 /// Maximum number of concurrent uploads on a node. Each holds an object in memory.
-const UPLOADS_MAX: usize = 3;
+const CONCURRENT_UPLOADS_MAX: usize = 3;
 /// Maximum number of uploads that are planned at a time. The next plan starts with the largest shards again.
-const QUEUED_MAX: usize = 24;
+const QUEUED_UPLOADS_MAX: usize = 24;
 
 /// Starts an upload whenever a slot is free, so a request that hangs occupies only its own slot.
 pub(super) async fn run(broker: &Broker, options: &TierOptions) {
@@ -36,7 +36,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     let mut schedule = Schedule::default();
     let mut queued: VecDeque<Upload<'_>> = VecDeque::new();
     let mut in_flight = FuturesUnordered::new();
-    let mut slots = UPLOADS_MAX;
+    let mut slots = CONCURRENT_UPLOADS_MAX;
     loop {
         if queued.is_empty() && in_flight.len() < slots && state.is_verified.load(Relaxed) {
             queued = plan_uploads(broker, options, &mut schedule);
@@ -44,13 +44,15 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
         while in_flight.len() < slots
             && let Some(upload) = queued.pop_front()
         {
-            in_flight.push(attempt(upload));
+            in_flight.push(run_upload(upload));
         }
         state.uploads.set_error(schedule.error());
         if in_flight.is_empty() {
-            sleep(INTERVAL).await;
-        } else if let Ok(Some((log, result, elapsed))) = timeout(INTERVAL, in_flight.next()).await {
-            slots = next_slots(
+            sleep(POLL_INTERVAL).await;
+        } else if let Ok(Some((log, result, elapsed))) =
+            timeout(POLL_INTERVAL, in_flight.next()).await
+        {
+            slots = next_concurrency_limit(
                 slots,
                 elapsed,
                 result.as_ref().is_ok_and(|bytes| *bytes > 0),
@@ -62,11 +64,11 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
 
 /// Adapts the number of concurrent uploads: one after a timeout, and one more after a fast upload. Uploads share the
 /// bandwidth, so on a slow link they would all time out.
-fn next_slots(slots: usize, elapsed: Duration, has_uploaded: bool) -> usize {
+fn next_concurrency_limit(slots: usize, elapsed: Duration, has_uploaded: bool) -> usize {
     if elapsed >= tier::TRANSFER_TIMEOUT {
         1
     } else if has_uploaded && elapsed < tier::TRANSFER_TIMEOUT / 4 {
-        UPLOADS_MAX.min(slots + 1)
+        CONCURRENT_UPLOADS_MAX.min(slots + 1)
     } else {
         slots
     }
@@ -85,7 +87,7 @@ fn plan_uploads<'a>(
     let uploads: VecDeque<_> = shards
         .into_iter()
         .filter_map(|shard| Upload::plan(broker, options, shard))
-        .take(QUEUED_MAX)
+        .take(QUEUED_UPLOADS_MAX)
         .collect();
     for upload in &uploads {
         schedule.start(upload.shard.log);
@@ -95,7 +97,7 @@ fn plan_uploads<'a>(
 }
 
 /// Runs an upload and updates the metrics.
-async fn attempt(upload: Upload<'_>) -> (LogId, Result<u64, String>, Duration) {
+async fn run_upload(upload: Upload<'_>) -> (LogId, Result<u64, String>, Duration) {
     let (broker, log) = (upload.broker, upload.shard.log);
     let state = &broker.state.tiering;
     let started = Instant::now();
@@ -105,7 +107,7 @@ async fn attempt(upload: Upload<'_>) -> (LogId, Result<u64, String>, Duration) {
     } else {
         state.uploads.errors.fetch_add(1, Relaxed);
         // Holding the slot limits the request rate when the uploads of many shards fail.
-        sleep(INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
     (log, result, started.elapsed())
 }
@@ -135,7 +137,7 @@ impl<'a> Upload<'a> {
         });
         let (first, oldest_at) = *oldest.first()?;
         let pending = pending.filter(|pending| pending.first == first);
-        let is_over_limit = limit::requested(&broker.state.tiering, group.id())
+        let is_over_limit = limit::requested_shard_limit(&broker.state.tiering, group.id())
             .is_some_and(|limit| shard.bytes > limit);
         if !is_over_limit && pending.is_none() && now - oldest_at < options.local_age {
             return None;
@@ -284,7 +286,7 @@ mod tests {
 
     #[test]
     fn upload_concurrency_drops_to_one_after_timeout_and_grows_after_fast_uploads() {
-        let mut slots = UPLOADS_MAX;
+        let mut slots = CONCURRENT_UPLOADS_MAX;
         let history = [
             (120, false),
             (1, false),
@@ -294,7 +296,7 @@ mod tests {
             (5, true),
         ]
         .map(|(secs, has_uploaded)| {
-            slots = next_slots(slots, Duration::from_secs(secs), has_uploaded);
+            slots = next_concurrency_limit(slots, Duration::from_secs(secs), has_uploaded);
             slots
         });
         assert_eq!(history, [1, 1, 1, 2, 3, 3]);

@@ -80,7 +80,7 @@ impl Broker {
             .catalog()
             .read(|catalog| catalog.next_queue_id().0 - 1);
         if let (true, [message]) = (is_once, messages)
-            && let Some(published) = self.try_once(topic, message, through).await?
+            && let Some(published) = self.try_publish_once(topic, message, through).await?
         {
             return Ok(published);
         }

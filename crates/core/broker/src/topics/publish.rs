@@ -20,7 +20,7 @@ use crate::broker::Broker;
 use crate::model::{Queue, Topic};
 
 /// Maximum number of attempts at a publish. The partition is reconfigured between attempts.
-const ATTEMPTS_MAX: usize = 3;
+const PUBLISH_ATTEMPTS_MAX: usize = 3;
 /// Maximum number of destinations in one command, each under 500 bytes. A larger publish to a standard topic is split
 /// into several commands; from format 6 on, SNS stores a fan-out instead.
 const CHUNK_DESTINATIONS_MAX: usize = 16_384;
@@ -194,14 +194,14 @@ impl Broker {
             // Only a single command can be deduplicated.
             return self.publish(topic, messages).await;
         }
-        match self.try_once(topic, message, 0).await? {
+        match self.try_publish_once(topic, message, 0).await? {
             Some(published) => Ok(published),
             None => self.publish(topic, messages).await,
         }
     }
 
     /// Publishes a message with deduplication by its ID. Returns `None` if the topic has rejected every attempt.
-    pub(super) async fn try_once(
+    pub(super) async fn try_publish_once(
         &self,
         topic: &Topic,
         message: &Outgoing,
@@ -217,7 +217,7 @@ impl Broker {
             .ok_or(RouteError::Unavailable)?;
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
         // The partition stores the outcome of each sequence number, even a rejection, so each attempt needs a new one.
-        for attempt in 1..=ATTEMPTS_MAX as u64 {
+        for attempt in 1..=PUBLISH_ATTEMPTS_MAX as u64 {
             let kind = command::Kind::Publish(self.publish_command(
                 topic,
                 partition,
@@ -273,7 +273,7 @@ impl Broker {
             destinations: message
                 .destinations
                 .iter()
-                .filter_map(|to| resolve(to, &message.group, &mut distance))
+                .filter_map(|to| resolve_destination(to, &message.group, &mut distance))
                 .collect(),
         }
     }
@@ -284,7 +284,7 @@ impl Broker {
         partition: PartitionId,
         command: EncodedCommand,
     ) -> Result<PublishOutcome, RouteError> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..PUBLISH_ATTEMPTS_MAX {
             let (outcome, _) = self.router.write(partition, command.clone()).await?;
             match outcome.kind {
                 Some(outcome::Kind::Publish(done)) => return Ok(done),
@@ -320,7 +320,7 @@ impl Broker {
         to: &Destination,
         group: &str,
     ) -> Option<proto::Destination> {
-        resolve(
+        resolve_destination(
             to,
             group,
             &mut self.distance_from(*topic.partitions().first()?),
@@ -349,7 +349,7 @@ impl Broker {
 
 /// Chooses the queue partition that receives the message: the group's partition for a FIFO queue, which preserves the
 /// group's order, and the nearest one for a standard queue.
-fn resolve(
+fn resolve_destination(
     to: &Destination,
     group: &str,
     distance: &mut impl FnMut(PartitionId) -> u8,

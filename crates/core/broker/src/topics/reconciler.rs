@@ -15,7 +15,7 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay before a failed iteration is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of unconfirmed subscriptions that one iteration deletes.
-const PENDING_MAX: usize = 256;
+const UNCONFIRMED_DELETES_MAX: usize = 256;
 
 /// Cleans up deleted topics and expired unconfirmed subscriptions until the process ends.
 #[boxed]
@@ -53,7 +53,7 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     let now_ms = local_catalog.group().now().as_millis();
     let before = Timestamp::from_millis(now_ms.saturating_sub(CONFIRMATION_TOKEN_MS));
     let old: Vec<(u64, u64, u64)> = local_catalog.read(|catalog| {
-        let old = catalog.subscriptions_pending_before(before, PENDING_MAX);
+        let old = catalog.subscriptions_pending_before(before, UNCONFIRMED_DELETES_MAX);
         old.into_iter()
             .map(|row| (row.topic, row.number, row.version))
             .collect()

@@ -19,7 +19,7 @@ use super::files::BackupError;
 pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
 
 /// Maximum number of passes over the partitions: the initial one, and ten that recapture partitions.
-const PASSES_MAX: usize = 11;
+const CAPTURE_PASSES_MAX: usize = 11;
 /// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
 const CATALOG_CAPTURES_MAX: usize = 5;
 
@@ -60,13 +60,13 @@ impl Captures {
     pub fn next_pass(&mut self) -> Result<Option<BTreeSet<u32>>, BackupError> {
         let mut numbers = match self.pass {
             0 => self.before.keys().copied().collect(),
-            _ => &self.to_recapture() | &self.outdated,
+            _ => &self.partitions_to_recapture() | &self.outdated,
         };
         numbers.remove(&PartitionId::CATALOG.0);
         if numbers.is_empty() {
             return Ok(None);
         }
-        if self.pass == PASSES_MAX {
+        if self.pass == CAPTURE_PASSES_MAX {
             return Err(BackupError::Failed(
                 "cannot take a consistent backup because messages keep moving between \
                  partitions; cancel running message move tasks, or retry when the load is lower"
@@ -114,8 +114,8 @@ impl Captures {
 
     /// The partitions that must be captured again, because their capture may lack a transfer that its source no longer
     /// has.
-    pub fn to_recapture(&self) -> BTreeSet<u32> {
-        let mut again = BTreeSet::new();
+    pub fn partitions_to_recapture(&self) -> BTreeSet<u32> {
+        let mut recapture = BTreeSet::new();
         for (source, (source_sequence, watermarks)) in &self.captured {
             for (destination, acknowledged) in &watermarks.acknowledged {
                 let Some((sequence, at_destination)) = self.captured.get(destination) else {
@@ -131,11 +131,11 @@ impl Captures {
                     .get(source)
                     .is_some_and(|at| at >= acknowledged);
                 if *acknowledged > 0 && is_new && !is_applied && sequence < source_sequence {
-                    again.insert(*destination);
+                    recapture.insert(*destination);
                 }
             }
         }
-        again
+        recapture
     }
 }
 
@@ -194,9 +194,9 @@ mod tests {
         let mut captures = Captures::new(BTreeMap::from([(1, watermarks(&[(2, 4)], &[]))]));
         captures.record(2, watermarks(&[], &[(1, 4)]));
         captures.record(1, watermarks(&[(2, 5)], &[]));
-        assert_eq!(captures.to_recapture(), BTreeSet::from([2]));
+        assert_eq!(captures.partitions_to_recapture(), BTreeSet::from([2]));
         captures.record(2, watermarks(&[], &[(1, 5)]));
-        assert!(captures.to_recapture().is_empty());
+        assert!(captures.partitions_to_recapture().is_empty());
     }
 
     #[test]
@@ -205,11 +205,11 @@ mod tests {
         let mut captures = Captures::new(BTreeMap::from([(1, watermarks(&[(2, 9)], &[]))]));
         captures.record(2, watermarks(&[], &[(1, 4)]));
         captures.record(1, watermarks(&[(2, 9)], &[]));
-        assert!(captures.to_recapture().is_empty());
+        assert!(captures.partitions_to_recapture().is_empty());
         // The destination was captured after the source.
         let mut captures = Captures::default();
         captures.record(1, watermarks(&[(2, 9)], &[]));
         captures.record(2, watermarks(&[], &[]));
-        assert!(captures.to_recapture().is_empty());
+        assert!(captures.partitions_to_recapture().is_empty());
     }
 }

@@ -358,7 +358,7 @@ pub(super) struct PartitionReader {
     path: PathBuf,
     file: BufReader<Box<dyn Read + Send>>,
     expected: FileSummary,
-    found: FileSummary,
+    read_so_far: FileSummary,
     cipher: Option<Arc<Cipher>>,
 }
 
@@ -379,7 +379,7 @@ impl PartitionReader {
             path,
             file: BufReader::new(file),
             expected: summary.clone(),
-            found: FileSummary {
+            read_so_far: FileSummary {
                 bytes: 0,
                 crc32c: 0,
                 rows: 0,
@@ -392,13 +392,13 @@ impl PartitionReader {
 
     /// The next chunk; `None` at the end of an intact file.
     pub(super) fn next(&mut self) -> Result<Option<SnapshotChunk>, BackupError> {
-        if self.found.bytes >= self.expected.bytes {
-            if self.found == self.expected {
+        if self.read_so_far.bytes >= self.expected.bytes {
+            if self.read_so_far == self.expected {
                 return Ok(None);
             }
             return Err(self.damaged("the file does not match the manifest"));
         }
-        let context = associated_data(&self.found);
+        let context = associated_data(&self.read_so_far);
         let header = self.take(8)?;
         let (length, crc) = header.split_at(4);
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u32::from_le_bytes);
@@ -417,8 +417,8 @@ impl PartitionReader {
             None => chunk,
         };
         let chunk = SnapshotChunk::decode(chunk).map_err(|e| self.damaged(&e.to_string()))?;
-        self.found.rows += chunk.rows.len();
-        self.found.blocks += chunk.blocks.len();
+        self.read_so_far.rows += chunk.rows.len();
+        self.read_so_far.blocks += chunk.blocks.len();
         Ok(Some(chunk))
     }
 
@@ -431,8 +431,8 @@ impl PartitionReader {
             }
             Err(e) => return Err(BackupError::io(&self.path)(e)),
         }
-        self.found.bytes += length as u64;
-        self.found.crc32c = crc32c::crc32c_append(self.found.crc32c, &bytes);
+        self.read_so_far.bytes += length as u64;
+        self.read_so_far.crc32c = crc32c::crc32c_append(self.read_so_far.crc32c, &bytes);
         Ok(bytes.into())
     }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::payloads::gap_reason;
 
 /// Maximum number of gaps that are described individually. An outage of the store can cause millions.
-const REASONS_MAX: usize = 5;
+const GAP_REASONS_MAX: usize = 5;
 
 /// Counts the gaps among the payloads of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,18 +17,18 @@ pub struct Gaps {
     reasons: Vec<String>,
     /// The log ID and first position of the last object counted, so that its consecutive pieces count as one gap.
     #[serde(skip)]
-    last: Option<(u64, u64)>,
+    last_object: Option<(u64, u64)>,
 }
 
 impl Gaps {
     pub(super) fn record(&mut self, block: &Block) {
         let object = block.name.map(|name| (name.queue, name.first));
         if let Some(reason) = gap_reason(block)
-            && std::mem::replace(&mut self.last, object) != object
+            && std::mem::replace(&mut self.last_object, object) != object
         {
             self.count += 1;
             self.reasons.push(reason);
-            self.reasons.truncate(REASONS_MAX);
+            self.reasons.truncate(GAP_REASONS_MAX);
         }
     }
 

@@ -13,7 +13,7 @@ use crate::operations::{OperationError, Operator};
 const VALUE_KIND: &str = "backup";
 /// The first data format in which the catalog can store key-value entries.
 const VALUES_FORMAT: u32 = 3;
-const KINDS: [Kind; 3] = [Kind::Full, Kind::Incremental, Kind::Continuous];
+const BACKUP_KINDS: [Kind; 3] = [Kind::Full, Kind::Incremental, Kind::Continuous];
 
 /// The mode of `levada backup`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ pub struct Completion {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredCompletion {
     /// When the backup started, in milliseconds of cluster time.
     #[serde(rename = "began_ms")]
     started_ms: u64,
@@ -67,7 +67,7 @@ impl Operator {
     /// The last complete backup of each kind, from the local catalog.
     pub fn last_backups(&self) -> Vec<Completion> {
         let last = |kind: Kind| {
-            let stored: Stored = self.backup_value(kind.name())?;
+            let stored: StoredCompletion = self.backup_value(kind.name())?;
             Some(Completion {
                 kind,
                 age_ms: self.backup_clock_ms().saturating_sub(stored.started_ms),
@@ -75,26 +75,30 @@ impl Operator {
                 gaps: stored.gaps,
             })
         };
-        KINDS.into_iter().filter_map(last).collect()
+        BACKUP_KINDS.into_iter().filter_map(last).collect()
     }
 
     /// Records a complete backup.
     #[boxed]
     pub async fn record_backup(&self, completion: Completion) -> Result<(), OperationError> {
-        let stored = Stored {
+        let stored = StoredCompletion {
             started_ms: self.backup_clock_ms().saturating_sub(completion.age_ms),
             interval_ms: completion.interval_ms,
             gaps: completion.gaps,
         };
-        self.set_backup_values(vec![write(completion.kind.name(), encode(&stored))])
+        self.set_backup_values(vec![value_write(completion.kind.name(), encode(&stored))])
             .await
     }
 
     /// Deletes the records of complete backups.
     #[boxed]
     pub async fn clear_backup_history(&self) -> Result<(), OperationError> {
-        self.set_backup_values(KINDS.map(|kind| write(kind.name(), None)).into())
-            .await
+        self.set_backup_values(
+            BACKUP_KINDS
+                .map(|kind| value_write(kind.name(), None))
+                .into(),
+        )
+        .await
     }
 
     /// The wrapped data key of incremental backups for the master key `master`. It is stored in the catalog, and never
@@ -108,7 +112,7 @@ impl Operator {
     pub async fn init_backup_key(&self, key: WrappedKey) -> Result<WrappedKey, OperationError> {
         let create = ValueWrite {
             if_version: Some(0),
-            ..write(&key_name(&key.master), encode(&key))
+            ..value_write(&key_name(&key.master), encode(&key))
         };
         self.set_backup_values(vec![create]).await?;
         self.backup_key(&key.master).ok_or_else(|| {
@@ -154,7 +158,7 @@ impl Operator {
 pub(super) fn deletions(catalog: &Catalog) -> impl Iterator<Item = catalog::Kind> {
     let values = catalog.values(VALUE_KIND, "", None, usize::MAX);
     values.into_iter().map(|(name, _)| {
-        let writes = vec![write(name, None)];
+        let writes = vec![value_write(name, None)];
         catalog::Kind::SetValues(SetValues { writes })
     })
 }
@@ -167,7 +171,7 @@ fn encode(value: &impl Serialize) -> Option<Bytes> {
     serde_json::to_vec(value).ok().map(Bytes::from)
 }
 
-fn write(name: &str, value: Option<Bytes>) -> ValueWrite {
+fn value_write(name: &str, value: Option<Bytes>) -> ValueWrite {
     ValueWrite {
         kind: VALUE_KIND.to_owned(),
         name: name.to_owned(),

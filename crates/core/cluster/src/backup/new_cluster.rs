@@ -48,7 +48,7 @@ pub(super) struct NewCluster {
 }
 
 /// A cluster that was created.
-pub(super) struct Created {
+pub(super) struct CreatedCluster {
     pub(super) node: NodeId,
     pub(super) cluster: u64,
     /// The number of users' queues.
@@ -59,7 +59,7 @@ pub(super) struct Created {
 }
 
 /// A callback that adds every partition and its blocks to the new cluster.
-type Fill<'a> = dyn FnMut(&mut NewCluster) -> Result<(), BackupError> + 'a;
+type AddPartitions<'a> = dyn FnMut(&mut NewCluster) -> Result<(), BackupError> + 'a;
 
 impl NewCluster {
     /// Stores a block. Waits for the disk if too many are unwritten.
@@ -88,7 +88,7 @@ impl NewCluster {
         self.partitions.push(state);
     }
 
-    fn write(mut self, data: &mut DataDir) -> Result<Created, BackupError> {
+    fn write(mut self, data: &mut DataDir) -> Result<CreatedCluster, BackupError> {
         let cipher = data.cipher().cloned();
         let log = LogStore::open(&data.log_path(), LogOptions::with_cipher(cipher.clone()))
             .map_err(failed)?;
@@ -119,7 +119,7 @@ impl NewCluster {
             ..Membership::default()
         };
         membership.store(self.cluster, data).map_err(failed)?;
-        Ok(Created {
+        Ok(CreatedCluster {
             node: self.node,
             cluster: self.cluster,
             queues,
@@ -136,14 +136,14 @@ pub(super) fn create_cluster(
     to: &Path,
     peers_address: &str,
     keys: Option<&MasterKeys>,
-    fill: &mut Fill<'_>,
-) -> Result<Created, BackupError> {
+    add_partitions: &mut AddPartitions<'_>,
+) -> Result<CreatedCluster, BackupError> {
     let existed = ensure_empty(to)?;
     let dir = to.join(WORK_DIR);
     // Fails if a concurrent restore holds the lock. Return before the cleanup below, which would delete that restore's
     // files.
     let mut data = DataDir::open(&dir).map_err(failed)?;
-    let created = build(&mut data, peers_address, keys, fill)
+    let created = build(&mut data, peers_address, keys, add_partitions)
         .and_then(|created| data.move_to(to).map_err(failed).map(|()| created));
     let cleared = remove_dir(&dir).and_then(|()| match created.is_err() {
         true => undo_move(to, existed),
@@ -159,8 +159,8 @@ fn build(
     data: &mut DataDir,
     peers_address: &str,
     keys: Option<&MasterKeys>,
-    fill: &mut Fill<'_>,
-) -> Result<Created, BackupError> {
+    add_partitions: &mut AddPartitions<'_>,
+) -> Result<CreatedCluster, BackupError> {
     data.unlock(keys).map_err(failed)?;
     let options = BlockOptions::with_cipher(data.cipher().cloned());
     let mut new = NewCluster {
@@ -175,7 +175,7 @@ fn build(
         is_cut: false,
         applied_indexes: BTreeMap::new(),
     };
-    fill(&mut new)?;
+    add_partitions(&mut new)?;
     new.write(data)
 }
 

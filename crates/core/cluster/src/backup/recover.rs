@@ -19,7 +19,7 @@ use super::recovery_report::{Origin, Recovered, RecoveredPartition, describe, re
 use crate::stored_membership::Membership;
 
 /// Progress is reported and free space is checked after this many blocks, which are usually 64 MiB.
-const BLOCKS_PER_STEP: usize = 256;
+const BLOCKS_PER_PROGRESS_REPORT: usize = 256;
 
 struct Survivor<'a> {
     dir: &'a OfflineDir,
@@ -59,7 +59,7 @@ pub fn recover(
             survivors,
             progress,
         }
-        .add_all(partition_count, new)?;
+        .recover_partitions(partition_count, new)?;
         progress("writing checkpoints");
         Ok(())
     })?;
@@ -144,12 +144,12 @@ fn ensure_space(dir: &Path) -> Result<(), BackupError> {
 }
 
 impl Recovery<'_> {
-    fn add_all(
+    fn recover_partitions(
         &self,
         partition_count: u32,
         new: &mut NewCluster,
     ) -> Result<(Catalog, Vec<RecoveredPartition>), BackupError> {
-        let (state, report) = self.replay_newest(PartitionId::CATALOG, new)?;
+        let (state, report) = self.replay_newest_replica(PartitionId::CATALOG, new)?;
         let Some(catalog) = state.catalog().filter(|_| report.source.is_some()).cloned() else {
             let reasons = report.warnings.iter().map(|warning| format!("\n{warning}"));
             return Err(failed(format!(
@@ -166,7 +166,7 @@ impl Recovery<'_> {
         for id in (1..count).map(PartitionId) {
             (self.progress)(&format!("partition {} of {}", id.0, count - 1));
             ensure_space(&new.dir)?;
-            let (mut state, mut report) = self.replay_newest(id, new)?;
+            let (mut state, mut report) = self.replay_newest_replica(id, new)?;
             report
                 .warnings
                 .extend(self.copy_blocks(&mut state, &catalog, new)?);
@@ -178,7 +178,7 @@ impl Recovery<'_> {
         Ok((catalog, reports))
     }
 
-    fn replay_newest(
+    fn replay_newest_replica(
         &self,
         id: PartitionId,
         new: &NewCluster,
@@ -254,7 +254,7 @@ impl Recovery<'_> {
                         state.discard_block(*block)
                 }
             }
-            if done.is_multiple_of(BLOCKS_PER_STEP) {
+            if done.is_multiple_of(BLOCKS_PER_PROGRESS_REPORT) {
                 (self.progress)(&format!("  copied {done} of {} blocks", blocks.len()));
                 ensure_space(&new.dir)?;
             }

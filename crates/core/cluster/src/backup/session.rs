@@ -93,7 +93,7 @@ impl Operator {
             .state
             .backups
             .open(partition, cut, data)
-            .ok_or_else(too_many)?;
+            .ok_or_else(too_many_sessions_error)?;
         Ok(opened)
     }
 
@@ -115,7 +115,7 @@ impl Operator {
     }
 }
 
-fn too_many() -> OperationError {
+fn too_many_sessions_error() -> OperationError {
     OperationError::Rejected(format!(
         "other backups are already reading {SESSIONS_MAX} partitions, which is the limit; wait for them to finish, or use --endpoint to back up from another node"
     ))
@@ -161,7 +161,7 @@ pub(super) async fn open_local_session(
         .state
         .backups
         .open(partition, request.cut, data)
-        .ok_or_else(too_many)?;
+        .ok_or_else(too_many_sessions_error)?;
     Ok(Opened {
         session,
         applied_index,

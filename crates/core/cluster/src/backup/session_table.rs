@@ -12,7 +12,7 @@ use super::payloads::Payloads;
 /// Maximum number of concurrent sessions. Each holds a partition's rows in memory.
 pub(super) const SESSIONS_MAX: usize = 4;
 /// A session without requests for this long is dropped.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const SESSION_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The open sessions of full backups.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(crate) struct Sessions(Mutex<Table>);
 
 #[derive(Default)]
 pub(super) struct Table {
-    last: u32,
+    last_session_id: u32,
     open: BTreeMap<u32, Session>,
     /// The cut for a 0.2.0 client, whose requests have no cut ID.
     pub(super) implicit_cut: Option<u64>,
@@ -30,7 +30,7 @@ struct Session {
     partition: PartitionId,
     cut: Option<u64>,
     data: SessionData,
-    used: Instant,
+    last_used: Instant,
 }
 
 /// The location of a session's snapshot.
@@ -55,17 +55,17 @@ impl Sessions {
         let mut table = self.lock();
         table
             .open
-            .retain(|_, session| session.used.elapsed() < IDLE_MAX);
+            .retain(|_, session| session.last_used.elapsed() < SESSION_IDLE_TIMEOUT);
         if table.open.len() >= SESSIONS_MAX {
             return None;
         }
-        table.last = table.last.wrapping_add(1);
-        let number = table.last;
+        table.last_session_id = table.last_session_id.wrapping_add(1);
+        let number = table.last_session_id;
         let session = Session {
             partition,
             cut,
             data,
-            used: Instant::now(),
+            last_used: Instant::now(),
         };
         table.open.insert(number, session);
         Some(number)
@@ -74,7 +74,7 @@ impl Sessions {
     pub(super) fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, SessionData)> {
         let mut table = self.lock();
         let session = table.open.get_mut(&number)?;
-        session.used = Instant::now();
+        session.last_used = Instant::now();
         Some((session.partition, session.cut, session.data.clone()))
     }
 

@@ -23,7 +23,7 @@ pub const RETIRED_PREFIX: &str = "~";
 
 /// A chunk of at least this size gets its own block. In a shared block, a small live blob would prevent its deletion
 /// from disk.
-const OWN_BLOCK_BYTES: usize = 64 * 1024;
+const DEDICATED_BLOCK_BYTES_MIN: usize = 64 * 1024;
 /// The estimated memory of a blob without its key, value and chunks.
 const BLOB_OVERHEAD_BYTES: usize = 128;
 /// The estimated memory of a chunk and of its block's index entry.
@@ -90,7 +90,7 @@ impl Blobs {
         self.live.contains(position)
     }
 
-    pub(crate) fn holds(&self, condition: &BlobCondition) -> bool {
+    pub(crate) fn satisfies(&self, condition: &BlobCondition) -> bool {
         let first = self.range(&condition.key, "").next();
         let found = first.filter(|entry| condition.is_prefix || entry.key == condition.key);
         let version = found.map_or(0, |entry| entry.metadata().version);
@@ -131,7 +131,7 @@ impl Blobs {
 
     fn append(&mut self, payload: Bytes, at: Timestamp, effects: &mut Effects) -> BlobChunk {
         let length = payload.len() as u64;
-        let has_own_block = payload.len() >= OWN_BLOCK_BYTES;
+        let has_own_block = payload.len() >= DEDICATED_BLOCK_BYTES_MIN;
         if has_own_block {
             self.log.seal(effects);
         }

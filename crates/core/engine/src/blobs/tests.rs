@@ -68,7 +68,7 @@ fn keys(partition: &Partition) -> Vec<String> {
 
 fn any_write() -> impl Strategy<Value = BlobWrite> {
     const KEY: &str = "[ab]{0,2}|~[12]";
-    let length = prop_oneof![Just(0), Just(9), Just(OWN_BLOCK_BYTES)];
+    let length = prop_oneof![Just(0), Just(9), Just(DEDICATED_BLOCK_BYTES_MIN)];
     (KEY, 0..4_u8, vec(KEY, 0..3), length, any::<[bool; 2]>()).prop_map(
         |(key, kind, sources, length, [retire, is_prefix])| BlobWrite {
             key,
@@ -108,7 +108,8 @@ fn failed_condition_prevents_all_writes() {
 #[test]
 fn discarding_a_block_removes_only_the_blob_stored_in_it() {
     let mut partition = partition();
-    let writes = ["a", "b", "a"].map(|key| BlobWrite::append(key, vec![0; OWN_BLOCK_BYTES].into()));
+    let writes = ["a", "b", "a"]
+        .map(|key| BlobWrite::append(key, vec![0; DEDICATED_BLOCK_BYTES_MIN].into()));
     write(&mut partition, Vec::new(), writes.into());
     let blocks = partition.blocks();
     assert_eq!(partition.discard_block(blocks[0]), 1);

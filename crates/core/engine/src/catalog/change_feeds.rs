@@ -14,7 +14,7 @@ pub const CHANGE_FEED_REGION: &str = "table-events";
 
 impl Catalog {
     /// Creates a stream for each new feed of `table`.
-    pub(super) fn open_feeds(
+    pub(super) fn create_feed_streams(
         &mut self,
         at: Timestamp,
         table: &mut TableRow,

@@ -20,13 +20,13 @@ const TOPIC_PARTITION_BYTES: u64 = 768;
 /// Bytes of an idle background worker, such as that of a delivery stream or pipe.
 const WORKER_BYTES: u64 = 24 * 1_024;
 /// The kinds of catalog values that each have a background worker.
-const ROUTE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
+const WORKER_VALUE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
 /// Appended to a region to form the pseudo-region that holds the streams of its log groups.
 pub const LOG_GROUP_REGION_SUFFIX: &str = "-logs";
 const ACCOUNT_DIGITS: usize = 12;
 /// The kinds of catalog values that belong to no account: cluster settings, and small index rows whose count is bounded
 /// by other limits.
-pub(super) const CLUSTER_KINDS: [&str; 8] = [
+pub(super) const CLUSTER_VALUE_KINDS: [&str; 8] = [
     "auth",
     "backup",
     "iam/account-alias",
@@ -63,7 +63,7 @@ impl Footprint {
         }
     }
 
-    pub(super) fn of_queue(row: &QueueRow) -> Self {
+    pub(super) fn for_queue(row: &QueueRow) -> Self {
         // A delivery queue is counted with its subscription, against the subscriber's account.
         if row.subscription != 0 {
             return Self::default();
@@ -72,7 +72,7 @@ impl Footprint {
         Self::new(&row.account, &row.name, row.partitions.len(), content)
     }
 
-    pub(super) fn of_new_queue(create: &CreateQueue) -> Self {
+    pub(super) fn for_new_queue(create: &CreateQueue) -> Self {
         let content = entries_bytes(&create.attributes) + entries_bytes(&create.tags);
         Self::new(
             &create.account,
@@ -82,7 +82,7 @@ impl Footprint {
         )
     }
 
-    pub(super) fn of_stream(row: &StreamRow) -> Self {
+    pub(super) fn for_stream(row: &StreamRow) -> Self {
         let member =
             |name, policy, tags| ROW_BYTES + of_text(name) + of_text(policy) + entries_bytes(tags);
         let consumers = row
@@ -108,7 +108,7 @@ impl Footprint {
         )
     }
 
-    pub(super) fn of_table(row: &TableRow) -> Self {
+    pub(super) fn for_table(row: &TableRow) -> Self {
         let owner = if row.blob_owner.is_empty() {
             &row.account
         } else {
@@ -127,13 +127,13 @@ impl Footprint {
         )
     }
 
-    pub(super) fn of_topic(row: &TopicRow) -> Self {
+    pub(super) fn for_topic(row: &TopicRow) -> Self {
         let partition_bytes = row.partitions.len() as u64 * TOPIC_PARTITION_BYTES;
         let content = entries_bytes(&row.attributes) + entries_bytes(&row.tags) + partition_bytes;
         Self::new(&row.account, &row.name, 0, content)
     }
 
-    pub(super) fn of_subscription(row: &SubscriptionRow, queue_partition_count: usize) -> Self {
+    pub(super) fn for_subscription(row: &SubscriptionRow, queue_partition_count: usize) -> Self {
         Self::new(
             &row.account,
             &row.endpoint,
@@ -143,8 +143,8 @@ impl Footprint {
     }
 
     /// A value belongs to the account whose ID is the first component of its name.
-    pub(super) fn of_value(kind: &str, name: &str, value: &[u8]) -> Self {
-        if CLUSTER_KINDS.contains(&kind) {
+    pub(super) fn for_value(kind: &str, name: &str, value: &[u8]) -> Self {
+        if CLUSTER_VALUE_KINDS.contains(&kind) {
             return Self::default();
         }
         let account = name
@@ -154,7 +154,7 @@ impl Footprint {
             account.map_or("", |(account, _)| account),
             name,
             0,
-            of_text(value) + u64::from(ROUTE_KINDS.contains(&kind)) * WORKER_BYTES,
+            of_text(value) + u64::from(WORKER_VALUE_KINDS.contains(&kind)) * WORKER_BYTES,
         )
     }
 }
@@ -189,6 +189,6 @@ mod tests {
             partitions: vec![1; crate::QUEUE_PARTITIONS_DEFAULT],
             ..TopicRow::default()
         };
-        assert!(Footprint::of_topic(&topic).bytes * 100_000 <= METADATA_BYTES_DEFAULT);
+        assert!(Footprint::for_topic(&topic).bytes * 100_000 <= METADATA_BYTES_DEFAULT);
     }
 }

@@ -18,9 +18,9 @@ use crate::proto::{
 };
 
 /// Maximum number of former members recorded. Beyond it, the oldest is evicted.
-const FORMER_MAX: usize = 64;
+const FORMER_MEMBERS_MAX: usize = 64;
 /// Maximum number of partitions with an operator-chosen leader. Equals the maximum number of partitions in a cluster.
-const LEADERS_MAX: usize = 1_025;
+const PREFERRED_LEADERS_MAX: usize = 1_025;
 
 /// The membership state of the catalog.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -142,7 +142,7 @@ impl Members {
             change.node = member.node;
         }
         self.rows.insert(member.node, member);
-        self.changed(effects);
+        self.mark_changed(effects);
         Ok(())
     }
 
@@ -164,11 +164,11 @@ impl Members {
             peer_address: row.peer_address,
             removed_at: at.as_millis(),
         });
-        if self.former.len() > FORMER_MAX {
+        if self.former.len() > FORMER_MEMBERS_MAX {
             self.former.remove(0);
         }
         self.leaders.retain(|_, leader| *leader != node);
-        self.changed(effects);
+        self.mark_changed(effects);
     }
 
     /// Applies a membership change, or one step of it.
@@ -217,7 +217,9 @@ impl Members {
             Step::Cancel(_) => self.cancel()?,
             Step::SetLeader(c) => {
                 self.row(c.node)?;
-                if self.leaders.len() < LEADERS_MAX || self.leaders.contains_key(&c.partition) {
+                if self.leaders.len() < PREFERRED_LEADERS_MAX
+                    || self.leaders.contains_key(&c.partition)
+                {
                     self.leaders.insert(c.partition, c.node);
                 }
             }
@@ -233,7 +235,7 @@ impl Members {
                 return self.placement.set(c.rows, is_member, effects);
             }
         }
-        self.changed(effects);
+        self.mark_changed(effects);
         Ok(())
     }
 
@@ -280,7 +282,7 @@ impl Members {
         self.rows.get_mut(&node).ok_or(CatalogError::NoSuchMember)
     }
 
-    fn changed(&mut self, effects: &mut Effects) {
+    fn mark_changed(&mut self, effects: &mut Effects) {
         self.version += 1;
         effects.catalog_other = true;
     }
@@ -307,7 +309,7 @@ mod tests {
     }
 
     /// Returns a membership of nodes 1 to 3.
-    fn three() -> Members {
+    fn three_members() -> Members {
         let mut members = Members::default();
         (1..=3).for_each(|node| set(&mut members, row(node)));
         members
@@ -323,7 +325,7 @@ mod tests {
 
     #[test]
     fn second_change_with_stale_version_is_rejected() {
-        let mut members = three();
+        let mut members = three_members();
         let seen = members.version;
         let at = Timestamp::ZERO;
         let command = |kind| proto::ChangeMembers {
@@ -342,7 +344,7 @@ mod tests {
 
     #[test]
     fn change_is_rejected_while_another_is_in_progress() {
-        let mut members = three();
+        let mut members = three_members();
         change(&mut members, Step::Expect("host-4:7100".into())).unwrap();
         for kind in [
             Step::StartRemoval(1),
@@ -365,7 +367,7 @@ mod tests {
 
     #[test]
     fn add_cannot_be_cancelled_after_the_node_joined() {
-        let mut members = three();
+        let mut members = three_members();
         change(&mut members, Step::Expect("host-4:7100".into())).unwrap();
         set(&mut members, row(4));
         assert_eq!(members.change.as_ref().map(|c| c.node), Some(4));
@@ -387,7 +389,7 @@ mod tests {
 
     #[test]
     fn removed_member_is_recorded_and_loses_its_leader_preferences() {
-        let mut members = three();
+        let mut members = three_members();
         let preference = proto::SetLeader {
             partition: 7,
             node: 2,
@@ -410,7 +412,7 @@ mod tests {
 
     #[test]
     fn late_update_does_not_re_add_a_removed_member() {
-        let mut members = three();
+        let mut members = three_members();
         change(&mut members, Step::StartRemoval(2)).unwrap();
         change(&mut members, Step::Removed(2)).unwrap();
         let late = proto::SetMember {
@@ -423,7 +425,7 @@ mod tests {
 
     #[test]
     fn placement_based_on_stale_version_is_rejected() {
-        let mut members = three();
+        let mut members = three_members();
         let place = |members: &mut Members, nodes: Vec<u64>, if_version| {
             let row = proto::PartitionRow {
                 partition: 1,
@@ -449,7 +451,7 @@ mod tests {
 
     #[test]
     fn address_update_preserves_draining() {
-        let mut members = three();
+        let mut members = three_members();
         let draining = proto::SetDraining {
             node: 3,
             draining: true,

@@ -315,7 +315,7 @@ impl Catalog {
 }
 
 /// The IDs of an account's entries in a region, in name order, starting after `after`.
-fn after_name<'a>(
+fn ids_after_name<'a>(
     names: &'a BTreeMap<Name, u64>,
     account: &str,
     region: &str,

@@ -83,7 +83,7 @@ impl Catalog {
             }
             task.set_status(Status::Cancelling);
         } else if partitions.contains(&command.partition) {
-            report(task, &command, partitions);
+            record_progress(task, &command, partitions);
         }
         effects.catalog_other |= *task != before;
         Ok(task.clone())
@@ -92,7 +92,11 @@ impl Catalog {
 
 /// Records a partition's progress. The moved count may increase after the task has ended, but its final status never
 /// changes.
-fn report(task: &mut proto::MoveTaskRow, command: &proto::UpdateMoveTask, partitions: &[u32]) {
+fn record_progress(
+    task: &mut proto::MoveTaskRow,
+    command: &proto::UpdateMoveTask,
+    partitions: &[u32],
+) {
     let moved = task
         .moved_by_partition
         .entry(command.partition)

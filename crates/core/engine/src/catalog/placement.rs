@@ -14,7 +14,7 @@ use crate::proto::{CatalogError, PartitionRow};
 /// Maximum number of partitions in a cluster, including the catalog.
 pub const PARTITIONS_MAX: u32 = 1_025;
 /// Maximum number of replicas of one partition.
-const NODES_MAX: usize = 16;
+const REPLICAS_MAX: usize = 16;
 
 /// The placement rows and their version.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -52,7 +52,7 @@ impl Placement {
         effects: &mut Effects,
     ) -> Result<(), CatalogError> {
         let is_valid = |row: &PartitionRow| {
-            row.partition < PARTITIONS_MAX && (1..=NODES_MAX).contains(&row.nodes.len())
+            row.partition < PARTITIONS_MAX && (1..=REPLICAS_MAX).contains(&row.nodes.len())
         };
         if !rows.iter().all(is_valid) {
             return Err(CatalogError::Unspecified);
@@ -122,7 +122,7 @@ mod tests {
         for bad in [
             row(2, &[1, 5], true),
             row(PARTITIONS_MAX, &[1], true),
-            row(2, &[1; NODES_MAX + 1], true),
+            row(2, &[1; REPLICAS_MAX + 1], true),
         ] {
             assert!(set(&mut placement, bad).is_err());
         }

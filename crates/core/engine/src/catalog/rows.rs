@@ -132,14 +132,14 @@ impl Catalog {
                 self.count_queue_partitions(&row);
                 let queue = row.queue;
                 self.queues.insert(queue, row);
-                self.count_loaded(queue);
+                self.add_loaded_row_to_usage(queue);
             }
             Some(b's') => {
                 let row: proto::StreamRow = decode(value, "stream")?;
                 let stream = row.stream;
                 self.streams.insert(row);
                 self.count_shards(stream, true);
-                self.count_loaded(stream);
+                self.add_loaded_row_to_usage(stream);
             }
             Some(b't') => self.load_table(decode(value, "table")?),
             Some(b'o') => self.load_topic(decode(value, "topic")?),
@@ -147,7 +147,7 @@ impl Catalog {
                 let some: proto::SubscriptionRows = decode(value, "subscription")?;
                 for row in &some.rows {
                     self.load_subscription(row)?;
-                    self.count_loaded(row.subscription);
+                    self.add_loaded_row_to_usage(row.subscription);
                 }
             }
             Some(b'v') => self.insert_value(decode(value, "value")?),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use levada_types::{LogId, QueueId, Timestamp};
 
-use super::{Catalog, Name, after_name};
+use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError, StreamQueueRow, StreamRow};
 
@@ -101,7 +101,7 @@ impl Catalog {
         filter: impl Fn(&StreamRow) -> bool,
     ) -> Vec<(&StreamRow, &StreamQueueRow)> {
         let names = &self.streams.queues_by_name;
-        after_name(names, account, region, after)
+        ids_after_name(names, account, region, after)
             .filter_map(|number| self.stream_queue(number))
             .filter(|(stream, _)| filter(stream))
             .take(max)
@@ -121,7 +121,7 @@ impl Catalog {
         after: Option<&str>,
         max: usize,
     ) -> Vec<&StreamRow> {
-        after_name(&self.streams.by_name, account, region, after)
+        ids_after_name(&self.streams.by_name, account, region, after)
             .filter_map(|id| self.stream(id))
             .take(max)
             .collect()

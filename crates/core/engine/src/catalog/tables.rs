@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use levada_types::{QueueId, Timestamp};
 
-use super::{Catalog, Name, after_name};
+use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError, TableRow};
 
@@ -61,7 +61,7 @@ impl Catalog {
         after: Option<&str>,
         max: usize,
     ) -> Vec<&TableRow> {
-        after_name(&self.tables.by_name, account, region, after)
+        ids_after_name(&self.tables.by_name, account, region, after)
             .filter_map(|id| self.table(id))
             .take(max)
             .collect()
@@ -99,7 +99,7 @@ impl Catalog {
             }
             self.update_feeds(at, &old.feeds.clone(), &row.feeds, effects);
         }
-        self.open_feeds(at, &mut row, effects);
+        self.create_feed_streams(at, &mut row, effects);
         effects.catalog_queues.push(QueueId(row.table));
         self.tables.insert(row.clone());
         Ok(row)
@@ -132,7 +132,7 @@ impl Catalog {
         self.adjust_resource_counts(&[row.partition], true);
         let table = row.table;
         self.tables.insert(row);
-        self.count_loaded(table);
+        self.add_loaded_row_to_usage(table);
     }
 
     /// Removes a table. Its partition drops the items.

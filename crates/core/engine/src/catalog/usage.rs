@@ -17,7 +17,7 @@ use crate::proto::catalog::Kind;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MetadataUsage {
     accounts: BTreeMap<AccountId, u64>,
-    within_default: u64,
+    bytes_within_default_quota: u64,
 }
 
 impl MetadataUsage {
@@ -32,8 +32,8 @@ impl MetadataUsage {
     }
 
     /// The total metadata bytes of all accounts, with each account capped at the default quota.
-    pub const fn within_default(&self) -> u64 {
-        self.within_default
+    pub const fn bytes_within_default_quota(&self) -> u64 {
+        self.bytes_within_default_quota
     }
 
     /// Records that a row was created, changed or deleted. A row's owner never changes.
@@ -48,8 +48,8 @@ impl MetadataUsage {
         };
         let before = self.accounts.remove(&owner).unwrap_or(0);
         let after = before.saturating_add_signed(bytes);
-        self.within_default -= before.min(METADATA_BYTES_DEFAULT);
-        self.within_default += after.min(METADATA_BYTES_DEFAULT);
+        self.bytes_within_default_quota -= before.min(METADATA_BYTES_DEFAULT);
+        self.bytes_within_default_quota += after.min(METADATA_BYTES_DEFAULT);
         if after > 0 {
             self.accounts.insert(owner, after);
         }
@@ -91,7 +91,7 @@ impl Catalog {
         if let Kind::SetValues(set) = command {
             return self.growth_of_values(&set.writes);
         }
-        let Some((stored, new)) = self.row_after(command) else {
+        let Some((stored, new)) = self.predict_footprint(command) else {
             return Growth::default();
         };
         let old = stored
@@ -117,7 +117,7 @@ impl Catalog {
             }
             let [old, new] =
                 [stored.map(|stored| &stored.bytes), write.value.as_ref()].map(|value| {
-                    value.map(|value| Footprint::of_value(&write.kind, &write.name, value))
+                    value.map(|value| Footprint::for_value(&write.kind, &write.name, value))
                 });
             let growth = Growth::between(old, new);
             total.owner = total.owner.or(growth.owner);
@@ -130,7 +130,7 @@ impl Catalog {
     /// The ID of the row that a command replaces, and the new footprint. `None` if the command cannot enlarge a row.
     ///
     /// Creating a row whose name is taken counts as replacing it, because a concurrent deletion can free the name.
-    fn row_after(&self, command: &Kind) -> Option<(Option<u64>, Footprint)> {
+    fn predict_footprint(&self, command: &Kind) -> Option<(Option<u64>, Footprint)> {
         let unless_outdated = |stored: Option<(u64, u64)>, expected: u64, new| {
             let (id, version) = stored.unzip();
             (expected == 0 || version <= Some(expected)).then_some((id, new))
@@ -138,18 +138,21 @@ impl Catalog {
         match command {
             Kind::CreateQueue(create) => {
                 let stored = self.queue_by_name(&create.account, &create.region, &create.name);
-                Some((stored.map(|row| row.queue), Footprint::of_new_queue(create)))
+                Some((
+                    stored.map(|row| row.queue),
+                    Footprint::for_new_queue(create),
+                ))
             }
             Kind::SetQueueAttributes(set) => {
                 let mut row = self.queues.get(&set.queue)?.clone();
                 row.attributes.extend(set.attributes.clone());
                 row.attributes.retain(|_, value| !value.is_empty());
-                Some((Some(row.queue), Footprint::of_queue(&row)))
+                Some((Some(row.queue), Footprint::for_queue(&row)))
             }
             Kind::TagQueue(tag) => {
                 let mut row = self.queues.get(&tag.queue)?.clone();
                 row.tags.extend(tag.tags.clone());
-                Some((Some(row.queue), Footprint::of_queue(&row)))
+                Some((Some(row.queue), Footprint::for_queue(&row)))
             }
             Kind::AddPartitions(add) => Some((
                 Some(add.id),
@@ -160,19 +163,19 @@ impl Catalog {
                 let row = set.row.as_ref()?;
                 let stored = self.stream_by_name(&row.account, &row.region, &row.name);
                 let stored = stored.map(|row| (row.stream, row.version));
-                unless_outdated(stored, set.if_version, Footprint::of_stream(row))
+                unless_outdated(stored, set.if_version, Footprint::for_stream(row))
             }
             Kind::SetTable(set) => {
                 let row = set.row.as_ref()?;
                 let stored = self.table_by_name(&row.account, &row.region, &row.name);
                 let stored = stored.map(|row| (row.table, row.version));
-                unless_outdated(stored, set.if_version, Footprint::of_table(row))
+                unless_outdated(stored, set.if_version, Footprint::for_table(row))
             }
             Kind::SetTopic(set) => {
                 let row = set.row.as_ref()?;
                 let stored = self.topic_by_name(&row.account, &row.region, &row.name);
                 let stored = stored.map(|row| (row.topic, row.version));
-                unless_outdated(stored, set.if_version, Footprint::of_topic(row))
+                unless_outdated(stored, set.if_version, Footprint::for_topic(row))
             }
             Kind::SetSubscription(set) => {
                 let row = set.row.as_ref()?;
@@ -184,7 +187,7 @@ impl Catalog {
                 unless_outdated(
                     stored,
                     set.if_version,
-                    Footprint::of_subscription(row, partition_count),
+                    Footprint::for_subscription(row, partition_count),
                 )
             }
             // Listed one by one, so that a new command cannot be overlooked.
@@ -238,21 +241,21 @@ impl Catalog {
     /// The footprint of a queue, stream, table, topic or subscription. They share one sequence of IDs.
     pub(super) fn footprint(&self, id: u64) -> Option<Footprint> {
         if let Some(row) = self.topics.subscriptions.get(&id) {
-            return Some(Footprint::of_subscription(
+            return Some(Footprint::for_subscription(
                 &row.to_row(),
                 self.queue_partition_count(row.queue),
             ));
         }
         self.queues
             .get(&id)
-            .map(Footprint::of_queue)
-            .or_else(|| self.stream(id).map(Footprint::of_stream))
-            .or_else(|| self.table(id).map(Footprint::of_table))
-            .or_else(|| self.topic(id).map(Footprint::of_topic))
+            .map(Footprint::for_queue)
+            .or_else(|| self.stream(id).map(Footprint::for_stream))
+            .or_else(|| self.table(id).map(Footprint::for_table))
+            .or_else(|| self.topic(id).map(Footprint::for_topic))
     }
 
     /// Adds a row that was read from a snapshot to its account's usage.
-    pub(super) fn count_loaded(&mut self, id: u64) {
+    pub(super) fn add_loaded_row_to_usage(&mut self, id: u64) {
         self.usage.replace(None, self.footprint(id));
     }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::Catalog;
-use super::footprint::{CLUSTER_KINDS, Footprint};
+use super::footprint::{CLUSTER_VALUE_KINDS, Footprint};
 use crate::effects::Effects;
 use crate::format::Format;
 use crate::proto::{self, CatalogError, ValueRow};
@@ -19,7 +19,7 @@ use crate::proto::{self, CatalogError, ValueRow};
 /// Maximum size of one value.
 const VALUE_BYTES_MAX: usize = 256 * 1024;
 /// Maximum size of all values, including their names. Quotas normally keep the total far below this limit.
-const ALL_BYTES_MAX: usize = 768 * 1024 * 1024;
+const TOTAL_BYTES_MAX: usize = 768 * 1024 * 1024;
 /// Capacity beyond `TOTAL_BYTES_MAX` that only IAM values and cluster settings may use.
 const RESERVE_BYTES: usize = 64 * 1024 * 1024;
 /// The total size limit before format 6, which has no reserve and counts both the old and the new bytes of a replaced
@@ -28,7 +28,7 @@ const LEGACY_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// The prefix of the kinds that hold users, roles, policies and access keys.
 pub const IAM_KIND_PREFIX: &str = "iam/";
 /// Maximum number of writes in one command.
-const WRITES_MAX: usize = 256;
+const WRITES_PER_COMMAND_MAX: usize = 256;
 
 /// Kind and name.
 type Key = (Box<str>, Box<str>);
@@ -65,12 +65,12 @@ impl Values {
 impl proto::ValueWrite {
     /// Whether the value belongs to the cluster. The name of any other value must start with the ID of its account.
     pub fn is_cluster_value(&self) -> bool {
-        CLUSTER_KINDS.contains(&self.kind.as_str())
+        CLUSTER_VALUE_KINDS.contains(&self.kind.as_str())
     }
 
     /// The account in the value's name.
     pub fn owner(&self) -> Option<levada_types::AccountId> {
-        Footprint::of_value(&self.kind, &self.name, &[]).owner
+        Footprint::for_value(&self.kind, &self.name, &[]).owner
     }
 }
 
@@ -121,7 +121,7 @@ impl Catalog {
         self.values.bytes += size_of(&row.kind, &row.name, &row.value);
         self.usage.replace(
             None,
-            Some(Footprint::of_value(&row.kind, &row.name, &row.value)),
+            Some(Footprint::for_value(&row.kind, &row.name, &row.value)),
         );
         let encoded = Bytes::from(row.encode_to_vec());
         let value = Value {
@@ -138,7 +138,7 @@ impl Catalog {
         if let Some(old) = self.values.rows.remove(&(kind.into(), name.into())) {
             self.values.bytes -= size_of(kind, name, &old.bytes);
             self.usage
-                .replace(Some(Footprint::of_value(kind, name, &old.bytes)), None);
+                .replace(Some(Footprint::for_value(kind, name, &old.bytes)), None);
         }
     }
 
@@ -157,7 +157,7 @@ impl Catalog {
             .all(|write| write.kind.starts_with(IAM_KIND_PREFIX) || write.is_cluster_value());
         growth == 0
             || self.values.bytes + growth
-                <= ALL_BYTES_MAX + if uses_reserve { RESERVE_BYTES } else { 0 }
+                <= TOTAL_BYTES_MAX + if uses_reserve { RESERVE_BYTES } else { 0 }
     }
 
     /// Applies all writes, or none.
@@ -167,7 +167,7 @@ impl Catalog {
         command: proto::SetValues,
         effects: &mut Effects,
     ) -> Result<(), CatalogError> {
-        if command.writes.len() > WRITES_MAX {
+        if command.writes.len() > WRITES_PER_COMMAND_MAX {
             return Err(CatalogError::ValuesFull);
         }
         let mut added = 0;
@@ -278,7 +278,7 @@ mod tests {
     fn full_catalog_accepts_shrinking_and_iam_writes_from_format_6() {
         let mut catalog = Catalog::default();
         set(&mut catalog, vec![write("a", Some("long"), None)]).unwrap();
-        catalog.values.bytes = ALL_BYTES_MAX;
+        catalog.values.bytes = TOTAL_BYTES_MAX;
         let key = proto::ValueWrite {
             kind: "iam/user".to_owned(),
             ..write("b", Some("inactive"), None)
@@ -310,9 +310,9 @@ mod tests {
             set(&mut catalog, vec![large]),
             Err(CatalogError::ValuesFull)
         );
-        let many = vec![write("a", Some(""), None); WRITES_MAX + 1];
+        let many = vec![write("a", Some(""), None); WRITES_PER_COMMAND_MAX + 1];
         assert_eq!(set(&mut catalog, many), Err(CatalogError::ValuesFull));
-        catalog.values.bytes = ALL_BYTES_MAX;
+        catalog.values.bytes = TOTAL_BYTES_MAX;
         let one = vec![write("a", Some("1"), None)];
         assert_eq!(set(&mut catalog, one), Err(CatalogError::ValuesFull));
     }

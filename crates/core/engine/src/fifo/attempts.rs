@@ -11,7 +11,7 @@ use levada_types::{Timestamp, limits};
 use crate::snapshot::{Reader, RestoreError, Writer};
 
 /// A hash of a `ReceiveRequestAttemptId`.
-pub(super) type Key = [u8; 16];
+pub(super) type AttemptKey = [u8; 16];
 
 #[derive(Clone, Debug)]
 pub(super) struct Attempt {
@@ -22,18 +22,18 @@ pub(super) struct Attempt {
 /// The retryable receive attempts of one queue partition.
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
-    by_key: BTreeMap<Key, Attempt>,
-    by_time: BTreeSet<(Timestamp, Key)>,
+    by_key: BTreeMap<AttemptKey, Attempt>,
+    by_time: BTreeSet<(Timestamp, AttemptKey)>,
 }
 
 impl Attempts {
     /// The positions that the attempt returned, if it can be retried.
-    pub(super) fn positions(&self, key: &Key) -> Option<Vec<u64>> {
+    pub(super) fn positions(&self, key: &AttemptKey) -> Option<Vec<u64>> {
         Some(self.by_key.get(key)?.positions.clone())
     }
 
     /// Records an attempt, replacing an earlier one with the same ID.
-    pub(super) fn insert(&mut self, first_at: Timestamp, key: Key, positions: Vec<u64>) {
+    pub(super) fn insert(&mut self, first_at: Timestamp, key: AttemptKey, positions: Vec<u64>) {
         self.remove(&key);
         self.by_time.insert((first_at, key));
         self.by_key.insert(
@@ -46,7 +46,7 @@ impl Attempts {
     }
 
     /// Removes an attempt whose claim on `position` has ended or was changed.
-    pub(super) fn invalidate(&mut self, key: &Key, position: u64) {
+    pub(super) fn invalidate(&mut self, key: &AttemptKey, position: u64) {
         // The ID may have expired and been reused by a later attempt, so check that the attempt includes the position.
         if self
             .by_key
@@ -71,19 +71,19 @@ impl Attempts {
         self.by_time.clear();
     }
 
-    fn remove(&mut self, key: &Key) {
+    fn remove(&mut self, key: &AttemptKey) {
         if let Some(attempt) = self.by_key.remove(key) {
             self.by_time.remove(&(attempt.first_at, *key));
         }
     }
 
     /// Every attempt, for a snapshot.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Attempt)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&AttemptKey, &Attempt)> {
         self.by_key.iter()
     }
 
     /// Writes one attempt to a snapshot row.
-    pub(super) fn write(w: &mut Writer, (key, attempt): (&Key, &Attempt)) {
+    pub(super) fn write(w: &mut Writer, (key, attempt): (&AttemptKey, &Attempt)) {
         w.bytes(key);
         w.time(attempt.first_at);
         w.u64(attempt.positions.len() as u64);

@@ -14,7 +14,7 @@ use levada_types::{Timestamp, limits};
 use sha2::{Digest, Sha256};
 
 use crate::snapshot::{Reader, RestoreError, Writer};
-use crate::transfer::{spread_of_group, spread_of_position};
+use crate::transfer::{hash_group, hash_u64};
 
 /// A hash of a deduplication ID. It also covers the message group if the `DeduplicationScope` is `messageGroup`.
 pub(crate) type Key = [u8; 16];
@@ -45,8 +45,8 @@ struct Entry {
     tag: u64,
 }
 
-fn tag_of(group: &str) -> u64 {
-    spread_of_group(group).max(1)
+fn group_tag(group: &str) -> u64 {
+    hash_group(group).max(1)
 }
 
 /// The number of consecutive entries that share one send time.
@@ -68,14 +68,14 @@ pub(crate) struct Deduplication {
     /// The sequence number of `entries[0]`.
     first_number: u32,
     /// The number of entries with a nonzero `Entry::tag`.
-    tagged: usize,
+    tagged_count: usize,
 }
 
 /// Keys are normally hashes already. Mixing the two halves also distributes other keys well.
 fn hash_of(key: &Key) -> u64 {
     let number = u128::from_le_bytes(*key);
     // The casts truncate on purpose: they extract the upper and the lower half.
-    spread_of_position((number >> 64) as u64 ^ number as u64)
+    hash_u64((number >> 64) as u64 ^ number as u64)
 }
 
 impl Deduplication {
@@ -94,8 +94,8 @@ impl Deduplication {
     ) -> Option<FirstSend> {
         if by_group && self.has_tags() {
             let entry = self.find(&key_of(id, None)?)?;
-            (entry.tag == tag_of(group)).then_some(entry.first)
-        } else if !by_group && self.tagged < self.entries.len() {
+            (entry.tag == group_tag(group)).then_some(entry.first)
+        } else if !by_group && self.tagged_count < self.entries.len() {
             self.first(&key_of(id, Some(group))?)
         } else {
             None
@@ -103,7 +103,7 @@ impl Deduplication {
     }
 
     pub(crate) fn has_tags(&self) -> bool {
-        self.tagged > 0
+        self.tagged_count > 0
     }
 
     /// The group tag (`Entry::tag`) of every entry, in the order of [`Self::iter`].
@@ -130,7 +130,7 @@ impl Deduplication {
     /// Like [`Self::insert`], for a key that excludes the group. Also stores a hash of the group, so that duplicates
     /// are still found if the `DeduplicationScope` changes.
     pub(crate) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: FirstSend, group: &str) {
-        self.push(at, key, first, tag_of(group));
+        self.push(at, key, first, group_tag(group));
     }
 
     fn push(&mut self, at: Timestamp, key: Key, first: FirstSend, tag: u64) {
@@ -139,7 +139,7 @@ impl Deduplication {
         };
         let number = self.first_number.wrapping_add(index);
         self.entries.push_back(Entry { key, first, tag });
-        self.tagged += usize::from(tag != 0);
+        self.tagged_count += usize::from(tag != 0);
         match self.buckets.back_mut() {
             Some(bucket) if bucket.at == at => bucket.sends += 1,
             _ => self.buckets.push_back(TimeBucket { at, sends: 1 }),
@@ -170,7 +170,7 @@ impl Deduplication {
         let Some(entry) = self.entries.pop_front() else {
             return;
         };
-        self.tagged -= usize::from(entry.tag != 0);
+        self.tagged_count -= usize::from(entry.tag != 0);
         let first_number = self.first_number;
         let found = self
             .numbers
@@ -182,7 +182,7 @@ impl Deduplication {
     }
 
     /// When the newest entry expires.
-    pub(crate) fn last_end(&self) -> Option<Timestamp> {
+    pub(crate) fn last_expiry(&self) -> Option<Timestamp> {
         Some(
             self.buckets
                 .back()?
@@ -286,7 +286,11 @@ mod tests {
         assert_eq!(table.iter().count(), 300);
         table.evict_expired(Timestamp::from_millis(10_000_000));
         assert_eq!(
-            (table.iter().count(), table.numbers.len(), table.last_end()),
+            (
+                table.iter().count(),
+                table.numbers.len(),
+                table.last_expiry()
+            ),
             (0, 0, None)
         );
     }

@@ -15,13 +15,13 @@ use levada_types::{Timestamp, limits};
 use crate::snapshot::{Reader, RestoreError, Writer};
 
 /// The precision of send times while the queue has no delay.
-const COARSE_MS: u64 = 1_000;
+const SEND_TIME_PRECISION_MS: u64 = 1_000;
 /// The maximum delay. Older send times are not needed.
 const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
 /// Consecutive messages with the same send time: the positions from `first` up to the next run's `first`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Run {
+pub(super) struct SendTimeRun {
     first: u64,
     sent_at: Timestamp,
     /// The number of waiting messages in the run.
@@ -31,7 +31,7 @@ pub(super) struct Run {
 /// The send times of the last 15 minutes, and the first delayed position.
 #[derive(Debug)]
 pub(super) struct Delay {
-    runs: VecDeque<Run>,
+    runs: VecDeque<SendTimeRun>,
     visible_below: u64,
     /// The number of waiting messages from `visible_below` on.
     delayed: u64,
@@ -60,11 +60,15 @@ impl Delay {
 
     /// Adds a newly sent message. `position` must increase, and `at` must not decrease.
     pub(super) fn push(&mut self, position: u64, at: Timestamp, delay_ms: u64) {
-        let same_run_ms = if delay_ms == 0 { COARSE_MS } else { 1 };
+        let same_run_ms = if delay_ms == 0 {
+            SEND_TIME_PRECISION_MS
+        } else {
+            1
+        };
         let run = match self.runs.back() {
             Some(run) if at.millis_since(run.sent_at) < same_run_ms => *run,
             _ => {
-                let run = Run {
+                let run = SendTimeRun {
                     first: position,
                     sent_at: at,
                     waiting: 0,
@@ -119,7 +123,7 @@ impl Delay {
             self.delayed += passed;
         }
         for _ in 0..visible_runs {
-            let old = |run: &Run| run.sent_at.plus_millis(DELAY_MS_MAX) <= at;
+            let old = |run: &SendTimeRun| run.sent_at.plus_millis(DELAY_MS_MAX) <= at;
             if !self.runs.front().is_some_and(old) {
                 break;
             }
@@ -139,7 +143,7 @@ impl Delay {
         Some(self.runs.get(after.checked_sub(1)?)?.sent_at)
     }
 
-    fn runs_in(&self, range: Range<u64>) -> impl Iterator<Item = &Run> {
+    fn runs_in(&self, range: Range<u64>) -> impl Iterator<Item = &SendTimeRun> {
         let skipped = self.runs.partition_point(|run| run.first < range.start);
         self.runs
             .iter()
@@ -147,13 +151,13 @@ impl Delay {
             .take_while(move |run| run.first < range.end)
     }
 
-    fn run_of(&mut self, position: u64) -> Option<&mut Run> {
+    fn run_of(&mut self, position: u64) -> Option<&mut SendTimeRun> {
         let after = self.runs.partition_point(|run| run.first <= position);
         self.runs.get_mut(after.checked_sub(1)?)
     }
 
     /// All recorded send times, for a snapshot.
-    pub(super) fn runs(&self) -> impl Iterator<Item = &Run> {
+    pub(super) fn runs(&self) -> impl Iterator<Item = &SendTimeRun> {
         self.runs.iter()
     }
 
@@ -164,7 +168,7 @@ impl Delay {
 
     /// Reads the next run that [`SendTimeRun::write`] wrote. Its `waiting` count is rebuilt as the groups are restored.
     pub(super) fn restore_run(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
-        let run = Run {
+        let run = SendTimeRun {
             first: r.u64()?,
             sent_at: r.time()?,
             waiting: 0,
@@ -181,7 +185,7 @@ impl Delay {
     }
 }
 
-impl Run {
+impl SendTimeRun {
     /// Writes the first position and the send time to a snapshot row.
     pub(super) fn write(&self, w: &mut Writer) {
         w.u64(self.first);

@@ -11,19 +11,19 @@ use crate::snapshot::{QueueRows, Reader, RestoreError};
 /// Maximum number of per-ID fences. An eviction removes the lower half, and the rest should cover all sends in flight.
 const FENCES_MAX: usize = 16_384;
 
-pub(super) const SECTION_FENCE_FLOOR: u8 = 0x8a;
+pub(super) const SECTION_DEFAULT_FENCE: u8 = 0x8a;
 pub(super) const SECTION_FENCES: u8 = 0x8b;
 
 #[derive(Debug, Default)]
 pub(super) struct Fences {
-    floor: u64,
+    default_fence: u64,
     /// Only the fences above `default_fence`.
     by_id: BTreeMap<Key, u64>,
 }
 
 impl Fences {
     pub(super) fn get(&self, id: &Key) -> u64 {
-        self.by_id.get(id).copied().unwrap_or(self.floor)
+        self.by_id.get(id).copied().unwrap_or(self.default_fence)
     }
 
     pub(super) fn raise(&mut self, id: Key, token: u64) {
@@ -34,14 +34,14 @@ impl Fences {
             let mut tokens: Vec<u64> = self.by_id.values().copied().collect();
             let median = *tokens.select_nth_unstable(FENCES_MAX / 2).1;
             self.by_id.retain(|_, token| *token > median);
-            self.floor = median;
+            self.default_fence = median;
         }
     }
 
     /// Writes the fences to a snapshot. Writes no rows for a queue that was never fenced.
     pub(super) fn encode(&self, rows: &mut QueueRows<'_>) {
-        let floor = (self.floor > 0).then_some(self.floor);
-        rows.put_all(SECTION_FENCE_FLOOR, floor, |w, floor| w.u64(floor));
+        let floor = (self.default_fence > 0).then_some(self.default_fence);
+        rows.put_all(SECTION_DEFAULT_FENCE, floor, |w, floor| w.u64(floor));
         rows.put_all(SECTION_FENCES, &self.by_id, |w, (id, token)| {
             w.bytes(id);
             w.u64(*token);
@@ -50,8 +50,8 @@ impl Fences {
 
     /// Reads the next entry of a row that `encode` wrote.
     pub(super) fn restore(&mut self, section: u8, r: &mut Reader<'_>) -> Result<(), RestoreError> {
-        if section == SECTION_FENCE_FLOOR {
-            self.floor = r.u64()?;
+        if section == SECTION_DEFAULT_FENCE {
+            self.default_fence = r.u64()?;
         } else {
             let id = Key::try_from(r.bytes()?).map_err(|_| RestoreError::Row("FIFO fence"))?;
             self.raise(id, r.u64()?);

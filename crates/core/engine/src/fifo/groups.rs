@@ -57,7 +57,7 @@ impl Group {
 pub(super) struct Groups {
     by_name: BTreeMap<Arc<str>, GroupNumber>,
     slab: Vec<Option<Group>>,
-    unused: Vec<GroupNumber>,
+    unused_numbers: Vec<GroupNumber>,
     free: BTreeMap<u64, GroupNumber>,
     blocked: BTreeMap<u64, GroupNumber>,
     /// The delivery order of the groups.
@@ -73,7 +73,7 @@ impl Default for Groups {
         Self {
             by_name: BTreeMap::new(),
             slab: Vec::new(),
-            unused: Vec::new(),
+            unused_numbers: Vec::new(),
             free: BTreeMap::new(),
             blocked: BTreeMap::new(),
             order: BTreeMap::new(),
@@ -126,7 +126,7 @@ impl Groups {
         let range = before.min(position)..before.max(position);
         let affected: Vec<_> = self.free.range(range).map(|(f, g)| (*f, *g)).collect();
         for (first, number) in affected {
-            let rank = self.get(number).rank.or_at(first);
+            let rank = self.get(number).rank.or_position(first);
             if first < position {
                 self.order.insert(rank, number);
             } else {
@@ -186,7 +186,7 @@ impl Groups {
     }
 
     /// The group's first waiting position.
-    pub(super) fn first_of(&self, group: GroupNumber) -> Option<u64> {
+    pub(super) fn first_waiting_of(&self, group: GroupNumber) -> Option<u64> {
         self.get(group).waiting.front().copied()
     }
 
@@ -196,7 +196,7 @@ impl Groups {
     }
 
     /// The group's first in-flight position, or `u64::MAX`. Only messages below it can be claimed.
-    pub(super) fn end_of(&self, group: GroupNumber) -> u64 {
+    pub(super) fn claimable_end(&self, group: GroupNumber) -> u64 {
         self.get(group).end()
     }
 
@@ -212,7 +212,7 @@ impl Groups {
     }
 
     /// How many of the group's messages below `end` a receive could claim now; 0 if it is blocked.
-    pub(super) fn claimable(&self, group: GroupNumber, end: u64) -> u32 {
+    pub(super) fn claimable_count(&self, group: GroupNumber, end: u64) -> u32 {
         let group = self.get(group);
         let end = end.min(group.end());
         u32::try_from(group.waiting.partition_point(|p| *p < end)).unwrap_or(u32::MAX)
@@ -220,7 +220,7 @@ impl Groups {
 
     /// Appends a message to its group. Returns whether the group has no message in flight.
     pub(super) fn push(&mut self, name: &str, position: u64) -> bool {
-        let number = self.number_of(name);
+        let number = self.get_or_create(name);
         let group = self.get_mut(number);
         assert!(
             group.waiting.back().is_none_or(|last| *last < position),
@@ -369,7 +369,7 @@ impl Groups {
 
     /// Restores an in-flight message of this group from a snapshot.
     pub(super) fn add_in_flight(&mut self, name: &str, position: u64) -> GroupNumber {
-        let number = self.number_of(name);
+        let number = self.get_or_create(name);
         self.unindex(number);
         self.get_mut(number).insert_in_flight(position);
         self.index(number);
@@ -388,7 +388,7 @@ impl Groups {
             .expect("a group number always refers to an existing group")
     }
 
-    fn number_of(&mut self, name: &str) -> GroupNumber {
+    fn get_or_create(&mut self, name: &str) -> GroupNumber {
         if let Some(number) = self.by_name.get(name) {
             return *number;
         }
@@ -399,7 +399,7 @@ impl Groups {
             in_flight: Vec::new(),
             rank: DeliveryRank::default(),
         };
-        let number = self.unused.pop().unwrap_or_else(|| {
+        let number = self.unused_numbers.pop().unwrap_or_else(|| {
             self.slab.push(None);
             GroupNumber(
                 u32::try_from(self.slab.len() - 1).expect("there are fewer than 2^32 groups"),
@@ -419,7 +419,7 @@ impl Groups {
         };
         if is_free {
             self.free.remove(&first);
-            self.order.remove(&rank.or_at(first));
+            self.order.remove(&rank.or_position(first));
         } else {
             self.blocked.remove(&first);
         }
@@ -442,7 +442,7 @@ impl Groups {
         }
         self.free.insert(first, number);
         if first < self.visible_below {
-            self.order.insert(rank.or_at(first), number);
+            self.order.insert(rank.or_position(first), number);
         }
     }
 
@@ -452,7 +452,7 @@ impl Groups {
             let name = group.name.clone();
             self.by_name.remove(&name);
             self.slab[number.0 as usize] = None;
-            self.unused.push(number);
+            self.unused_numbers.push(number);
             return false;
         }
         self.index(number);

@@ -11,12 +11,12 @@ use crate::proto::{ClaimResolution, Hold, Resolution};
 
 /// Counts the retried receives that share the claim of one generation and have not released it yet.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Repeats {
+pub(super) struct ClaimRetries {
     pub(super) generation: u32,
     pub(super) count: u32,
 }
 
-impl Repeats {
+impl ClaimRetries {
     pub(super) fn add(&mut self, generation: u32) {
         let before = if self.generation == generation {
             self.count
@@ -49,7 +49,7 @@ impl FifoQueue {
         // Another request still shares the claim and may also fail to deliver it, so the claim and its hold remain.
         if is_undelivered
             && self
-                .repeats_mut(position)
+                .retries_mut(position)
                 .is_some_and(|r| r.remove(generation))
         {
             return;
@@ -76,14 +76,17 @@ impl FifoQueue {
             }
         }
         self.timers.remove(&(claim.visible_at, position));
-        claim.visible_at = Hold::lift(change.hold.filter(|_| !claim.is_explicit), claim.visible_at);
+        claim.visible_at = Hold::lift(
+            change.hold.filter(|_| !claim.has_explicit_timeout),
+            claim.visible_at,
+        );
         self.timers.insert((claim.visible_at, position));
     }
 
-    pub(super) fn repeats_mut(&mut self, position: u64) -> Option<&mut Repeats> {
+    pub(super) fn retries_mut(&mut self, position: u64) -> Option<&mut ClaimRetries> {
         match self.claims.get_mut(&position) {
-            Some(claim) => Some(&mut claim.repeats),
-            None => Some(&mut self.returned.get_mut(&position)?.repeats),
+            Some(claim) => Some(&mut claim.retries),
+            None => Some(&mut self.returned.get_mut(&position)?.retries),
         }
     }
 }

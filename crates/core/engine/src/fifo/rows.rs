@@ -23,9 +23,9 @@
 use std::collections::VecDeque;
 
 use super::dedup::Deduplication;
-use super::delay::Run;
-use super::fences::{SECTION_FENCE_FLOOR, SECTION_FENCES};
-use super::{Attempts, ClaimState, FifoQueue, Repeats, Returned};
+use super::delay::SendTimeRun;
+use super::fences::{SECTION_DEFAULT_FENCE, SECTION_FENCES};
+use super::{Attempts, ClaimRetries, ClaimState, FifoQueue, Returned};
 use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
@@ -39,8 +39,8 @@ const SECTION_ATTEMPTS: u8 = 0x86;
 const SECTION_RANKS: u8 = 0x87;
 const SECTION_LAST_SEQUENCE: u8 = 0x88;
 const SECTION_TAGGED_DEDUPLICATION: u8 = 0x89;
-const SECTION_EXPLICIT: u8 = 0x8c;
-const SECTION_REPEATS: u8 = 0x8d;
+const SECTION_EXPLICIT_TIMEOUTS: u8 = 0x8c;
+const SECTION_CLAIM_RETRIES: u8 = 0x8d;
 
 /// Maximum number of positions in one group entry. An entry is never split across rows, and rows have a size limit.
 const POSITIONS_PER_ENTRY: usize = 1_000;
@@ -51,7 +51,9 @@ impl FifoQueue {
         let mut head = Writer::default();
         head.u64(self.delay.visible_below());
         rows.put(SECTION_DELAY, 0, head.finish());
-        rows.put_all(SECTION_RUNS, self.delay.runs(), |w, run: &Run| run.write(w));
+        rows.put_all(SECTION_RUNS, self.delay.runs(), |w, run: &SendTimeRun| {
+            run.write(w)
+        });
         let entries = self.groups.iter().flat_map(|(name, waiting)| {
             let starts = (0..waiting.len()).step_by(POSITIONS_PER_ENTRY);
             starts.map(move |start| (name, waiting, start))
@@ -98,25 +100,28 @@ impl FifoQueue {
             });
         }
         self.fences.encode(rows);
-        let explicit = self.claims.iter().filter(|(_, claim)| claim.is_explicit);
-        rows.put_all(SECTION_EXPLICIT, explicit, |w, (position, _)| {
+        let explicit = self
+            .claims
+            .iter()
+            .filter(|(_, claim)| claim.has_explicit_timeout);
+        rows.put_all(SECTION_EXPLICIT_TIMEOUTS, explicit, |w, (position, _)| {
             w.u64(*position)
         });
         let in_flight = self
             .claims
             .iter()
-            .map(|(position, f)| (position, f.repeats));
+            .map(|(position, f)| (position, f.retries));
         let returned = self
             .returned
             .iter()
-            .map(|(position, r)| (position, r.repeats));
-        let repeats = in_flight
+            .map(|(position, r)| (position, r.retries));
+        let retries = in_flight
             .chain(returned)
-            .filter(|(_, repeats)| repeats.count > 0);
-        rows.put_all(SECTION_REPEATS, repeats, |w, (position, repeats)| {
+            .filter(|(_, retries)| retries.count > 0);
+        rows.put_all(SECTION_CLAIM_RETRIES, retries, |w, (position, retries)| {
             w.u64(*position);
-            w.u64(u64::from(repeats.generation));
-            w.u64(u64::from(repeats.count));
+            w.u64(u64::from(retries.generation));
+            w.u64(u64::from(retries.count));
         });
     }
 
@@ -141,28 +146,30 @@ impl FifoQueue {
                         Returned {
                             receive_count,
                             first_received_at,
-                            repeats: Repeats::default(),
+                            retries: ClaimRetries::default(),
                         },
                     );
                 }
                 SECTION_DEDUPLICATION => self.deduplication.restore(&mut r)?,
                 SECTION_ATTEMPTS => self.attempts.restore(&mut r)?,
-                SECTION_EXPLICIT => {
+                SECTION_EXPLICIT_TIMEOUTS => {
                     let claim = self.claims.get_mut(&r.u64()?);
-                    claim.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
+                    claim
+                        .ok_or(RestoreError::Row("claim"))?
+                        .has_explicit_timeout = true;
                 }
-                SECTION_REPEATS => {
-                    let repeats = self
-                        .repeats_mut(r.u64()?)
+                SECTION_CLAIM_RETRIES => {
+                    let retries = self
+                        .retries_mut(r.u64()?)
                         .ok_or(RestoreError::Row("claim"))?;
-                    (repeats.generation, repeats.count) = (r.u32()?, r.u32()?);
+                    (retries.generation, retries.count) = (r.u32()?, r.u32()?);
                 }
                 SECTION_RANKS => self.load_rank(&mut r)?,
                 SECTION_LAST_SEQUENCE => self.groups.restore_last_sequence(r.u64()?),
                 SECTION_TAGGED_DEDUPLICATION => {
                     self.deduplication.restore_tagged(r.u64()?, &mut r)?
                 }
-                SECTION_FENCE_FLOOR | SECTION_FENCES => self.fences.restore(section, &mut r)?,
+                SECTION_DEFAULT_FENCE | SECTION_FENCES => self.fences.restore(section, &mut r)?,
                 _ => return Err(RestoreError::Row("FIFO queue")),
             }
         }
@@ -216,8 +223,8 @@ impl FifoQueue {
             received_at,
             visible_at,
             attempt,
-            is_explicit: false,
-            repeats: Repeats::default(),
+            has_explicit_timeout: false,
+            retries: ClaimRetries::default(),
         };
         self.timers.insert((visible_at, position));
         self.claims.insert(position, claim);

@@ -56,12 +56,12 @@ impl Log {
     }
 
     /// The number of live records in the block that starts at `first`.
-    pub(crate) fn live_in(&self, first: u64) -> Option<u32> {
+    pub(crate) fn live_count_in_block(&self, first: u64) -> Option<u32> {
         Some(self.blocks.get(&first)?.live)
     }
 
     /// Whether an outbox refers to the position.
-    pub(crate) fn is_held(&self, position: u64) -> bool {
-        self.held.contains_key(&position)
+    pub(crate) fn is_pinned(&self, position: u64) -> bool {
+        self.pin_counts.contains_key(&position)
     }
 }

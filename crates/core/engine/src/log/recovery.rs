@@ -22,7 +22,7 @@ impl Log {
     }
 
     /// The number of records that were ever appended.
-    pub(crate) fn appended(&self) -> u64 {
+    pub(crate) fn appended_count(&self) -> u64 {
         (self.next - 1).saturating_sub(self.skipped)
     }
 
@@ -35,7 +35,7 @@ impl Log {
     pub(crate) fn discard_block(&mut self, first: u64) -> Option<(Range<u64>, u64)> {
         let meta = self.blocks.remove(&first)?;
         let positions = first..meta.last + 1;
-        self.held
+        self.pin_counts
             .retain(|position, _| !positions.contains(position));
         Some((positions, meta.live.into()))
     }
@@ -59,7 +59,7 @@ impl Log {
             .filter(|gap| !gap.is_empty())
             .collect();
         for position in gaps.iter().cloned().flatten() {
-            self.held.remove(&position);
+            self.pin_counts.remove(&position);
         }
         gaps
     }

@@ -36,7 +36,7 @@ fn tail_is_never_sealed_while_consumers_delete_every_message() {
         log.mark_dead(position, &mut fx);
     }
     assert!(fx.sealed.is_empty());
-    assert!(log.tail.is_empty() && log.times.is_empty());
+    assert!(log.tail.is_empty() && log.time_index.is_empty());
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn expiry_drops_only_fully_expired_blocks() {
     log.mark_dead(4, &mut fx);
     assert_eq!(log.blocks[&4].live, 2);
     assert_eq!(log.expire_through(10, &mut fx), None);
-    assert!(log.blocks.is_empty() && log.tail.is_empty() && log.times.is_empty());
+    assert!(log.blocks.is_empty() && log.tail.is_empty() && log.time_index.is_empty());
     assert_eq!(fx.dropped.len(), 3);
 }
 
@@ -83,17 +83,17 @@ fn block_after_skips_dropped_blocks() {
 fn pinned_positions_survive_purge_until_released() {
     let (mut log, mut fx) = (with_blocks(2), Effects::default());
     append(&mut log, 2, 10, 3_000, &mut fx);
-    log.hold(2);
-    log.hold(8);
+    log.pin(2);
+    log.pin(8);
     log.purge(&mut fx);
     assert_eq!(
         log.blocks().collect::<Vec<_>>(),
         [BlockRef { queue: Q, first: 1 }]
     );
     assert!(log.record(8).is_some() && log.record(7).is_none());
-    log.release(2, &mut fx);
-    log.release(2, &mut fx);
-    log.release(8, &mut fx);
+    log.release_pin(2, &mut fx);
+    log.release_pin(2, &mut fx);
+    log.release_pin(8, &mut fx);
     assert_eq!(fx.dropped.len(), 2);
     assert!(log.tail.is_empty());
 }

@@ -26,7 +26,7 @@ impl Partition {
         let failed = command
             .conditions
             .iter()
-            .position(|condition| !table.blobs.holds(condition));
+            .position(|condition| !table.blobs.satisfies(condition));
         let is_full = (1..=metadata_bytes).contains(&command.metadata_bytes_max);
         // Only a timer write returns the blob's version. Outcomes are replicated state, so other writes must return 0,
         // as in earlier formats.

@@ -16,7 +16,7 @@ use crate::proto::{
     Send, SendOutcome, command, outcome,
 };
 use crate::shard::Shard;
-use crate::transfer::{OutboxKind, pick, published};
+use crate::transfer::{OutboxKind, partition_for_hash, queue_copy_of_published};
 
 impl Partition {
     /// Applies one command.
@@ -201,10 +201,12 @@ impl Partition {
         };
         for dead_letter in dead {
             // `CommandContext::receive_count_max` returns a limit only if the redrive target has partitions.
-            let Some(to) = pick(dead_letter.spread, &redrive.target_partitions) else {
+            let Some(to) =
+                partition_for_hash(dead_letter.partition_hash, &redrive.target_partitions)
+            else {
                 return;
             };
-            queue.log.hold(dead_letter.position);
+            queue.log.pin(dead_letter.position);
             let kind = OutboxKind::DeadLetter {
                 received_before: dead_letter.receive_count,
                 first_received_at: if self.format.requeues_at_back() {
@@ -394,7 +396,7 @@ impl Partition {
             let index = item.shared.checked_sub(1).map(|index| index as usize);
             let shared = index.and_then(|index| c.shared.get(index));
             if let Some(record) = shared.filter(|_| !dropped) {
-                let record = published(record, item.queue, &item.suffix);
+                let record = queue_copy_of_published(record, item.queue, &item.suffix);
                 self.on_queue(item.queue, 0, |q, at| q.add_published(at, effects, record))?;
             } else if let Some(record) = item.record.filter(|_| !dropped) {
                 self.on_queue(item.queue, 0, |queue, at| {
@@ -409,16 +411,18 @@ impl Partition {
     /// Releases the outbox items that a destination has applied.
     fn delivered(&mut self, c: &Delivered, effects: &mut Effects) -> outcome::Kind {
         let destination = PartitionId(c.destination);
-        for item in self.transfers.delivered(destination, c.through) {
+        for item in self.transfers.remove_delivered(destination, c.through) {
             let from = item.from_queue;
             if let Some(queue) = self.queues.get_mut(&from) {
-                queue.log.release(item.position, effects);
+                queue.log.release_pin(item.position, effects);
             } else if let Some(topic) = self.topics.get_mut(&from) {
-                let is_original = match item.kind {
-                    OutboxKind::Publish { is_original, .. } => is_original,
+                let is_first_variant = match item.kind {
+                    OutboxKind::Publish {
+                        is_first_variant, ..
+                    } => is_first_variant,
                     OutboxKind::DeadLetter { .. } | OutboxKind::Move { .. } => false,
                 };
-                topic.release(item.position, is_original, effects);
+                topic.release_pin(item.position, is_first_variant, effects);
             }
             self.reschedule(from);
         }
@@ -440,7 +444,7 @@ impl Partition {
                 .filter(|m| queue.take(at, effects, m.position, m.generation));
             let taken: Vec<_> = taken.collect();
             for m in &taken {
-                queue.log.hold(m.position);
+                queue.log.pin(m.position);
             }
             taken
         })?;
@@ -470,7 +474,7 @@ impl Partition {
             for removal in &removals {
                 match removal.to_queue {
                     0 => queue.log.mark_dead(removal.position, effects),
-                    _ => queue.log.hold(removal.position),
+                    _ => queue.log.pin(removal.position),
                 }
             }
         })?;

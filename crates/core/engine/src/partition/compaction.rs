@@ -26,11 +26,11 @@ impl Partition {
         } else {
             let queue = self.queues.get(&block.queue)?;
             let live = records.iter().filter(|record| {
-                queue.log.is_held(record.position)
+                queue.log.is_pinned(record.position)
                     || index!(&queue.index, contains(&record.group, record.position))
             });
             (&queue.log, live.map(|record| record.position).collect())
         };
-        (live.len() == log.live_in(block.first)? as usize).then_some(live)
+        (live.len() == log.live_count_in_block(block.first)? as usize).then_some(live)
     }
 }

@@ -13,7 +13,7 @@ use crate::proto::QueueConfig;
 
 impl Partition {
     /// Creates an empty queue, if `id` refers to a subscription's on-demand delivery queue that has not been dropped.
-    pub(super) fn new_implicit(&self, id: QueueId) -> Option<Queue> {
+    pub(super) fn new_implicit_queue(&self, id: QueueId) -> Option<Queue> {
         id.subscription()?;
         if self.dropped.contains_key(&id) {
             return None;
@@ -30,24 +30,24 @@ impl Partition {
         let mut queue = Queue::new(config, self.format);
         queue
             .log
-            .skip_to(self.implicit_start, &mut Effects::default());
+            .skip_to(self.implicit_queue_start, &mut Effects::default());
         Some(queue)
     }
 
     pub(super) fn create_if_implicit(&mut self, id: QueueId) {
         if id.subscription().is_some() && !self.queues.contains_key(&id) {
             self.queues
-                .extend(self.new_implicit(id).map(|queue| (id, queue)));
+                .extend(self.new_implicit_queue(id).map(|queue| (id, queue)));
         }
     }
 
-    pub(super) fn remove_if_idle(&mut self, id: QueueId) {
+    pub(super) fn remove_implicit_queue_if_empty(&mut self, id: QueueId) {
         let is_empty = |queue: &Queue| queue.log.first_live_from() == queue.log.next_position();
         if id.subscription().is_some()
             && self.queues.get(&id).is_some_and(is_empty)
             && let Some(queue) = self.queues.remove(&id)
         {
-            self.implicit_start = self.implicit_start.max(queue.log.next_position());
+            self.implicit_queue_start = self.implicit_queue_start.max(queue.log.next_position());
             if let Some(due) = queue.due {
                 self.due.remove(&(due, id));
             }

@@ -37,9 +37,9 @@ pub use recovery::Inconsistency;
 
 /// How long a dropped queue's tombstone is retained, so that a late configure command cannot recreate the queue. It
 /// exceeds the longest delay of such a command.
-const DROPPED_REMEMBERED_MS: u64 = 24 * 3_600 * 1_000;
+const TOMBSTONE_RETENTION_MS: u64 = 24 * 3_600 * 1_000;
 /// Maximum number of tombstones of dropped queues. Beyond it, the oldest is evicted.
-const DROPPED_MAX: usize = 65_536;
+const TOMBSTONES_MAX: usize = 65_536;
 
 /// The replicated state of one partition.
 pub struct Partition {
@@ -49,7 +49,7 @@ pub struct Partition {
     format: Format,
     queues: BTreeMap<QueueId, Queue>,
     /// The first log position of the next on-demand delivery queue (see `implicit.rs`); 0 until one has been removed.
-    implicit_start: u64,
+    implicit_queue_start: u64,
     /// Stream shards. Queues, shards, tables and topics share one ID space.
     shards: BTreeMap<LogId, Shard>,
     /// Tables and blob stores.
@@ -79,7 +79,7 @@ impl Partition {
             at: Timestamp::ZERO,
             format: Format::FIRST,
             queues: BTreeMap::new(),
-            implicit_start: 0,
+            implicit_queue_start: 0,
             shards: BTreeMap::new(),
             tables: BTreeMap::new(),
             topics: BTreeMap::new(),
@@ -112,14 +112,14 @@ impl Partition {
             acknowledged_through,
             commands,
         } = proposal;
-        let remembered = origin != 0 && sequence != 0;
-        if remembered {
+        let is_deduplicated = origin != 0 && sequence != 0;
+        if is_deduplicated {
             let seen = self
                 .proposal_dedup
                 .lookup(self.at, origin, sequence, acknowledged_through);
             if let ProposalStatus::Duplicate(mut outcomes) = seen {
                 for (command, outcome) in commands.iter().zip(&mut outcomes) {
-                    self.reattach(command.kind.as_ref(), outcome);
+                    self.reattach_records(command.kind.as_ref(), outcome);
                 }
                 return outcomes;
             }
@@ -130,14 +130,15 @@ impl Partition {
                 kind: c.kind.map(|kind| self.run(kind, effects)),
             })
             .collect();
-        if remembered {
-            self.proposal_dedup.remember(origin, sequence, &outcomes);
+        if is_deduplicated {
+            self.proposal_dedup
+                .cache_outcomes(origin, sequence, &outcomes);
         }
         outcomes
     }
 
     /// Adds the records that are still in memory to a cached receive outcome.
-    fn reattach(&self, command: Option<&command::Kind>, outcome: &mut Outcome) {
+    fn reattach_records(&self, command: Option<&command::Kind>, outcome: &mut Outcome) {
         let Some(command::Kind::Receive(receive)) = command else {
             return;
         };
@@ -159,8 +160,8 @@ impl Partition {
         self.proposal_dedup.advance(self.at);
         self.transactions.advance(self.at);
         while let Some((at, queue)) = self.dropped_order.first().copied() {
-            let old = at.plus_millis(DROPPED_REMEMBERED_MS) <= self.at;
-            if !old && self.dropped.len() <= DROPPED_MAX {
+            let old = at.plus_millis(TOMBSTONE_RETENTION_MS) <= self.at;
+            if !old && self.dropped.len() <= TOMBSTONES_MAX {
                 break;
             }
             self.dropped_order.pop_first();
@@ -191,7 +192,7 @@ impl Partition {
 
     /// Updates `due` after a log changed, or removes an implicit queue that has become empty.
     fn reschedule(&mut self, log: LogId) {
-        self.remove_if_idle(log);
+        self.remove_implicit_queue_if_empty(log);
         let (after, before) = if let Some(queue) = self.queues.get_mut(&log) {
             (queue.next_due(), &mut queue.due)
         } else if let Some(shard) = self.shards.get_mut(&log) {

@@ -98,7 +98,7 @@ impl Queue {
             0 => ArrivalCause::Moved(source),
             _ => ArrivalCause::DeadLetter,
         };
-        effects.arrivals.extend(record.arrive(
+        effects.arrivals.extend(record.start_arrival_span(
             self.log.queue(),
             self.log.next_position(),
             at,
@@ -115,7 +115,7 @@ impl Queue {
         effects: &mut Effects,
         mut record: Record,
     ) {
-        effects.arrivals.extend(record.arrive(
+        effects.arrivals.extend(record.start_arrival_span(
             self.log.queue(),
             self.log.next_position(),
             at,
@@ -258,7 +258,7 @@ impl Queue {
             fifo: self.config.fifo,
             counts,
             oldest_ready_at: oldest_ready.and_then(|p| self.log.time_of(p)),
-            accepted: self.log.appended(),
+            accepted: self.log.appended_count(),
             in_flight_full,
             claimable: !in_flight_full && index!(&self.index, has_claimable()),
         }

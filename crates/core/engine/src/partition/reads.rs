@@ -39,7 +39,7 @@ impl Partition {
         let on_stream = self.stream_queue(queue.0);
         let view = on_stream.map(|found| self.view_stream_queue(found));
         view.or_else(|| self.queue(queue))
-            .or_else(|| Some(self.new_implicit(queue)?.view()))
+            .or_else(|| Some(self.new_implicit_queue(queue)?.view()))
     }
 
     /// Whether the partition dropped this queue within the last day.
@@ -61,7 +61,7 @@ impl Partition {
     /// that expired before the queue acknowledged them.
     pub fn expired_in_stream_queues(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
         let queues = self.shards.values().flat_map(|shard| &shard.queues);
-        queues.map(|(number, queue)| (QueueId(*number), queue.expired()))
+        queues.map(|(number, queue)| (QueueId(*number), queue.expired_count()))
     }
 
     /// The archive of a topic, viewed as a shard's log; `None` if the topic is not stored here.
@@ -74,7 +74,7 @@ impl Partition {
         self.shard(log).or_else(|| self.archive(log))
     }
 
-    fn log_to_read(&self, log: LogId) -> Option<&Log> {
+    fn shard_or_archive_log(&self, log: LogId) -> Option<&Log> {
         let shard = self.shards.get(&log).map(|shard| &shard.log);
         shard.or_else(|| Some(&self.topics.get(&log)?.log))
     }
@@ -82,7 +82,7 @@ impl Partition {
     fn any_log(&self, log: LogId) -> Option<&Log> {
         let queue = self.queues.get(&log).map(|queue| &queue.log);
         queue
-            .or_else(|| self.log_to_read(log))
+            .or_else(|| self.shard_or_archive_log(log))
             .or_else(|| Some(&self.tables.get(&log)?.blobs.log))
     }
 
@@ -100,7 +100,10 @@ impl Partition {
         if let Some(object) = shard.and_then(|shard| shard.tier.objects.at_or_after(position)) {
             return Some(LogSlice::Object(object));
         }
-        Some(self.log_to_read(log)?.slice(position, max, bytes_max))
+        Some(
+            self.shard_or_archive_log(log)?
+                .slice(position, max, bytes_max),
+        )
     }
 
     /// The block after this one in its queue, shard or archive.
@@ -109,9 +112,9 @@ impl Partition {
     }
 
     /// Bounds for the position of the first record of a shard or an archive that arrived at `at` or later; see
-    /// `Log::first_since`.
+    /// `Log::position_bounds_at`.
     pub fn position_bounds_at(&self, log: LogId, at: Timestamp) -> Option<(u64, u64)> {
-        Some(self.log_to_read(log)?.first_since(at))
+        Some(self.shard_or_archive_log(log)?.position_bounds_at(at))
     }
 
     /// The IDs of all queues in this partition, in order.
@@ -199,7 +202,7 @@ impl Partition {
 
     /// The number of pending outbox items for all partitions.
     pub fn outbox_waiting(&self) -> usize {
-        self.transfers.waiting()
+        self.transfers.item_count()
     }
 
     /// The number of pending outbox items for one partition.
@@ -214,7 +217,7 @@ impl Partition {
 
     /// For each source partition, the highest outbox item number that was applied here.
     pub fn inbox_applied(&self) -> BTreeMap<PartitionId, u64> {
-        self.transfers.marks().collect()
+        self.transfers.inbox_high_water_marks().collect()
     }
 
     /// The catalog, in partition 0.

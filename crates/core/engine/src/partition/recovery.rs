@@ -59,7 +59,7 @@ impl Partition {
             for (id, shard) in &partition.shards {
                 catalog.limit_queue_starts(*id, shard.log.next_position());
             }
-            let conformed = partition.conform_to(&catalog, missing_start);
+            let conformed = partition.reconcile_with_catalog(&catalog, missing_start);
             found.extend(conformed.into_iter().map(|each| (partition.id, each)));
         }
         // Reserves the IDs of orphaned resources, so that a new resource cannot inherit their tombstones or pending
@@ -174,7 +174,11 @@ impl Partition {
 
     /// Creates, reconfigures and drops resources to match the catalog. A missing open shard is created starting at
     /// `missing_start`.
-    fn conform_to(&mut self, catalog: &Catalog, missing_start: u64) -> Vec<Inconsistency> {
+    fn reconcile_with_catalog(
+        &mut self,
+        catalog: &Catalog,
+        missing_start: u64,
+    ) -> Vec<Inconsistency> {
         let mut found = Vec::new();
         let desired = catalog.resource_ids_in(self.id);
         let is_subscribed = |id: &QueueId| catalog.implicit_queue(*id).is_some();

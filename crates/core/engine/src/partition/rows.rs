@@ -32,8 +32,8 @@ impl Partition {
         header.u64(u64::from(self.format.number()));
         header.u64(u64::from(self.id.0));
         header.time(self.at);
-        if self.implicit_start > 0 {
-            header.u64(self.implicit_start);
+        if self.implicit_queue_start > 0 {
+            header.u64(self.implicit_queue_start);
         }
         rows.put(Table::Header, &[], header.finish());
         self.proposal_dedup.encode(&mut rows);
@@ -97,7 +97,7 @@ impl Partition {
             return Err(RestoreError::OtherPartition(id));
         }
         self.at = r.time()?;
-        self.implicit_start = if r.is_empty() { 0 } else { r.u64()? };
+        self.implicit_queue_start = if r.is_empty() { 0 } else { r.u64()? };
         Ok(())
     }
 
@@ -225,7 +225,7 @@ impl Partition {
                     &mut topic.ok_or(RestoreError::Row("transfer"))?.log
                 }
             };
-            log.hold(position);
+            log.pin(position);
         }
         for table in self.tables.values_mut() {
             table.blobs.log.finish_load()?;

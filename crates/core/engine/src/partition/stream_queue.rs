@@ -74,7 +74,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> outcome::Kind {
         let at = self.at;
-        let mut logs = self.logs_of(queue);
+        let mut logs = self.shard_logs(queue);
         let first = at.as_millis() % logs.len().max(1) as u64;
         logs.rotate_left(first as usize);
         let mut received = ReceiveOutcome {
@@ -116,7 +116,7 @@ impl Partition {
     pub(super) fn acknowledge(&mut self, queue: StreamQueue, c: &Delete) -> outcome::Kind {
         let results = c.receipts.iter().map(|receipt| {
             let result = self.with_shard(queue, receipt.log, |shard| {
-                let exists = shard.has(receipt.position);
+                let exists = shard.is_readable(receipt.position);
                 let shard_queue = shard.queues.get_mut(&queue.number)?;
                 Some(shard_queue.acknowledge(queue.side, receipt, exists))
             });
@@ -156,7 +156,7 @@ impl Partition {
         let results = c.receipts.iter().map(|receipt| {
             let result = self.with_shard(queue, receipt.log, |shard| {
                 let shard_queue = shard.queues.get_mut(&queue.number)?;
-                Some(shard_queue.restore(receipt, effects))
+                Some(shard_queue.restore_dead_letter(receipt, effects))
             });
             result.unwrap_or(DeleteResult::NotFound).into()
         });
@@ -217,7 +217,7 @@ impl Partition {
         result
     }
 
-    fn logs_of(&self, queue: StreamQueue) -> Vec<LogId> {
+    fn shard_logs(&self, queue: StreamQueue) -> Vec<LogId> {
         let logs = self.stream_queues.get(&queue.number);
         logs.into_iter().flatten().copied().collect()
     }

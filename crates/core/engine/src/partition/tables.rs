@@ -77,7 +77,7 @@ impl Partition {
         let mut changes: Vec<(QueueId, Change)> = Vec::with_capacity(c.writes.len());
         let mut growth = 0_i64;
         for write in &c.writes {
-            let table = self.table_of(write.table, write.version)?;
+            let table = self.table_at_version(write.table, write.version)?;
             match table.evaluate(write) {
                 Ok(change) => {
                     growth = growth.saturating_add(change.growth());
@@ -129,7 +129,7 @@ impl Partition {
     }
 
     /// The table, if its configuration has at least this version.
-    fn table_of(&self, table: u64, version: u64) -> Result<&Table, Misconfigured> {
+    fn table_at_version(&self, table: u64, version: u64) -> Result<&Table, Misconfigured> {
         match self.tables.get(&QueueId(table)) {
             Some(found) if found.config.version >= version => Ok(found),
             Some(found) => Err(Misconfigured {
@@ -165,7 +165,7 @@ impl Partition {
         let mut reply = ReadItemsReply::default();
         let mut bytes = 0;
         for one in &read.reads {
-            match self.table_of(one.table, one.version) {
+            match self.table_at_version(one.table, one.version) {
                 Ok(table) => reply.items.push(table.get(one)),
                 Err(error) => {
                     return ReadItemsReply {
@@ -187,7 +187,7 @@ impl Partition {
 
     /// A page of a query or a scan.
     pub fn query_table(&self, query: &QueryTable) -> TablePage {
-        match self.table_of(query.table, query.version) {
+        match self.table_at_version(query.table, query.version) {
             Ok(table) => table.query(query),
             Err(error) => TablePage {
                 unavailable: Some(unavailable(&error)),

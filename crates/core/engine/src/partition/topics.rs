@@ -11,7 +11,7 @@ use crate::proto::{
     ReplayOutcome, TopicConfig, outcome,
 };
 use crate::topic::fan_out::{FAN_OUTS_MAX, FanOut};
-use crate::topic::{OutboxContext, Topic, WAITING_ITEMS_MAX};
+use crate::topic::{OUTBOX_ITEMS_MAX, OutboxContext, Topic};
 
 impl Partition {
     pub(super) fn configure_topic(
@@ -75,7 +75,7 @@ impl Partition {
         if c.version < topic.config.version {
             return Ok(respond(PublishStatus::Stale, Vec::new()));
         }
-        if self.transfers.waiting() >= WAITING_ITEMS_MAX {
+        if self.transfers.item_count() >= OUTBOX_ITEMS_MAX {
             return Ok(respond(PublishStatus::Full, Vec::new()));
         }
         let out = &mut OutboxContext {
@@ -98,7 +98,7 @@ impl Partition {
         let Some(topic) = self.topics.get_mut(&id) else {
             return Err(self.misconfigured(c.topic));
         };
-        let status = if self.transfers.waiting() >= WAITING_ITEMS_MAX {
+        let status = if self.transfers.item_count() >= OUTBOX_ITEMS_MAX {
             PublishStatus::Full
         } else {
             topic.continue_fan_out(
@@ -141,12 +141,12 @@ impl Partition {
 
     /// Whether the ID is used by a resource that is not of this `kind`, or by a subscription's on-demand delivery
     /// queue.
-    pub(super) fn is_another_kind(&self, id: QueueId, than: Kind) -> bool {
+    pub(super) fn is_another_kind(&self, id: QueueId, kind: Kind) -> bool {
         id.subscription().is_some()
-            || (than != Kind::Queue && self.queues.contains_key(&id))
-            || (than != Kind::Shard && self.shards.contains_key(&id))
-            || (than != Kind::Table && self.tables.contains_key(&id))
-            || (than != Kind::Topic && self.topics.contains_key(&id))
+            || (kind != Kind::Queue && self.queues.contains_key(&id))
+            || (kind != Kind::Shard && self.shards.contains_key(&id))
+            || (kind != Kind::Table && self.tables.contains_key(&id))
+            || (kind != Kind::Topic && self.topics.contains_key(&id))
     }
 
     /// The version of a topic's configuration; `None` if the topic is not in this partition.

@@ -26,11 +26,11 @@ impl Partition {
         let queues = self
             .queues
             .iter()
-            .map(|(id, queue)| (*id, queue.log.appended()));
+            .map(|(id, queue)| (*id, queue.log.appended_count()));
         queues.chain(
             self.topics
                 .iter()
-                .map(|(id, topic)| (*id, topic.log.appended())),
+                .map(|(id, topic)| (*id, topic.log.appended_count())),
         )
     }
 

@@ -64,7 +64,7 @@ struct ReceiveHistory {
 }
 
 impl ReceiveHistory {
-    fn received(self, at: Timestamp) -> Self {
+    fn after_receive(self, at: Timestamp) -> Self {
         Self {
             generation: self.generation.saturating_add(1),
             first_received_at: if self.generation == 0 {
@@ -81,7 +81,7 @@ impl ReceiveHistory {
     }
 
     /// Whether the receipt was issued since the record was last restored.
-    fn accepts(self, receipt: &ReceiptRef) -> bool {
+    fn accepts_receipt(self, receipt: &ReceiptRef) -> bool {
         self.restored_generation < receipt.generation && receipt.generation <= self.generation
     }
 }
@@ -114,7 +114,7 @@ impl Records {
         claim.or_else(|| self.returned.get(&position).copied())
     }
 
-    fn holds(&self, position: u64) -> bool {
+    fn contains(&self, position: u64) -> bool {
         self.history(position).is_some() || self.unreceived.contains(position)
     }
 
@@ -135,7 +135,7 @@ impl Records {
         self.timers.insert((visible_at, position));
     }
 
-    fn ready(&self) -> u64 {
+    fn ready_count(&self) -> u64 {
         let returned = self.returned.len() as u64;
         self.unreceived.len().saturating_add(returned)
     }
@@ -175,7 +175,7 @@ pub(crate) struct ShardQueue {
     live: Records,
     dead: Records,
     /// Records that expired before they were acknowledged.
-    expired: u64,
+    expired_count: u64,
 }
 
 impl ShardQueue {
@@ -185,7 +185,7 @@ impl ShardQueue {
             config,
             live: Records::default(),
             dead: Records::default(),
-            expired: 0,
+            expired_count: 0,
         }
     }
 
@@ -197,7 +197,7 @@ impl ShardQueue {
     }
 
     /// Adds the positions `[first, end)` of the log, but none before the queue's start.
-    pub(crate) fn arrived(&mut self, first: u64, end: u64, effects: &mut Effects) {
+    pub(crate) fn add_records(&mut self, first: u64, end: u64, effects: &mut Effects) {
         let first = first.max(self.config.from);
         if first < end {
             self.live.unreceived.add(first, end);
@@ -278,7 +278,7 @@ impl ShardQueue {
             let Some((position, history)) = records.pop() else {
                 break;
             };
-            let history = history.received(at);
+            let history = history.after_receive(at);
             let hold = last_hold.filter(|_| history.receive_count() >= count_max);
             let visible_at = Hold::claim_end(hold, visible_at);
             claimed.push(QueueClaim {
@@ -311,11 +311,11 @@ impl ShardQueue {
     ) -> DeleteResult {
         let position = receipt.position;
         match self.side(side).history(position) {
-            Some(history) if history.accepts(receipt) => {
+            Some(history) if history.accepts_receipt(receipt) => {
                 self.side(side).remove_received(position);
                 DeleteResult::Deleted
             }
-            None if exists && !self.live.holds(position) && !self.dead.holds(position) => {
+            None if exists && !self.live.contains(position) && !self.dead.contains(position) => {
                 DeleteResult::Deleted
             }
             _ => DeleteResult::NotFound,
@@ -354,10 +354,14 @@ impl ShardQueue {
     }
 
     /// Returns a dead letter to the queue with a receive count of 0. Idempotent for the same receipt.
-    pub(crate) fn restore(&mut self, receipt: &ReceiptRef, effects: &mut Effects) -> DeleteResult {
+    pub(crate) fn restore_dead_letter(
+        &mut self,
+        receipt: &ReceiptRef,
+        effects: &mut Effects,
+    ) -> DeleteResult {
         let position = receipt.position;
         let dead = self.dead.history(position);
-        if let Some(history) = dead.filter(|history| history.accepts(receipt)) {
+        if let Some(history) = dead.filter(|history| history.accepts_receipt(receipt)) {
             self.dead.remove_received(position);
             let history = ReceiveHistory {
                 restored_generation: history.generation,
@@ -380,7 +384,8 @@ impl ShardQueue {
     pub(crate) fn uncount(&mut self, side: Side, receipt: &ReceiptRef, effects: &mut Effects) {
         let position = receipt.position;
         let undone = |history: ReceiveHistory| {
-            let is_latest = history.generation == receipt.generation && history.accepts(receipt);
+            let is_latest =
+                history.generation == receipt.generation && history.accepts_receipt(receipt);
             is_latest.then(|| ReceiveHistory {
                 generation: history.generation - 1,
                 ..history
@@ -414,7 +419,7 @@ impl ShardQueue {
         let (records, position) = (self.side(side), receipt.position);
         if let Some(claim) = records.claims.get(&position).copied()
             && claim.history.generation == receipt.generation
-            && claim.history.accepts(receipt)
+            && claim.history.accepts_receipt(receipt)
         {
             let end = match change.resolution() {
                 Resolution::Release => at,
@@ -434,7 +439,7 @@ impl ShardQueue {
     pub(crate) fn advance(&mut self, at: Timestamp, horizon: u64, effects: &mut Effects) {
         let through = horizon.saturating_sub(1);
         let expired = self.live.expire_through(through) + self.dead.expire_through(through);
-        self.expired += expired;
+        self.expired_count += expired;
         effects.add_expired(QueueId(self.config.queue), expired);
         for side in [Side::Live, Side::Dead] {
             while let Some((visible_at, position)) = self.side(side).timers.first().copied()
@@ -459,15 +464,15 @@ impl ShardQueue {
             Side::Dead => &self.dead,
         };
         Counts {
-            ready: records.ready(),
+            ready: records.ready_count(),
             in_flight: records.claims.len() as u64,
             delayed: 0,
         }
     }
 
     /// Records that expired before they were acknowledged.
-    pub(crate) fn expired(&self) -> u64 {
-        self.expired
+    pub(crate) fn expired_count(&self) -> u64 {
+        self.expired_count
     }
 }
 
@@ -475,7 +480,7 @@ impl ShardQueue {
 pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_>) {
     rows.put_all(SECTION_EXPIRED, queues, |w, (queue, of)| {
         w.u64(*queue);
-        w.u64(of.expired);
+        w.u64(of.expired_count);
     });
     let unreceived = queues.iter().flat_map(|(queue, of)| {
         let ranges = of.live.unreceived.iter();
@@ -530,7 +535,7 @@ pub(super) fn load(
     while !r.is_empty() {
         let queue = queues.get_mut(&r.u64()?).ok_or(bad.clone())?;
         if section == SECTION_EXPIRED {
-            queue.expired = r.u64()?;
+            queue.expired_count = r.u64()?;
             continue;
         }
         if section == SECTION_UNRECEIVED {

@@ -21,9 +21,9 @@ pub(super) const PARTITION: PartitionId = PartitionId(1);
 pub(super) struct Harness {
     pub(super) partition: Partition,
     pub(super) now_ms: u64,
-    pub(super) fx: Effects,
+    pub(super) effects: Effects,
     /// Whether to continue with the partition that was restored from the snapshot.
-    pub(super) restoring: bool,
+    pub(super) continues_from_snapshot: bool,
     /// The blocks that a replica would store on disk.
     blocks: BTreeMap<BlockRef, BTreeMap<u64, Record>>,
 }
@@ -44,8 +44,8 @@ impl Harness {
         let mut harness = Self {
             partition: Partition::new(PARTITION),
             now_ms: 1_000_000,
-            fx: Effects::default(),
-            restoring: true,
+            effects: Effects::default(),
+            continues_from_snapshot: true,
             blocks: BTreeMap::new(),
         };
         harness.configure(config);
@@ -68,15 +68,15 @@ impl Harness {
 
     /// Applies a proposal, and checks that a restored partition has an identical snapshot.
     pub(super) fn propose(&mut self, proposal: Proposal) -> Vec<Outcome> {
-        self.fx = Effects::default();
+        self.effects = Effects::default();
         let at = Timestamp::from_millis(self.now_ms);
-        let outcomes = self.partition.apply(at, proposal, &mut self.fx);
-        for sealed in &self.fx.sealed {
+        let outcomes = self.partition.apply(at, proposal, &mut self.effects);
+        for sealed in &self.effects.sealed {
             let records = sealed.records.iter();
             let records = records.map(|(p, r)| (*p, Record::decode(r.clone()).unwrap()));
             self.blocks.insert(sealed.block, records.collect());
         }
-        for block in &self.fx.dropped {
+        for block in &self.effects.dropped {
             assert!(
                 self.blocks.remove(block).is_some(),
                 "{block:?} is dropped once"
@@ -96,7 +96,7 @@ impl Harness {
             "a leader would tick for ever"
         );
         assert_eq!(restored.queue(Q), self.partition.queue(Q));
-        if self.restoring {
+        if self.continues_from_snapshot {
             self.partition = restored;
         }
         outcomes
@@ -139,7 +139,7 @@ impl Harness {
         self.receive_from(Q, max).claimed
     }
 
-    pub(super) fn positions(&mut self, max: u32) -> Vec<u64> {
+    pub(super) fn receive_positions(&mut self, max: u32) -> Vec<u64> {
         self.receive(max).iter().map(|c| c.position).collect()
     }
 
@@ -155,7 +155,12 @@ impl Harness {
         }));
     }
 
-    pub(super) fn change(&mut self, position: u64, generation: u32, ms: u64) -> VisibilityResult {
+    pub(super) fn change_visibility(
+        &mut self,
+        position: u64,
+        generation: u32,
+        ms: u64,
+    ) -> VisibilityResult {
         let receipt = Some(ReceiptRef {
             position,
             generation,
@@ -183,7 +188,7 @@ impl Harness {
     }
 
     pub(super) fn woken(&self) -> u32 {
-        self.fx
+        self.effects
             .wake
             .iter()
             .filter(|(q, _)| *q == Q)

@@ -90,7 +90,7 @@ impl Harness {
             }
             Step::Receive { max } => drop(self.receive(max)),
             Step::Delete { position } => self.delete(position, 1),
-            Step::Change { position, ms } => drop(self.change(position, 1, ms)),
+            Step::Change { position, ms } => drop(self.change_visibility(position, 1, ms)),
             Step::MoveOut {
                 position,
                 generation,
@@ -139,7 +139,7 @@ impl Harness {
 fn check(queue: &StandardQueue, log: &Log) {
     let counts = queue.counts();
     let known = counts.ready + counts.in_flight + counts.delayed;
-    assert_eq!(known + log.held_count(), log.live_count());
+    assert_eq!(known + log.pinned_count(), log.live_count());
     assert_eq!(queue.timers.len(), queue.claims.len());
     check_tenants(&queue.tenants);
 }
@@ -180,7 +180,7 @@ proptest! {
         };
         let short = QueueConfig { retention_ms: 60_000, in_flight_max: 8, ..config(Q) };
         let mut harness = Harness::new(QueueConfig { redrive: Some(redrive), ..short.clone() });
-        harness.restoring = restoring;
+        harness.continues_from_snapshot = restoring;
         harness.configure(QueueConfig { queue: DLQ.0, ..short });
         for step in steps {
             harness.step(step);

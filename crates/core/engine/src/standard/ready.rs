@@ -20,7 +20,7 @@ pub(super) struct ReceiveHistory {
 
 impl ReceiveHistory {
     /// The history after one more receive.
-    pub(super) fn received(self, at: Timestamp) -> Self {
+    pub(super) fn after_receive(self, at: Timestamp) -> Self {
         let first = if self.receive_count == 0 {
             at
         } else {
@@ -33,7 +33,7 @@ impl ReceiveHistory {
     }
 
     /// The history without the latest receive.
-    pub(super) fn uncounted(self) -> Self {
+    pub(super) fn without_last_receive(self) -> Self {
         match self.receive_count {
             0 | 1 => Self::default(),
             count => Self {
@@ -46,7 +46,7 @@ impl ReceiveHistory {
 
 /// A message selected by `TenantQueues::pick`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Picked {
+pub(super) struct PickedMessage {
     pub(super) position: u64,
     pub(super) tenant: TenantId,
     pub(super) history: ReceiveHistory,
@@ -91,17 +91,17 @@ impl Ranges {
         Some(first)
     }
 
-    fn around(&self, position: u64) -> Option<(u64, u64)> {
+    fn range_containing(&self, position: u64) -> Option<(u64, u64)> {
         let (first, end) = self.ranges.range(..=position).next_back()?;
         (position < *end).then_some((*first, *end))
     }
 
     pub(crate) fn contains(&self, position: u64) -> bool {
-        self.around(position).is_some()
+        self.range_containing(position).is_some()
     }
 
     pub(crate) fn remove(&mut self, position: u64) -> bool {
-        let Some((first, end)) = self.around(position) else {
+        let Some((first, end)) = self.range_containing(position) else {
             return false;
         };
         self.ranges.remove(&first);
@@ -136,7 +136,7 @@ impl Ranges {
 
     /// The positions that are at least `from`, in order.
     pub(crate) fn positions_from(&self, from: u64) -> impl Iterator<Item = u64> + '_ {
-        let spanning = self.around(from).map(|(_, end)| (from, end));
+        let spanning = self.range_containing(from).map(|(_, end)| (from, end));
         let behind = self.ranges.range(from.saturating_add(1)..);
         let ranges = spanning
             .into_iter()
@@ -169,7 +169,7 @@ impl Ready {
     /// The rank of the message that `pop` would return.
     pub(super) fn head(&self) -> Option<DeliveryRank> {
         match self.first_returned() {
-            Some((rank, position)) => Some(rank.or_at(position)),
+            Some((rank, position)) => Some(rank.or_position(position)),
             None => self.unreceived.first().map(DeliveryRank::at),
         }
     }
@@ -204,7 +204,7 @@ impl Ready {
     }
 
     /// Adds the messages from `from` on to `found`, retaining the `max` lowest positions.
-    pub(super) fn gather_from(
+    pub(super) fn collect_lowest_from(
         &self,
         from: u64,
         max: usize,
@@ -290,15 +290,15 @@ mod tests {
             .insert(12_000, history, DeliveryRank::default());
         ready.returned.insert(3, history, DeliveryRank::default());
         let mut found = BTreeMap::from([(11_000, history)]);
-        ready.gather_from(1, 3, &mut found);
+        ready.collect_lowest_from(1, 3, &mut found);
         assert_eq!(found.keys().copied().collect::<Vec<_>>(), [3, 10, 11]);
         assert_eq!(
             (found[&3], found[&10]),
             (history, ReceiveHistory::default())
         );
         found.clear();
-        ready.gather_from(19, 3, &mut found);
+        ready.collect_lowest_from(19, 3, &mut found);
         assert_eq!(found.keys().copied().collect::<Vec<_>>(), [19, 12_000]);
-        ready.gather_from(1, 0, &mut BTreeMap::new());
+        ready.collect_lowest_from(1, 0, &mut BTreeMap::new());
     }
 }

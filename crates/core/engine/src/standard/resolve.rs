@@ -22,7 +22,7 @@ impl StandardQueue {
             return;
         }
         if resolution != Resolution::Confirm {
-            claim.history = claim.history.uncounted();
+            claim.history = claim.history.without_last_receive();
         }
         self.timers.remove(&(claim.visible_at, position));
         if resolution == Resolution::Release {
@@ -31,8 +31,10 @@ impl StandardQueue {
             self.claims.remove(&position);
             context.wake(1);
         } else {
-            claim.visible_at =
-                Hold::lift(change.hold.filter(|_| !claim.is_explicit), claim.visible_at);
+            claim.visible_at = Hold::lift(
+                change.hold.filter(|_| !claim.has_explicit_timeout),
+                claim.visible_at,
+            );
             self.timers.insert((claim.visible_at, position));
         }
     }

@@ -31,7 +31,7 @@ const SECTION_RANKED: u8 = 0x47;
 /// The last assigned rank sequence number, if any.
 const SECTION_LAST_SEQUENCE: u8 = 0x48;
 /// The positions of claims whose visibility timeout a client set explicitly (format 6).
-const SECTION_EXPLICIT: u8 = 0x49;
+const SECTION_EXPLICIT_TIMEOUTS: u8 = 0x49;
 
 impl StandardQueue {
     /// Writes the rows of sections 0x40-0x7f.
@@ -101,8 +101,11 @@ impl StandardQueue {
             w.u64(self.tenants.rank_allocator.last);
             rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
         }
-        let explicit = self.claims.iter().filter(|(_, claim)| claim.is_explicit);
-        rows.put_all(SECTION_EXPLICIT, explicit, |w, (position, _)| {
+        let explicit = self
+            .claims
+            .iter()
+            .filter(|(_, claim)| claim.has_explicit_timeout);
+        rows.put_all(SECTION_EXPLICIT_TIMEOUTS, explicit, |w, (position, _)| {
             w.u64(*position)
         });
     }
@@ -143,16 +146,18 @@ impl StandardQueue {
                 }
                 SECTION_LAST_SEQUENCE => self.tenants.rank_allocator.last = r.u64()?,
                 SECTION_CLAIMS => self.load_claim(r)?,
-                SECTION_EXPLICIT => {
+                SECTION_EXPLICIT_TIMEOUTS => {
                     let claim = self.claims.get_mut(&r.u64()?);
-                    claim.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
+                    claim
+                        .ok_or(RestoreError::Row("claim"))?
+                        .has_explicit_timeout = true;
                 }
                 SECTION_DELAYED => {
                     let due = r.time()?;
                     let (first, end) = read_range(r)?;
                     let tenant: TenantId = r.u64()?;
                     self.delayed.insert(due, DelayedRun { first, end, tenant });
-                    self.tenants.delayed(tenant, end - first);
+                    self.tenants.add_delayed(tenant, end - first);
                 }
                 SECTION_SEND_TIMES => {
                     let (first, end) = read_range(r)?;
@@ -182,7 +187,7 @@ impl StandardQueue {
                 received_at,
                 history,
                 tenant,
-                is_explicit: false,
+                has_explicit_timeout: false,
             },
         );
         self.tenants.restore_claim(tenant);

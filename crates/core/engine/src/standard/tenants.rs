@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ready::{Picked, Ready, ReceiveHistory};
+use super::ready::{PickedMessage, Ready, ReceiveHistory};
 use crate::rank::{DeliveryRank, RankAllocator};
 
 /// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
@@ -40,7 +40,7 @@ pub(super) struct GroupedTenants {
 
 /// A tenant's entries in `GroupedTenants::order` and `GroupedTenants::lowest`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Keys {
+pub(super) struct TenantIndexKeys {
     pub(super) order: (u64, DeliveryRank, TenantId),
     pub(super) lowest: (u64, TenantId),
 }
@@ -109,7 +109,7 @@ impl TenantQueues {
     }
 
     /// A tenant's index entries, if it has a ready message.
-    pub(super) fn keys(&self, tenant: TenantId) -> Option<Keys> {
+    pub(super) fn keys(&self, tenant: TenantId) -> Option<TenantIndexKeys> {
         let (in_flight, ready) = if tenant == UNGROUPED {
             (self.ungrouped_in_flight, &self.ungrouped)
         } else {
@@ -117,14 +117,14 @@ impl TenantQueues {
             (found.in_flight, &found.ready)
         };
         let order = (in_flight, ready.head()?, tenant);
-        Some(Keys {
+        Some(TenantIndexKeys {
             order,
             lowest: (ready.lowest()?, tenant),
         })
     }
 
     /// Changes one tenant's state and updates the indexes. A tenant without messages is removed.
-    fn change<T>(
+    fn update_tenant<T>(
         &mut self,
         tenant: TenantId,
         f: impl FnOnce(&mut Ready, &mut u64, &mut u64) -> T,
@@ -154,7 +154,7 @@ impl TenantQueues {
         Some(result)
     }
 
-    fn reorder(&mut self, tenant: TenantId, before: Option<Keys>) {
+    fn reorder(&mut self, tenant: TenantId, before: Option<TenantIndexKeys>) {
         if self.grouped.is_none() {
             return;
         }
@@ -185,46 +185,46 @@ impl TenantQueues {
 
     /// Adds the positions `[first, end)`, which were never received.
     pub(super) fn add(&mut self, tenant: TenantId, first: u64, end: u64) {
-        self.change(tenant, |ready, _, _| ready.unreceived.add(first, end));
+        self.update_tenant(tenant, |ready, _, _| ready.unreceived.add(first, end));
     }
 
     /// Makes the tenant's delayed positions `[first, end)` ready.
-    pub(super) fn delay_ended(&mut self, tenant: TenantId, first: u64, end: u64) {
-        self.change(tenant, |ready, _, delayed| {
+    pub(super) fn end_delay(&mut self, tenant: TenantId, first: u64, end: u64) {
+        self.update_tenant(tenant, |ready, _, delayed| {
             ready.unreceived.add(first, end);
             *delayed = delayed.saturating_sub(end - first);
         });
     }
 
     /// Counts `count` more delayed messages of the tenant.
-    pub(super) fn delayed(&mut self, tenant: TenantId, count: u64) {
-        self.change(tenant, |_, _, delayed| {
+    pub(super) fn add_delayed(&mut self, tenant: TenantId, count: u64) {
+        self.update_tenant(tenant, |_, _, delayed| {
             *delayed = delayed.saturating_add(count)
         });
     }
 
     /// Subtracts `count` removed messages from the tenant's delayed count.
     pub(super) fn remove_delayed(&mut self, tenant: TenantId, count: u64) {
-        self.change(tenant, |_, _, delayed| {
+        self.update_tenant(tenant, |_, _, delayed| {
             *delayed = delayed.saturating_sub(count)
         });
     }
 
     /// Removes the next message to deliver. It counts as in flight until `remove_in_flight` or `return_message`.
-    pub(super) fn pick(&mut self) -> Option<Picked> {
+    pub(super) fn pick(&mut self) -> Option<PickedMessage> {
         let grouped = self.grouped.as_ref();
         let tenant = match grouped {
             Some(grouped) => grouped.order.first()?.2,
             None => UNGROUPED,
         };
         // Pop and count in one update. Otherwise the tenant could be empty in between, and would be removed.
-        let (position, history) = self.change(tenant, |ready, in_flight, _| {
+        let (position, history) = self.update_tenant(tenant, |ready, in_flight, _| {
             let popped = ready.pop();
             *in_flight += u64::from(popped.is_some());
             popped
         })??;
         self.unindex_returned(position);
-        Some(Picked {
+        Some(PickedMessage {
             position,
             tenant,
             history,
@@ -232,8 +232,8 @@ impl TenantQueues {
     }
 
     /// Records that an in-flight message of the tenant was removed.
-    pub(super) fn ended(&mut self, tenant: TenantId) {
-        self.change(tenant, |_, in_flight, _| {
+    pub(super) fn remove_in_flight(&mut self, tenant: TenantId) {
+        self.update_tenant(tenant, |_, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1)
         });
     }
@@ -248,7 +248,7 @@ impl TenantQueues {
         after: u64,
     ) {
         let rank = self.rank_allocator.next(after);
-        self.change(tenant, |ready, in_flight, _| {
+        self.update_tenant(tenant, |ready, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1);
             ready.returned.insert(position, history, rank);
         });
@@ -263,7 +263,7 @@ impl TenantQueues {
         history: ReceiveHistory,
         rank: DeliveryRank,
     ) {
-        self.change(tenant, |ready, _, _| {
+        self.update_tenant(tenant, |ready, _, _| {
             ready.returned.insert(position, history, rank)
         });
         self.index_returned(tenant, position);
@@ -271,7 +271,7 @@ impl TenantQueues {
 
     /// Increments the tenant's in-flight count for a claim that is restored from a snapshot.
     pub(super) fn restore_claim(&mut self, tenant: TenantId) {
-        self.change(tenant, |_, in_flight, _| *in_flight += 1);
+        self.update_tenant(tenant, |_, in_flight, _| *in_flight += 1);
     }
 
     /// Records the tenant of a returned message, for `remove_returned`.
@@ -286,7 +286,7 @@ impl TenantQueues {
     /// Removes a ready message that was received before.
     pub(super) fn remove_returned(&mut self, position: u64) -> bool {
         let tenant = self.tenant_of_returned(position);
-        let removed = self.change(tenant, |ready, _, _| {
+        let removed = self.update_tenant(tenant, |ready, _, _| {
             ready.returned.remove(position).is_some()
         });
         self.unindex_returned(position);
@@ -295,19 +295,21 @@ impl TenantQueues {
 
     /// Decrements the receive count of a returned message, if it equals `generation`. The message is then served first.
     pub(super) fn uncount_returned(&mut self, position: u64, generation: u32) {
-        self.change(self.tenant_of_returned(position), |ready, _, _| {
+        self.update_tenant(self.tenant_of_returned(position), |ready, _, _| {
             let history = ready.returned.history(position);
             if let Some(history) = history.filter(|history| history.receive_count == generation) {
-                ready
-                    .returned
-                    .insert(position, history.uncounted(), DeliveryRank::default());
+                ready.returned.insert(
+                    position,
+                    history.without_last_receive(),
+                    DeliveryRank::default(),
+                );
             }
         });
     }
 
     /// Removes a ready message of a tenant.
     pub(super) fn remove(&mut self, tenant: TenantId, position: u64) -> bool {
-        let removed = self.change(tenant, |ready, _, _| ready.remove(position));
+        let removed = self.update_tenant(tenant, |ready, _, _| ready.remove(position));
         if removed == Some(true) {
             self.unindex_returned(position);
         }
@@ -315,7 +317,7 @@ impl TenantQueues {
     }
 
     /// Removes a ready message, whichever tenant it belongs to.
-    pub(super) fn remove_anywhere(&mut self, position: u64) -> bool {
+    pub(super) fn remove_from_any_tenant(&mut self, position: u64) -> bool {
         self.tenant_with(position)
             .is_some_and(|tenant| self.remove(tenant, position))
     }
@@ -337,7 +339,7 @@ impl TenantQueues {
     }
 
     /// Whether `position` is ready.
-    pub(super) fn holds(&self, position: u64) -> bool {
+    pub(super) fn contains_ready(&self, position: u64) -> bool {
         self.tenant_with(position).is_some()
     }
 
@@ -357,7 +359,7 @@ impl TenantQueues {
         while let Some((lowest, tenant)) = self.lowest_with_tenant()
             && lowest <= through
         {
-            self.change(tenant, |ready, _, _| {
+            self.update_tenant(tenant, |ready, _, _| {
                 ready.unreceived.remove_through(through, &mut removed);
                 ready.returned.remove_through(through, &mut removed);
             });
@@ -398,7 +400,7 @@ impl TenantQueues {
     pub(super) fn ready_from(&self, from: u64, max: usize) -> BTreeMap<u64, ReceiveHistory> {
         let mut found = BTreeMap::new();
         let Some(grouped) = &self.grouped else {
-            self.ungrouped.gather_from(from, max, &mut found);
+            self.ungrouped.collect_lowest_from(from, max, &mut found);
             return found;
         };
         for (lowest, tenant) in &grouped.lowest {
@@ -412,7 +414,7 @@ impl TenantQueues {
                 grouped.by_id.get(tenant).map(|t| &t.ready)
             };
             if let Some(ready) = ready {
-                ready.gather_from(from, max, &mut found);
+                ready.collect_lowest_from(from, max, &mut found);
             }
         }
         found
@@ -424,7 +426,7 @@ impl TenantQueues {
     }
 
     /// An empty instance that continues the sequence of tenant IDs.
-    pub(super) fn emptied(&self) -> Self {
+    pub(super) fn new_after_purge(&self) -> Self {
         Self {
             last_id: self.last_id,
             ..Self::default()

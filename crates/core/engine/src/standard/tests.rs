@@ -15,7 +15,7 @@ use crate::{Location, OutboxKind};
 fn message_with_expired_claim_is_redelivered_first() {
     let mut harness = Harness::new(config(Q));
     harness.send(3);
-    assert_eq!(harness.positions(2), [1, 2]);
+    assert_eq!(harness.receive_positions(2), [1, 2]);
     assert_eq!(harness.counts(), (1, 2, 0));
     assert_eq!(
         harness.partition.next_due(),
@@ -47,7 +47,7 @@ fn receipt_from_an_earlier_receive_still_deletes_the_message() {
     harness.delete(1, 2);
     // Message 2 was never received, so this receipt was never issued.
     harness.delete(2, 1);
-    assert_eq!(harness.positions(10), [2]);
+    assert_eq!(harness.receive_positions(10), [2]);
     harness.tick(30_000);
     harness.delete(2, 1);
     assert_eq!(harness.counts(), (0, 0, 0));
@@ -62,15 +62,33 @@ fn visibility_can_be_changed_for_twelve_hours_from_the_receive() {
     harness.send(1);
     harness.receive(1);
     harness.tick(999);
-    assert_eq!(harness.change(1, 1, 43_200_000), VisibilityResult::Changed);
+    assert_eq!(
+        harness.change_visibility(1, 1, 43_200_000),
+        VisibilityResult::Changed
+    );
     harness.tick(1);
-    assert_eq!(harness.change(1, 1, 43_200_000), VisibilityResult::TooLong);
-    assert_eq!(harness.change(1, 1, 43_199_000), VisibilityResult::Changed);
-    assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
+    assert_eq!(
+        harness.change_visibility(1, 1, 43_200_000),
+        VisibilityResult::TooLong
+    );
+    assert_eq!(
+        harness.change_visibility(1, 1, 43_199_000),
+        VisibilityResult::Changed
+    );
+    assert_eq!(
+        harness.change_visibility(1, 1, 0),
+        VisibilityResult::Changed
+    );
     assert_eq!(harness.woken(), 1);
-    assert_eq!(harness.change(1, 1, 5), VisibilityResult::NotInFlight);
+    assert_eq!(
+        harness.change_visibility(1, 1, 5),
+        VisibilityResult::NotInFlight
+    );
     assert_eq!(harness.receive(1)[0].receive_count, 2);
-    assert_eq!(harness.change(9, 1, 5), VisibilityResult::NotFound);
+    assert_eq!(
+        harness.change_visibility(9, 1, 5),
+        VisibilityResult::NotFound
+    );
 }
 
 #[test]
@@ -78,9 +96,12 @@ fn receipt_from_an_earlier_receive_changes_the_current_visibility_timeout() {
     let mut harness = Harness::new(config(Q));
     harness.send(1);
     harness.receive(1);
-    harness.change(1, 1, 0);
+    harness.change_visibility(1, 1, 0);
     assert_eq!(harness.receive(1)[0].receive_count, 2);
-    assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
+    assert_eq!(
+        harness.change_visibility(1, 1, 0),
+        VisibilityResult::Changed
+    );
     assert_eq!(harness.receive(1)[0].receive_count, 3);
 }
 
@@ -91,7 +112,7 @@ fn zero_visibility_receive_returns_each_message_once() {
         ..config(Q)
     });
     harness.send(2);
-    assert_eq!(harness.positions(10), [1, 2]);
+    assert_eq!(harness.receive_positions(10), [1, 2]);
     assert_eq!(harness.woken(), 2);
     assert_eq!(harness.counts(), (2, 0, 0));
     assert_eq!(harness.receive(10)[0].receive_count, 2);
@@ -110,12 +131,12 @@ fn end_of_delay_wakes_receivers() {
     ]);
     assert_eq!(harness.woken(), 1);
     assert_eq!(harness.counts(), (1, 0, 2));
-    assert_eq!(harness.positions(10), [2]);
+    assert_eq!(harness.receive_positions(10), [2]);
     harness.tick(1_000);
     assert_eq!(harness.woken(), 1);
-    assert_eq!(harness.positions(10), [3]);
+    assert_eq!(harness.receive_positions(10), [3]);
     harness.tick(4_000);
-    assert_eq!(harness.positions(10), [1]);
+    assert_eq!(harness.receive_positions(10), [1]);
 }
 
 #[test]
@@ -147,20 +168,20 @@ fn tenant_with_fewest_in_flight_is_served_next() {
         message("quiet", None),
     ]);
     // Among tenants with equal in-flight counts, the one with the oldest next message is served.
-    assert_eq!(harness.positions(3), [1, 6, 7]);
-    assert_eq!(harness.positions(2), [2, 8]);
-    assert_eq!(harness.positions(9), [3, 4, 5]);
+    assert_eq!(harness.receive_positions(3), [1, 6, 7]);
+    assert_eq!(harness.receive_positions(2), [2, 8]);
+    assert_eq!(harness.receive_positions(9), [3, 4, 5]);
     // The tenant with fewer in flight is next, though its message is newer.
     harness.delete(6, 1);
     harness.send_all(vec![message("noisy", None), message("quiet", None)]);
-    assert_eq!(harness.positions(1), [10]);
+    assert_eq!(harness.receive_positions(1), [10]);
     harness.tick(30_000);
     assert_eq!(harness.counts(), (9, 0, 0));
     for position in 1..=10 {
         harness.delete(position, 1);
     }
     assert_eq!(harness.counts(), (1, 0, 0), "9 was never received");
-    assert_eq!(harness.positions(9), [9]);
+    assert_eq!(harness.receive_positions(9), [9]);
 }
 
 #[test]
@@ -177,7 +198,7 @@ fn retention_expires_messages_in_every_state() {
     harness.receive(1);
     harness.tick(30_000);
     harness.send(1);
-    harness.positions(2);
+    harness.receive_positions(2);
     // All messages of second 1,000 expire 60 s after that second ends.
     harness.tick(30_999);
     assert_eq!(harness.counts().2, 1);
@@ -210,7 +231,7 @@ fn sealed_block_is_dropped_after_its_last_message_is_deleted() {
         ..message("", None)
     };
     harness.send_all(vec![big.clone(), big.clone(), big]);
-    let sealed = &harness.fx.sealed[0];
+    let sealed = &harness.effects.sealed[0];
     assert_eq!(
         sealed.records.iter().map(|(p, _)| *p).collect::<Vec<_>>(),
         [1, 2, 3]
@@ -222,9 +243,9 @@ fn sealed_block_is_dropped_after_its_last_message_is_deleted() {
     assert_eq!(harness.partition.locate(Q, 2), Some(Location::Block(block)));
     harness.delete(1, 1);
     harness.delete(3, 1);
-    assert!(harness.fx.dropped.is_empty());
+    assert!(harness.effects.dropped.is_empty());
     harness.delete(2, 1);
-    assert_eq!(harness.fx.dropped, [block]);
+    assert_eq!(harness.effects.dropped, [block]);
     assert!(harness.partition.blocks().is_empty());
     assert_eq!(harness.partition.locate(Q, 2), None);
 }
@@ -279,16 +300,16 @@ fn dead_letter_retains_its_original_send_time() {
     });
     harness.send(2);
     for _ in 0..2 {
-        assert_eq!(harness.positions(1), [1]);
-        harness.change(1, if harness.now_ms == 1_000_000 { 1 } else { 2 }, 0);
+        assert_eq!(harness.receive_positions(1), [1]);
+        harness.change_visibility(1, if harness.now_ms == 1_000_000 { 1 } else { 2 }, 0);
         harness.now_ms += 10_000;
     }
     assert_eq!(
-        harness.positions(1),
+        harness.receive_positions(1),
         [2],
         "the next message is served instead"
     );
-    assert_eq!(harness.fx.outbox, [PARTITION]);
+    assert_eq!(harness.effects.outbox, [PARTITION]);
     let items = harness.partition.outbox(PARTITION, 10);
     assert_eq!(
         items[0].kind,
@@ -489,7 +510,7 @@ fn send_with_newer_config_version_returns_misconfigured() {
 fn tail_is_sealed_at_its_position_count_limit() {
     let mut harness = Harness::new(config(Q));
     let positions = harness.send_all(vec![message("", None); 16_383]);
-    assert!(harness.fx.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
+    assert!(harness.effects.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
     harness.send(2);
     assert!(!harness.partition.blocks().is_empty());
 }

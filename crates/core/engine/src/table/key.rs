@@ -20,7 +20,7 @@ use crate::proto::{KeyDefinition, KeySchema, KeyType};
 pub(super) type Key = Box<[u8]>;
 
 /// The bytes of a key attribute, if it has the type that the schema requires.
-pub(super) fn bytes_of<'a>(
+pub(super) fn attribute_bytes<'a>(
     attribute: &KeyDefinition,
     value: &'a AttributeValue,
 ) -> Option<Cow<'a, [u8]>> {
@@ -34,7 +34,7 @@ pub(super) fn bytes_of<'a>(
 
 /// The prefix of all rows with this hash key.
 pub(super) fn prefix(schema: &KeySchema, hash: &AttributeValue) -> Option<Vec<u8>> {
-    let bytes = bytes_of(schema.hash.as_ref()?, hash)?;
+    let bytes = attribute_bytes(schema.hash.as_ref()?, hash)?;
     let mut key = Vec::with_capacity(bytes.len() + 24);
     key.extend(&Sha256::digest(&bytes)[..8]);
     key.extend(u32::try_from(bytes.len()).ok()?.to_be_bytes());
@@ -65,11 +65,11 @@ pub(super) fn push_range_prefix(key: &mut Vec<u8>, range: &[u8]) {
 }
 
 /// The key of an item; `None` if a key attribute is missing or has the wrong type.
-pub(super) fn of_item(schema: &KeySchema, item: &Item) -> Option<Vec<u8>> {
+pub(super) fn encode_key(schema: &KeySchema, item: &Item) -> Option<Vec<u8>> {
     let hash = schema.hash.as_ref()?;
     let mut key = prefix(schema, item.get(&hash.name)?)?;
     if let Some(range) = &schema.range {
-        push_range(&mut key, &bytes_of(range, item.get(&range.name)?)?);
+        push_range(&mut key, &attribute_bytes(range, item.get(&range.name)?)?);
     }
     Some(key)
 }
@@ -136,7 +136,7 @@ mod tests {
     fn rows_of_one_hash_key_are_in_the_order_of_the_range_key() {
         let key = |range: &str| {
             let range = AttributeValue::S(range.into());
-            of_item(&schema(KeyType::String), &item("h", range)).unwrap()
+            encode_key(&schema(KeyType::String), &item("h", range)).unwrap()
         };
         let rising = ["", "\0", "\0\0", "\0a", "a", "a\0", "aa", "ab", "b"];
         for pair in rising.windows(2) {
@@ -149,8 +149,8 @@ mod tests {
     #[test]
     fn item_with_missing_or_mistyped_key_attribute_has_no_key() {
         let text = AttributeValue::S("1".into());
-        assert!(of_item(&schema(KeyType::Number), &item("h", text)).is_none());
-        assert!(of_item(&schema(KeyType::Number), &Item::new()).is_none());
+        assert!(encode_key(&schema(KeyType::Number), &item("h", text)).is_none());
+        assert!(encode_key(&schema(KeyType::Number), &Item::new()).is_none());
     }
 
     #[test]

@@ -73,7 +73,7 @@ pub(crate) struct Change {
     before: Option<Row>,
     /// The row after the write; `None` if it is deleted or does not exist.
     after: Option<Row>,
-    checks_only: bool,
+    is_condition_check: bool,
     returned: Bytes,
 }
 
@@ -85,7 +85,7 @@ impl Change {
 
     /// The change in the table's size, in bytes.
     pub(crate) fn growth(&self) -> i64 {
-        if self.checks_only {
+        if self.is_condition_check {
             return 0;
         }
         let size = |row: &Option<Row>| row.as_ref().map_or(0, |row| i64::from(row.size));
@@ -146,15 +146,15 @@ impl Table {
     }
 
     fn apply_config(&mut self, config: TableConfig) {
-        let mut had: BTreeMap<String, (IndexConfig, BTreeMap<Key, Key>)> = BTreeMap::new();
+        let mut old_indexes: BTreeMap<String, (IndexConfig, BTreeMap<Key, Key>)> = BTreeMap::new();
         let before = std::mem::take(&mut self.config.indexes);
         for (config, entries) in before.into_iter().zip(std::mem::take(&mut self.indexes)) {
-            had.insert(config.name.clone(), (config, entries));
+            old_indexes.insert(config.name.clone(), (config, entries));
         }
         for index in &config.indexes {
-            let entries = match had.remove(&index.name) {
+            let entries = match old_indexes.remove(&index.name) {
                 Some((before, entries)) if before.key == index.key => entries,
-                _ => self.entries_of(index),
+                _ => self.build_index(index),
             };
             self.indexes.push(entries);
         }
@@ -165,9 +165,9 @@ impl Table {
     }
 
     /// Builds the entries of an index from all rows.
-    fn entries_of(&self, index: &IndexConfig) -> BTreeMap<Key, Key> {
+    fn build_index(&self, index: &IndexConfig) -> BTreeMap<Key, Key> {
         let entries = self.rows.iter().filter_map(|(key, row)| {
-            let entry = entry_of(index, &row.read(), key)?;
+            let entry = index_entry_key(index, &row.read(), key)?;
             Some((entry.into(), key.clone()))
         });
         entries.collect()
@@ -198,7 +198,7 @@ impl Table {
     pub(crate) fn evaluate(&self, write: &ItemWrite) -> Result<Change, WriteError> {
         let malformed = |_| WriteError::from(WriteStatus::Malformed);
         let key = decode_item(&write.key).map_err(|_| malformed(()))?;
-        let row_key = key::of_item(&self.schema(), &key).ok_or(malformed(()))?;
+        let row_key = key::encode_key(&self.schema(), &key).ok_or(malformed(()))?;
         let stored = self.rows.get(&*row_key);
         let before = stored.map(Row::read);
         let empty = Item::new();
@@ -224,20 +224,20 @@ impl Table {
         if let Some(after) = &after {
             self.check(&row_key, after)?;
         }
-        let checks_only = matches!(write.action, Some(item_write::Action::Check(_)));
+        let is_condition_check = matches!(write.action, Some(item_write::Action::Check(_)));
         let returned = returned(write, before.as_ref(), after.as_ref());
         Ok(Change {
             key: row_key,
             before: stored.cloned(),
             after: after.as_ref().map(Row::new),
-            checks_only,
+            is_condition_check,
             returned: returned.as_ref().map(encode_item).unwrap_or_default(),
         })
     }
 
     /// Checks that an item has the key `row_key`, and is within the limits on size, nesting and index keys.
     fn check(&self, row_key: &[u8], item: &Item) -> Result<(), WriteError> {
-        if key::of_item(&self.schema(), item).as_deref() != Some(row_key) {
+        if key::encode_key(&self.schema(), item).as_deref() != Some(row_key) {
             return Err(WriteStatus::KeyChanged.into());
         }
         if item_size(item) > ITEM_BYTES_MAX {
@@ -256,7 +256,7 @@ impl Table {
                 let Some(value) = item.get(&attribute.name) else {
                     continue;
                 };
-                let bytes = key::bytes_of(attribute, value).ok_or_else(|| {
+                let bytes = key::attribute_bytes(attribute, value).ok_or_else(|| {
                     write_error(
                         WriteStatus::IndexKeyType,
                         &index_detail(index, &attribute.name),
@@ -277,7 +277,7 @@ impl Table {
 
     /// Applies a change. The row must be as it was when the change was evaluated.
     pub(crate) fn apply(&mut self, change: Change) {
-        if change.checks_only {
+        if change.is_condition_check {
             return;
         }
         let row_key: Key = change.key.into();
@@ -285,7 +285,7 @@ impl Table {
         let indexed = |row: &Option<Row>| row.as_ref().filter(|_| has_indexes).map(Row::read);
         if let Some(before) = &indexed(&change.before) {
             for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
-                if let Some(entry) = entry_of(index, before, &row_key) {
+                if let Some(entry) = index_entry_key(index, before, &row_key) {
                     entries.remove(&*entry);
                 }
             }
@@ -294,7 +294,7 @@ impl Table {
         self.bytes += row.as_ref().map_or(0, |row| u64::from(row.size));
         if let Some(after) = &indexed(&row) {
             for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
-                if let Some(entry) = entry_of(index, after, &row_key) {
+                if let Some(entry) = index_entry_key(index, after, &row_key) {
                     entries.insert(entry.into(), row_key.clone());
                 }
             }
@@ -312,8 +312,8 @@ fn index_detail(index: &IndexConfig, attribute: &str) -> String {
 }
 
 /// The key of an item's entry in an index; `None` if the item lacks one of the index's key attributes.
-fn entry_of(index: &IndexConfig, item: &Item, row: &[u8]) -> Option<Vec<u8>> {
-    let mut entry = key::of_item(index.key.as_ref()?, item)?;
+fn index_entry_key(index: &IndexConfig, item: &Item, row: &[u8]) -> Option<Vec<u8>> {
+    let mut entry = key::encode_key(index.key.as_ref()?, item)?;
     entry.extend(row);
     Some(entry)
 }

@@ -24,10 +24,10 @@ pub(super) fn find<'a>(item: &'a Item, path: &AttributePath) -> Option<&'a Attri
 /// Projects an item onto `paths`. Unselected list elements are omitted, so the selected ones are renumbered.
 pub(super) fn project<'a>(item: &Item, paths: impl IntoIterator<Item = &'a AttributePath>) -> Item {
     let paths: Vec<&[PathStep]> = paths.into_iter().map(|p| p.steps.as_slice()).collect();
-    select_of_map(item, &paths)
+    select_from_map(item, &paths)
 }
 
-fn select_of_map(map: &Item, paths: &[&[PathStep]]) -> Item {
+fn select_from_map(map: &Item, paths: &[&[PathStep]]) -> Item {
     let mut requested: BTreeMap<&str, Vec<&[PathStep]>> = BTreeMap::new();
     for path in paths {
         if let Some((first, rest)) = path.split_first()
@@ -49,7 +49,7 @@ fn select(value: &AttributeValue, paths: &[&[PathStep]]) -> Option<AttributeValu
     }
     match value {
         AttributeValue::M(map) => {
-            let found = select_of_map(map, paths);
+            let found = select_from_map(map, paths);
             (!found.is_empty()).then_some(AttributeValue::M(found))
         }
         AttributeValue::L(list) => {

@@ -15,7 +15,7 @@ use crate::proto::{
 };
 
 /// A half-open range of keys. An end of `None` is unbounded.
-type Run = (Vec<u8>, Option<Vec<u8>>);
+type KeyRange = (Vec<u8>, Option<Vec<u8>>);
 /// The remainder of a range that is still to be read.
 type Bounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
@@ -23,7 +23,7 @@ impl Table {
     /// Reads an item, and applies the requested projection.
     pub(crate) fn get(&self, read: &ItemRead) -> FoundItem {
         let key = decode_item(&read.key).ok();
-        let row_key = key.and_then(|key| key::of_item(&self.schema(), &key));
+        let row_key = key.and_then(|key| key::encode_key(&self.schema(), &key));
         let Some(row) = row_key.and_then(|row_key| self.rows.get(&*row_key)) else {
             return FoundItem::default();
         };
@@ -54,20 +54,20 @@ impl Table {
         let schema = index.map_or(&table_schema, |(config, _)| {
             config.key.as_ref().unwrap_or(&table_schema)
         });
-        let Some(run) = run_of(schema, query) else {
+        let Some(key_range) = query_key_range(schema, query) else {
             return TablePage::default();
         };
         let after = decode_item(&query.after)
             .ok()
             .filter(|_| !query.after.is_empty())
             .and_then(|after| {
-                let row = key::of_item(&table_schema, &after)?;
+                let row = key::encode_key(&table_schema, &after)?;
                 match index {
                     None => Some(row),
-                    Some((config, _)) => super::entry_of(config, &after, &row),
+                    Some((config, _)) => super::index_entry_key(config, &after, &row),
                 }
             });
-        let Some(bounds) = bounds_of(run, after, query.backward) else {
+        let Some(bounds) = remaining_bounds(key_range, after, query.backward) else {
             return TablePage::default();
         };
         let bounds = (
@@ -96,7 +96,7 @@ impl Table {
 }
 
 /// The range of keys that a query covers.
-fn run_of(schema: &KeySchema, query: &QueryTable) -> Option<Run> {
+fn query_key_range(schema: &KeySchema, query: &QueryTable) -> Option<KeyRange> {
     if query.hash.is_empty() {
         return Some(key::segment(query.segment, query.segments.max(1)));
     }
@@ -107,15 +107,19 @@ fn run_of(schema: &KeySchema, query: &QueryTable) -> Option<Run> {
             let end = key::successor(prefix.clone());
             Some((prefix, end))
         }
-        Some(range) => range_run(schema, prefix, range),
+        Some(range) => condition_key_range(schema, prefix, range),
     }
 }
 
-fn range_run(schema: &KeySchema, prefix: Vec<u8>, range: &RangeCondition) -> Option<Run> {
+fn condition_key_range(
+    schema: &KeySchema,
+    prefix: Vec<u8>,
+    range: &RangeCondition,
+) -> Option<KeyRange> {
     let attribute = schema.range.as_ref()?;
     let bytes = |value: &[u8]| {
         let value = AttributeValue::decode(value).ok()?;
-        key::bytes_of(attribute, &value).map(std::borrow::Cow::into_owned)
+        key::attribute_bytes(attribute, &value).map(std::borrow::Cow::into_owned)
     };
     let value = bytes(&range.value)?;
     let at = |value: &[u8]| {
@@ -142,7 +146,11 @@ fn range_run(schema: &KeySchema, prefix: Vec<u8>, range: &RangeCondition) -> Opt
 }
 
 /// The part of a range that comes after the key `after`, in the direction of the query; `None` if it is empty.
-fn bounds_of((from, to): Run, after: Option<Vec<u8>>, backward: bool) -> Option<Bounds> {
+fn remaining_bounds(
+    (from, to): KeyRange,
+    after: Option<Vec<u8>>,
+    backward: bool,
+) -> Option<Bounds> {
     let (mut from, mut to) = (
         Bound::Included(from),
         to.map_or(Bound::Unbounded, Bound::Excluded),

@@ -3,7 +3,7 @@
 
 use levada_types::attribute::decode_item;
 
-use super::{Row, Table, entry_of, key};
+use super::{Row, Table, index_entry_key, key};
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
 /// Sections of a table's rows, distinct from those of queues and shards.
@@ -28,9 +28,9 @@ impl Table {
         let mut reader = Reader::new(value, "table");
         while !reader.is_empty() {
             let item = decode_item(reader.bytes()?).map_err(|_| WHAT)?;
-            let row_key = key::of_item(&self.schema(), &item).ok_or(WHAT)?;
+            let row_key = key::encode_key(&self.schema(), &item).ok_or(WHAT)?;
             for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
-                if let Some(entry) = entry_of(index, &item, &row_key) {
+                if let Some(entry) = index_entry_key(index, &item, &row_key) {
                     entries.insert(entry.into(), row_key.clone().into());
                 }
             }

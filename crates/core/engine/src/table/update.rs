@@ -26,7 +26,7 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
     let mut set_bytes = 0;
     for action in &update.set {
         let fragments = evaluate(&action.value, before)?;
-        let path = path_of(action.path.as_ref())?;
+        let path = require_path(action.path.as_ref())?;
         // Only paths without list indexes count toward the size: a later action can overwrite a value in a list through
         // another index, so that value may not end up in the item. The gateway limits the size of such values.
         let mut steps = path.steps.iter();
@@ -90,7 +90,7 @@ pub(super) fn paths(update: &Update) -> impl Iterator<Item = &AttributePath> {
         .chain(&update.remove)
 }
 
-fn path_of(path: Option<&AttributePath>) -> Result<&AttributePath, WriteStatus> {
+fn require_path(path: Option<&AttributePath>) -> Result<&AttributePath, WriteStatus> {
     path.ok_or(WriteStatus::Malformed)
 }
 
@@ -227,7 +227,7 @@ fn remove(item: &mut Item, path: &AttributePath) -> Result<(), WriteStatus> {
 
 /// Adds to a number or a set. A missing attribute counts as zero or as an empty set.
 fn add(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), WriteStatus> {
-    let path = path_of(action.path.as_ref())?;
+    let path = require_path(action.path.as_ref())?;
     let value = match (find(before, path), decode(&action.value)?) {
         (
             None,
@@ -255,7 +255,7 @@ fn add(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), WriteS
 
 /// Removes elements from a set. A set that is left empty is removed.
 fn delete(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), WriteStatus> {
-    let path = path_of(action.path.as_ref())?;
+    let path = require_path(action.path.as_ref())?;
     let left = match (find(before, path), decode(&action.value)?) {
         (None, AttributeValue::Ss(_) | AttributeValue::Ns(_) | AttributeValue::Bs(_)) => {
             return Ok(());

@@ -53,7 +53,7 @@ impl Topic {
     }
 
     pub(super) fn add_fan_out(&mut self, fan_out: FanOut) {
-        self.log.hold(fan_out.position);
+        self.log.pin(fan_out.position);
         self.fan_outs.insert(fan_out.position, fan_out);
     }
 
@@ -72,7 +72,7 @@ impl Topic {
         fan_out.after = command.through;
         if fan_out.after >= fan_out.last {
             self.fan_outs.remove(&command.position);
-            self.release(command.position, false, out.effects);
+            self.release_pin(command.position, false, out.effects);
         }
         if let Some(message) = command
             .message

@@ -17,10 +17,10 @@ fn item_numbers_continue_after_the_outbox_is_drained() {
     transfers.push(to, q, (q, 11), dead(1));
     let positions =
         |items: Vec<OutboxItem>| -> Vec<u64> { items.iter().map(|item| item.position).collect() };
-    assert_eq!(positions(transfers.delivered(to, 1)), [10]);
-    assert!(transfers.delivered(to, 1).is_empty());
-    assert_eq!(transfers.waiting(), 1);
-    assert_eq!(positions(transfers.delivered(to, 2)), [11]);
+    assert_eq!(positions(transfers.remove_delivered(to, 1)), [10]);
+    assert!(transfers.remove_delivered(to, 1).is_empty());
+    assert_eq!(transfers.item_count(), 1);
+    assert_eq!(positions(transfers.remove_delivered(to, 2)), [11]);
     assert!(transfers.destinations().is_empty());
     transfers.push(to, q, (q, 12), dead(1));
     assert_eq!(transfers.items(to, 0, 9)[0].number, 3);
@@ -49,7 +49,7 @@ fn outbox_items_survive_a_snapshot_round_trip() {
     transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 78), moved);
     let published = OutboxKind::Publish {
         suffix: Bytes::from_static(b"for this one"),
-        is_original: true,
+        is_first_variant: true,
     };
     transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 79), published);
     transfers.set_applied(PartitionId(2), 12);
@@ -68,7 +68,7 @@ fn outbox_items_survive_a_snapshot_round_trip() {
         back.items(PartitionId(1), 0, 9),
         transfers.items(PartitionId(1), 0, 9)
     );
-    assert_eq!(back.waiting(), 4);
+    assert_eq!(back.item_count(), 4);
     assert_eq!(back.applied_from(PartitionId(2)), 12);
     assert_eq!(back.outboxes[&PartitionId(1)].last, 4);
 }
@@ -84,7 +84,7 @@ fn shipment_includes_a_shared_record_once() {
             position: 5 + number / 3,
             kind: OutboxKind::Publish {
                 suffix: Bytes::from_static(b"!"),
-                is_original: true,
+                is_first_variant: true,
             },
         };
         let record = Record {
@@ -92,7 +92,7 @@ fn shipment_includes_a_shared_record_once() {
             payload: "hello".into(),
             ..Record::default()
         };
-        let record = Some(record).filter(|_| !shipment.has(&item));
+        let record = Some(record).filter(|_| !shipment.has_record(&item));
         shipment.add(item, record);
     }
     assert_eq!(
@@ -106,7 +106,7 @@ fn shipment_includes_a_shared_record_once() {
     let of = |item: usize| {
         let item = &deliver.items[item];
         let record = &deliver.shared[item.shared as usize - 1];
-        published(record, item.queue, &item.suffix)
+        queue_copy_of_published(record, item.queue, &item.suffix)
     };
     assert_eq!(of(0).payload, "hello!");
     assert_eq!(of(0).message_id, of(0).message_id);

@@ -76,7 +76,7 @@ impl Harness {
         outcomes.into_iter().filter_map(|o| o.kind).collect()
     }
 
-    fn took(&mut self, what: &str, count: u64) {
+    fn print_timing(&mut self, what: &str, count: u64) {
         let ns = self.spent.as_nanos() / u128::from(count);
         println!("{what:<48} {ns:>6} ns each");
         self.spent = Duration::ZERO;
@@ -149,11 +149,11 @@ impl Harness {
             });
             receipts.push(refs.collect());
         }
-        self.took(&format!("{name}: receive, by tens, each message"), count);
+        self.print_timing(&format!("{name}: receive, by tens, each message"), count);
         for receipts in receipts {
             self.apply(vec![command::Kind::Delete(Delete { queue: 1, receipts })]);
         }
-        self.took(&format!("{name}: delete, by tens, each message"), count);
+        self.print_timing(&format!("{name}: delete, by tens, each message"), count);
     }
 }
 
@@ -163,11 +163,11 @@ fn benchmark_standard_queue_throughput() {
     let mut harness = Harness::new(false);
     harness.spent = Duration::ZERO;
     harness.send(20_000, 0);
-    harness.took("standard: send of 1 KiB", 20_000);
+    harness.print_timing("standard: send of 1 KiB", 20_000);
     harness.consume("standard", 20_000);
     let before = resident_bytes();
     harness.send(5_000_000, 0);
-    harness.took("standard: send of 1 KiB, 5,000,000 times", 5_000_000);
+    harness.print_timing("standard: send of 1 KiB, 5,000,000 times", 5_000_000);
     let grown = resident_bytes().saturating_sub(before) / 1024;
     println!("standard: 5,000,000 waiting grow memory by      {grown:>6} KiB");
     harness.snapshot("standard, 5,000,000 waiting");
@@ -184,12 +184,12 @@ fn benchmark_fifo_queue_throughput() {
     let mut harness = Harness::new(true);
     harness.spent = Duration::ZERO;
     harness.send(20_000, 1_000);
-    harness.took("fifo: send of 1 KiB", 20_000);
+    harness.print_timing("fifo: send of 1 KiB", 20_000);
     harness.consume("fifo", 10_000);
     let before = resident_bytes();
     harness.now_ms += 600_000;
     harness.send(1_000_000, 1_000);
-    harness.took("fifo: send of 1 KiB, 1,000,000 times", 1_000_000);
+    harness.print_timing("fifo: send of 1 KiB, 1,000,000 times", 1_000_000);
     let grown = resident_bytes().saturating_sub(before) / 1024;
     println!("fifo: 1,000,000 waiting grow memory by          {grown:>6} KiB");
     harness.snapshot("fifo, 1,000,000 waiting");
@@ -202,6 +202,6 @@ fn benchmark_fair_queue_throughput() {
     let mut harness = Harness::new(false);
     harness.spent = Duration::ZERO;
     harness.send(100_000, 1_000);
-    harness.took("fair, 1,000 tenants: send of 1 KiB", 100_000);
+    harness.print_timing("fair, 1,000 tenants: send of 1 KiB", 100_000);
     harness.consume("fair, 1,000 tenants", 20_000);
 }

@@ -18,10 +18,10 @@ const TOPIC: u64 = 9;
 /// Queue, partition, whether it is FIFO.
 const QUEUES: [(u64, u32, bool); 3] = [(11, 1, false), (12, 2, false), (13, 2, true)];
 /// The queue whose message bodies end with the message's position in the topic.
-const NUMBERED: u64 = 13;
+const POSITION_SUFFIX_QUEUE: u64 = 13;
 /// The subscription that has replays.
-const SUBSCRIPTION: u64 = NUMBERED + 100;
-const WINDOW_MS: u64 = 300_000;
+const SUBSCRIPTION: u64 = POSITION_SUFFIX_QUEUE + 100;
+const DEDUPLICATION_WINDOW_MS: u64 = 300_000;
 const MINUTE_MS: u64 = 60_000;
 const LARGE_BYTES: usize = 100_000;
 
@@ -101,9 +101,9 @@ struct World {
     /// The next position of the running replay; 0: its start is not set yet.
     replaying: Option<u64>,
     /// Messages from this position on are deferred to the running replay.
-    left_from: u64,
+    deferred_from: u64,
     /// Positions that were deferred to a replay and not yet sent.
-    owed: BTreeSet<u64>,
+    deferred_positions: BTreeSet<u64>,
 }
 
 fn body(number: u64, form: u8, large: bool) -> Bytes {
@@ -147,8 +147,8 @@ impl World {
             start_at: 0,
             started: 0,
             replaying: None,
-            left_from: 0,
-            owed: BTreeSet::new(),
+            deferred_from: 0,
+            deferred_positions: BTreeSet::new(),
         };
         world.configure(0);
         world
@@ -190,9 +190,10 @@ impl World {
             .archive
             .first()
             .map_or(u64::MAX, |archived| archived.position);
-        self.owed.retain(|position| *position >= first);
+        self.deferred_positions
+            .retain(|position| *position >= first);
         self.used
-            .retain(|_, (used_at, _)| at_ms - *used_at < WINDOW_MS);
+            .retain(|_, (used_at, _)| at_ms - *used_at < DEDUPLICATION_WINDOW_MS);
     }
 
     fn step(&mut self, op: &Op) {
@@ -237,8 +238,12 @@ impl World {
                 variant: u32::from(form?),
                 suffix: format!(" for {}", to.0).into(),
                 subscription: to.0 + 100,
-                numbered: to.0 == NUMBERED,
-                replay: if to.0 == NUMBERED { self.requested } else { 0 },
+                numbered: to.0 == POSITION_SUFFIX_QUEUE,
+                replay: if to.0 == POSITION_SUFFIX_QUEUE {
+                    self.requested
+                } else {
+                    0
+                },
             })
         });
         let message = proto::PublishedMessage {
@@ -285,10 +290,10 @@ impl World {
             self.start_replay(published.position);
         }
         if self.replaying.is_some() && replayed_form.is_some() {
-            self.owed.insert(published.position);
+            self.deferred_positions.insert(published.position);
         }
         for (to, form) in QUEUES.iter().zip(forms) {
-            let is_replayed = to.0 == NUMBERED && self.replaying.is_some();
+            let is_replayed = to.0 == POSITION_SUFFIX_QUEUE && self.replaying.is_some();
             if let Some(form) = form.filter(|_| !is_replayed) {
                 self.expect(to.0, &body(number, form, large), &group, published.position);
             }
@@ -305,7 +310,11 @@ impl World {
     fn expect(&mut self, queue: u64, body: &Bytes, group: &str, position: u64) {
         let suffix = format!(" for {queue}");
         let number = position.to_le_bytes();
-        let number = if queue == NUMBERED { &number[..] } else { &[] };
+        let number = if queue == POSITION_SUFFIX_QUEUE {
+            &number[..]
+        } else {
+            &[]
+        };
         let body = [&body[..], suffix.as_bytes(), number].concat().into();
         let expected = self.expected.entry(queue).or_default();
         expected.push((body, group.into()));
@@ -368,8 +377,8 @@ impl World {
 
     /// Starts the requested replay, replacing a running one, and sets the first position that is deferred to it.
     fn start_replay(&mut self, next_position: u64) {
-        self.left_from = match self.replaying {
-            Some(next) => self.left_from.max(next),
+        self.deferred_from = match self.replaying {
+            Some(next) => self.deferred_from.max(next),
             None => next_position,
         };
         self.started = self.requested;
@@ -407,14 +416,14 @@ impl World {
                 panic!("not replayed");
             };
             for record in scanned {
-                self.owed.remove(&record.position);
+                self.deferred_positions.remove(&record.position);
                 let (body, group) = (record.payload, record.group);
-                self.expect(NUMBERED, &body, &group, record.position);
+                self.expect(POSITION_SUFFIX_QUEUE, &body, &group, record.position);
             }
             if self.archive_ms > 0 {
                 assert_eq!(
                     (done.replay, done.live_from),
-                    (self.requested, self.left_from)
+                    (self.requested, self.deferred_from)
                 );
             }
             match done.status() {
@@ -431,7 +440,11 @@ impl World {
         while self.replaying.is_some() {
             self.replay(10);
         }
-        assert_eq!(self.owed, BTreeSet::new(), "no message was missed");
+        assert_eq!(
+            self.deferred_positions,
+            BTreeSet::new(),
+            "no message was missed"
+        );
         // Without an archive, only the outboxes retain records in the log.
         self.configure(0);
         for to in [1, 2] {

@@ -23,7 +23,7 @@ async fn start(dir: &tempfile::TempDir) -> Node {
     .await
 }
 
-async fn current(broker: &Broker) -> Arc<Stream> {
+async fn current_stream(broker: &Broker) -> Arc<Stream> {
     broker.catch_up_catalog().await.expect("a leader");
     let region = Region::us_east_1();
     let found = broker.find_stream(AccountId::DEFAULT, &region, "s");
@@ -31,9 +31,9 @@ async fn current(broker: &Broker) -> Arc<Stream> {
 }
 
 /// The stream, once all of its changes are finished.
-async fn settled(broker: &Broker) -> Arc<Stream> {
+async fn settled_stream(broker: &Broker) -> Arc<Stream> {
     for _ in 0..600 {
-        let stream = current(broker).await;
+        let stream = current_stream(broker).await;
         let mut queues = stream.row.queues.iter();
         let is_active = stream.row.status() == StreamStatus::Active;
         if is_active && queues.all(|queue| queue.status() == StreamStatus::Active) {
@@ -50,7 +50,7 @@ async fn change<C: Future<Output = Change<Arc<Stream>>>>(
     to: impl Fn(Arc<Stream>) -> C,
 ) {
     loop {
-        match to(settled(broker).await).await.expect("a leader") {
+        match to(settled_stream(broker).await).await.expect("a leader") {
             Ok(_) => return,
             Err(CatalogError::Changed) => {}
             Err(error) => panic!("{error:?}"),
@@ -60,7 +60,7 @@ async fn change<C: Future<Output = Change<Arc<Stream>>>>(
 
 /// Puts one record into each sixteenth of the hash key range.
 async fn put_across_hash_range(broker: &Broker, first: u32) {
-    let stream = current(broker).await;
+    let stream = current_stream(broker).await;
     let records = (0..16).map(|n: u32| StreamRecord {
         span: None,
         hash: u128::from(n) << 124,
@@ -86,7 +86,7 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
         let guarded = received.await.expect("a response");
         let messages = guarded.confirm().await.messages;
         assert!(!messages.is_empty(), "{} of {count} received", found.len());
-        let stream = current(broker).await;
+        let stream = current_stream(broker).await;
         let number = queue.row().queue;
         let now = StreamQueue::find(stream.clone(), |row| row.queue == number).expect("the queue");
         let receipts: Vec<StreamReceipt> = messages
@@ -132,7 +132,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         .await
         .expect("a leader")
         .expect("a new name");
-    settled(&broker).await;
+    settled_stream(&broker).await;
     put_across_hash_range(&broker, 900).await;
     change(&broker, |stream| {
         let mut row = stream.row.clone();
@@ -144,7 +144,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         broker.change_stream(row)
     })
     .await;
-    let stream = settled(&broker).await;
+    let stream = settled_stream(&broker).await;
     let number = stream.row.queues[0].queue;
     let queue = broker.find_stream_queue(number).await.expect("a leader");
     let queue = queue.expect("the queue");
@@ -170,7 +170,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         put_across_hash_range(broker, first).await;
         first += 16;
     }
-    settled(&broker).await;
+    settled_stream(&broker).await;
     put_across_hash_range(&broker, first).await;
     put_across_hash_range(&broker, first + 16).await;
     let mut found = tokio::time::timeout(Duration::from_secs(120), reader)

@@ -162,13 +162,13 @@ async fn new_cluster_retains_all_initial_members() {
 async fn no_cluster_forms_while_one_node_responds_at_two_addresses() {
     let dir = TempDir::new().expect("a directory");
     let addresses = free_addresses(2);
-    let misled = format!("localhost:{}", addresses[1].port());
-    let of = |i: usize| {
+    let alias_address = format!("localhost:{}", addresses[1].port());
+    let options_for = |i: usize| {
         let mut options = member_options(dir.path(), &addresses, i, PARTITIONS);
-        options.members.push(misled.clone());
+        options.members.push(alias_address.clone());
         options
     };
-    let both = async { tokio::join!(Node::start(of(0)), Node::start(of(1))) };
+    let both = async { tokio::join!(Node::start(options_for(0)), Node::start(options_for(1))) };
     let formed = tokio::time::timeout(Duration::from_secs(5), both).await;
     assert!(
         formed.is_err(),
@@ -227,12 +227,12 @@ async fn restarted_cluster_retains_acknowledged_messages() {
     let nodes = start_all(&dir, &addresses).await;
     // If no leader responds, counts come from a replica, which may not know the commit index yet.
     let broker = nodes[1].broker();
-    let all_are_there = async {
+    let all_counted = async {
         while broker.counts(&queue).await.expect("counts").ready != 30 {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let result = tokio::time::timeout(TIMEOUT, all_are_there).await;
+    let result = tokio::time::timeout(TIMEOUT, all_counted).await;
     assert!(result.is_ok(), "acknowledged messages are missing");
     for node in nodes {
         node.shutdown().await;
@@ -279,31 +279,31 @@ async fn assert_rejoins_as_new_member(damage: impl FnOnce(&Path)) {
     let before = nodes[2].status();
     nodes.remove(2).shutdown().await;
     damage(&dir.path().join("n2"));
-    let back = start_node(member_options(dir.path(), &addresses, 2, PARTITIONS)).await;
-    assert_ne!(back.status().node, before.node);
+    let replacement = start_node(member_options(dir.path(), &addresses, 2, PARTITIONS)).await;
+    assert_ne!(replacement.status().node, before.node);
     // The cluster has recovered when the new node is a voter in every partition.
-    let whole = async {
+    let recovered = async {
         loop {
             let status = nodes[0].status();
             if status
                 .partitions
                 .iter()
-                .all(|p| voters(p).contains(&back.status().node))
+                .all(|p| voters(p).contains(&replacement.status().node))
             {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), whole)
+    tokio::time::timeout(Duration::from_secs(30), recovered)
         .await
         .expect("the cluster recovers in time");
     // The cluster now tolerates the loss of another node.
     nodes.remove(1).shutdown().await;
-    let counts = back.broker().counts(&queue).await.expect("counts");
+    let counts = replacement.broker().counts(&queue).await.expect("counts");
     assert_eq!(counts.ready, 30);
     nodes.remove(0).shutdown().await;
-    back.shutdown().await;
+    replacement.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

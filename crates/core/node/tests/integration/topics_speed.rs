@@ -15,16 +15,16 @@ use levada_types::{AccountId, PartitionId, Region};
 
 use crate::cluster::{free_addresses, member_options, start_node};
 
-const QUEUES: usize = 10;
+const QUEUE_COUNT: usize = 10;
 /// The number of messages to publish. A debug build uses fewer, as it serves only as a smoke test.
-const MESSAGES: u64 = if cfg!(debug_assertions) {
+const MESSAGE_COUNT: u64 = if cfg!(debug_assertions) {
     2_000
 } else {
     50_000
 };
-const BYTES: usize = 1_024;
+const MESSAGE_BYTES: usize = 1_024;
 /// The number of concurrent publishers.
-const PUBLISHERS: usize = 64;
+const PUBLISHER_COUNT: usize = 64;
 const PARTITIONS: u32 = 8;
 
 async fn create_queue(broker: &Broker, n: usize) -> Arc<Queue> {
@@ -38,7 +38,7 @@ async fn create_queue(broker: &Broker, n: usize) -> Arc<Queue> {
     created.expect("a new name")
 }
 
-async fn counted(broker: &Broker, queues: &[Arc<Queue>]) -> u64 {
+async fn ready_message_count(broker: &Broker, queues: &[Arc<Queue>]) -> u64 {
     let mut sum = 0;
     for queue in queues {
         sum += broker.counts(queue).await.expect("counts").ready;
@@ -67,25 +67,25 @@ async fn measure_fan_out_throughput_to_ten_queues() {
     let topic = broker.create_topic(row).await.expect("a leader");
     let topic = topic.expect("a new name");
     let mut queues = Vec::new();
-    for n in 0..QUEUES {
+    for n in 0..QUEUE_COUNT {
         queues.push(create_queue(&broker, n).await);
     }
     let next = Arc::new(AtomicU64::new(0));
     let started = Instant::now();
-    let publishers = (0..PUBLISHERS).map(|_| {
+    let publishers = (0..PUBLISHER_COUNT).map(|_| {
         let (broker, topic, queues) = (broker.clone(), topic.clone(), queues.clone());
         let next = next.clone();
         tokio::spawn(async move {
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= MESSAGES {
+                if number >= MESSAGE_COUNT {
                     return;
                 }
                 let message = Outgoing {
                     message_id: u128::from(number).to_be_bytes(),
                     group: String::new(),
                     deduplication: None,
-                    variants: vec![vec![7; BYTES].into()],
+                    variants: vec![vec![7; MESSAGE_BYTES].into()],
                     destinations: queues
                         .iter()
                         .map(|queue| Destination {
@@ -112,14 +112,14 @@ async fn measure_fan_out_throughput_to_ten_queues() {
         publisher.await.expect("no panic");
     }
     let published = started.elapsed().as_secs_f64();
-    while counted(&broker, &queues).await < MESSAGES * QUEUES as u64 {
+    while ready_message_count(&broker, &queues).await < MESSAGE_COUNT * QUEUE_COUNT as u64 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let delivered = started.elapsed().as_secs_f64();
-    let deliveries = (MESSAGES * QUEUES as u64) as f64;
+    let deliveries = (MESSAGE_COUNT * QUEUE_COUNT as u64) as f64;
     println!(
         "published {:.0}/s, delivered {:.0}/s; of {deliveries} deliveries the last came {:.2} s after the last publish",
-        MESSAGES as f64 / published,
+        MESSAGE_COUNT as f64 / published,
         deliveries / delivered,
         delivered - published
     );

@@ -47,7 +47,7 @@ impl ObservedState {
 
     /// Whether a node has disk space for a replica of the partition. Always true for the catalog, which every member
     /// already stores.
-    pub(super) fn fits(&self, partition: PartitionId, node: NodeId) -> bool {
+    pub(super) fn has_space_for_replica(&self, partition: PartitionId, node: NodeId) -> bool {
         let bytes = self.stored_bytes.get(&partition).copied().unwrap_or(0);
         partition == PartitionId::CATALOG || self.has_space(node, bytes)
     }
@@ -95,7 +95,10 @@ impl Plan {
         let repairs = self.rows().filter(|row| row.started).filter_map(|row| {
             let (partition, set) = (PartitionId(row.partition), replica_set(row));
             set.iter().find(|node| self.is_dead(**node, report))?;
-            Some((partition, self.targets(partition, &set, report).map(drop)))
+            Some((
+                partition,
+                self.repair_targets(partition, &set, report).map(drop),
+            ))
         });
         repairs.collect()
     }
@@ -107,7 +110,7 @@ impl Plan {
     }
 
     /// The members that can receive a replica of the partition.
-    fn targets(
+    fn repair_targets(
         &self,
         partition: PartitionId,
         set: &BTreeSet<NodeId>,
@@ -121,7 +124,7 @@ impl Plan {
         if targets.is_empty() {
             return Err(Blocked::NoSpareNode);
         }
-        targets.retain(|node| report.fits(partition, *node));
+        targets.retain(|node| report.has_space_for_replica(partition, *node));
         if targets.is_empty() {
             return Err(Blocked::NoSpace);
         }
@@ -130,7 +133,7 @@ impl Plan {
 
     /// Reverts the replica moves whose target node is down or full. Returns the resulting replica sets, or `None` if
     /// there is no such move.
-    pub(super) fn cancelled_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
+    pub(super) fn cancel_failed_moves(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let (mut sets, mut cancelled) = (self.sets(), false);
         for (partition, set) in &mut sets {
             let Some(votes) = report.votes.get(partition).filter(|votes| votes.settled) else {
@@ -152,7 +155,7 @@ impl Plan {
     }
 
     /// The replica sets after starting the next few repairs; `None` if nothing can be repaired.
-    pub(super) fn repaired_sets(&self, report: &ObservedState) -> Option<ReplicaSets> {
+    pub(super) fn sets_after_next_repairs(&self, report: &ObservedState) -> Option<ReplicaSets> {
         let mut repairs = self.repairs(report);
         repairs.retain(|_, repair| repair.is_ok());
         if repairs.is_empty() {
@@ -177,7 +180,9 @@ impl Plan {
             let set = sets.get(&partition)?;
             let dead = *set.iter().find(|node| self.is_dead(**node, report))?;
             let is_busy = |node: &NodeId| moves.values().any(|target| target == node);
-            let targets = self.targets(partition, set, report).unwrap_or_default();
+            let targets = self
+                .repair_targets(partition, set, report)
+                .unwrap_or_default();
             let best = targets.into_iter().min_by_key(|node| {
                 (
                     crowding(&self.candidates, &swap(set, dead, *node)),

@@ -22,7 +22,7 @@ pub(super) const BATCHED_PROPOSAL_BYTES_MAX: usize = 64 * 1024;
 /// Maximum bytes of proposals in one entry. The first proposal is always included, whatever its size.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of queued proposals. Each proposal queue has one in flight, plus one for each retry.
-const QUEUED_MAX: usize = 1_024;
+const QUEUED_PROPOSALS_MAX: usize = 1_024;
 /// The longest time that a batch waits to reach the size of the previous batch. It equals the resolution of the
 /// runtime's timers.
 const BATCH_LINGER: Duration = Duration::from_millis(1);
@@ -42,13 +42,13 @@ struct State {
     /// Whether a task is writing the waiting proposals.
     is_running: bool,
     /// Number of proposals in the previous entry.
-    last_count: usize,
+    previous_batch_len: usize,
 }
 
 impl State {
     /// Whether at least as many proposals are queued as the previous entry had.
-    fn has_enough(&self) -> bool {
-        self.waiting.len() >= self.last_count
+    fn has_full_batch(&self) -> bool {
+        self.waiting.len() >= self.previous_batch_len
     }
 
     /// Drops the proposals whose callers have given up.
@@ -75,15 +75,15 @@ impl Batches {
     ) -> Result<(oneshot::Receiver<ProposeResult>, bool), ProposeError> {
         let (reply, outcomes) = oneshot::channel();
         let mut state = self.state();
-        if state.waiting.len() >= QUEUED_MAX {
+        if state.waiting.len() >= QUEUED_PROPOSALS_MAX {
             // Without a quorum, proposals accumulate because callers time out and retry.
             state.drop_abandoned();
         }
-        if state.waiting.len() >= QUEUED_MAX {
+        if state.waiting.len() >= QUEUED_PROPOSALS_MAX {
             return Err(ProposeError::Unknown);
         }
         state.waiting.push(QueuedProposal { proposal, reply });
-        if state.has_enough() {
+        if state.has_full_batch() {
             self.batch_ready.notify_one();
         }
         let must_run = !std::mem::replace(&mut state.is_running, true);
@@ -132,7 +132,7 @@ impl Batches {
         loop {
             // `push` notifies when there are enough. The notification may be stale, so check again.
             let more = self.batch_ready.notified();
-            if self.state().has_enough() {
+            if self.state().has_full_batch() {
                 return;
             }
             if tokio::time::timeout_at(until, more).await.is_err() {
@@ -152,7 +152,7 @@ impl Batches {
         };
         let count = state.waiting.iter().take_while(within).count().max(1);
         let count = count.min(state.waiting.len());
-        state.last_count = count;
+        state.previous_batch_len = count;
         let taken = state.waiting.drain(..count);
         taken.map(|w| (w.proposal, w.reply)).unzip()
     }
@@ -287,7 +287,7 @@ mod tests {
     async fn proposal_queue_length_and_entry_size_are_bounded() {
         let batches = Batches::default();
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX / 2 + 1]);
-        let retained: Vec<_> = (0..QUEUED_MAX)
+        let retained: Vec<_> = (0..QUEUED_PROPOSALS_MAX)
             .map(|_| batches.push(large.clone()).unwrap().0)
             .collect();
         assert!(matches!(batches.push(large), Err(ProposeError::Unknown)));

@@ -10,10 +10,10 @@ use levada_types::boxed;
 use tokio::time::{Instant, timeout};
 
 use super::Group;
-use crate::machine::Saved;
+use crate::machine::CheckpointIndexes;
 
 /// Timeout for writing a checkpoint.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(60);
 /// openraft ignores a checkpoint trigger until it has processed the completion of the previous one, so the trigger is
 /// retried.
 const TRIGGER_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -25,7 +25,7 @@ impl Group {
     #[boxed]
     pub async fn checkpoint(&self) -> io::Result<()> {
         let applied = self.applied.last_index();
-        self.save_until(|saved| saved.newest >= applied).await
+        self.checkpoint_until(|saved| saved.newest >= applied).await
     }
 
     /// Like [`Self::checkpoint`], but writes a second checkpoint of an idle partition. The log is purged up to the
@@ -36,7 +36,8 @@ impl Group {
         let newest = self.applied.saved().borrow().newest;
         // A member that lacks a purged entry would need a snapshot instead.
         if self.applied.last_index() == newest && Some(self.replicated_index()) >= newest {
-            self.save_until(|saved| saved.previous >= newest).await?;
+            self.checkpoint_until(|saved| saved.previous >= newest)
+                .await?;
         }
         Ok(())
     }
@@ -45,7 +46,8 @@ impl Group {
     #[boxed]
     pub async fn purge_applied(&self) -> io::Result<()> {
         let applied = self.applied.last_index();
-        self.save_until(|saved| saved.previous >= applied).await
+        self.checkpoint_until(|saved| saved.previous >= applied)
+            .await
     }
 
     /// Purges the start of a long log, so that a new member receives a snapshot instead of the log. Sending the log
@@ -53,20 +55,24 @@ impl Group {
     pub(super) async fn compact_for_learner(&self) -> io::Result<()> {
         let has_checkpoint = self.applied.saved().borrow().newest.is_some();
         if has_checkpoint || self.bytes_since_checkpoint() > LEARNER_REPLAY_BYTES_MAX {
-            self.save_until(|saved| saved.previous.is_some()).await?;
+            self.checkpoint_until(|saved| saved.previous.is_some())
+                .await?;
         }
         Ok(())
     }
 
-    async fn save_until(&self, is_enough: impl Fn(&Saved) -> bool) -> io::Result<()> {
+    async fn checkpoint_until(
+        &self,
+        is_enough: impl Fn(&CheckpointIndexes) -> bool,
+    ) -> io::Result<()> {
         let trigger = self.raft.trigger();
         let mut saved = self.applied.saved();
-        let until = Instant::now() + SAVE_TIMEOUT;
+        let until = Instant::now() + CHECKPOINT_TIMEOUT;
         while !is_enough(&saved.borrow_and_update()) {
             if Instant::now() >= until {
                 let reason = format!(
                     "the checkpoint timed out after {} s",
-                    SAVE_TIMEOUT.as_secs()
+                    CHECKPOINT_TIMEOUT.as_secs()
                 );
                 return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }

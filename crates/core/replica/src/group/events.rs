@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::row_changes::{RowChanges, RowKey};
 
 /// Maximum number of unreadable blocks queued for repair from a peer. Any others are reported again on their next read.
-const UNREADABLE_MAX: usize = 64;
+const UNREADABLE_BLOCKS_MAX: usize = 64;
 /// Maximum number of traced message arrivals queued for the listener. Further arrivals are omitted from their traces.
 const ARRIVALS_MAX: usize = 16_384;
 
@@ -24,7 +24,7 @@ pub struct Events {
     catalog_generation: AtomicU64,
     row_changes: Arc<RowChanges>,
     /// When the listener's own timer fires, in milliseconds of the partition's time.
-    armed_ms: AtomicU64,
+    timer_deadline_ms: AtomicU64,
 }
 
 /// The effects of all entries applied since the listener's last call.
@@ -57,7 +57,7 @@ impl Default for Events {
             notify: Notify::new(),
             catalog_generation: AtomicU64::new(0),
             row_changes: Arc::default(),
-            armed_ms: AtomicU64::new(u64::MAX),
+            timer_deadline_ms: AtomicU64::new(u64::MAX),
         }
     }
 }
@@ -66,14 +66,14 @@ impl Events {
     /// Records when the listener's own timer will fire. Applying an entry then wakes the listener only if work becomes
     /// due before that time.
     pub fn arm(&self, due: Option<Timestamp>) {
-        self.armed_ms.store(
+        self.timer_deadline_ms.store(
             due.map_or(u64::MAX, Timestamp::as_millis),
             Ordering::Release,
         );
     }
 
     pub(crate) fn due(&self, due: Option<Timestamp>) {
-        if due.is_some_and(|due| due.as_millis() < self.armed_ms.load(Ordering::Acquire)) {
+        if due.is_some_and(|due| due.as_millis() < self.timer_deadline_ms.load(Ordering::Acquire)) {
             self.notify.notify_one();
         }
     }
@@ -152,7 +152,7 @@ impl Events {
     /// Reports that a block of the partition could not be read.
     pub(crate) fn report_unreadable(&self, block: BlockId) {
         let mut pending = self.pending.lock().unwrap_or_else(|e| e.into_inner());
-        if pending.unreadable.len() < UNREADABLE_MAX {
+        if pending.unreadable.len() < UNREADABLE_BLOCKS_MAX {
             pending.unreadable.insert(block);
         }
         drop(pending);

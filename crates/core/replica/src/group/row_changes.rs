@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::{broadcast, watch};
 
 /// Maximum number of changes buffered for the slowest feed. A feed that falls further behind rescans the catalog.
-const BACKLOG_MAX: usize = 4_096;
+const BUFFERED_CHANGES_MAX: usize = 4_096;
 
 /// Identifies a row of the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,7 +56,7 @@ impl RowChanges {
     /// Subscribes to the keys of changed rows. `None` stands for all rows.
     pub fn subscribe(&self) -> broadcast::Receiver<Option<RowKey>> {
         self.feed
-            .get_or_init(|| broadcast::Sender::new(BACKLOG_MAX))
+            .get_or_init(|| broadcast::Sender::new(BUFFERED_CHANGES_MAX))
             .subscribe()
     }
 

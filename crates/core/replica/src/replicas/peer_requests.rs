@@ -90,7 +90,8 @@ impl Replicas {
                     .add_chunk(from, partition, chunk)
                     .map_err(malformed)?;
                 let disk = ReceiveLimit::wait_for_disk(|| self.blocks.unwritten_bytes());
-                futures::future::join(self.receive_limit.snapshot(partition, bytes), disk).await;
+                futures::future::join(self.receive_limit.throttle_snapshot(partition, bytes), disk)
+                    .await;
                 Ok(reply)
             }
             method::SNAPSHOT_END => {
@@ -98,7 +99,7 @@ impl Replicas {
                 let (vote, snapshot) =
                     self.incoming.end(from, partition, end).map_err(malformed)?;
                 let vote = group.install(vote, snapshot).await.map_err(stopped)?;
-                self.receive_limit.installed(partition);
+                self.receive_limit.record_snapshot_installed(partition);
                 let vote = Some(codec::vote_to_proto(&vote));
                 Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
             }

@@ -10,7 +10,7 @@ use levada_storage::{NODE_STATE, StateKey};
 use super::Replicas;
 
 /// The key of the scrub progress in [`NODE_STATE`]. Older versions preserve and ignore it.
-const PROGRESS: StateKey = StateKey::new(0x20).expect("the key is not reserved");
+const SCRUB_PROGRESS_KEY: StateKey = StateKey::new(0x20).expect("the key is not reserved");
 
 impl Replicas {
     /// Rereads the checkpoints from the disk, and describes their damage, if any. Blocks the thread.
@@ -34,7 +34,7 @@ impl Replicas {
 
     /// The scrub progress that [`Self::store_scrub_progress`] last stored.
     pub fn scrub_progress(&self) -> Option<Bytes> {
-        self.log.state(NODE_STATE, PROGRESS)
+        self.log.state(NODE_STATE, SCRUB_PROGRESS_KEY)
     }
 
     /// Stores the scrub progress in the log, in the background.
@@ -43,9 +43,9 @@ impl Replicas {
         // value is stored with the next write.
         if self.log.stats().queue_bytes.load(Ordering::Relaxed) == 0 {
             self.log
-                .put_state(NODE_STATE, PROGRESS, value, Box::new(drop));
+                .put_state(NODE_STATE, SCRUB_PROGRESS_KEY, value, Box::new(drop));
         } else {
-            self.log.defer_state(NODE_STATE, PROGRESS, value);
+            self.log.defer_state(NODE_STATE, SCRUB_PROGRESS_KEY, value);
         }
     }
 }

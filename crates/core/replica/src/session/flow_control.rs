@@ -117,7 +117,7 @@ impl FlowControl {
     }
 
     /// Records a sent request. Returns how long to wait before taking the next one.
-    pub(super) fn sent(&mut self, request: &Request, now: Instant) -> Option<Duration> {
+    pub(super) fn record_sent(&mut self, request: &Request, now: Instant) -> Option<Duration> {
         let bytes = request.entries.iter().map(|entry| match &entry.payload {
             EntryPayload::Normal(command) => command.len(),
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
@@ -140,7 +140,7 @@ impl FlowControl {
                 self.heavy_requests = 0;
             }
         } else {
-            self.entries_sent(is_heavy, now);
+            self.record_entries_sent(is_heavy, now);
         }
         let entry_bytes = bytes / request.entries.len().max(1);
         let are_small = entry_bytes * BATCH_SMALL_ENTRIES as usize <= HEAVY_LOAD_BYTES.end / 2;
@@ -162,7 +162,7 @@ impl FlowControl {
         };
     }
 
-    fn entries_sent(&mut self, is_heavy: bool, now: Instant) {
+    fn record_entries_sent(&mut self, is_heavy: bool, now: Instant) {
         self.interval = self.last.replace(now).map(|last| now - last);
         let close = self.interval.filter(|took| *took < HEAVY_LOAD_INTERVAL);
         let Some(interval) = close.filter(|_| is_heavy) else {
@@ -200,20 +200,20 @@ mod tests {
     const HEAVY: usize = HEAVY_LOAD_BYTES.start;
 
     /// Returns the state after entries of `bytes` were sent at each `interval`, and the time of the last one.
-    fn after(interval: Duration, bytes: usize) -> (FlowControl, Instant) {
+    fn flow_after_requests(interval: Duration, bytes: usize) -> (FlowControl, Instant) {
         let (mut flow, mut now) = (FlowControl::default(), Instant::now());
         for _ in 0..=HEAVY_LOAD_REQUESTS {
             now += interval;
-            assert_eq!(flow.sent(&request_with(0, 1..2, bytes), now), None);
+            assert_eq!(flow.record_sent(&request_with(0, 1..2, bytes), now), None);
         }
         (flow, now)
     }
 
     fn batching() -> (FlowControl, Instant) {
-        let (mut flow, now) = after(3 * MS, HEAVY);
+        let (mut flow, now) = flow_after_requests(3 * MS, HEAVY);
         flow.record_response(true);
         flow.record_response(true);
-        let pause = flow.sent(&request_with(0, 1..2, HEAVY), now + 3 * MS);
+        let pause = flow.record_sent(&request_with(0, 1..2, HEAVY), now + 3 * MS);
         assert_eq!(pause, Some(BATCH_DELAY_MAX));
         (flow, now + 15 * MS)
     }
@@ -229,16 +229,16 @@ mod tests {
             (HEAVY_LOAD_INTERVAL, HEAVY, None),
             (9 * MS, HEAVY_LOAD_BYTES.end, None),
         ] {
-            let (flow, _) = after(interval, bytes);
+            let (flow, _) = flow_after_requests(interval, bytes);
             assert_eq!(flow.commit_linger(), linger, "{interval:?}, {bytes}");
         }
     }
 
     #[test]
     fn long_commit_linger_stops_after_no_entries_arrive_during_it() {
-        let (mut flow, now) = after(5 * MS, HEAVY);
-        flow.sent(&request(1, 0), now + 10 * MS);
-        flow.sent(&request_with(1, 2..3, HEAVY), now + 11 * MS);
+        let (mut flow, now) = flow_after_requests(5 * MS, HEAVY);
+        flow.record_sent(&request(1, 0), now + 10 * MS);
+        flow.record_sent(&request_with(1, 2..3, HEAVY), now + 11 * MS);
         assert_eq!(flow.commit_linger(), None);
     }
 
@@ -249,11 +249,11 @@ mod tests {
             (100, &[true; 7]),
             (HEAVY_LOAD_BYTES.end, &[true; 7]),
         ] {
-            let (mut flow, mut now) = after(3 * MS, bytes);
+            let (mut flow, mut now) = flow_after_requests(3 * MS, bytes);
             for missed_quorum in responses {
                 now += 3 * MS;
                 flow.record_response(*missed_quorum);
-                assert_eq!(flow.sent(&request_with(0, 1..2, bytes), now), None);
+                assert_eq!(flow.record_sent(&request_with(0, 1..2, bytes), now), None);
             }
         }
     }
@@ -261,11 +261,11 @@ mod tests {
     #[test]
     fn small_entries_get_larger_batches() {
         for (bytes, pause) in [(32 * 1024, 8 * MS), (33 * 1024, 4 * MS)] {
-            let (mut flow, now) = after(MS, bytes);
+            let (mut flow, now) = flow_after_requests(MS, bytes);
             flow.record_response(true);
             flow.record_response(true);
             for request in [request_with(0, 1..2, bytes), request_with(4, 2..6, bytes)] {
-                assert_eq!(flow.sent(&request, now + MS), Some(pause));
+                assert_eq!(flow.record_sent(&request, now + MS), Some(pause));
             }
         }
     }
@@ -273,35 +273,41 @@ mod tests {
     #[test]
     fn only_one_follower_per_group_is_batched() {
         let (mut first, _) = batching();
-        let (mut second, now) = after(3 * MS, HEAVY);
+        let (mut second, now) = flow_after_requests(3 * MS, HEAVY);
         second.batching_slot = first.batching_slot.clone();
         second.record_response(true);
         second.record_response(true);
         let entry = request_with(0, 1..2, HEAVY);
-        assert_eq!(second.sent(&entry, now + 3 * MS), None);
-        assert_eq!(first.sent(&request(1, 0), now + 5 * MS), None);
-        assert_eq!(second.sent(&entry, now + 6 * MS), Some(BATCH_DELAY_MAX));
+        assert_eq!(second.record_sent(&entry, now + 3 * MS), None);
+        assert_eq!(first.record_sent(&request(1, 0), now + 5 * MS), None);
+        assert_eq!(
+            second.record_sent(&entry, now + 6 * MS),
+            Some(BATCH_DELAY_MAX)
+        );
     }
 
     #[test]
     fn no_follower_is_batched_while_disk_is_slow() {
-        let (mut flow, now) = after(3 * MS, HEAVY);
+        let (mut flow, now) = flow_after_requests(3 * MS, HEAVY);
         let disk = SlowDiskFlag::default();
         flow.batching_slot = BatchingSlot::new(disk.clone());
         flow.record_response(true);
         flow.record_response(true);
         let entry = request_with(0, 1..2, HEAVY);
         disk.set(true);
-        assert_eq!(flow.sent(&entry, now + 3 * MS), None);
+        assert_eq!(flow.record_sent(&entry, now + 3 * MS), None);
         disk.set(false);
-        assert_eq!(flow.sent(&entry, now + 6 * MS), Some(BATCH_DELAY_MAX));
+        assert_eq!(
+            flow.record_sent(&entry, now + 6 * MS),
+            Some(BATCH_DELAY_MAX)
+        );
     }
 
     #[test]
     fn batching_continues_only_while_quorum_commits_without_the_follower() {
         let merged = request_with(4, 2..6, HEAVY);
         let (mut flow, now) = batching();
-        assert_eq!(flow.sent(&merged, now), Some(BATCH_DELAY_MAX));
+        assert_eq!(flow.record_sent(&merged, now), Some(BATCH_DELAY_MAX));
         for (reason, request, later) in [
             ("needed", request_with(1, 2..6, HEAVY), Duration::ZERO),
             ("one entry", request_with(2, 2..3, HEAVY), Duration::ZERO),
@@ -314,8 +320,12 @@ mod tests {
             ("expired", request_with(4, 2..6, HEAVY), BATCHING_DURATION),
         ] {
             let (mut flow, now) = batching();
-            assert_eq!(flow.sent(&request, now + later), None, "{reason}");
-            assert_eq!(flow.sent(&merged, now + later + MS), None, "{reason}");
+            assert_eq!(flow.record_sent(&request, now + later), None, "{reason}");
+            assert_eq!(
+                flow.record_sent(&merged, now + later + MS),
+                None,
+                "{reason}"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a prefetched entry is protected from eviction. After that its reader has probably stopped.
-const PROTECTION: Duration = Duration::from_secs(10);
+const PREFETCH_PROTECTION_PERIOD: Duration = Duration::from_secs(10);
 
 /// An object's id, and an offset in the object.
 pub(super) type Key = (u64, usize);
@@ -77,7 +77,7 @@ impl<V: Clone> Cache<V> {
         }
         self.uses += 1;
         self.bytes += bytes;
-        let protected_until = is_prefetch.then(|| now + PROTECTION);
+        let protected_until = is_prefetch.then(|| now + PREFETCH_PROTECTION_PERIOD);
         self.entries.insert(
             key,
             Entry {
@@ -115,7 +115,7 @@ mod tests {
                 .collect::<String>()
         };
         assert_eq!((content(&cache).as_str(), cache.bytes()), ("pac", 40));
-        tokio::time::advance(PROTECTION).await;
+        tokio::time::advance(PREFETCH_PROTECTION_PERIOD).await;
         assert!(cache.can_prefetch(20));
         cache.insert((4, 0), 'd', 10, false);
         assert_eq!(content(&cache), "acd");

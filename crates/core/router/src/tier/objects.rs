@@ -14,7 +14,7 @@ use super::store::{TierError, TierStore, request};
 /// Timeout of transferring a whole object, which allows for about 1 Mbit/s.
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(120);
 /// An upload is read back in ranges of this size, so that the object is in memory only once.
-const VERIFY_BYTES: usize = 4 << 20;
+const VERIFY_RANGE_BYTES: usize = 4 << 20;
 
 /// Encodes one or more records from `object.first` on. Returns the object with its remaining fields set, and its bytes.
 pub fn pack(
@@ -102,8 +102,8 @@ pub async fn upload(
     )
     .await?;
     let compare = async {
-        for start in (0..bytes.len()).step_by(VERIFY_BYTES) {
-            let range = start..bytes.len().min(start + VERIFY_BYTES);
+        for start in (0..bytes.len()).step_by(VERIFY_RANGE_BYTES) {
+            let range = start..bytes.len().min(start + VERIFY_RANGE_BYTES);
             if store.get(&key, range.clone()).await? != bytes[range] {
                 return Err(ObjectError::Corrupt(
                     "the stored object differs from the uploaded data",

@@ -24,7 +24,7 @@ use super::section::{Content, Section, Span};
 use super::store::{StoreError, TierError, TierStore};
 
 /// Maximum number of range requests in flight on a node. Read-ahead may use half of them.
-const DOWNLOADS_MAX: usize = 32;
+const CONCURRENT_DOWNLOADS_MAX: usize = 32;
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of chunks that are read ahead of one reader: a little more than the largest response.
 const READ_AHEAD_CHUNKS_MAX: usize = 12;
@@ -83,7 +83,7 @@ impl Tier {
             encrypts,
             stats: ReadStats::default(),
             blocking,
-            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            downloads: Arc::new(Semaphore::new(CONCURRENT_DOWNLOADS_MAX)),
             last_damage: Mutex::default(),
         })
     }
@@ -199,7 +199,7 @@ impl Tier {
             .clone()
             .acquire_owned()
             .await
-            .map_err(failed)?;
+            .map_err(to_store_error)?;
         let mut cache = lock(&self.cache);
         let started = cache.get(section.cache_key());
         Ok(started.unwrap_or_else(|| self.start(&mut cache, section, permit, false)))
@@ -247,7 +247,7 @@ impl Tier {
         if let Some(download) = cache.peek(section.cache_key()) {
             return Some(download);
         }
-        if self.downloads.available_permits() <= DOWNLOADS_MAX / 2
+        if self.downloads.available_permits() <= CONCURRENT_DOWNLOADS_MAX / 2
             || !cache.can_prefetch(section.memory_bytes())
         {
             return None;
@@ -272,7 +272,9 @@ impl Tier {
             drop(permit);
             result
         });
-        let download = async { task.await.map_err(failed)? }.boxed().shared();
+        let download = async { task.await.map_err(to_store_error)? }
+            .boxed()
+            .shared();
         cache.insert(key, download.clone(), bytes, is_prefetch);
         download
     }
@@ -287,11 +289,11 @@ impl Tier {
         self.blocking
             .run(move || section.decode(bytes))
             .await
-            .map_err(failed)?
+            .map_err(to_store_error)?
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> StoreError {
+fn to_store_error(error: impl std::fmt::Display) -> StoreError {
     StoreError::Failed(error.to_string())
 }
 

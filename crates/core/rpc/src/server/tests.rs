@@ -51,10 +51,10 @@ impl PeerHandler for Echo {
 
 /// Starts a server. Dropping the returned sender stops it.
 async fn serve() -> (SocketAddr, oneshot::Sender<()>) {
-    serve_some(Connections::default()).await
+    serve_with_limits(Connections::default()).await
 }
 
-async fn serve_some(connections: Connections) -> (SocketAddr, oneshot::Sender<()>) {
+async fn serve_with_limits(connections: Connections) -> (SocketAddr, oneshot::Sender<()>) {
     let server = PeerServer::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await;
     let mut server = server.expect("bound");
     server.connections = connections;
@@ -91,7 +91,7 @@ impl RawLink {
         Ok(Self { out, inbound })
     }
 
-    async fn good(addr: SocketAddr) -> Self {
+    async fn open_valid(addr: SocketAddr) -> Self {
         let metadata = [(CLASS_KEY, "request"), (NODE_KEY, "1"), (CLUSTER_KEY, "2")];
         Self::open(addr, &metadata).await.expect("opened")
     }
@@ -109,7 +109,7 @@ impl RawLink {
         Ok(frames.map(|frames| frames.frames).unwrap_or_default())
     }
 
-    async fn echoes(&mut self, call: u64) {
+    async fn assert_echoes(&mut self, call: u64) {
         self.send(vec![frame(call, FrameKind::Call)]).await;
         assert_eq!(
             self.next().await.expect("frames"),
@@ -148,7 +148,7 @@ async fn link_with_missing_or_invalid_metadata_is_rejected() {
 #[tokio::test]
 async fn invalid_frames_are_ignored() {
     let (addr, _running) = serve().await;
-    let mut raw = RawLink::good(addr).await;
+    let mut raw = RawLink::open_valid(addr).await;
     let kinds = [0, 2, 3, 5, 6, 8, 9, 10, 11, 99, -1];
     let garbage = |call| {
         kinds.map(|kind| Frame {
@@ -168,15 +168,15 @@ async fn invalid_frames_are_ignored() {
     .await;
     raw.send(garbage(1).into()).await;
     raw.send(garbage(1).into()).await;
-    raw.echoes(2).await;
+    raw.assert_echoes(2).await;
     raw.send(Vec::new()).await;
-    raw.echoes(3).await;
+    raw.assert_echoes(3).await;
 }
 
 #[tokio::test]
 async fn ping_returns_pong() {
     let (addr, _running) = serve().await;
-    let mut raw = RawLink::good(addr).await;
+    let mut raw = RawLink::open_valid(addr).await;
     raw.send(vec![frame(4, FrameKind::Ping)]).await;
     assert_eq!(
         raw.next().await.expect("frames"),
@@ -187,23 +187,23 @@ async fn ping_returns_pong() {
 #[tokio::test]
 async fn stream_exceeding_its_window_is_stopped() {
     let (addr, _running) = serve().await;
-    let mut raw = RawLink::good(addr).await;
+    let mut raw = RawLink::open_valid(addr).await;
     raw.send(vec![frame(1, FrameKind::StreamOpen)]).await;
     let items = vec![frame(1, FrameKind::StreamItem); STREAM_WINDOW_UNITS as usize];
     raw.send(items).await;
-    raw.echoes(2).await;
+    raw.assert_echoes(2).await;
     raw.send(vec![frame(1, FrameKind::StreamItem)]).await;
     assert_eq!(
         raw.next().await.expect("frames"),
         [frame(1, FrameKind::StreamStop)]
     );
-    raw.echoes(3).await;
+    raw.assert_echoes(3).await;
 }
 
 #[tokio::test]
 async fn oversized_body_fails_its_call_but_oversized_message_closes_the_link() {
     let (addr, _running) = serve().await;
-    let mut raw = RawLink::good(addr).await;
+    let mut raw = RawLink::open_valid(addr).await;
     let large = |bytes: usize| Frame {
         body: vec![0; bytes].into(),
         ..frame(1, FrameKind::Call)
@@ -219,18 +219,18 @@ async fn oversized_body_fails_its_call_but_oversized_message_closes_the_link() {
         response[0].body,
         "the RPC request body exceeds the size limit"
     );
-    raw.echoes(2).await;
+    raw.assert_echoes(2).await;
 
     raw.send(vec![large(MESSAGE_BYTES_MAX + 1)]).await;
     let ended = raw.next().await;
     assert!(ended.is_ok_and(|frames| frames.is_empty()) || raw.inbound.message().await.is_err());
-    RawLink::good(addr).await.echoes(1).await;
+    RawLink::open_valid(addr).await.assert_echoes(1).await;
 }
 
 #[tokio::test]
 async fn invalid_http2_closes_only_its_own_connection() {
     let (addr, _running) = serve().await;
-    let mut good = RawLink::good(addr).await;
+    let mut good = RawLink::open_valid(addr).await;
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     for bytes in [
         &[0xff; 4096][..],
@@ -245,13 +245,13 @@ async fn invalid_http2_closes_only_its_own_connection() {
         let ended = tokio::time::timeout(TIMEOUT, raw.read_to_end(&mut response)).await;
         assert!(ended.is_ok(), "the connection is still open");
     }
-    good.echoes(1).await;
+    good.assert_echoes(1).await;
 }
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// Waits until the server closes the connection.
-async fn ends(mut raw: TcpStream) {
+async fn wait_for_close(mut raw: TcpStream) {
     let mut response = Vec::new();
     let ended = tokio::time::timeout(TIMEOUT, raw.read_to_end(&mut response)).await;
     assert!(ended.is_ok(), "the connection is still open");
@@ -260,26 +260,26 @@ async fn ends(mut raw: TcpStream) {
 #[tokio::test]
 async fn only_connections_without_a_link_time_out() {
     const FIRST_LINK: Duration = Duration::from_millis(500);
-    let (addr, _running) = serve_some(Connections::new(8, FIRST_LINK)).await;
-    let mut good = RawLink::good(addr).await;
+    let (addr, _running) = serve_with_limits(Connections::new(8, FIRST_LINK)).await;
+    let mut good = RawLink::open_valid(addr).await;
     let silent = TcpStream::connect(addr).await.expect("connected");
     let mut polite = TcpStream::connect(addr).await.expect("connected");
     polite.write_all(PREFACE).await.expect("written");
-    tokio::join!(ends(silent), ends(polite));
-    good.echoes(1).await;
+    tokio::join!(wait_for_close(silent), wait_for_close(polite));
+    good.assert_echoes(1).await;
 }
 
 #[tokio::test]
 async fn idle_connections_are_evicted_to_admit_a_peer() {
-    let (addr, _running) = serve_some(Connections::new(4, TIMEOUT * 2)).await;
-    let mut first = RawLink::good(addr).await;
+    let (addr, _running) = serve_with_limits(Connections::new(4, TIMEOUT * 2)).await;
+    let mut first = RawLink::open_valid(addr).await;
     let mut idle_clients = Vec::new();
     for _ in 0..6 {
         idle_clients.push(TcpStream::connect(addr).await.expect("connected"));
     }
-    let mut second = RawLink::good(addr).await;
-    second.echoes(1).await;
-    first.echoes(1).await;
+    let mut second = RawLink::open_valid(addr).await;
+    second.assert_echoes(1).await;
+    first.assert_echoes(1).await;
     // The oldest idle connection was closed to admit the peer.
-    ends(idle_clients.remove(0)).await;
+    wait_for_close(idle_clients.remove(0)).await;
 }

@@ -23,7 +23,7 @@ fn cpu_secs() -> f64 {
     nanos.sum::<f64>() / 1e9
 }
 
-async fn calls(peer: &Peer, method: u32, bytes: usize, concurrency: usize, total: usize) {
+async fn measure_calls(peer: &Peer, method: u32, bytes: usize, concurrency: usize, total: usize) {
     let body = Bytes::from(vec![1; bytes]);
     let call = || peer.call(Class::Raft, method, 1, body.clone(), TIMEOUT);
     let (started, cpu) = (Instant::now(), cpu_secs());
@@ -51,7 +51,7 @@ fn report(what: &str, count: usize, started: Instant, cpu: f64) {
     println!("{what}: {rate:9.0}/s, {each:6.2} us CPU each, one in {took:6.2} us");
 }
 
-async fn items(peer: &Peer, bytes: usize, total: usize) {
+async fn measure_stream_items(peer: &Peer, bytes: usize, total: usize) {
     let opened = peer.open(Class::Raft, STREAM_ECHO, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
     let item = Bytes::from(vec![1; bytes]);
@@ -76,7 +76,7 @@ async fn items(peer: &Peer, bytes: usize, total: usize) {
 }
 
 /// Measures the latency of Raft calls while the bulk link is saturated.
-async fn raft_during_bulk(peer: &Peer) {
+async fn measure_raft_latency_during_bulk(peer: &Peer) {
     let large = Bytes::from(vec![5; 4 * 1024 * 1024]);
     let bulk = peer.clone();
     let bulk = tokio::spawn(async move {
@@ -100,11 +100,11 @@ async fn raft_during_bulk(peer: &Peer) {
 }
 
 /// Measures the CPU usage of idle links.
-async fn idle(peer: &Peer) {
-    const FOR: Duration = Duration::from_secs(5);
+async fn measure_idle_cpu(peer: &Peer) {
+    const IDLE_DURATION: Duration = Duration::from_secs(5);
     let cpu = cpu_secs();
-    tokio::time::sleep(FOR).await;
-    let percent = (cpu_secs() - cpu) / FOR.as_secs_f64() * 100.0;
+    tokio::time::sleep(IDLE_DURATION).await;
+    let percent = (cpu_secs() - cpu) / IDLE_DURATION.as_secs_f64() * 100.0;
     println!(
         "idle, {:?}: {percent:.2} % of a core for both sides",
         *peer.state().borrow()
@@ -116,18 +116,18 @@ async fn idle(peer: &Peer) {
 async fn benchmark_prints_rpc_throughput_and_latency() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
-    calls(&peer, ECHO, 100, 1, 5_000).await;
+    measure_calls(&peer, ECHO, 100, 1, 5_000).await;
     for (concurrency, total) in [(1, 10_000), (16, 50_000), (64, 100_000), (512, 200_000)] {
-        calls(&peer, ECHO, 100, concurrency, total).await;
-        calls(&peer, LATER, 100, concurrency, total).await;
+        measure_calls(&peer, ECHO, 100, concurrency, total).await;
+        measure_calls(&peer, ECHO_AFTER_YIELD, 100, concurrency, total).await;
     }
-    calls(&peer, ECHO, 16 * 1024, 16, 20_000).await;
-    calls(&peer, ECHO, 256 * 1024, 8, 2_000).await;
-    items(&peer, 100, 200_000).await;
-    items(&peer, 16 * 1024, 20_000).await;
-    items(&peer, 1024 * 1024, 500).await;
-    idle(&peer).await;
-    raft_during_bulk(&peer).await;
+    measure_calls(&peer, ECHO, 16 * 1024, 16, 20_000).await;
+    measure_calls(&peer, ECHO, 256 * 1024, 8, 2_000).await;
+    measure_stream_items(&peer, 100, 200_000).await;
+    measure_stream_items(&peer, 16 * 1024, 20_000).await;
+    measure_stream_items(&peer, 1024 * 1024, 500).await;
+    measure_idle_cpu(&peer).await;
+    measure_raft_latency_during_bulk(&peer).await;
     // By now the connection has been up for long enough to count as stable.
     let (killed, watch) = (Instant::now(), peer.state());
     node.kill();

@@ -14,7 +14,7 @@ async fn calls_succeed_in_every_traffic_class() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     for class in Class::ALL {
-        for method in [ECHO, LATER] {
+        for method in [ECHO, ECHO_AFTER_YIELD] {
             let body = Bytes::from_static(b"water");
             let response = peer.call(class, method, 3, body.clone(), TIMEOUT).await;
             assert_eq!(response, Ok(body));
@@ -65,7 +65,7 @@ async fn body_size_limit_rejects_only_larger_bodies() {
     assert_eq!(error.to_string(), expected_message);
 
     let size = u32::try_from(bytes).expect("fits");
-    let response = peer.call(Class::Bulk, GROW, size, Bytes::new(), TIMEOUT);
+    let response = peer.call(Class::Bulk, SIZED_RESPONSE, size, Bytes::new(), TIMEOUT);
     let expected_message = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
     let expected = RemoteError::new(code::TOO_LARGE, expected_message);
     assert_eq!(response.await, Err(CallError::Remote(expected)));
@@ -94,7 +94,7 @@ async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
     for class in Class::ALL {
         let mut calls: FuturesUnordered<_> = (0..10_000_u32)
             .map(|number| {
-                let (peer, method) = (&peer, [ECHO, LATER][number as usize % 2]);
+                let (peer, method) = (&peer, [ECHO, ECHO_AFTER_YIELD][number as usize % 2]);
                 async move {
                     let body = Bytes::copy_from_slice(&number.to_be_bytes());
                     let response = peer

@@ -19,7 +19,7 @@ async fn killed_server_fails_calls_and_streams_immediately() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
-    let opened = peer.open(Class::Raft, STREAM_HELD, 0).await;
+    let opened = peer.open(Class::Raft, STREAM_STALL, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
     let call = |class| peer.call(class, STALL, 0, Bytes::new(), TIMEOUT);
     let calls = async { tokio::join!(call(Class::Raft), call(Class::Request), call(Class::Bulk)) };

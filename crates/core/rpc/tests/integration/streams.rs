@@ -49,7 +49,7 @@ async fn items_of_many_streams_arrive_in_order_under_load() {
 async fn stalled_receiver_blocks_only_its_own_sender() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
-    let held = peer.open(Class::Bulk, STREAM_HELD, 0).await;
+    let held = peer.open(Class::Bulk, STREAM_STALL, 0).await;
     let (held, _receiver) = held.expect("opened");
     for _ in 0..STREAM_WINDOW_UNITS {
         held.send(Bytes::from_static(b"x")).await.expect("sent");
@@ -103,7 +103,7 @@ async fn dropping_stream_sender_or_receiver_closes_that_direction() {
     let peer = peers().get(&node.addr.to_string());
 
     // The peer drops its receiver: sending fails, but the items that the peer sent earlier still arrive before the end.
-    let opened = peer.open(Class::Request, STREAM_ONE, 0).await;
+    let opened = peer.open(Class::Request, STREAM_ECHO_ONCE, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
     sender.send(Bytes::from_static(b"one")).await.expect("sent");
     assert_eq!(receiver.next().await, Some(Bytes::from_static(b"one")));

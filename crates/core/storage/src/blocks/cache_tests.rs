@@ -13,7 +13,7 @@ const PARTITION: PartitionId = PartitionId(1);
 
 /// Counters and hooks for an instrumented real disk.
 #[derive(Default)]
-struct Watch {
+struct DiskMonitor {
     reads: AtomicU64,
     readers: Mutex<HashSet<ThreadId>>,
     /// The sequence number of a read that should fail.
@@ -24,15 +24,15 @@ struct Watch {
     before_write: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
-struct Watched<T>(T, Arc<Watch>);
+struct Monitored<T>(T, Arc<DiskMonitor>);
 
-impl Disk for Watched<RealDisk> {
+impl Disk for Monitored<RealDisk> {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(Watched(self.0.create(path)?, self.1.clone())))
+        Ok(Arc::new(Monitored(self.0.create(path)?, self.1.clone())))
     }
 
     fn open(&self, path: &Path, writable: bool) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(Watched(
+        Ok(Arc::new(Monitored(
             self.0.open(path, writable)?,
             self.1.clone(),
         )))
@@ -55,7 +55,7 @@ impl Disk for Watched<RealDisk> {
     }
 }
 
-impl DiskFile for Watched<Arc<dyn DiskFile>> {
+impl DiskFile for Monitored<Arc<dyn DiskFile>> {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let reader = std::thread::current().id();
         self.1.readers.lock().unwrap().insert(reader);
@@ -101,7 +101,7 @@ impl DiskFile for Watched<Arc<dyn DiskFile>> {
 /// A store whose first block is on disk but not in memory.
 struct Harness {
     store: BlockStore,
-    watch: Arc<Watch>,
+    watch: Arc<DiskMonitor>,
     blocks: u64,
     _dir: tempfile::TempDir,
 }
@@ -109,9 +109,9 @@ struct Harness {
 impl Harness {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let watch = Arc::new(Watch::default());
+        let watch = Arc::new(DiskMonitor::default());
         let options = BlockOptions {
-            disk: Arc::new(Watched(RealDisk, watch.clone())),
+            disk: Arc::new(Monitored(RealDisk, watch.clone())),
             ..options()
         };
         let mut harness = Self {
@@ -178,9 +178,9 @@ fn synced_during_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
     // Makes a block larger than half a segment, so that each block needs its own disk write.
     const RECORD_BYTES: usize = 4_000;
     let dir = tempfile::tempdir().unwrap();
-    let watch = Arc::new(Watch::default());
+    let watch = Arc::new(DiskMonitor::default());
     let watched = BlockOptions {
-        disk: Arc::new(Watched(RealDisk, watch.clone())),
+        disk: Arc::new(Monitored(RealDisk, watch.clone())),
         unwritten_bytes: 64 << 20,
         work: WorkMode::Manual,
         ..options()
@@ -239,9 +239,9 @@ fn writer_syncs_less_often_when_it_is_behind() {
 }
 
 /// Opens a store in which a record log with more than two blocks has a backlog.
-fn with_backlogs(dir: &Path) -> BlockStore {
+fn open_with_low_backlog_threshold(dir: &Path) -> BlockStore {
     let options = BlockOptions {
-        backlog_blocks: 2,
+        backlog_threshold_blocks: 2,
         unwritten_bytes: 64 << 20,
         work: WorkMode::Manual,
         ..options()
@@ -250,7 +250,7 @@ fn with_backlogs(dir: &Path) -> BlockStore {
 }
 
 /// Puts a block of a quarter segment and runs the writer. Returns the number of blocks written.
-fn written_by_put(store: &BlockStore, id: BlockId) -> u64 {
+fn put_and_count_writes(store: &BlockStore, id: BlockId) -> u64 {
     let before = store.stats().written_blocks.load(SeqCst);
     store.put(id, records(id.first, 1_600));
     while store.work() {}
@@ -260,26 +260,29 @@ fn written_by_put(store: &BlockStore, id: BlockId) -> u64 {
 #[test]
 fn block_is_written_immediately_only_if_its_log_has_a_backlog() {
     let dir = tempfile::tempdir().unwrap();
-    let store = with_backlogs(dir.path());
+    let store = open_with_low_backlog_threshold(dir.path());
     let ids = [0, 100, 200, 300].map(|first| id(PARTITION, first));
-    assert_eq!(ids.map(|id| written_by_put(&store, id)), [0, 0, 1, 1]);
-    assert_eq!(written_by_put(&store, BlockId { log: 5, ..ids[3] }), 0);
-    assert_eq!(written_by_put(&store, id(PartitionId(2), 300)), 0);
+    assert_eq!(ids.map(|id| put_and_count_writes(&store, id)), [0, 0, 1, 1]);
+    assert_eq!(
+        put_and_count_writes(&store, BlockId { log: 5, ..ids[3] }),
+        0
+    );
+    assert_eq!(put_and_count_writes(&store, id(PartitionId(2), 300)), 0);
     for consumed in &ids[..3] {
         store.drop_block(*consumed);
     }
-    assert_eq!(written_by_put(&store, id(PARTITION, 400)), 0);
+    assert_eq!(put_and_count_writes(&store, id(PARTITION, 400)), 0);
 }
 
 #[test]
 fn dropped_or_replaced_backlog_block_does_not_stall_the_writer() {
     let dir = tempfile::tempdir().unwrap();
-    let store = with_backlogs(dir.path());
+    let store = open_with_low_backlog_threshold(dir.path());
     for first in [0, 100, 200, 300] {
         store.put(id(PARTITION, first), records(first, 1));
     }
     store.drop_block(id(PARTITION, 200));
-    assert_eq!(written_by_put(&store, id(PARTITION, 300)), 1);
+    assert_eq!(put_and_count_writes(&store, id(PARTITION, 300)), 1);
     let read = store.read_block(id(PARTITION, 300)).unwrap();
     assert_eq!(*read, records(300, 1_600));
 }
@@ -287,15 +290,15 @@ fn dropped_or_replaced_backlog_block_does_not_stall_the_writer() {
 #[test]
 fn backlog_blocks_are_cached_for_eight_segments_after_a_read() {
     let dir = tempfile::tempdir().unwrap();
-    let store = with_backlogs(dir.path());
+    let store = open_with_low_backlog_threshold(dir.path());
     let mut ids = (0..100).map(|n| id(PARTITION, 100 * n));
     for id in ids.by_ref().take(2) {
-        written_by_put(&store, id);
+        put_and_count_writes(&store, id);
     }
     let is_cached = |id: &BlockId| {
-        written_by_put(&store, *id);
+        put_and_count_writes(&store, *id);
         // Uses the index directly, because the store's API would count as a read and so enable caching.
-        store.shared.index().resident(*id).is_some()
+        store.shared.index().resident_records(*id).is_some()
     };
     assert!(!is_cached(&ids.next().unwrap()));
     assert_eq!(store.stats().cached_bytes.load(SeqCst), 0);
@@ -308,7 +311,7 @@ fn backlog_blocks_are_cached_for_eight_segments_after_a_read() {
 }
 
 /// Opens a directory with three single-block segments per scanner thread.
-fn open_backlog(watch: &Arc<Watch>, work: WorkMode) -> io::Result<()> {
+fn open_backlog(watch: &Arc<DiskMonitor>, work: WorkMode) -> io::Result<()> {
     let dir = tempfile::tempdir().unwrap();
     let firsts = || (0..3 * scan::SCANNERS_MAX as u64).map(|n| 100 * n);
     let store = BlockStore::open(dir.path(), options()).unwrap();
@@ -318,7 +321,7 @@ fn open_backlog(watch: &Arc<Watch>, work: WorkMode) -> io::Result<()> {
     }
     drop(store);
     let options = BlockOptions {
-        disk: Arc::new(Watched(RealDisk, watch.clone())),
+        disk: Arc::new(Monitored(RealDisk, watch.clone())),
         work,
         ..options()
     };
@@ -341,9 +344,9 @@ fn startup_scan_is_parallel_except_in_manual_mode() {
 
 #[test]
 fn open_fails_if_a_scanner_gets_a_read_error() {
-    let watch = Watch {
+    let watch = DiskMonitor {
         failing_read: Some(20),
-        ..Watch::default()
+        ..DiskMonitor::default()
     };
     let error = open_backlog(&watch.into(), WorkMode::OnThreads).unwrap_err();
     assert_eq!(error.to_string(), "a bad sector");

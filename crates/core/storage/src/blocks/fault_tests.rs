@@ -16,7 +16,7 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> BlockOptions 
         disk: disk.clone(),
         fatal: Arc::new(move |_| dead.store(true, Ordering::SeqCst)),
         unwritten_bytes: 32 << 10,
-        backlog_blocks: 4,
+        backlog_threshold_blocks: 4,
         cache_bytes: 8 << 10,
         segment_bytes: 16 << 10,
         compaction_delay: Duration::ZERO,
@@ -26,7 +26,7 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> BlockOptions 
 
 /// The versions of a block that may be found after a power cut, identified by record length.
 #[derive(Default)]
-struct Expected {
+struct ExpectedVersions {
     /// The version at the last sync, if the block existed.
     synced: Option<usize>,
     /// The versions put since the last sync.
@@ -36,7 +36,7 @@ struct Expected {
     ever: Vec<usize>,
 }
 
-fn power_cuts(seed: u64) {
+fn run_power_cut_cycles(seed: u64) {
     let dir = tempfile::tempdir().unwrap();
     let disk = FaultDisk::new(seed);
     let mut random = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
@@ -46,7 +46,7 @@ fn power_cuts(seed: u64) {
         random ^= random << 17;
         random % bound
     };
-    let mut blocks: BTreeMap<u64, Expected> = BTreeMap::new();
+    let mut blocks: BTreeMap<u64, ExpectedVersions> = BTreeMap::new();
     for _ in 0..5 {
         let dead = Arc::new(AtomicBool::new(false));
         let store = BlockStore::open(dir.path(), fault_options(&disk, &dead)).unwrap();
@@ -69,10 +69,10 @@ fn power_cuts(seed: u64) {
                     let ever = expected.ever.clone();
                     found.insert(
                         *first,
-                        Expected {
+                        ExpectedVersions {
                             synced: Some(len),
                             ever,
-                            ..Expected::default()
+                            ..ExpectedVersions::default()
                         },
                     );
                 }
@@ -84,9 +84,9 @@ fn power_cuts(seed: u64) {
                     let ever = expected.ever.clone();
                     found.insert(
                         *first,
-                        Expected {
+                        ExpectedVersions {
                             ever,
-                            ..Expected::default()
+                            ..ExpectedVersions::default()
                         },
                     );
                     assert!(
@@ -127,10 +127,10 @@ fn power_cuts(seed: u64) {
                         let now = last.or(still);
                         assert_eq!(store.contains(id(P, *first)), now.is_some());
                         let ever = std::mem::take(&mut block.ever);
-                        *block = Expected {
+                        *block = ExpectedVersions {
                             synced: now,
                             ever,
-                            ..Expected::default()
+                            ..ExpectedVersions::default()
                         };
                     }
                 }
@@ -146,7 +146,7 @@ fn power_cuts(seed: u64) {
 #[test]
 fn synced_blocks_survive_power_cuts() {
     for seed in seeds(80) {
-        power_cuts(seed);
+        run_power_cut_cycles(seed);
     }
 }
 

@@ -26,8 +26,8 @@ pub(super) const ALIGNMENT: u64 = 512;
 pub(super) const HEADER_LEN: usize = 72;
 const MAGIC: &[u8; 8] = b"LVDBLOCK";
 const VERSION: u32 = 1;
-const CRC_AT: usize = 64;
-const LINKED: u32 = 1 << 31;
+const HEADER_CRC_OFFSET: usize = 64;
+const LINKED_FLAG: u32 = 1 << 31;
 /// The size of an encoded [`Link`] in bytes.
 pub(super) const LINK_LEN: usize = 12;
 pub(super) const TABLE_ROW_LEN: usize = 12;
@@ -97,15 +97,16 @@ impl Header {
         for (n, word) in words.into_iter().enumerate() {
             out[8 + n * 8..16 + n * 8].copy_from_slice(&word.to_le_bytes());
         }
-        let count = self.count | self.link.map_or(0, |_| LINKED);
+        let count = self.count | self.link.map_or(0, |_| LINKED_FLAG);
         let halves = [self.id.partition.0, VERSION, count, self.payload_crc];
         for (n, half) in halves.into_iter().enumerate() {
             out[48 + n * 4..52 + n * 4].copy_from_slice(&half.to_le_bytes());
         }
-        let crc = crc32c::crc32c(&out[..CRC_AT]);
-        out[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_le_bytes());
+        let crc = crc32c::crc32c(&out[..HEADER_CRC_OFFSET]);
+        out[HEADER_CRC_OFFSET..HEADER_CRC_OFFSET + 4].copy_from_slice(&crc.to_le_bytes());
         if let Some(link) = self.link {
-            out[CRC_AT + 4..].copy_from_slice(&crc32c::crc32c(&link.encode()).to_le_bytes());
+            out[HEADER_CRC_OFFSET + 4..]
+                .copy_from_slice(&crc32c::crc32c(&link.encode()).to_le_bytes());
         }
         out
     }
@@ -116,7 +117,7 @@ impl Header {
         let word = |at: usize| bytes[at..at + 8].try_into().map(u64::from_le_bytes).ok();
         let half = |at: usize| bytes[at..at + 4].try_into().map(u32::from_le_bytes).ok();
         let intact = bytes.starts_with(MAGIC)
-            && half(CRC_AT)? == crc32c::crc32c(&bytes[..CRC_AT])
+            && half(HEADER_CRC_OFFSET)? == crc32c::crc32c(&bytes[..HEADER_CRC_OFFSET])
             && word(8)? == salt
             && half(52)? == VERSION;
         if !intact {
@@ -130,10 +131,10 @@ impl Header {
             },
             sequence: word(16)?,
             payload_len: word(40)?,
-            count: half(56)? & !LINKED,
-            link: match half(56)? & LINKED {
+            count: half(56)? & !LINKED_FLAG,
+            link: match half(56)? & LINKED_FLAG {
                 0 => None,
-                _ => Some(Link::decode(rest, half(CRC_AT + 4)?)?),
+                _ => Some(Link::decode(rest, half(HEADER_CRC_OFFSET + 4)?)?),
             },
             payload_crc: half(60)?,
         })
@@ -301,7 +302,7 @@ mod tests {
         for at in 0..(HEADER_LEN + 27) * 8 {
             let mut bytes = bytes.clone();
             bytes[at / 8] ^= 1 << (at % 8);
-            if at / 8 < CRC_AT + 4 {
+            if at / 8 < HEADER_CRC_OFFSET + 4 {
                 assert_eq!(Header::decode(&bytes, 42), None, "bit {at}");
             } else if at / 8 >= HEADER_LEN {
                 let payload = Bytes::copy_from_slice(&bytes[HEADER_LEN..HEADER_LEN + 27]);

@@ -40,7 +40,7 @@ struct Block {
     location: Option<BlockLocation>,
     /// The locations of earlier versions of the block, retained until this one is durable.
     older: Vec<BlockLocation>,
-    /// The value of `Index::uses` at its last use, if it is cached.
+    /// The value of `Index::lru_clock` at its last use, if it is cached.
     last_use: u64,
     /// Serializes disk reads of the block. It exists only while there are readers.
     read_lock: Weak<Mutex<()>>,
@@ -101,7 +101,7 @@ pub(super) struct Index {
     /// An upper bound (exclusive) on the put numbers of all puts that replaced a block.
     replaced_before: u64,
     /// Counts cache accesses, as the clock for LRU eviction.
-    uses: u64,
+    lru_clock: u64,
     /// The sequence number for the header of the next block to be written.
     pub(super) next_sequence: u64,
     pub(super) syncs: Vec<SyncRequest>,
@@ -124,7 +124,7 @@ impl Index {
         id: BlockId,
         records: BlockRecords,
         origins: Arc<[Origin]>,
-        backlog_blocks: usize,
+        backlog_threshold_blocks: usize,
     ) {
         self.subtract_log_bytes(id);
         let (mut older, mut pins) = (Vec::new(), 0);
@@ -156,13 +156,13 @@ impl Index {
         self.unwritten.insert(put, id);
         self.unwritten_bytes += memory_bytes;
         let mut same_log = self.blocks.range(BlockId { first: 0, ..id }..=id);
-        if same_log.nth(backlog_blocks).is_some() {
+        if same_log.nth(backlog_threshold_blocks).is_some() {
             self.backlog.insert(put);
         }
     }
 
     /// Adds a block that the startup scan found on disk.
-    pub(super) fn add_found(&mut self, location: BlockLocation) {
+    pub(super) fn add_scanned_block(&mut self, location: BlockLocation) {
         let id = location.header.id;
         let block = Block {
             payload_bytes: location.header.content_bytes(),
@@ -322,7 +322,7 @@ impl Index {
         all.into_iter().collect()
     }
 
-    pub(super) fn resident(&mut self, id: BlockId) -> Option<BlockRecords> {
+    pub(super) fn resident_records(&mut self, id: BlockId) -> Option<BlockRecords> {
         let records = self.blocks.get(&id)?.records.clone()?;
         self.touch(id);
         Some(records)
@@ -333,14 +333,14 @@ impl Index {
         if let Some(block) = self.blocks.get_mut(&id)
             && self.cached.remove(&block.last_use).is_some()
         {
-            self.uses += 1;
-            block.last_use = self.uses;
+            self.lru_clock += 1;
+            block.last_use = self.lru_clock;
             self.cached.insert(block.last_use, id);
         }
     }
 
     pub(super) fn find(&mut self, id: BlockId) -> Lookup {
-        if let Some(records) = self.resident(id) {
+        if let Some(records) = self.resident_records(id) {
             return Lookup::Resident(records);
         }
         let Some(Block {
@@ -362,7 +362,7 @@ impl Index {
     }
 
     /// Whether `location` is still the current location of its block.
-    pub(super) fn is_at(&self, location: &BlockLocation) -> bool {
+    pub(super) fn is_current_location(&self, location: &BlockLocation) -> bool {
         let block = self.blocks.get(&location.header.id);
         let current = block.and_then(|block| block.location.as_ref());
         current.is_some_and(|current| current.header.sequence == location.header.sequence)
@@ -376,14 +376,14 @@ impl Index {
         {
             block.memory_bytes = memory_bytes(&records);
             block.records = Some(records);
-            self.enter_cache(id, budget);
+            self.insert_into_cache(id, budget);
         }
     }
 
-    fn enter_cache(&mut self, id: BlockId, budget: usize) {
+    fn insert_into_cache(&mut self, id: BlockId, budget: usize) {
         if let Some(block) = self.blocks.get_mut(&id) {
-            self.uses += 1;
-            block.last_use = self.uses;
+            self.lru_clock += 1;
+            block.last_use = self.lru_clock;
             self.cached.insert(block.last_use, id);
             self.cached_bytes += block.memory_bytes;
         }
@@ -453,7 +453,7 @@ impl Index {
 
     /// Returns the unwritten blocks among `puts`, oldest first, optionally of one partition only. Stops at `max_bytes`,
     /// but returns at least one block.
-    pub(super) fn take_unwritten(
+    pub(super) fn unwritten_blocks(
         &self,
         puts: impl RangeBounds<u64>,
         partition: Option<PartitionId>,
@@ -479,14 +479,14 @@ impl Index {
     }
 
     /// The oldest unwritten block whose record log has a backlog.
-    pub(super) fn next_of_backlog(&self) -> Option<PendingWrite> {
+    pub(super) fn next_backlog_block(&self) -> Option<PendingWrite> {
         let put = *self.backlog.first()?;
-        self.take_unwritten(put..=put, None, 0).pop()
+        self.unwritten_blocks(put..=put, None, 0).pop()
     }
 
     /// Records where a block was written. If it was dropped or replaced meanwhile, the bytes are garbage. A backlog
     /// block is cached only if `is_read`, that is, if the store has had recent reads.
-    pub(super) fn written(
+    pub(super) fn mark_written(
         &mut self,
         written: &PendingWrite,
         location: BlockLocation,
@@ -509,7 +509,7 @@ impl Index {
                 if self.backlog.remove(&put) && !is_read {
                     block.records = None;
                 } else {
-                    self.enter_cache(id, cache_bytes);
+                    self.insert_into_cache(id, cache_bytes);
                 }
                 self.set_location(id, location);
             }
@@ -534,7 +534,7 @@ impl Index {
     }
 
     /// Removes and returns the sealed segments that have no live blocks.
-    pub(super) fn take_empty(&mut self) -> Vec<Segment> {
+    pub(super) fn take_empty_segments(&mut self) -> Vec<Segment> {
         let empty: Vec<_> = self
             .segments
             .extract_if(.., |_, s| s.sealed && s.live.is_empty())
@@ -544,13 +544,13 @@ impl Index {
         empty
     }
 
-    fn has_empty(&self) -> bool {
+    fn has_empty_segment(&self) -> bool {
         self.segments
             .values()
             .any(|s| s.sealed && s.live.is_empty())
     }
 
-    pub(super) fn over_budget(&self, options: &BlockOptions) -> bool {
+    pub(super) fn is_over_unwritten_limit(&self, options: &BlockOptions) -> bool {
         self.unwritten_bytes > options.unwritten_bytes
     }
 
@@ -559,15 +559,15 @@ impl Index {
         if self.failed {
             return false;
         }
-        self.needs_compaction_check =
-            self.needs_compaction_check && (self.has_empty() || self.sparse(options).is_some());
+        self.needs_compaction_check = self.needs_compaction_check
+            && (self.has_empty_segment() || self.next_segment_to_compact(options).is_some());
         self.needs_compaction_check
-            || self.over_budget(options)
+            || self.is_over_unwritten_limit(options)
             || !self.backlog.is_empty()
             || !self.syncs.is_empty()
     }
 
-    pub(super) fn publish(&self, stats: &BlockStats) {
+    pub(super) fn publish_stats(&self, stats: &BlockStats) {
         stats.blocks.store(self.blocks.len() as u64, Relaxed);
         stats
             .unwritten_bytes

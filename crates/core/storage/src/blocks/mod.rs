@@ -114,7 +114,7 @@ pub struct BlockOptions {
     /// Maximum bytes of blocks that are only in memory. Above this, the oldest are written.
     pub unwritten_bytes: usize,
     /// A record log with more than this many blocks has a backlog, and its new blocks are written immediately.
-    pub backlog_blocks: usize,
+    pub backlog_threshold_blocks: usize,
     /// Capacity of the cache of written blocks, in bytes.
     pub cache_bytes: usize,
     /// Target size of a segment file, in bytes. The last write may exceed it.
@@ -149,7 +149,7 @@ impl Default for BlockOptions {
         Self {
             unwritten_bytes: 64 << 20,
             // About 8 MiB, which is more than is in flight for consumers that keep up.
-            backlog_blocks: 32,
+            backlog_threshold_blocks: 32,
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
             compaction_delay: Duration::from_secs(30),
@@ -187,8 +187,8 @@ impl Shared {
     }
 
     /// Publishes the gauges and wakes the writer if the index has work for it.
-    fn release(&self, mut index: MutexGuard<'_, Index>) {
-        index.publish(&self.stats);
+    fn publish_and_unlock(&self, mut index: MutexGuard<'_, Index>) {
+        index.publish_stats(&self.stats);
         let wake = index.has_work(&self.options);
         drop(index);
         if wake {
@@ -216,7 +216,7 @@ impl BlockStore {
             .stats
             .damaged_regions
             .store(damaged, std::sync::atomic::Ordering::Relaxed);
-        shared.release(shared.index());
+        shared.publish_and_unlock(shared.index());
         let writer = Writer::new(shared.clone());
         match shared.options.work {
             WorkMode::OnThreads => {
@@ -264,9 +264,9 @@ impl BlockStore {
             id,
             records.into(),
             origins.into(),
-            self.shared.options.backlog_blocks,
+            self.shared.options.backlog_threshold_blocks,
         );
-        self.shared.release(index);
+        self.shared.publish_and_unlock(index);
     }
 
     /// Describes a block that [`Self::shrink`] would accept: one that is on disk and not pinned. No I/O.
@@ -288,10 +288,10 @@ impl BlockStore {
                 id,
                 records,
                 Arc::default(),
-                self.shared.options.backlog_blocks,
+                self.shared.options.backlog_threshold_blocks,
             );
         }
-        self.shared.release(index);
+        self.shared.publish_and_unlock(index);
     }
 
     /// Drops a block. No I/O. Its segment may be deleted immediately, so a block that the last checkpoint refers to
@@ -301,7 +301,7 @@ impl BlockStore {
         if index.drop_block(id) {
             self.shared.stats.count_drop();
         }
-        self.shared.release(index);
+        self.shared.publish_and_unlock(index);
     }
 
     /// Whether there is such a block, in memory or on disk.
@@ -343,17 +343,17 @@ impl BlockStore {
                 index.drop_block(id);
             }
         }
-        self.shared.release(index);
+        self.shared.publish_and_unlock(index);
     }
 
     /// Returns one record, if its block is in memory. Never does I/O.
-    pub fn try_resident(&self, id: BlockId, position: u64) -> Option<Bytes> {
+    pub fn resident_record(&self, id: BlockId, position: u64) -> Option<Bytes> {
         find(&self.resident_block(id)?, position)
     }
 
     /// Returns all records of a block, if it is in memory. Never does I/O.
     pub fn resident_block(&self, id: BlockId) -> Option<BlockRecords> {
-        let records = self.shared.index().resident(id)?;
+        let records = self.shared.index().resident_records(id)?;
         self.shared.stats.count_hit();
         Some(records)
     }
@@ -399,7 +399,7 @@ impl BlockStore {
         );
         let records = match scan::read_block(id, &location, cipher, decrypted) {
             Ok(records) => records,
-            Err(_) if !self.shared.index().is_at(&location) => return Ok(None),
+            Err(_) if !self.shared.index().is_current_location(&location) => return Ok(None),
             Err(error) => {
                 if matches!(error, BlockError::Corrupt { .. }) {
                     self.shared.stats.count_corrupt();
@@ -410,7 +410,7 @@ impl BlockStore {
         self.shared.stats.count_miss();
         let mut index = self.shared.index();
         index.cache(id, put, records.clone(), self.shared.options.cache_bytes);
-        self.shared.release(index);
+        self.shared.publish_and_unlock(index);
         Ok(Some(records))
     }
 
@@ -518,7 +518,7 @@ impl Drop for PinGuard {
     fn drop(&mut self) {
         let mut index = self.shared.index();
         index.unpin(&self.pinned);
-        self.shared.release(index);
+        self.shared.publish_and_unlock(index);
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) struct OpenFiles {
 #[derive(Default)]
 struct State {
     files: BTreeMap<PathBuf, Entry>,
-    uses: u64,
+    lru_clock: u64,
 }
 
 struct Entry {
@@ -71,8 +71,8 @@ impl OpenFiles {
     fn acquire(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.lock();
         loop {
-            state.uses += 1;
-            let last_use = state.uses;
+            state.lru_clock += 1;
+            let last_use = state.lru_clock;
             if let Some(entry) = state.files.get_mut(path) {
                 entry.readers += 1;
                 entry.last_use = last_use;

@@ -19,22 +19,22 @@ use crate::WorkMode;
 use crate::cipher::Cipher;
 
 /// Bytes per read while searching for the next block after a corrupt header.
-const RESYNC_BYTES: usize = 1 << 20;
+const HEADER_SEARCH_BYTES: usize = 1 << 20;
 /// Maximum number of segments scanned in parallel. Each header gives the offset of the next, so one segment must be
 /// scanned with sequential small reads. A disk serves many concurrent small reads almost as fast as one.
 pub(super) const SCANNERS_MAX: usize = 16;
-const SUFFIX: &str = ".blocks";
+const SEGMENT_SUFFIX: &str = ".blocks";
 const LOG_SUFFIX: &str = ".payloads";
 
 /// The name of a segment's file: its number and its salt.
 pub(super) fn file_name(number: u64, salt: u64, is_log: bool) -> String {
-    let suffix = if is_log { LOG_SUFFIX } else { SUFFIX };
+    let suffix = if is_log { LOG_SUFFIX } else { SEGMENT_SUFFIX };
     format!("{number:016x}-{salt:016x}{suffix}")
 }
 
 fn parse_file_name(name: &str) -> Option<(u64, u64, bool)> {
     let (number, salt) = name
-        .strip_suffix(SUFFIX)
+        .strip_suffix(SEGMENT_SUFFIX)
         .or(name.strip_suffix(LOG_SUFFIX))?
         .split_once('-')?;
     let hex = |text: &str| {
@@ -46,7 +46,7 @@ fn parse_file_name(name: &str) -> Option<(u64, u64, bool)> {
 }
 
 /// The result of scanning one segment.
-struct Scanned {
+struct ScannedSegment {
     number: u64,
     file: Arc<SegmentFile>,
     size: u64,
@@ -101,15 +101,15 @@ pub(super) fn scan(
         index.next_sequence = index.next_sequence.max(newest + 1);
         let intact = match copies.len() {
             0 | 1 => None,
-            _ => newest_intact(id, &copies, cipher)?,
+            _ => newest_intact_version(id, &copies, cipher)?,
         };
         let chosen = intact.unwrap_or(copies.len() - 1);
-        index.add_found(copies.swap_remove(chosen));
+        index.add_scanned_block(copies.swap_remove(chosen));
     }
     Ok((index, damaged))
 }
 
-fn newest_intact(
+fn newest_intact_version(
     id: BlockId,
     copies: &[BlockLocation],
     cipher: Option<&Cipher>,
@@ -124,7 +124,7 @@ fn newest_intact(
     Ok(None)
 }
 
-fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scanned>> {
+fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<ScannedSegment>> {
     let mut segments = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path: PathBuf = entry?.path();
@@ -142,7 +142,7 @@ fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scan
             is_log,
             open_files: open_files.clone(),
         });
-        segments.push(Scanned {
+        segments.push(ScannedSegment {
             number,
             size: file.with(|file| file.size())?,
             file,
@@ -153,7 +153,7 @@ fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scan
     Ok(segments)
 }
 
-fn scan_in_parallel(segments: &mut [Scanned]) -> io::Result<()> {
+fn scan_in_parallel(segments: &mut [ScannedSegment]) -> io::Result<()> {
     let share = segments.len().div_ceil(SCANNERS_MAX).max(1);
     std::thread::scope(|scope| {
         let mut scanners = Vec::new();
@@ -170,13 +170,15 @@ fn scan_in_parallel(segments: &mut [Scanned]) -> io::Result<()> {
     })
 }
 
-fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
+fn scan_segment(segment: &mut ScannedSegment) -> io::Result<()> {
     let (file, size) = (&segment.file, segment.size);
     let mut offset = 0;
     let mut bytes = [0; HEADER_LEN + LINK_LEN];
     while offset < size && !file.is_log {
         let read = file.with(|file| file.read_at(&mut bytes, offset))?;
-        match Header::decode(&bytes[..read], file.salt).filter(|h| fits(h, offset, size)) {
+        match Header::decode(&bytes[..read], file.salt)
+            .filter(|h| block_fits_in_file(h, offset, size))
+        {
             Some(header) => {
                 segment.locations.push(BlockLocation {
                     segment: segment.number,
@@ -201,14 +203,14 @@ fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
     Ok(())
 }
 
-fn fits(header: &Header, offset: u64, size: u64) -> bool {
+fn block_fits_in_file(header: &Header, offset: u64, size: u64) -> bool {
     let end = (offset + HEADER_LEN as u64).checked_add(header.payload_len);
     end.is_some_and(|end| end <= size)
 }
 
 /// The offset of the next intact header from `offset` on, or `size`.
 fn next_header(file: &SegmentFile, mut offset: u64, size: u64) -> io::Result<u64> {
-    let mut bytes = vec![0; RESYNC_BYTES];
+    let mut bytes = vec![0; HEADER_SEARCH_BYTES];
     while offset < size {
         let read = file.with(|file| file.read_at(&mut bytes, offset))?;
         if read == 0 {
@@ -217,7 +219,7 @@ fn next_header(file: &SegmentFile, mut offset: u64, size: u64) -> io::Result<u64
         for at in (0..read).step_by(ALIGNMENT as usize) {
             let here = offset + at as u64;
             let header = Header::decode(&bytes[at..read], file.salt);
-            if header.is_some_and(|h| fits(&h, here, size)) {
+            if header.is_some_and(|h| block_fits_in_file(&h, here, size)) {
                 return Ok(here);
             }
         }

@@ -31,7 +31,7 @@ impl BlockStore {
                 false => Err(BlockError::Missing(id)),
             };
         };
-        let result = self.enter_files(&location, reader).and_then(|()| {
+        let result = self.switch_scrub_files(&location, reader).and_then(|()| {
             let cipher = self.shared.options.cipher.as_deref();
             scan::read_block(id, &location, cipher, &reader.decrypted)
         });
@@ -51,7 +51,7 @@ impl BlockStore {
         }
     }
 
-    fn enter_files(
+    fn switch_scrub_files(
         &self,
         location: &BlockLocation,
         reader: &mut ScrubReader,
@@ -115,7 +115,7 @@ mod tests {
     }
 
     /// Returns a store with one written and cached block, and the block's file.
-    fn written(dir: &Path, options: BlockOptions) -> (BlockStore, PathBuf) {
+    fn store_with_written_block(dir: &Path, options: BlockOptions) -> (BlockStore, PathBuf) {
         let store = BlockStore::open(dir, options).unwrap();
         put(&store);
         store.sync_all().unwrap();
@@ -128,7 +128,7 @@ mod tests {
     fn scrub_detects_corruption_of_a_cached_block() {
         for byte in [20, 90] {
             let dir = tempfile::tempdir().unwrap();
-            let (store, path) = written(dir.path(), BlockOptions::default());
+            let (store, path) = store_with_written_block(dir.path(), BlockOptions::default());
             flip_bit(&path, byte * 8).unwrap();
             assert!(store.resident_block(ID).is_some());
             assert!(matches!(verify(&store), Err(BlockError::Corrupt { .. })));
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn deleted_file_is_corruption_unless_block_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, path) = written(dir.path(), BlockOptions::default());
+        let (store, path) = store_with_written_block(dir.path(), BlockOptions::default());
         fs::remove_file(path).unwrap();
         assert!(matches!(verify(&store), Err(BlockError::Corrupt { .. })));
         let _pin = store.pin(&[ID]);
@@ -156,7 +156,7 @@ mod tests {
             disk: disk.clone(),
             ..BlockOptions::default()
         };
-        let (store, _) = written(dir.path(), options);
+        let (store, _) = store_with_written_block(dir.path(), options);
         disk.cut_power();
         assert!(matches!(verify(&store), Err(BlockError::Io { .. })));
         disk.resume();

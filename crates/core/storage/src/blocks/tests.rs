@@ -44,7 +44,7 @@ fn block_is_readable_from_put_until_after_restart() {
     let store = open(dir.path());
     store.put(id(P1, 100), records(100, 50));
     assert_eq!(
-        store.try_resident(id(P1, 100), 103),
+        store.resident_record(id(P1, 100), 103),
         Some(vec![101; 50].into())
     );
     assert_eq!(store.read(id(P1, 100), 103).unwrap(), vec![101; 50]);
@@ -57,10 +57,10 @@ fn block_is_readable_from_put_until_after_restart() {
     let store = open(dir.path());
     assert_eq!(store.partitions(), [P1]);
     assert_eq!(store.ids(P1), [id(P1, 100)]);
-    assert_eq!(store.try_resident(id(P1, 100), 103), None);
+    assert_eq!(store.resident_record(id(P1, 100), 103), None);
     assert_eq!(*store.read_block(id(P1, 100)).unwrap(), records(100, 50));
     assert_eq!(
-        store.try_resident(id(P1, 100), 127),
+        store.resident_record(id(P1, 100), 127),
         Some(vec![109; 50].into())
     );
     assert!(matches!(
@@ -150,7 +150,7 @@ fn dropping_most_blocks_reclaims_disk_space() {
 }
 
 /// Creates a store with 200 blocks in more than a dozen segments.
-fn backlog(dir: &Path, compaction_delay: Duration, work: WorkMode) -> BlockStore {
+fn store_with_backlog(dir: &Path, compaction_delay: Duration, work: WorkMode) -> BlockStore {
     let options = BlockOptions {
         compaction_delay,
         work,
@@ -168,7 +168,7 @@ fn backlog(dir: &Path, compaction_delay: Duration, work: WorkMode) -> BlockStore
 fn backlog_consumed_within_the_compaction_delay_is_not_copied() {
     let copied = |compaction_delay| {
         let dir = tempfile::tempdir().unwrap();
-        let store = backlog(dir.path(), compaction_delay, WorkMode::Manual);
+        let store = store_with_backlog(dir.path(), compaction_delay, WorkMode::Manual);
         for first in 0..200 {
             store.drop_block(id(P1, first));
             while store.work() {}
@@ -183,7 +183,7 @@ fn backlog_consumed_within_the_compaction_delay_is_not_copied() {
 #[test]
 fn idle_store_compacts_sparse_segments_after_the_compaction_delay() {
     let dir = tempfile::tempdir().unwrap();
-    let store = backlog(dir.path(), Duration::from_millis(200), WorkMode::OnThreads);
+    let store = store_with_backlog(dir.path(), Duration::from_millis(200), WorkMode::OnThreads);
     for first in (0..200).filter(|first| first % 10 != 0) {
         store.drop_block(id(P1, first));
     }

@@ -29,9 +29,9 @@ const SYNC_BYTES: u64 = 1 << 20;
 /// The sync threshold while the writer is behind. Fewer, larger syncs give more throughput on a disk with slow syncs.
 const SYNC_BYTES_BEHIND: u64 = 8 << 20;
 /// The writer counts as behind when unwritten blocks exceed their memory limit by more than `limit / this`.
-const BEHIND_DIVISOR: usize = 4;
+const BEHIND_THRESHOLD_DIVISOR: usize = 4;
 /// Once unwritten blocks exceed their memory limit, they are written until only `limit / this` bytes remain.
-const BUDGET_LEFT_DIVISOR: usize = 2;
+const LOW_WATERMARK_DIVISOR: usize = 2;
 /// How often an idle writer checks for a sparse segment whose compaction delay has passed.
 const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -40,15 +40,15 @@ pub(super) struct Writer {
     /// [`WRITE_BYTES`], or less if segments are smaller.
     write_bytes: usize,
     /// The sync requests in progress.
-    waiting: Vec<SyncRequest>,
-    current: Option<Current>,
+    pending_syncs: Vec<SyncRequest>,
+    current: Option<OpenSegment>,
     /// Segments with bytes that are not synced.
     dirty: BTreeMap<u64, Arc<dyn DiskFile>>,
     unsynced_bytes: u64,
     /// Tracks all reads of blocks.
     readers: ReadActivity,
     /// Tracks the reads that missed the cache.
-    file_readers: ReadActivity,
+    disk_read_activity: ReadActivity,
     next_segment: u64,
     /// False if the file system has rejected a hard link.
     can_link: bool,
@@ -57,7 +57,7 @@ pub(super) struct Writer {
 
 /// The segment that is being written.
 #[derive(Clone)]
-struct Current {
+struct OpenSegment {
     number: u64,
     file: Arc<SegmentFile>,
     /// Stays open until the segment is synced, because a sync on a reopened file might not report earlier write errors.
@@ -71,7 +71,7 @@ enum Job {
     WriteBehind,
     Write(PendingWrite),
     Compact(u64),
-    End,
+    Stop,
 }
 
 /// The next job, if there is any.
@@ -80,23 +80,25 @@ fn next_job(index: &mut MutexGuard<'_, Index>, shared: &Shared) -> Option<Job> {
         return Some(Job::Sync(std::mem::take(&mut index.syncs)));
     }
     if index.closed {
-        return Some(Job::End);
+        return Some(Job::Stop);
     }
-    let empty = index.take_empty();
+    let empty = index.take_empty_segments();
     if !empty.is_empty() {
-        index.publish(&shared.stats);
+        index.publish_stats(&shared.stats);
         return Some(Job::Delete(empty));
     }
-    if index.over_budget(&shared.options) {
+    if index.is_over_unwritten_limit(&shared.options) {
         return Some(Job::WriteBehind);
     }
-    if let Some(block) = index.next_of_backlog() {
+    if let Some(block) = index.next_backlog_block() {
         return Some(Job::Write(block));
     }
-    index.sparse(&shared.options).map(Job::Compact)
+    index
+        .next_segment_to_compact(&shared.options)
+        .map(Job::Compact)
 }
 
-fn wait(shared: &Shared) -> Job {
+fn wait_for_job(shared: &Shared) -> Job {
     let mut index = shared.index();
     loop {
         if let Some(job) = next_job(&mut index, shared) {
@@ -140,10 +142,10 @@ impl Writer {
         let segment_bytes = usize::try_from(shared.options.segment_bytes).unwrap_or(WRITE_BYTES);
         Self {
             readers: ReadActivity::new(shared.options.segment_bytes),
-            file_readers: ReadActivity::new(shared.options.segment_bytes),
+            disk_read_activity: ReadActivity::new(shared.options.segment_bytes),
             shared,
             write_bytes: WRITE_BYTES.min(segment_bytes),
-            waiting: Vec::new(),
+            pending_syncs: Vec::new(),
             current: None,
             dirty: BTreeMap::new(),
             unsynced_bytes: 0,
@@ -156,8 +158,8 @@ impl Writer {
     /// Runs jobs until the store is closed.
     pub(super) fn run(mut self) {
         loop {
-            let job = wait(&self.shared);
-            if !self.serve(job) {
+            let job = wait_for_job(&self.shared);
+            if !self.run_job(job) {
                 return;
             }
         }
@@ -166,14 +168,14 @@ impl Writer {
     /// Runs one job. Returns false if there is none, or if the writer has stopped.
     pub(super) fn do_next_job(&mut self) -> bool {
         let job = next_job(&mut self.shared.index(), &self.shared);
-        job.is_some_and(|job| self.serve(job))
+        job.is_some_and(|job| self.run_job(job))
     }
 
-    fn serve(&mut self, job: Job) -> bool {
+    fn run_job(&mut self, job: Job) -> bool {
         let result = match job {
-            Job::End => return false,
+            Job::Stop => return false,
             Job::Sync(requests) => {
-                self.waiting = requests;
+                self.pending_syncs = requests;
                 self.serve_syncs()
             }
             Job::Delete(segments) => self.delete(&segments),
@@ -182,21 +184,21 @@ impl Writer {
             Job::Compact(segment) => self.compact(segment),
         };
         if let Err(e) = result {
-            fail(&self.shared, &e, std::mem::take(&mut self.waiting));
+            fail(&self.shared, &e, std::mem::take(&mut self.pending_syncs));
             return false;
         }
         true
     }
 
     fn serve_syncs(&mut self) -> io::Result<()> {
-        let requests = std::mem::take(&mut self.waiting);
+        let requests = std::mem::take(&mut self.pending_syncs);
         let result = requests
             .iter()
             .try_for_each(|r| self.write_all(r))
             .and_then(|()| self.sync_dirty());
         match result {
             Ok(()) => reply(requests, || Ok(())),
-            Err(_) => self.waiting = requests,
+            Err(_) => self.pending_syncs = requests,
         }
         result
     }
@@ -208,7 +210,7 @@ impl Writer {
             let chunk = {
                 let index = self.shared.index();
                 let puts = from..index.sync_put_limit(request);
-                index.take_unwritten(puts, request.partition, self.write_bytes)
+                index.unwritten_blocks(puts, request.partition, self.write_bytes)
             };
             let Some(last) = chunk.last() else {
                 return Ok(());
@@ -219,7 +221,7 @@ impl Writer {
     }
 
     fn write_behind(&mut self) -> io::Result<()> {
-        let left = self.shared.options.unwritten_bytes / BUDGET_LEFT_DIVISOR;
+        let left = self.shared.options.unwritten_bytes / LOW_WATERMARK_DIVISOR;
         loop {
             let chunk = {
                 let index = self.shared.index();
@@ -227,7 +229,7 @@ impl Writer {
                 if index.unwritten_bytes() <= left || !index.syncs.is_empty() || index.closed {
                     return Ok(());
                 }
-                index.take_unwritten(.., None, self.write_bytes)
+                index.unwritten_blocks(.., None, self.write_bytes)
             };
             self.write(&chunk)?;
         }
@@ -246,7 +248,7 @@ impl Writer {
         if blocks.is_empty() {
             return Ok(());
         }
-        let Current {
+        let OpenSegment {
             number,
             file,
             handle,
@@ -301,7 +303,7 @@ impl Writer {
     fn is_sync_due(&self) -> bool {
         let budget = self.shared.options.unwritten_bytes;
         let beyond = self.shared.index().unwritten_bytes().saturating_sub(budget);
-        let is_behind = beyond > budget / BEHIND_DIVISOR;
+        let is_behind = beyond > budget / BEHIND_THRESHOLD_DIVISOR;
         self.unsynced_bytes
             >= if is_behind {
                 SYNC_BYTES_BEHIND
@@ -331,14 +333,14 @@ impl Writer {
         let mut index = self.shared.index();
         index.extend_segment(number, end, full);
         for (block, location) in blocks.iter().zip(locations) {
-            index.written(block, location, self.shared.options.cache_bytes, is_read);
+            index.mark_written(block, location, self.shared.options.cache_bytes, is_read);
         }
-        index.publish(stats);
+        index.publish_stats(stats);
     }
 
     /// The segment to write to, and the offset in it. A restart always starts a new segment, because the end of the old
     /// one may be torn.
-    fn segment(&mut self) -> io::Result<Current> {
+    fn segment(&mut self) -> io::Result<OpenSegment> {
         if let Some(current) = &self.current {
             return Ok(current.clone());
         }
@@ -358,7 +360,7 @@ impl Writer {
         self.shared
             .index()
             .add_segment(number, Segment::new(file.clone(), 0, false));
-        let current = Current {
+        let current = OpenSegment {
             number,
             file,
             handle,
@@ -369,7 +371,9 @@ impl Writer {
 
     fn sync_dirty(&mut self) -> io::Result<()> {
         let reads = self.shared.stats.misses.load(Relaxed);
-        let is_read = self.file_readers.expects_reads(self.unsynced_bytes, reads);
+        let is_read = self
+            .disk_read_activity
+            .expects_reads(self.unsynced_bytes, reads);
         for (_, file) in std::mem::take(&mut self.dirty) {
             file.sync()?;
             if !is_read {

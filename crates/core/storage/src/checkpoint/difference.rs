@@ -71,7 +71,7 @@ impl Difference {
 
     /// Writes all batches but the last, and returns the last one so that the caller can add the manifest to it.
     pub(super) fn write(&self, db: &Db, tree: &Tree, rows: &[Row]) -> sled::Result<Batch> {
-        let mut batches = Batches::to(db, tree);
+        let mut batches = Batches::new(db, tree);
         for key in &self.removed {
             batches.batch_for(key.len())?.remove(key);
         }
@@ -103,7 +103,7 @@ struct Batches<'a> {
 }
 
 impl<'a> Batches<'a> {
-    fn to(db: &'a Db, tree: &'a Tree) -> Self {
+    fn new(db: &'a Db, tree: &'a Tree) -> Self {
         Self {
             db,
             tree,

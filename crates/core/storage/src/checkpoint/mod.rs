@@ -181,7 +181,7 @@ pub struct CheckpointStore {
     db: RwLock<Option<Db>>,
     failure: Mutex<String>,
     /// Serializes saves, which share one disk and one database.
-    saving: Mutex<()>,
+    save_lock: Mutex<()>,
     /// Held while the directory for a temporary copy is in use.
     scratch: Mutex<()>,
     files: Mutex<DirectorySync>,
@@ -237,7 +237,7 @@ impl CheckpointStore {
             path: dir.to_owned(),
             db: RwLock::new(Some(db)),
             failure: Mutex::new(String::new()),
-            saving: Mutex::new(()),
+            save_lock: Mutex::new(()),
             scratch: Mutex::new(()),
             files: Mutex::new(files),
             cipher: None,
@@ -283,7 +283,10 @@ impl CheckpointStore {
         meta: CheckpointMeta,
         rows: &[(Bytes, Bytes)],
     ) -> Result<SaveReport, CheckpointError> {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self
+            .save_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let rows = self.encode_rows(partition, rows);
         levada_descriptors::wait_until_available();
         self.with_db(|db| {
@@ -317,7 +320,10 @@ impl CheckpointStore {
     /// Loads the newest intact checkpoint. Returns `None` if the partition has no checkpoint.
     pub fn load(&self, partition: PartitionId) -> Result<Option<Checkpoint>, CheckpointError> {
         // The lock prevents the database from being replaced while its trees are in use.
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self
+            .save_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let generations = self.with_db(|db| {
             let known: BTreeSet<_> = db.tree_names().into_iter().collect();
             let mut generations = Vec::new();
@@ -397,7 +403,10 @@ impl CheckpointStore {
 
     /// Removes both generations of a partition.
     pub fn remove(&self, partition: PartitionId) -> Result<(), CheckpointError> {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self
+            .save_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         levada_descriptors::wait_until_available();
         self.with_db(|db| {
             for generation in GENERATIONS {

@@ -21,9 +21,9 @@ use crate::disk::{remove_dir, sync_dir};
 const BLOB_BYTES_MIN: u64 = 4 << 20;
 const FILE_BYTES_MIN: u64 = 64 << 20;
 /// Minimum size of a database that is rewritten while it is in use.
-const OPEN_BYTES_MIN: u64 = 32 << 20;
+const ONLINE_REWRITE_BYTES_MIN: u64 = 32 << 20;
 /// The main file is normally up to this many times as large as its rows.
-const AMPLIFICATION_MAX: u64 = 8;
+const SPACE_AMPLIFICATION_MAX: u64 = 8;
 /// Maximum size of the rows that a rewrite copies. Copying runs at a few tens of MiB per second, and must not delay
 /// startup for long.
 const COPIED_BYTES_MAX: u64 = 256 << 20;
@@ -50,11 +50,14 @@ impl CheckpointStore {
         let Ok(_scratch) = self.scratch.try_lock() else {
             return Ok(());
         };
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self
+            .save_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         levada_descriptors::check_available()?;
         let parent = self.path.join("..");
         let is_mount_point = fs::metadata(parent)?.dev() != fs::metadata(&self.path)?.dev();
-        if is_mount_point || !self.is_wasteful(OPEN_BYTES_MIN)? {
+        if is_mount_point || !self.is_wasteful(ONLINE_REWRITE_BYTES_MIN)? {
             return Ok(());
         }
         tracing::info!("reclaiming the unused space of the checkpoints");
@@ -97,13 +100,13 @@ impl CheckpointStore {
             .free_bytes
             .saturating_sub(FILE_BYTES_MIN);
         let limit = (blob_bytes * 2 / 3)
-            .max(file_bytes / AMPLIFICATION_MAX)
-            .min(free_bytes / AMPLIFICATION_MAX)
+            .max(file_bytes / SPACE_AMPLIFICATION_MAX)
+            .min(free_bytes / SPACE_AMPLIFICATION_MAX)
             .min(COPIED_BYTES_MAX);
         if limit == 0 || blob_bytes + file_bytes < bytes_min {
             return Ok(false);
         }
-        self.with_db(|db| has_fewer_bytes(db, limit))
+        self.with_db(|db| is_row_size_below(db, limit))
             .map_err(io::Error::other)
     }
 
@@ -136,7 +139,7 @@ pub(super) fn exchange(dir: &Path, copy: &Path) -> io::Result<()> {
     sync_dir(&dir.join(".."))
 }
 
-fn has_fewer_bytes(db: &Db, limit: u64) -> sled::Result<bool> {
+fn is_row_size_below(db: &Db, limit: u64) -> sled::Result<bool> {
     let mut bytes = 0;
     for name in db.tree_names() {
         for row in cache::scan(&db.open_tree(name)?, &[]) {

@@ -11,7 +11,7 @@ use super::row::MANIFEST_KEY;
 use super::{GENERATIONS, TREE_PREFIX, cache};
 
 /// Maximum number of scans of one tree. If all of them fail, even at different pages, the tree counts as corrupt.
-const SCANS_MAX: usize = 16;
+const SCAN_ATTEMPTS_MAX: usize = 16;
 
 /// Returns the names of the trees that have a corrupt page, if all of them can be discarded.
 ///
@@ -35,7 +35,7 @@ pub(super) fn discardable_corrupt_trees(db: &Db) -> sled::Result<BTreeSet<IVec>>
 /// relocate a page of another tree, and fail because that page is corrupt.
 fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
     let mut previous = None;
-    for _ in 0..SCANS_MAX {
+    for _ in 0..SCAN_ATTEMPTS_MAX {
         match cache::scan(tree, &[]).try_for_each(|row| row.map(drop)) {
             Err(sled::Error::Corruption { at, .. }) if previous == Some(at) => break,
             Err(sled::Error::Corruption { at, .. }) => previous = Some(at),

@@ -53,7 +53,10 @@ impl CheckpointStore {
             // Copy again under the save lock, for a consistent result. This delays saves only briefly, because the
             // files are in the page cache and only changed chunks are written.
             let expected = {
-                let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+                let _saving = self
+                    .save_lock
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner);
                 for name in self.files_to_copy()? {
                     update_copy(&self.path.join(&name), &copy.join(&name), &|_| Ok(()))?;
                 }
@@ -77,7 +80,10 @@ impl CheckpointStore {
                 let reason = "the directory is a mount point; replace this node";
                 return Err(io::Error::new(ErrorKind::CrossesDevices, reason));
             }
-            let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+            let _saving = self
+                .save_lock
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
             let new = Self::open(scratch).map_err(io::Error::other)?;
             let new = new.with_cipher(self.cipher.clone());
             let stored = self.newest().clone();

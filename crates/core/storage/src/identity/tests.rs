@@ -122,7 +122,7 @@ fn open_succeeds_after_interrupted_first_start() {
 }
 
 /// Creates a data directory with a node's files, and some files that belong to no node.
-fn used(path: &Path) -> NodeId {
+fn create_populated_dir(path: &Path) -> NodeId {
     let mut data = DataDir::open(path).unwrap();
     data.set_cluster(7, "a").unwrap();
     for subdir in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, TLS_DIR] {
@@ -138,7 +138,7 @@ fn used(path: &Path) -> NodeId {
 }
 
 /// Asserts that the directory belongs to a new node, and that all of the old node's data was moved to `aside`.
-fn expect_set_aside(path: &Path, old_id: NodeId, aside: &Path) {
+fn assert_quarantined(path: &Path, old_id: NodeId, aside: &Path) {
     let new = DataDir::open(path).unwrap();
     assert_ne!(new.node_id(), old_id);
     assert_eq!(new.node().cluster_id, None);
@@ -159,10 +159,10 @@ fn expect_set_aside(path: &Path, old_id: NodeId, aside: &Path) {
 fn quarantine_moves_the_old_nodes_data_to_a_subdirectory() {
     let dir = tempfile::tempdir().unwrap();
     for n in 1..3 {
-        let old_id = used(dir.path());
-        let aside = DataDir::open(dir.path()).unwrap().set_aside().unwrap();
+        let old_id = create_populated_dir(dir.path());
+        let aside = DataDir::open(dir.path()).unwrap().quarantine().unwrap();
         assert_eq!(aside, dir.path().join(format!("damaged-{n}")));
-        expect_set_aside(dir.path(), old_id, &aside);
+        assert_quarantined(dir.path(), old_id, &aside);
     }
 }
 
@@ -172,7 +172,7 @@ fn open_resumes_an_interrupted_quarantine() {
     const ENTRIES: [&str; 5] = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, "notes"];
     for moved in 0..=ENTRIES.len() + 1 {
         let dir = tempfile::tempdir().unwrap();
-        let old_id = used(dir.path());
+        let old_id = create_populated_dir(dir.path());
         set_aside::start(dir.path(), NODE_FILE).unwrap();
         for subdir in ENTRIES.iter().take(moved) {
             std::fs::rename(
@@ -186,7 +186,7 @@ fn open_resumes_an_interrupted_quarantine() {
         }
         assert_eq!(DataDir::peek(dir.path()).unwrap(), None);
         drop(DataDir::open(dir.path()).unwrap());
-        expect_set_aside(dir.path(), old_id, &dir.path().join("damaged-1"));
+        assert_quarantined(dir.path(), old_id, &dir.path().join("damaged-1"));
         assert!(!dir.path().join("set-aside").exists());
     }
 }
@@ -194,13 +194,13 @@ fn open_resumes_an_interrupted_quarantine() {
 #[test]
 fn quarantine_that_fails_to_start_leaves_the_node_unchanged() {
     let dir = tempfile::tempdir().unwrap();
-    let old_id = used(dir.path());
+    let old_id = create_populated_dir(dir.path());
     std::fs::create_dir(dir.path().join("set-aside")).unwrap();
     assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), old_id);
     for n in 1..=100 {
         std::fs::create_dir(dir.path().join(format!("damaged-{n}"))).unwrap();
     }
-    let error = DataDir::open(dir.path()).unwrap().set_aside().unwrap_err();
+    let error = DataDir::open(dir.path()).unwrap().quarantine().unwrap_err();
     assert!(
         error
             .to_string()
@@ -215,7 +215,7 @@ fn data_directory_is_accessible_only_to_its_owner() {
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
-    used(&path);
+    create_populated_dir(&path);
     let everything = || {
         let stores = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|subdir| path.join(subdir));
         assert_eq!((mode(&path), mode(&path.join(NODE_FILE))), (0o700, 0o600));

@@ -21,7 +21,7 @@ const WRITE_BYTES_MAX: usize = 2 << 20;
 const ZERO_AHEAD_BYTES: usize = 512 << 10;
 /// Maximum size of a write that also zeroes the pages ahead. For a larger one, the saving would not offset writing each
 /// page twice.
-const SMALL_BYTES_MAX: usize = ZERO_AHEAD_BYTES / 8;
+const SMALL_WRITE_BYTES_MAX: usize = ZERO_AHEAD_BYTES / 8;
 
 /// The writer of one file.
 pub(super) struct Appender {
@@ -100,7 +100,7 @@ impl Appender {
             self.size = self.file.size()?;
         }
         if self.unwritten.is_some_and(|from| from < padded_end) {
-            if bytes.len() <= SMALL_BYTES_MAX {
+            if bytes.len() <= SMALL_WRITE_BYTES_MAX {
                 let available = self.size.saturating_sub(padded_end);
                 padded += available.min(ZERO_AHEAD_BYTES as u64) as usize / PAGE_BYTES * PAGE_BYTES;
             }

@@ -22,7 +22,7 @@ pub(super) struct EngineDisk {
 
 impl EngineDisk {
     fn wrap(&self, file: Arc<dyn DiskFile>, path: &Path, writable: bool) -> EngineFile {
-        let number = files::number_of(path, files::REWRITE);
+        let number = files::file_number(path, files::REWRITE_SUFFIX);
         EngineFile {
             file,
             path: path.to_owned(),
@@ -71,7 +71,7 @@ impl FileSystem for EngineDisk {
         let path = path.as_ref();
         // Wait for free descriptors, because raft-engine opens the directory next, and panics if that fails.
         levada_descriptors::wait_until_available();
-        if files::number_of(path, files::APPEND).is_some() {
+        if files::file_number(path, files::APPEND_SUFFIX).is_some() {
             self.files.add(path);
         }
         Ok(self.wrap(self.disk.create(path)?, path, true))
@@ -85,11 +85,11 @@ impl FileSystem for EngineDisk {
 
     fn delete<P: AsRef<Path>>(&self, path: P) -> io::Result<()> {
         let path = path.as_ref();
-        if files::number_of(path, files::APPEND).is_some() {
+        if files::file_number(path, files::APPEND_SUFFIX).is_some() {
             return self.files.remove(&*self.disk, path);
         }
         // Do not delete spare files. At startup raft-engine mistakes them for its own, and tries to.
-        if files::number_of(path, files::SPARE).is_some() {
+        if files::file_number(path, files::SPARE_SUFFIX).is_some() {
             return Ok(());
         }
         self.disk.delete(path)
@@ -109,7 +109,7 @@ impl FileSystem for EngineDisk {
             tracked: file
                 .rewrite
                 .is_none()
-                .then(|| self.files.opened(&file.path)),
+                .then(|| self.files.track_opened_file(&file.path)),
             files: self.files.clone(),
             at: Cursor { file, offset: 0 },
         })

@@ -177,7 +177,7 @@ fn crash(mut log: LogStore, disk: &FaultDisk) {
     disk.restore().unwrap();
 }
 
-fn power_cuts(seed: u64) {
+fn run_power_cut_cycles(seed: u64) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("log");
     let disk = FaultDisk::new(seed);
@@ -233,7 +233,7 @@ fn power_cuts(seed: u64) {
 #[test]
 fn acknowledged_writes_survive_power_cuts() {
     for seed in seeds(60) {
-        power_cuts(seed);
+        run_power_cut_cycles(seed);
     }
 }
 

@@ -10,33 +10,33 @@ use std::path::{Path, PathBuf};
 use crate::disk::Disk;
 
 /// The suffix of the append queue's files.
-pub(super) const APPEND: &str = ".raftlog";
+pub(super) const APPEND_SUFFIX: &str = ".raftlog";
 /// The suffix of spare files.
-pub(super) const SPARE: &str = ".raftlog.reserved";
+pub(super) const SPARE_SUFFIX: &str = ".raftlog.reserved";
 /// The suffix of the rewrite queue's files.
-pub(super) const REWRITE: &str = ".rewrite";
+pub(super) const REWRITE_SUFFIX: &str = ".rewrite";
 const NUMBER_LEN: usize = 16;
 
 /// Lists the files of raft-engine's append queue by number. Empty if the directory does not exist.
-pub(super) fn numbered(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
-    with_suffix(dir, APPEND)
+pub(super) fn list_append_files(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
+    list_with_suffix(dir, APPEND_SUFFIX)
 }
 
 /// The number of a file, if it belongs to the queue with this suffix.
-pub(super) fn number_of(path: &Path, suffix: &str) -> Option<u64> {
+pub(super) fn file_number(path: &Path, suffix: &str) -> Option<u64> {
     let digits = path.file_name()?.to_str()?.strip_suffix(suffix)?;
     digits.parse().ok().filter(|_| digits.len() == NUMBER_LEN)
 }
 
 /// Lists the files with this suffix by number.
-pub(super) fn with_suffix(dir: &Path, suffix: &str) -> io::Result<BTreeMap<u64, PathBuf>> {
+pub(super) fn list_with_suffix(dir: &Path, suffix: &str) -> io::Result<BTreeMap<u64, PathBuf>> {
     if !dir.try_exists()? {
         return Ok(BTreeMap::new());
     }
     let mut files = BTreeMap::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        if let Some(number) = number_of(&path, suffix) {
+        if let Some(number) = file_number(&path, suffix) {
             files.insert(number, path);
         }
     }
@@ -44,15 +44,15 @@ pub(super) fn with_suffix(dir: &Path, suffix: &str) -> io::Result<BTreeMap<u64, 
 }
 
 /// Deletes the files that raft-engine ignores. Must be called only after all partitions were recovered without them.
-pub(super) fn delete_left_over(dir: &Path, disk: &dyn Disk) -> io::Result<()> {
-    for path in left_over(numbered(dir)?) {
+pub(super) fn delete_leftover_files(dir: &Path, disk: &dyn Disk) -> io::Result<()> {
+    for path in leftover_files(list_append_files(dir)?) {
         disk.delete(&path)?;
     }
     Ok(())
 }
 
 /// The files before the last gap in the numbers.
-fn left_over(files: BTreeMap<u64, PathBuf>) -> Vec<PathBuf> {
+fn leftover_files(files: BTreeMap<u64, PathBuf>) -> Vec<PathBuf> {
     let numbers: Vec<u64> = files.keys().copied().collect();
     let first = numbers
         .windows(2)
@@ -69,9 +69,9 @@ fn left_over(files: BTreeMap<u64, PathBuf>) -> Vec<PathBuf> {
 mod tests {
     use super::*;
 
-    fn left(numbers: &[u64]) -> Vec<u64> {
+    fn leftover_numbers(numbers: &[u64]) -> Vec<u64> {
         let named = |n: &u64| (*n, PathBuf::from(n.to_string()));
-        left_over(numbers.iter().map(named).collect())
+        leftover_files(numbers.iter().map(named).collect())
             .iter()
             .map(|path| {
                 path.to_str()
@@ -83,9 +83,9 @@ mod tests {
 
     #[test]
     fn files_before_the_last_numbering_gap_are_leftovers() {
-        assert_eq!(left(&[]), [0; 0]);
-        assert_eq!(left(&[7]), [0; 0]);
-        assert_eq!(left(&[7, 8, 9]), [0; 0]);
-        assert_eq!(left(&[1, 2, 5, 8, 9]), [1, 2, 5]);
+        assert_eq!(leftover_numbers(&[]), [0; 0]);
+        assert_eq!(leftover_numbers(&[7]), [0; 0]);
+        assert_eq!(leftover_numbers(&[7, 8, 9]), [0; 0]);
+        assert_eq!(leftover_numbers(&[1, 2, 5, 8, 9]), [1, 2, 5]);
     }
 }

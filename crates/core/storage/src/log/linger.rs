@@ -14,17 +14,17 @@ use levada_types::PartitionId;
 
 /// A disk counts as slow if its syncs take at least this long. A faster disk needs no linger: partitions that alternate
 /// between batches use the CPUs better.
-const SLOW_SYNC: Duration = Duration::from_millis(2);
+const SLOW_SYNC_THRESHOLD: Duration = Duration::from_millis(2);
 /// A sync latency sample is capped at twice the moving average plus this margin, so that a single stall does not mark
 /// the disk as slow.
-const SYNC_STEP: Duration = Duration::from_micros(100);
+const SYNC_SAMPLE_MARGIN: Duration = Duration::from_micros(100);
 /// Only batches up to this size can raise the average sync latency. A larger batch may be slow because of its size.
-const SMALL_BYTES_MAX: usize = 128 * 1024;
+const SMALL_BATCH_BYTES_MAX: usize = 128 * 1024;
 /// The writer lingers only for a batch up to this size. A larger batch amortizes its sync, and lingering would limit
 /// throughput.
-const WAITING_BYTES_MAX: usize = 512 * 1024;
+const LINGER_BATCH_BYTES_MAX: usize = 512 * 1024;
 /// The maximum linger time, however slow the disk is, because votes and heartbeats may be queued behind it.
-const WAIT_MAX: Duration = Duration::from_millis(20);
+const LINGER_MAX: Duration = Duration::from_millis(20);
 /// A partition's write pattern is evicted after it has been idle for this many sync durations.
 const EVICT_AFTER_SYNCS: u32 = 8;
 
@@ -72,7 +72,7 @@ impl Linger {
     }
 
     /// Records a batch of `bytes` that became durable at `now`, and when each of its operations was queued.
-    pub(super) fn written(
+    pub(super) fn record_batch(
         &mut self,
         queued: impl IntoIterator<Item = (PartitionId, Instant)>,
         bytes: usize,
@@ -80,14 +80,14 @@ impl Linger {
         now: Instant,
     ) {
         let sample_max = match bytes {
-            ..=SMALL_BYTES_MAX => 2 * self.sync + SYNC_STEP,
+            ..=SMALL_BATCH_BYTES_MAX => 2 * self.sync + SYNC_SAMPLE_MARGIN,
             _ => self.sync,
         };
         let sync = (7 * self.sync + took.min(sample_max)) / 8;
         self.sync = sync;
-        self.slow_disk.set(sync >= SLOW_SYNC);
+        self.slow_disk.set(sync >= SLOW_SYNC_THRESHOLD);
         self.expected.clear();
-        if sync < SLOW_SYNC {
+        if sync < SLOW_SYNC_THRESHOLD {
             return self.patterns.clear();
         }
         let pause_max = 2 * sync;
@@ -103,25 +103,25 @@ impl Linger {
                 pattern.completed_at = now;
                 // Wait only for a partition that usually writes again well within one sync. A longer wait would delay
                 // the other partitions by as much as it saves this one.
-                if pattern.pause < (sync * 4 / 5).min(WAIT_MAX) {
+                if pattern.pause < (sync * 4 / 5).min(LINGER_MAX) {
                     self.expected.insert(partition);
                 }
             }
         }
         self.patterns
             .retain(|_, pattern| now - pattern.completed_at < EVICT_AFTER_SYNCS * sync);
-        self.until = Some(now + sync.min(WAIT_MAX));
+        self.until = Some(now + sync.min(LINGER_MAX));
     }
 
     /// Records that an operation is queued for the next batch.
-    pub(super) fn arrived(&mut self, partition: PartitionId) {
+    pub(super) fn record_arrival(&mut self, partition: PartitionId) {
         self.expected.remove(&partition);
     }
 
     /// How much longer a batch of `bytes` should wait for expected partitions, if at all.
     pub(super) fn wait(&self, bytes: usize, now: Instant) -> Option<Duration> {
         let until = self.until.filter(|until| now < *until)?;
-        (!self.expected.is_empty() && bytes <= WAITING_BYTES_MAX).then(|| until - now)
+        (!self.expected.is_empty() && bytes <= LINGER_BATCH_BYTES_MAX).then(|| until - now)
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
-    const SYNC: Duration = Duration::from_millis(8);
+    const SYNC_LATENCY: Duration = Duration::from_millis(8);
     /// Enough simulated batches for the moving averages to converge.
     const ITERATIONS: usize = 200;
 
@@ -167,7 +167,7 @@ mod tests {
                     break;
                 }
                 now = now.max(at);
-                linger.arrived(partition);
+                linger.record_arrival(partition);
                 batch.push((partition, at));
             }
             now += linger.wait(0, now).unwrap_or_default() + sync;
@@ -175,7 +175,7 @@ mod tests {
                 let n = partition.0 as usize;
                 (waited[n], due[n]) = (now - *at, now + pauses[n]);
             }
-            linger.written(batch, 0, sync, now);
+            linger.record_batch(batch, 0, sync, now);
         }
         (now, waited.iter().sum::<Duration>() / waited.len() as u32)
     }
@@ -184,7 +184,7 @@ mod tests {
     /// point.
     fn expecting_two(now: Instant) -> (Linger, Instant) {
         let mut linger = Linger::default();
-        let (now, _) = run(&mut linger, SYNC, &[MS; 2], now);
+        let (now, _) = run(&mut linger, SYNC_LATENCY, &[MS; 2], now);
         assert_eq!(linger.expected.len(), 2);
         (linger, now)
     }
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn busy_partitions_wait_for_only_one_sync() {
         for count in [1, 2, 3, 8] {
-            for sync in [3 * MS, SYNC, 100 * MS] {
+            for sync in [3 * MS, SYNC_LATENCY, 100 * MS] {
                 let (_, waited) = run(
                     &mut Linger::default(),
                     sync,
@@ -206,7 +206,11 @@ mod tests {
 
     #[test]
     fn no_linger_on_fast_disk_or_after_long_pauses() {
-        for (sync, pause) in [(MS, MS / 10), (SYNC, SYNC), (100 * MS, WAIT_MAX)] {
+        for (sync, pause) in [
+            (MS, MS / 10),
+            (SYNC_LATENCY, SYNC_LATENCY),
+            (100 * MS, LINGER_MAX),
+        ] {
             let mut linger = Linger::default();
             let (now, _) = run(&mut linger, sync, &[pause; 3], Instant::now());
             assert_eq!(linger.wait(0, now), None, "{sync:?}, {pause:?}");
@@ -217,25 +221,30 @@ mod tests {
     #[test]
     fn linger_ends_on_last_arrival_large_batch_or_timeout() {
         let (mut linger, now) = expecting_two(Instant::now());
-        let left = linger.wait(WAITING_BYTES_MAX, now).unwrap();
-        assert!(SYNC - left < MS / 100, "{left:?}");
-        assert_eq!(linger.wait(WAITING_BYTES_MAX + 1, now), None);
+        let left = linger.wait(LINGER_BATCH_BYTES_MAX, now).unwrap();
+        assert!(SYNC_LATENCY - left < MS / 100, "{left:?}");
+        assert_eq!(linger.wait(LINGER_BATCH_BYTES_MAX + 1, now), None);
         assert_eq!(linger.wait(0, now + left), None);
-        linger.arrived(PartitionId(1));
+        linger.record_arrival(PartitionId(1));
         assert_eq!(linger.wait(0, now + MS), Some(left - MS));
-        linger.arrived(PartitionId(0));
+        linger.record_arrival(PartitionId(0));
         assert_eq!(linger.wait(0, now), None);
         let (now, _) = run(&mut linger, 100 * MS, &[MS; 2], now);
-        assert_eq!(linger.wait(0, now), Some(WAIT_MAX));
+        assert_eq!(linger.wait(0, now), Some(LINGER_MAX));
     }
 
     #[test]
     fn idle_partition_is_no_longer_awaited_after_one_batch() {
         let (mut linger, mut now) = expecting_two(Instant::now());
         for _ in 0..EVICT_AFTER_SYNCS {
-            linger.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);
-            now += MS + SYNC;
-            linger.arrived(PartitionId(0));
+            linger.record_batch(
+                [(PartitionId(0), now + MS)],
+                0,
+                SYNC_LATENCY,
+                now + MS + SYNC_LATENCY,
+            );
+            now += MS + SYNC_LATENCY;
+            linger.record_arrival(PartitionId(0));
             assert_eq!(linger.wait(0, now), None);
         }
         assert_eq!(linger.patterns.len(), 1);
@@ -245,12 +254,14 @@ mod tests {
     fn single_stall_or_large_batches_do_not_mark_disk_slow() {
         let mut linger = Linger::default();
         let (now, _) = run(&mut linger, MS, &[MS], Instant::now());
-        linger.written([], 0, 5_000 * MS, now);
-        (0..ITERATIONS).for_each(|_| linger.written([], SMALL_BYTES_MAX + 1, SYNC, now));
+        linger.record_batch([], 0, 5_000 * MS, now);
+        (0..ITERATIONS)
+            .for_each(|_| linger.record_batch([], SMALL_BATCH_BYTES_MAX + 1, SYNC_LATENCY, now));
         assert!(!linger.slow_disk.is_slow());
-        (0..ITERATIONS).for_each(|_| linger.written([], SMALL_BYTES_MAX, SYNC, now));
+        (0..ITERATIONS)
+            .for_each(|_| linger.record_batch([], SMALL_BATCH_BYTES_MAX, SYNC_LATENCY, now));
         assert!(linger.slow_disk.is_slow());
-        (0..ITERATIONS).for_each(|_| linger.written([], SMALL_BYTES_MAX + 1, MS, now));
+        (0..ITERATIONS).for_each(|_| linger.record_batch([], SMALL_BATCH_BYTES_MAX + 1, MS, now));
         assert!(
             !linger.slow_disk.is_slow(),
             "a fast large batch shows that the disk is fast"

@@ -48,7 +48,7 @@ impl LogFiles {
     }
 
     /// Describes a file that was opened for writing.
-    pub(super) fn opened(&self, path: &Path) -> Arc<LogFile> {
+    pub(super) fn track_opened_file(&self, path: &Path) -> Arc<LogFile> {
         Arc::new(LogFile {
             id: rand::random(),
             target_bytes: self.file_bytes,

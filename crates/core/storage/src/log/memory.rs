@@ -18,7 +18,7 @@ use super::location::{CachedEntry, TrackedEntry};
 const ENTRY_OVERHEAD_BYTES: usize = 64;
 /// Maximum length of [`Memory::eviction_queue`]. Without a limit, an idle partition's append at the front would block
 /// the queue, which would then grow indefinitely.
-const AGING_MARKS_MAX: usize = 65_536;
+const EVICTION_QUEUE_LEN_MAX: usize = 65_536;
 
 /// One partition's bounds, state and newest entries.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ struct Cached {
     seq: u64,
 }
 
-fn cost(bytes: &Bytes) -> usize {
+fn memory_cost(bytes: &Bytes) -> usize {
     bytes.len() + ENTRY_OVERHEAD_BYTES
 }
 
@@ -81,7 +81,7 @@ pub(super) struct Memory {
     cache_bytes: usize,
     cache_bytes_max: usize,
     /// Appends in eviction order, as (partition, last index, operation number).
-    aging: VecDeque<(PartitionId, u64, u64)>,
+    eviction_queue: VecDeque<(PartitionId, u64, u64)>,
     /// Sequence number of the last operation that is on disk.
     written_seq: u64,
 }
@@ -205,8 +205,8 @@ impl Memory {
             tracked: TrackedEntry::for_large_entry(&e.bytes),
             seq,
         }));
-        self.cache_bytes += entries.iter().map(|e| cost(&e.bytes)).sum::<usize>();
-        self.aging.push_back((partition, last, seq));
+        self.cache_bytes += entries.iter().map(|e| memory_cost(&e.bytes)).sum::<usize>();
+        self.eviction_queue.push_back((partition, last, seq));
         Ok(overwrites)
     }
 
@@ -226,7 +226,7 @@ impl Memory {
         let index = index.max(log.first.saturating_sub(1));
         let mut freed = 0;
         while log.last > index {
-            freed += log.cache.pop_back().map_or(0, |c| cost(&c.bytes));
+            freed += log.cache.pop_back().map_or(0, |c| memory_cost(&c.bytes));
             log.last -= 1;
         }
         self.cache_bytes -= freed;
@@ -241,7 +241,7 @@ impl Memory {
         }
         let mut freed = 0;
         while !log.cache.is_empty() && log.cache_first() <= index {
-            freed += log.cache.pop_front().map_or(0, |c| cost(&c.bytes));
+            freed += log.cache.pop_front().map_or(0, |c| memory_cost(&c.bytes));
         }
         log.first = first;
         log.last = log.last.max(index);
@@ -257,16 +257,20 @@ impl Memory {
 
     pub(super) fn remove(&mut self, partition: PartitionId) {
         if let Some(log) = self.partitions.remove(&partition) {
-            self.cache_bytes -= log.cache.iter().map(|c| cost(&c.bytes)).sum::<usize>();
+            self.cache_bytes -= log
+                .cache
+                .iter()
+                .map(|c| memory_cost(&c.bytes))
+                .sum::<usize>();
         }
     }
 
     /// Marks operations up to `seq` as on the disk, and evicts entries beyond the cache's budget.
-    pub(super) fn written(&mut self, seq: u64) {
+    pub(super) fn mark_written(&mut self, seq: u64) {
         self.written_seq = seq;
-        while let Some(&(partition, last, seq)) = self.aging.front() {
-            let over =
-                self.cache_bytes > self.cache_bytes_max || self.aging.len() > AGING_MARKS_MAX;
+        while let Some(&(partition, last, seq)) = self.eviction_queue.front() {
+            let over = self.cache_bytes > self.cache_bytes_max
+                || self.eviction_queue.len() > EVICTION_QUEUE_LEN_MAX;
             // Also remove queue items whose entries are no longer cached, or the queue would keep growing while the
             // cache is within its budget.
             let stale = self
@@ -276,7 +280,7 @@ impl Memory {
             if seq > self.written_seq || !(over || stale) {
                 break;
             }
-            self.aging.pop_front();
+            self.eviction_queue.pop_front();
             self.evict(partition, last);
         }
     }
@@ -289,7 +293,7 @@ impl Memory {
         };
         let mut freed = 0;
         while log.cache_first() <= last && log.cache.front().is_some_and(|c| c.seq <= written) {
-            freed += log.cache.pop_front().map_or(0, |c| cost(&c.bytes));
+            freed += log.cache.pop_front().map_or(0, |c| memory_cost(&c.bytes));
         }
         self.cache_bytes -= freed;
     }

@@ -185,7 +185,7 @@ struct Shared {
     must_shrink: AtomicBool,
     /// Held while old entries are rewritten and their files purged, and during reads. The writer also holds it for a
     /// batch that overwrites or removes entries, because raft-engine asserts that this never happens during a rewrite.
-    rewriting: Mutex<()>,
+    rewrite_lock: Mutex<()>,
     /// Signalled when the writer has work.
     work: Condvar,
     /// Signalled when the queue has space again.
@@ -379,7 +379,7 @@ impl LogStore {
     pub fn count_writes(&self) -> Arc<AtomicU64> {
         let stored = || {
             let value = self.state(NODE_STATE, StateKey::WRITES);
-            let count = value.and_then(|value| open::number(&value));
+            let count = value.and_then(|value| open::decode_u64(&value));
             Arc::new(AtomicU64::new(count.unwrap_or(0)))
         };
         self.shared.writes.get_or_init(stored).clone()

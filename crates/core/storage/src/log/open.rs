@@ -30,8 +30,8 @@ use super::{
 const RECOVERY_THREADS: usize = 2;
 
 /// Maximum bytes and entries per read while the log is verified at startup.
-const READ_THROUGH_BYTES: usize = 1 << 20;
-const READ_THROUGH_ENTRIES: u64 = 1_024;
+const VERIFY_READ_BYTES_MAX: usize = 1 << 20;
+const VERIFY_READ_ENTRIES_MAX: u64 = 1_024;
 
 pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenError> {
     let name = dir
@@ -66,7 +66,8 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     let recovered = catch_unwind(AssertUnwindSafe(|| {
         recover_all(dir, config, disk, &options)
     }));
-    let (engine, memory) = recovered.map_err(|panic| classify(dir, panic_text(&*panic)))??;
+    let (engine, memory) =
+        recovered.map_err(|panic| classify_error(dir, panic_text(&*panic)))??;
     load_files(dir, &files, &options).map_err(|source| LogOpenError::Io {
         path: dir.to_owned(),
         source,
@@ -88,7 +89,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         }),
         purge_threshold_bytes: options.purge_threshold_bytes,
         must_shrink: AtomicBool::new(false),
-        rewriting: Mutex::new(()),
+        rewrite_lock: Mutex::new(()),
         work: Condvar::new(),
         queue_space: Condvar::new(),
         stats,
@@ -101,8 +102,8 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
 }
 
 fn load_files(dir: &Path, log_files: &LogFiles, options: &LogOptions) -> io::Result<()> {
-    files::delete_left_over(dir, &*options.disk)?;
-    let count = files::numbered(dir)?.len() as u64;
+    files::delete_leftover_files(dir, &*options.disk)?;
+    let count = files::list_append_files(dir)?.len() as u64;
     log_files.count.store(count, Ordering::Relaxed);
     log_files
         .spares
@@ -119,12 +120,12 @@ fn recover_all(
     let mut memory = Memory::new(options.cache_bytes);
     for region in engine.raft_groups() {
         let Some(partition) = region.checked_sub(1).and_then(|p| u32::try_from(p).ok()) else {
-            return Err(classify(
+            return Err(classify_error(
                 dir,
                 format!("the Raft log refers to an invalid partition number {region}"),
             ));
         };
-        let log = recover(&engine, region).map_err(|reason| classify(dir, reason))?;
+        let log = recover(&engine, region).map_err(|reason| classify_error(dir, reason))?;
         memory.insert(PartitionId(partition), log);
     }
     Ok((engine, memory))
@@ -138,11 +139,13 @@ fn open_error(dir: &Path, e: raft_engine::Error) -> LogOpenError {
         source,
     };
     match e {
-        E::Io(e) if matches!(e.kind(), InvalidData | UnexpectedEof) => classify(dir, e.to_string()),
+        E::Io(e) if matches!(e.kind(), InvalidData | UnexpectedEof) => {
+            classify_error(dir, e.to_string())
+        }
         E::Io(e) => io(e),
         // The path is locked, or not a directory.
         E::Other(e) => io(io::Error::other(e)),
-        other => classify(dir, other.to_string()),
+        other => classify_error(dir, other.to_string()),
     }
 }
 
@@ -155,8 +158,8 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
     engine
         .scan_raw_messages(region, None, None, false, |key, value| {
             match *key {
-                [KEY_END] => end = number(value).filter(|&end| end != NO_END),
-                [KEY_FLOOR] => floor = number(value),
+                [KEY_END] => end = decode_u64(value).filter(|&end| end != NO_END),
+                [KEY_FLOOR] => floor = decode_u64(value),
                 [key] if key < STATE_KEY_RESERVED_MIN => {
                     state.insert(key, Bytes::copy_from_slice(value));
                 }
@@ -185,14 +188,14 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
         compact(engine, region, disk_last + 1)?;
         return Ok(PartitionLog::new(first, first - 1, end.is_some(), state));
     }
-    read_through(engine, region, first, last)?;
+    verify_entries(engine, region, first, last)?;
     Ok(PartitionLog::new(first, last, end.is_some(), state))
 }
 
 /// Reads every entry once, because raft-engine verifies an entry only when it is read. Corruption must be found here,
 /// so that the node can replicate from its peers. If it were found during replay, it would abort the process at every
 /// start.
-fn read_through(
+fn verify_entries(
     engine: &Engine<EngineDisk>,
     region: u64,
     first: u64,
@@ -201,13 +204,13 @@ fn read_through(
     // Uses a new thread, because raft-engine caches each thread's last read by file number and offset, and another log
     // opened by this thread would have the same numbers.
     let read = std::thread::scope(|scope| {
-        let reading = || read_to(engine, region, first, last);
+        let reading = || read_all_entries(engine, region, first, last);
         scope.spawn(reading).join()
     });
     read.map_err(|panic| panic_text(&*panic))?
 }
 
-fn read_to(
+fn read_all_entries(
     engine: &Engine<EngineDisk>,
     region: u64,
     mut next: u64,
@@ -215,9 +218,9 @@ fn read_to(
 ) -> Result<(), String> {
     while next <= last {
         let mut some: Vec<Record> = Vec::new();
-        let to = (last + 1).min(next + READ_THROUGH_ENTRIES);
+        let to = (last + 1).min(next + VERIFY_READ_ENTRIES_MAX);
         engine
-            .fetch_entries_to::<Records>(region, next, to, Some(READ_THROUGH_BYTES), &mut some)
+            .fetch_entries_to::<Records>(region, next, to, Some(VERIFY_READ_BYTES_MAX), &mut some)
             .map_err(|e| {
                 format!(
                     "failed to read entries of Raft group {region} starting at entry {next}: {e}"
@@ -239,11 +242,11 @@ fn compact(engine: &Engine<EngineDisk>, region: u64, index: u64) -> Result<(), S
     Ok(())
 }
 
-pub(super) fn number(value: &[u8]) -> Option<u64> {
+pub(super) fn decode_u64(value: &[u8]) -> Option<u64> {
     value.try_into().ok().map(u64::from_le_bytes)
 }
 
-fn classify(path: &Path, reason: String) -> LogOpenError {
+fn classify_error(path: &Path, reason: String) -> LogOpenError {
     let path = path.to_owned();
     if is_system_error(&reason) {
         let source = io::Error::other(reason);

@@ -65,11 +65,15 @@ impl SyncedLength {
         let record = disk.create(&dir.join(RECORD_FILE)).map_err(io)?;
         let stored = Position::read(&*record).map_err(io)?;
         let synced = stored.unwrap_or_default();
-        let newest = files::with_suffix(dir, files::REWRITE)
+        let newest = files::list_with_suffix(dir, files::REWRITE_SUFFIX)
             .map_err(io)?
             .pop_last();
         if newest.as_ref().map_or(0, |(number, _)| *number) < synced.file {
-            let reason = format!("the file {:016}{} is missing", synced.file, files::REWRITE);
+            let reason = format!(
+                "the file {:016}{} is missing",
+                synced.file,
+                files::REWRITE_SUFFIX
+            );
             return Err(LogOpenError::Damaged {
                 path: dir.to_owned(),
                 reason,
@@ -143,10 +147,10 @@ mod tests {
     use super::*;
     use crate::WorkMode;
 
-    const IDLE: [PartitionId; 2] = [PartitionId(1), PartitionId(2)];
+    const IDLE_PARTITIONS: [PartitionId; 2] = [PartitionId(1), PartitionId(2)];
 
     /// A log whose rewrite file has a vote and an entry of each idle partition, in separate batches.
-    fn rewritten() -> (tempfile::TempDir, PathBuf, Vec<u8>) {
+    fn log_with_rewrite_file() -> (tempfile::TempDir, PathBuf, Vec<u8>) {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
             work: WorkMode::Manual,
@@ -154,7 +158,7 @@ mod tests {
         };
         let log = LogStore::open(dir.path(), options).unwrap();
         let mut indexes = 1..;
-        for idle in IDLE {
+        for idle in IDLE_PARTITIONS {
             log.put_state(idle, StateKey::VOTE, "vote".into(), Box::new(drop));
             log.append(idle, vec![entry(1, 10)], Box::new(drop));
             for index in indexes.by_ref().take(12) {
@@ -164,7 +168,7 @@ mod tests {
             }
         }
         drop(log);
-        let (_, path) = files::with_suffix(dir.path(), files::REWRITE)
+        let (_, path) = files::list_with_suffix(dir.path(), files::REWRITE_SUFFIX)
             .unwrap()
             .pop_last()
             .unwrap();
@@ -182,7 +186,7 @@ mod tests {
 
     fn assert_complete(dir: &Path) {
         let log = LogStore::open(dir, options()).unwrap();
-        for idle in IDLE {
+        for idle in IDLE_PARTITIONS {
             assert_eq!(log.state(idle, StateKey::VOTE).unwrap(), "vote");
             assert_eq!(log.bounds(idle), Some((1, 1)));
         }
@@ -190,7 +194,7 @@ mod tests {
 
     #[test]
     fn bit_flip_or_truncation_in_the_rewrite_file_is_detected() {
-        let (dir, path, bytes) = rewritten();
+        let (dir, path, bytes) = log_with_rewrite_file();
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
@@ -207,7 +211,7 @@ mod tests {
 
     #[test]
     fn torn_batches_after_the_synced_length_are_dropped() {
-        let (dir, path, bytes) = rewritten();
+        let (dir, path, bytes) = log_with_rewrite_file();
         let torn = [&bytes[..], &[0; 512], &bytes[tail::FILE_HEADER_LEN..]].concat();
         std::fs::write(&path, torn).unwrap();
         assert_complete(dir.path());
@@ -215,7 +219,7 @@ mod tests {
 
     #[test]
     fn missing_synced_length_file_is_recreated_after_verification() {
-        let (dir, path, bytes) = rewritten();
+        let (dir, path, bytes) = log_with_rewrite_file();
         std::fs::remove_file(dir.path().join(RECORD_FILE)).unwrap();
         crate::fault::flip_bit(&path, (tail::FILE_HEADER_LEN as u64 + 20) * 8).unwrap();
         assert!(is_rejected(dir.path()));

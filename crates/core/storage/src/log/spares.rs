@@ -40,7 +40,8 @@ impl Spares {
     }
 
     fn path(&self, number: u64) -> PathBuf {
-        self.dir.join(format!("{number:016}{}", files::SPARE))
+        self.dir
+            .join(format!("{number:016}{}", files::SPARE_SUFFIX))
     }
 
     pub(super) fn count(&self) -> u64 {
@@ -50,7 +51,7 @@ impl Spares {
     /// Adopts the spares in the directory. Adds zero-filled ones up to `prefill_bytes`, unless disk space is low.
     pub(super) fn load(&self, prefill_bytes: u64, file_bytes: u64) -> io::Result<()> {
         let mut count = self.lock();
-        for path in files::with_suffix(&self.dir, files::SPARE)?.into_values() {
+        for path in files::list_with_suffix(&self.dir, files::SPARE_SUFFIX)?.into_values() {
             *count += 1;
             if path != self.path(*count) {
                 self.disk.rename(&path, &self.path(*count))?;
@@ -129,7 +130,7 @@ mod tests {
     use crate::WorkMode;
 
     fn inodes(dir: &Path, suffix: &str) -> Vec<u64> {
-        let paths = files::with_suffix(dir, suffix).unwrap().into_values();
+        let paths = files::list_with_suffix(dir, suffix).unwrap().into_values();
         paths.map(|path| path.metadata().unwrap().ino()).collect()
     }
 
@@ -151,19 +152,22 @@ mod tests {
         (1..=12).for_each(|index| fill_file(&log, index));
         log.purge_through(P0, 11);
         log.work();
-        let spares = inodes(dir.path(), files::SPARE);
+        let spares = inodes(dir.path(), files::SPARE_SUFFIX);
         assert!(spares.len() > 1);
         drop(log);
 
         let log = open();
-        assert_eq!(inodes(dir.path(), files::SPARE), spares);
+        assert_eq!(inodes(dir.path(), files::SPARE_SUFFIX), spares);
         (13..=14).for_each(|index| fill_file(&log, index));
-        assert_eq!(inodes(dir.path(), files::APPEND).last(), spares.last());
+        assert_eq!(
+            inodes(dir.path(), files::APPEND_SUFFIX).last(),
+            spares.last()
+        );
         log.purge_through(P0, 13);
         log.shrink();
         log.work();
-        assert_eq!(inodes(dir.path(), files::SPARE), [0; 0]);
-        assert_eq!(inodes(dir.path(), files::APPEND).len(), 1);
+        assert_eq!(inodes(dir.path(), files::SPARE_SUFFIX), [0; 0]);
+        assert_eq!(inodes(dir.path(), files::APPEND_SUFFIX).len(), 1);
         drop(log);
         assert_eq!(open().bounds(P0), Some((14, 14)));
     }

@@ -37,7 +37,7 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
         path: dir.to_owned(),
         source,
     };
-    let Some((number, path)) = files::numbered(dir).map_err(io)?.pop_last() else {
+    let Some((number, path)) = files::list_append_files(dir).map_err(io)?.pop_last() else {
         return Ok(());
     };
     let bytes = read(disk, &path).map_err(io)?;
@@ -61,7 +61,7 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
 /// data.
 #[cfg(feature = "fault")]
 pub fn newest_file(dir: &Path) -> io::Result<Option<(std::path::PathBuf, usize)>> {
-    let Some((number, path)) = files::numbered(dir)?.pop_last() else {
+    let Some((number, path)) = files::list_append_files(dir)?.pop_last() else {
         return Ok(None);
     };
     let (Ok(end) | Err(end)) = intact_end(&std::fs::read(&path)?, number as u32);
@@ -178,14 +178,14 @@ mod tests {
     use crate::disk::RealDisk;
 
     /// Writes a log of three batches, and returns the offsets at which they end.
-    fn written() -> (tempfile::TempDir, PathBuf, Vec<u8>, Vec<usize>) {
+    fn log_with_three_batches() -> (tempfile::TempDir, PathBuf, Vec<u8>, Vec<usize>) {
         let dir = tempfile::tempdir().unwrap();
         let log = LogStore::open(&dir.path().join("log"), options()).unwrap();
         wait(|done| log.append(P0, vec![entry(1, 300)], done)).unwrap();
         wait(|done| log.put_state(P0, StateKey::VOTE, vec![7; 40].into(), done)).unwrap();
         wait(|done| log.append(P0, vec![entry(2, 300), entry(3, 0)], done)).unwrap();
         drop(log);
-        let (number, path) = files::numbered(&dir.path().join("log"))
+        let (number, path) = files::list_append_files(&dir.path().join("log"))
             .unwrap()
             .pop_last()
             .unwrap();
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn truncation_at_any_offset_is_a_torn_tail() {
-        let (dir, path, bytes, _) = written();
+        let (dir, path, bytes, _) = log_with_three_batches();
         for len in 0..bytes.len() {
             assert_eq!(intact_end(&bytes[..len], 1).err(), None, "cut to {len}");
         }
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn bit_flip_before_last_batch_is_corruption() {
-        let (dir, path, bytes, ends) = written();
+        let (dir, path, bytes, ends) = log_with_three_batches();
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 0x04;
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn stale_batches_of_a_recycled_file_are_ignored() {
-        let (_, _, bytes, ends) = written();
+        let (_, _, bytes, ends) = log_with_three_batches();
         assert_eq!(intact_end(&bytes, 2).err(), None);
         let mut recycled = bytes.clone();
         recycled[ends[1]..ends[2]].fill(0);

@@ -9,7 +9,7 @@ use super::*;
 
 pub(super) const P0: PartitionId = PartitionId(0);
 const P7: PartitionId = PartitionId(7);
-const WAIT: Duration = Duration::from_secs(30);
+const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn options() -> LogOptions {
     LogOptions {
@@ -37,7 +37,7 @@ pub(super) fn waiter() -> (Done, Receiver<io::Result<()>>) {
 pub(super) fn wait(call: impl FnOnce(Done)) -> io::Result<()> {
     let (done, rx) = waiter();
     call(done);
-    rx.recv_timeout(WAIT).unwrap()
+    rx.recv_timeout(CALLBACK_TIMEOUT).unwrap()
 }
 
 pub(super) fn entry(index: u64, len: usize) -> LogEntry {
@@ -91,8 +91,8 @@ fn read_returns_entries_that_are_not_yet_durable() {
     log.append(P0, entries(3..5, 10), second);
     assert_eq!(log.bounds(P0), Some((1, 4)));
     assert_eq!(log.read(P0, 1..5, 1 << 20).unwrap(), entries(1..5, 10));
-    first_done.recv_timeout(WAIT).unwrap().unwrap();
-    second_done.recv_timeout(WAIT).unwrap().unwrap();
+    first_done.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
+    second_done.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn removed_partition_can_be_reused_with_an_empty_log() {
     append(&log, P0, 1..4, 10);
     log.remove_partition(P0, done);
     append(&log, P0, 2..4, 20);
-    removed.recv_timeout(WAIT).unwrap().unwrap();
+    removed.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
     drop(log);
     let log = open(dir.path());
     assert_eq!(log.read(P0, 0..99, 1 << 20).unwrap(), entries(2..4, 20));
@@ -361,7 +361,7 @@ fn manual_mode_writes_only_when_work_is_called() {
         "the entries are readable immediately"
     );
     assert!(log.work());
-    result.recv_timeout(WAIT).unwrap().unwrap();
+    result.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
     assert!(!log.work(), "there is nothing more to write");
     // In manual mode, closing the log discards the queued operations.
     log.append(P0, vec![entry(3, 10)], waiter().0);
@@ -371,7 +371,7 @@ fn manual_mode_writes_only_when_work_is_called() {
 }
 
 /// Copies the log's files as a killed process would leave them.
-fn image(from: &Path, to: &Path) {
+fn copy_as_crash_image(from: &Path, to: &Path) {
     std::fs::create_dir_all(to.join("log")).unwrap();
     for file in std::fs::read_dir(from.join("log")).unwrap() {
         let file = file.unwrap();
@@ -396,15 +396,15 @@ fn repeated_kills_leave_no_orphaned_files() {
             let (done, written) = waiter();
             log.append(P0, entries(next..next + 10, 16 << 10), done);
             log.work();
-            written.recv_timeout(WAIT).unwrap().unwrap();
+            written.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
             next += 10;
         }
         log.purge_through(P0, next - 5);
         log.work();
-        image(&at(run), &at(run + 1));
+        copy_as_crash_image(&at(run), &at(run + 1));
     }
     open(&at(12));
-    let files = files::numbered(&at(12).join("log")).unwrap();
+    let files = files::list_append_files(&at(12).join("log")).unwrap();
     let (first, last) = (files.first_key_value(), files.last_key_value());
     let span = last.zip(first).map(|(last, first)| last.0 - first.0 + 1);
     assert_eq!(span, Some(files.len() as u64), "{:?}", files.keys());
@@ -422,12 +422,12 @@ fn partition_that_pins_old_files_gets_a_purge_request() {
         let (done, written) = waiter();
         log.append(partition, entries(range, len), done);
         log.work();
-        written.recv_timeout(WAIT).unwrap().unwrap();
+        written.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
     };
     // More entries than raft-engine rewrites by itself to free a file.
     write(P7, 1..41, 10);
     let first_file = || {
-        let files = files::numbered(&dir.path().join("log")).unwrap();
+        let files = files::list_append_files(&dir.path().join("log")).unwrap();
         files.first_key_value().map(|(number, _)| *number)
     };
     let mut next = 1;

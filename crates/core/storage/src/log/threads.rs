@@ -173,7 +173,7 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
         // raft-engine looks up the entries' locations and then reads them. A purge in between could move the entries,
         // and delete or recycle their file.
         let guard = shared
-            .rewriting
+            .rewrite_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let read = catch_unwind(AssertUnwindSafe(|| {
@@ -221,7 +221,7 @@ fn purge(shared: &Shared) -> raft_engine::Result<Vec<u64>> {
         return Ok(Vec::new());
     }
     let _guard = shared
-        .rewriting
+        .rewrite_lock
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
     loop {

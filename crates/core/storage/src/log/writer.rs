@@ -32,14 +32,14 @@ const BATCH_HEADER_BYTES: u64 = 16;
 
 /// Where the large entries of a batch are.
 #[derive(Default)]
-struct Layout {
+struct BatchLayout {
     /// The size of all entries so far.
     bytes: u64,
     /// Each large entry with its index, offset and length.
     large: Vec<(Arc<TrackedEntry>, u64, u64, u32)>,
 }
 
-impl Layout {
+impl BatchLayout {
     fn add(&mut self, record: &Record, tracked: Option<Arc<TrackedEntry>>) {
         let offset = self.bytes + INDEX_LEN as u64;
         self.bytes = offset + record.bytes.len() as u64;
@@ -87,7 +87,7 @@ impl Writer {
         purge: &dyn Fn(),
     ) -> bool {
         let operations = &mut self.operations;
-        take(shared, operations);
+        dequeue_operations(shared, operations);
         if operations.is_empty() {
             return false;
         }
@@ -112,7 +112,7 @@ impl Writer {
         if let Some((linger, took)) = linger.zip(took) {
             let queued = operations.iter().map(|op| (op.partition, op.queued_at));
             let bytes = operations.iter().map(|op| op.bytes).sum();
-            linger.written(queued, bytes, took, Instant::now());
+            linger.record_batch(queued, bytes, took, Instant::now());
         }
         finish(shared, operations);
         let used = shared.engine.get_used_size();
@@ -141,7 +141,7 @@ fn wait(shared: &Shared, linger: &mut Linger) -> bool {
     let mut seen = 0;
     while !front.closed {
         for op in front.queue.iter().skip(seen) {
-            linger.arrived(op.partition);
+            linger.record_arrival(op.partition);
         }
         seen = front.queue.len();
         let Some(left) = linger.wait(front.queue_bytes, Instant::now()) else {
@@ -155,7 +155,7 @@ fn wait(shared: &Shared, linger: &mut Linger) -> bool {
     true
 }
 
-fn take(shared: &Shared, operations: &mut Vec<Operation>) {
+fn dequeue_operations(shared: &Shared, operations: &mut Vec<Operation>) {
     let mut front = shared.front();
     let mut bytes = 0;
     while let Some(op) = front.queue.pop_front() {
@@ -173,7 +173,7 @@ fn write(
     batch: &mut LogBatch,
     operations: &mut [Operation],
 ) -> Result<Option<Duration>, String> {
-    let mut layout = Layout::default();
+    let mut layout = BatchLayout::default();
     for op in operations.iter_mut() {
         add(shared, batch, &mut layout, op)
             .map_err(|e| format!("failed to add a write batch to the Raft log: {e}"))?;
@@ -195,7 +195,7 @@ fn write(
     });
     let _guard = overwrites.then(|| {
         shared
-            .rewriting
+            .rewrite_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     });
@@ -232,7 +232,7 @@ fn add_deferred(
 fn add(
     shared: &Shared,
     batch: &mut LogBatch,
-    layout: &mut Layout,
+    layout: &mut BatchLayout,
     op: &mut Operation,
 ) -> raft_engine::Result<()> {
     let region = region(op.partition);
@@ -286,7 +286,7 @@ fn add(
 fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
     let mut front = shared.front();
     if let Some(last) = operations.last() {
-        front.memory.written(last.seq);
+        front.memory.mark_written(last.seq);
     }
     // Notify only if the queue was full, because notifying costs a system call even without waiters.
     let was_full = front.queue_bytes > QUEUE_BYTES_MAX;
@@ -351,7 +351,7 @@ mod tests {
     use crate::WorkMode;
 
     /// Asserts that a writer with partition 0 queued and partition 1 expected lingers until `end` is called.
-    fn waits_until(end: impl FnOnce(&LogStore)) {
+    fn assert_lingers_until(end: impl FnOnce(&LogStore)) {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
             work: WorkMode::Manual,
@@ -376,7 +376,7 @@ mod tests {
 
     #[test]
     fn writer_lingers_until_expected_partition_arrives() {
-        waits_until(|log| append(log, 1));
+        assert_lingers_until(|log| append(log, 1));
     }
 
     #[test]
@@ -400,7 +400,7 @@ mod tests {
 
     #[test]
     fn closing_the_log_ends_the_linger() {
-        waits_until(|log| {
+        assert_lingers_until(|log| {
             log.shared.front().closed = true;
             log.shared.work.notify_all();
         });

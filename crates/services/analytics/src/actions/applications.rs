@@ -53,7 +53,9 @@ impl Call<'_> {
             role_arn: input.service_execution_role,
             code,
             flink: configuration::flink_defaults(),
-            logging: logging::initial(input.cloud_watch_logging_options.unwrap_or_default()),
+            logging: logging::initial_options(
+                input.cloud_watch_logging_options.unwrap_or_default(),
+            ),
             ..Application::default()
         };
         configuration::apply(&mut row, &settings)?;

@@ -15,7 +15,7 @@ use crate::shapes::{
     DeleteApplicationCloudWatchLoggingOptionResponse, ErrorKind,
 };
 
-pub(super) fn initial(options: Vec<CloudWatchLoggingOption>) -> Vec<LoggingOption> {
+pub(super) fn initial_options(options: Vec<CloudWatchLoggingOption>) -> Vec<LoggingOption> {
     (1..)
         .zip(options)
         .map(|(number, option)| LoggingOption {

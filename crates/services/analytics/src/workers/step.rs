@@ -12,14 +12,14 @@ use levada_host::Host;
 use tracing::{info, warn};
 
 use crate::engine::{Engine, NO_CLUSTER, SubmitError};
-use crate::limits::{POLL_FAST, POLL_SLOW, RECOVERY_MAX, START_MAX};
+use crate::limits::{FAST_POLL_INTERVAL, JOB_RECOVERY_TIMEOUT, SLOW_POLL_INTERVAL, START_MAX};
 use crate::model::{Application, ApplicationKey, Outcome, Run, Snapshot, Status, Stop};
 use crate::shapes::SnapshotStatus;
 
 const JOB_LOST: &str = "Flink lost the job; restarting it from its last checkpoint";
 
 /// Shown while a highly available Flink may still recover a job.
-const RECOVERING: &str = "waiting for Flink to recover the job";
+const RECOVERY_MESSAGE: &str = "waiting for Flink to recover the job";
 
 pub(crate) struct Step<'a> {
     pub(crate) host: &'a Host,
@@ -46,7 +46,7 @@ impl Step<'_> {
         self.reconcile_snapshots(cluster).await;
         let (run, stop) = (self.row.run.as_ref(), self.row.stop.as_ref());
         match (self.row.status, run, stop) {
-            (Status::Ready, ..) => POLL_FAST,
+            (Status::Ready, ..) => FAST_POLL_INTERVAL,
             (Status::Stopping | Status::Updating, Some(run), Some(stop)) => {
                 self.stop_with_savepoint(cluster, run, stop).await
             }
@@ -86,7 +86,7 @@ impl Step<'_> {
     async fn record_error(&self, reason: &str) -> Duration {
         self.edit(|row| row.record_error(self.now_ms(), reason))
             .await;
-        POLL_SLOW
+        SLOW_POLL_INTERVAL
     }
 
     /// Without a configured cluster there is no job to cancel, so deletions and forced stops complete immediately.
@@ -102,7 +102,7 @@ impl Step<'_> {
                     }
                 })
                 .await;
-                POLL_FAST
+                FAST_POLL_INTERVAL
             }
             _ => self.record_error(NO_CLUSTER).await,
         }
@@ -132,7 +132,7 @@ impl Step<'_> {
                 if let Some(reason) = reason {
                     self.record_error(&reason).await;
                 }
-                POLL_FAST
+                FAST_POLL_INTERVAL
             }
         }
     }
@@ -143,7 +143,7 @@ impl Step<'_> {
             && self.has_elapsed(run.since_ms, START_MAX)
         {
             self.fail(reason).await;
-            return POLL_FAST;
+            return FAST_POLL_INTERVAL;
         }
         self.record_error(reason).await
     }
@@ -164,7 +164,7 @@ impl Step<'_> {
             return self.record_error(&error.to_string()).await;
         }
         self.fail(reason).await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     async fn submit(&self, cluster: &Cluster, run: &Run) -> Duration {
@@ -184,21 +184,21 @@ impl Step<'_> {
         let reason = match started {
             Ok(()) => {
                 info!(application = %self.key, job = %run.job, from = run.from, "job submitted");
-                return POLL_FAST;
+                return FAST_POLL_INTERVAL;
             }
             Err(SubmitError::Retryable(reason)) => return self.retry_later(run, &reason).await,
             Err(SubmitError::Permanent(reason)) => reason,
         };
         // Another node may have submitted the job first.
         if let Ok(Some(_)) = cluster.job(&run.job).await {
-            return POLL_FAST;
+            return FAST_POLL_INTERVAL;
         }
         let is_lost = run.after_lost_checkpoint(&reason, self.now_ms()).is_some();
         if self.row.status == Status::Running && !is_lost {
             return self.record_error(&reason).await;
         }
         self.fail(&reason).await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     async fn on_job_running(&self, cluster: &Cluster, run: &Run, job: &Job) -> Duration {
@@ -216,7 +216,7 @@ impl Step<'_> {
             })
             .await;
         }
-        POLL_SLOW
+        SLOW_POLL_INTERVAL
     }
 
     async fn on_job_ended(&self, cluster: &Cluster, job: &Job) -> Duration {
@@ -225,7 +225,7 @@ impl Step<'_> {
                 info!(application = %self.key, "job finished");
                 self.edit(|row| row.become_ready(self.now_ms(), Outcome::Successful))
                     .await;
-                return POLL_FAST;
+                return FAST_POLL_INTERVAL;
             }
             JobState::Canceled => "the job was cancelled in Flink".to_owned(),
             _ => match cluster.failure(&job.id).await {
@@ -243,7 +243,7 @@ impl Step<'_> {
             .await;
         }
         self.fail(&reason).await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     /// Returns the delay before the next poll, or `None` once Flink can no longer recover a job that it reports as
@@ -251,11 +251,12 @@ impl Step<'_> {
     async fn wait_for_recovery(&self, cluster: &Cluster) -> Option<Duration> {
         let last_error = self.row.last_error.as_ref();
         let is_overdue = last_error.is_some_and(|last_error| {
-            last_error.reason == RECOVERING && self.has_elapsed(last_error.at_ms, RECOVERY_MAX)
+            last_error.reason == RECOVERY_MESSAGE
+                && self.has_elapsed(last_error.at_ms, JOB_RECOVERY_TIMEOUT)
         });
         match cluster.recovers_jobs().await {
             Err(error) => Some(self.record_error(&error.to_string()).await),
-            Ok(true) if !is_overdue => Some(self.record_error(RECOVERING).await),
+            Ok(true) if !is_overdue => Some(self.record_error(RECOVERY_MESSAGE).await),
             Ok(_) => None,
         }
     }
@@ -276,12 +277,12 @@ impl Step<'_> {
             row.record_error(self.now_ms(), JOB_LOST);
         })
         .await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     async fn stop_with_savepoint(&self, cluster: &Cluster, run: &Run, stop: &Stop) -> Duration {
         let problem = match cluster.savepoint(&run.job, &stop.trigger).await {
-            Ok(Savepoint::InProgress) => return POLL_FAST,
+            Ok(Savepoint::InProgress) => return FAST_POLL_INTERVAL,
             Ok(Savepoint::Written(location)) => {
                 return self.on_savepoint_written(Some(location)).await;
             }
@@ -298,7 +299,7 @@ impl Step<'_> {
                     return self.on_job_ended(cluster, &job).await;
                 }
                 Ok(Some(_)) => match cluster.stop(&run.job, None, &stop.trigger).await {
-                    Ok(_) => return POLL_FAST,
+                    Ok(_) => return FAST_POLL_INTERVAL,
                     Err(FlinkError::Rejected(problem)) => problem,
                     Err(error) => return self.record_error(&error.to_string()).await,
                 },
@@ -308,7 +309,7 @@ impl Step<'_> {
                     }
                     self.edit(|row| row.lost_while_stopping(self.now_ms()))
                         .await;
-                    return POLL_FAST;
+                    return FAST_POLL_INTERVAL;
                 }
                 Err(error) => return self.record_error(&error.to_string()).await,
             },
@@ -319,14 +320,14 @@ impl Step<'_> {
         warn!(application = %self.key, reason);
         self.edit(|row| row.on_stop_failed(&reason, self.now_ms()))
             .await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     async fn on_savepoint_written(&self, location: Option<String>) -> Duration {
         info!(application = %self.key, savepoint = location, "job stopped");
         self.edit(|row| row.on_stopped(location.clone(), self.now_ms()))
             .await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     /// Cancels the job, and then completes the stop, update or deletion.
@@ -336,7 +337,7 @@ impl Step<'_> {
                 Err(error) => return self.record_error(&error.to_string()).await,
                 Ok(Some(job)) if !job.state.is_over() => {
                     return match cluster.cancel(&run.job).await {
-                        Ok(()) => POLL_FAST,
+                        Ok(()) => FAST_POLL_INTERVAL,
                         Err(error) => self.record_error(&error.to_string()).await,
                     };
                 }
@@ -347,7 +348,7 @@ impl Step<'_> {
                             !self.has_elapsed(submitted_ms, RUN_MAX)
                         }) =>
                 {
-                    return POLL_SLOW;
+                    return SLOW_POLL_INTERVAL;
                 }
                 Ok(_) => {}
             }
@@ -360,7 +361,7 @@ impl Step<'_> {
         }
         info!(application = %self.key, "job cancelled");
         self.edit(|row| row.on_stopped(None, self.now_ms())).await;
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     /// Deletes a savepoint's files. A failure does not block the deletion of its snapshot.
@@ -385,7 +386,7 @@ impl Step<'_> {
         if removed.await.is_ok() {
             info!(application = %self.key, "application deleted");
         }
-        POLL_FAST
+        FAST_POLL_INTERVAL
     }
 
     /// Creates and deletes snapshots, except the one that belongs to a pending stop.

@@ -102,7 +102,7 @@ impl<'a> Call<'a> {
             action: &format!("cloudformation:{}", self.action),
             resource: &resource,
             owner: self.caller.account,
-            keys: &specified(keys),
+            keys: &specified_keys(keys),
             tags: stored.as_ref().map(|stored| &stored.stack.deployment.tags),
         };
         self.host.access.permit(self.caller, request)?;
@@ -231,7 +231,7 @@ impl<'a> Call<'a> {
     }
 
     /// Waits until the stack has no running operation.
-    pub(crate) async fn until_idle(&self, name: &str) -> Result<Option<Stack>, Failure> {
+    pub(crate) async fn wait_until_idle(&self, name: &str) -> Result<Option<Stack>, Failure> {
         loop {
             let stack = self
                 .store
@@ -248,11 +248,11 @@ impl<'a> Call<'a> {
     /// Lets a short operation finish before the response. AWS's tools sleep for 30 s if their first poll finds it running.
     pub(super) async fn wait_briefly(&self, stack: &StackId) {
         // The operation is stored, so the request has succeeded in any case.
-        let _ = tokio::time::timeout(RESPONSE_DELAY_MAX, self.until_idle(&stack.name)).await;
+        let _ = tokio::time::timeout(RESPONSE_DELAY_MAX, self.wait_until_idle(&stack.name)).await;
     }
 }
 
-fn specified<'a>(keys: Keys<'a>) -> Vec<(&'a str, &'a str)> {
+fn specified_keys<'a>(keys: Keys<'a>) -> Vec<(&'a str, &'a str)> {
     keys.iter()
         .filter_map(|(key, value)| Some((*key, (*value)?)))
         .collect()

@@ -236,7 +236,7 @@ pub(super) async fn resources(
 ) -> Result<api::DescribeStackResourcesOutput, Failure> {
     let name = match (&input.stack_name, &input.physical_resource_id) {
         (Some(name), None) => name.clone(),
-        (None, Some(physical_id)) => owner_of(call, physical_id).await?,
+        (None, Some(physical_id)) => containing_stack_name(call, physical_id).await?,
         _ => return Err(invalid("Specify either StackName or PhysicalResourceId.")),
     };
     let (stack, mut instances) = stack_with_instances(call, &name).await?;
@@ -263,7 +263,7 @@ pub(super) async fn resources(
 }
 
 /// The name of the stack that contains a resource.
-async fn owner_of(call: &Call<'_>, physical_id: &str) -> Result<String, Failure> {
+async fn containing_stack_name(call: &Call<'_>, physical_id: &str) -> Result<String, Failure> {
     call.permit_account()?;
     let mut after: Option<String> = None;
     loop {

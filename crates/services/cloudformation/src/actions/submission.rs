@@ -61,7 +61,7 @@ macro_rules! submission {
 }
 pub(super) use submission;
 
-pub(super) struct Prepared {
+pub(super) struct PreparedDeployment {
     pub(super) deployment: Deployment,
     pub(super) role_arn: Option<String>,
     /// The content of the deployment's blobs.
@@ -102,7 +102,11 @@ impl Submission<'_> {
     }
 
     #[boxed]
-    pub(super) async fn prepare(&self, call: &Call<'_>, old: &Stack) -> Result<Prepared, Failure> {
+    pub(super) async fn prepare(
+        &self,
+        call: &Call<'_>,
+        old: &Stack,
+    ) -> Result<PreparedDeployment, Failure> {
         let text = self.template(call, old).await?;
         let mut findings = Findings::default();
         let (root, original) = call
@@ -158,7 +162,7 @@ impl Submission<'_> {
             .evaluate(|_| comparison.changes(&plan.graph, &instances).map_err(invalid))
             .await?;
         let changes = changes.or_else(|| (stack.role_arn != old.role_arn).then(Vec::new));
-        Ok(Prepared {
+        Ok(PreparedDeployment {
             deployment,
             role_arn: stack.role_arn,
             texts,

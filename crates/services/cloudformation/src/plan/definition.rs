@@ -44,8 +44,8 @@ pub(crate) fn scope(
         let value = deployment
             .parameters
             .get(name)
-            .map_or(UNRESOLVED, |parameter| parameter.effective());
-        variables.insert(name.clone(), declaration.typed(value));
+            .map_or(UNRESOLVED, |parameter| parameter.effective_value());
+        variables.insert(name.clone(), declaration.typed_value(value));
     }
     Scope::new(template, variables, deployment.imports.clone())
 }
@@ -64,7 +64,7 @@ pub(crate) fn transform(
     let parameters = deployment.parameters.iter();
     let inputs = transform::Inputs {
         parameters: parameters
-            .map(|(name, parameter)| (name.clone(), parameter.effective().to_owned()))
+            .map(|(name, parameter)| (name.clone(), parameter.effective_value().to_owned()))
             .collect(),
         bind: &|template| scope(template, stack, deployment),
         dialect: deployment.dialect,

@@ -17,7 +17,7 @@ use crate::template::sections::{Resource, Rule};
 use crate::template::{dynamic, tree};
 
 /// The estimated size of a resource's row without its definition.
-const ROW_BYTES: usize = 1_024;
+const ROW_OVERHEAD_BYTES: usize = 1_024;
 
 #[derive(Default)]
 pub(crate) struct Plan {
@@ -129,7 +129,7 @@ impl Validator<'_> {
             &self.registry.schema(type_name),
             tags,
         )?;
-        self.plan.resource_bytes += ROW_BYTES + checked_bytes(&definition)?;
+        self.plan.resource_bytes += ROW_OVERHEAD_BYTES + checked_bytes(&definition)?;
         let mut properties = definition.properties;
         for text in tree::strings_mut(&mut properties) {
             let is_dynamic = dynamic::find(text).map(|reference| reference.is_some());

@@ -14,7 +14,7 @@ use crate::template::scalar::Dialect;
 const TARGET_ID_PREFIX_LEN_MAX: usize = 52;
 
 /// The function or alias that events invoke.
-pub(super) struct Invoked<'a> {
+pub(super) struct InvocationTarget<'a> {
     pub(super) source: &'a Source,
     pub(super) name: Value,
     pub(super) arn: Value,
@@ -22,7 +22,7 @@ pub(super) struct Invoked<'a> {
 
 pub(super) fn expand(
     out: &mut Expansion<'_>,
-    invoked: &Invoked<'_>,
+    invoked: &InvocationTarget<'_>,
     role: &mut Role,
     events: Value,
 ) -> Result<(), String> {
@@ -48,7 +48,7 @@ pub(super) fn expand(
 
 struct Event<'a, 'b> {
     out: &'a mut Expansion<'b>,
-    invoked: &'a Invoked<'a>,
+    invoked: &'a InvocationTarget<'a>,
     role: &'a mut Role,
     id: String,
 }
@@ -94,8 +94,12 @@ impl Event<'_, '_> {
 
     fn add(&mut self, suffix: &str, kind: &str, properties: impl Into<Value>) -> String {
         let id = format!("{}{suffix}", self.id);
-        self.out
-            .add(&id, kind, self.invoked.source.inherited(), properties);
+        self.out.add(
+            &id,
+            kind,
+            self.invoked.source.inherited_attributes(),
+            properties,
+        );
         id
     }
 
@@ -139,7 +143,7 @@ impl Event<'_, '_> {
             self.out.add(
                 &queue_id,
                 "AWS::SQS::Queue",
-                source.inherited(),
+                source.inherited_attributes(),
                 Fields::default(),
             );
             (arn_of(&queue_id), reference(&queue_id))
@@ -148,7 +152,7 @@ impl Event<'_, '_> {
         self.out.add(
             &policy_id,
             "AWS::SQS::QueuePolicy",
-            source.inherited(),
+            source.inherited_attributes(),
             policy,
         );
         Ok(arn)
@@ -322,7 +326,7 @@ impl Event<'_, '_> {
             self.out.add(
                 &id,
                 "AWS::SQS::Queue",
-                self.invoked.source.inherited(),
+                self.invoked.source.inherited_attributes(),
                 Fields::default(),
             );
             dead_letter_config.set("Arn", arn_of(&id));
@@ -403,7 +407,7 @@ impl Event<'_, '_> {
             "AWS::Logs::SubscriptionFilter",
             self.invoked
                 .source
-                .inherited()
+                .inherited_attributes()
                 .with("DependsOn", permission),
             filter,
         );

@@ -22,7 +22,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn inherited(&self) -> Fields {
+    pub(super) fn inherited_attributes(&self) -> Fields {
         INHERITED_ATTRIBUTES
             .into_iter()
             .fold(Fields::default(), |fields, name| {

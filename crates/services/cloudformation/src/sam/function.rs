@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::events::{self, Invoked};
+use super::events::{self, InvocationTarget};
 use super::expansion::{Expansion, Source};
 use super::fields::{Fields, arn_of, code_location, is_true, reference};
 use super::references::{HASH_CHARS, hashed_id, rename};
@@ -48,12 +48,12 @@ pub(super) fn expand(
     let alias = publish(out, source, &properties, versioning);
     let alias = out.report(id, alias).flatten();
     let invoked = match &alias {
-        Some(alias) => Invoked {
+        Some(alias) => InvocationTarget {
             source,
             name: reference(&alias.id),
             arn: reference(&alias.id),
         },
-        None => Invoked {
+        None => InvocationTarget {
             source,
             name: reference(id),
             arn: arn_of(id),
@@ -157,7 +157,7 @@ fn publish(
             }
             hashed_id(&prefix, &content.into())
         };
-    let mut attributes = source.inherited().with(
+    let mut attributes = source.inherited_attributes().with(
         "DeletionPolicy",
         out.resolve(settings.take("VersionDeletionPolicy")),
     );
@@ -178,13 +178,22 @@ fn publish(
             "FunctionVersion",
             json!({"Fn::GetAtt": [version_id, "Version"]}),
         );
-    out.add(&alias_id, "AWS::Lambda::Alias", source.inherited(), alias);
+    out.add(
+        &alias_id,
+        "AWS::Lambda::Alias",
+        source.inherited_attributes(),
+        alias,
+    );
     out.aliases.insert(format!("{id}.Version"), version_id);
     out.aliases.insert(format!("{id}.Alias"), alias_id.clone());
     Ok(Some(Alias { id: alias_id, name }))
 }
 
-fn add_url(out: &mut Expansion<'_>, invoked: &Invoked<'_>, config: Value) -> Result<(), String> {
+fn add_url(
+    out: &mut Expansion<'_>,
+    invoked: &InvocationTarget<'_>,
+    config: Value,
+) -> Result<(), String> {
     if config.is_null() {
         return Ok(());
     }
@@ -208,7 +217,7 @@ fn add_url(out: &mut Expansion<'_>, invoked: &Invoked<'_>, config: Value) -> Res
             out.add(
                 &format!("{}{suffix}", source.id),
                 "AWS::Lambda::Permission",
-                source.inherited(),
+                source.inherited_attributes(),
                 permission,
             );
         }
@@ -216,7 +225,7 @@ fn add_url(out: &mut Expansion<'_>, invoked: &Invoked<'_>, config: Value) -> Res
     out.add(
         &format!("{}Url", source.id),
         "AWS::Lambda::Url",
-        source.inherited(),
+        source.inherited_attributes(),
         config.with("TargetFunctionArn", invoked.name.clone()),
     );
     Ok(())
@@ -261,7 +270,7 @@ fn add_invoke_config(
         &id,
         "AWS::Lambda::EventInvokeConfig",
         source
-            .inherited()
+            .inherited_attributes()
             .with("DependsOn", alias.map(|alias| alias.id)),
         config,
     );
@@ -284,7 +293,7 @@ fn add_destination(
     out.add(
         &id,
         &format!("AWS::{service}::{noun}"),
-        source.inherited(),
+        source.inherited_attributes(),
         Fields::default(),
     );
     out.aliases

@@ -135,7 +135,9 @@ impl Role {
         out.add(
             &self.id,
             "AWS::IAM::Role",
-            source.inherited().with("Condition", self.condition),
+            source
+                .inherited_attributes()
+                .with("Condition", self.condition),
             self.properties.with("Tags", tags),
         );
     }

@@ -8,7 +8,7 @@ use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::stack_store::StackWrite;
-use super::table::{Group, Store, decode, encode, unchanged};
+use super::table::{Group, Store, decode, encode, unchanged_precondition};
 use crate::model::{Stack, StackId};
 use crate::shapes::StackStatus;
 
@@ -116,7 +116,11 @@ impl Store {
             let stored = self.get(&group, name).await?;
             let row = stored.as_deref().map(decode).transpose()?;
             let row = relink(name, row, &new.id, after.get(name).copied()).map_err(invalid)?;
-            writes.push(group.write(name, row.as_ref().map(encode), unchanged(stored)));
+            writes.push(group.write(
+                name,
+                row.as_ref().map(encode),
+                unchanged_precondition(stored),
+            ));
         }
         Ok(writes)
     }

@@ -9,7 +9,7 @@ use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::stack_store::StackWrite;
-use super::table::{Group, Store, decode, encode, unchanged};
+use super::table::{Group, Store, decode, encode, unchanged_precondition};
 use super::usage::Usage;
 use crate::model::{Blob, Deployment, Instance, Stack, StackId};
 
@@ -200,7 +200,7 @@ impl Store {
         writes.push(stacks.write(
             &id.name,
             (!new.is_deleted()).then_some(row),
-            unchanged(old.bytes.clone()),
+            unchanged_precondition(old.bytes.clone()),
         ));
         Ok(writes)
     }

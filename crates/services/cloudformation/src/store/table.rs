@@ -123,7 +123,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
 }
 
 /// The condition that a row is still as it was read.
-pub(crate) fn unchanged(read: Option<Bytes>) -> Precondition {
+pub(crate) fn unchanged_precondition(read: Option<Bytes>) -> Precondition {
     read.map_or(Precondition::Absent, Precondition::Value)
 }
 

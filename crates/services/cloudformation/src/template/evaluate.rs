@@ -174,9 +174,9 @@ impl<'a> Evaluator<'a> {
                     let is_reference =
                         name == "Ref" || (name == "Condition" && self.is_in_condition);
                     if members.len() == 1 && (is_reference || name.starts_with("Fn::")) {
-                        self.charge(0)?;
+                        self.charge_memory(0)?;
                         let value = self.call(name, member)?;
-                        self.charge(tree::bytes(&value))?;
+                        self.charge_memory(tree::bytes(&value))?;
                         return Ok(value);
                     }
                     if name.starts_with("Fn::") {
@@ -192,7 +192,10 @@ impl<'a> Evaluator<'a> {
 
     /// Evaluates an expression for a transform. `None` if it depends on a resource, an import or a `NoEcho` parameter, whose
     /// value must not appear in the processed template.
-    pub(super) fn constant(&mut self, expression: &Value) -> Result<Option<Value>, String> {
+    pub(super) fn evaluate_constant(
+        &mut self,
+        expression: &Value,
+    ) -> Result<Option<Value>, String> {
         let value = self.evaluate(expression);
         let used = std::mem::take(&mut self.references);
         let mut parameters = used
@@ -215,7 +218,7 @@ impl<'a> Evaluator<'a> {
         text(&self.evaluate(expression)?).ok_or_else(|| format!("{subject} must be a string"))
     }
 
-    fn charge(&mut self, bytes: usize) -> Result<(), String> {
+    fn charge_memory(&mut self, bytes: usize) -> Result<(), String> {
         self.bytes += bytes;
         if self.bytes > EXPANSION_BYTES_MAX {
             return Err("the template is too large after evaluating its functions".into());
@@ -328,7 +331,7 @@ impl<'a> Evaluator<'a> {
             let part = text(&value).or_else(|| value.is_null().then(String::new));
             let part =
                 part.ok_or_else(|| format!("variable {name} in Fn::Sub must be a string"))?;
-            self.charge(part.len())?;
+            self.charge_memory(part.len())?;
             is_unresolved |= part == UNRESOLVED;
             result.push_str(&part);
         }

@@ -66,7 +66,7 @@ fn resolve(value: &mut Value, evaluator: &mut Evaluator<'_>) -> bool {
     if !is_function {
         return is_resolved;
     }
-    if is_resolved && let Ok(Some(constant)) = evaluator.constant(value) {
+    if is_resolved && let Ok(Some(constant)) = evaluator.evaluate_constant(value) {
         if !constant.is_null() {
             *value = constant;
         }
@@ -74,7 +74,9 @@ fn resolve(value: &mut Value, evaluator: &mut Evaluator<'_>) -> bool {
     }
     if let Some(Value::String(format)) = value.get_mut("Fn::Sub") {
         *format = tree::replace_variables(format, &mut |name| {
-            let constant = evaluator.constant(&json!({ "Ref": name })).ok()??;
+            let constant = evaluator
+                .evaluate_constant(&json!({ "Ref": name }))
+                .ok()??;
             // Do not inline text with `$` or `{`, which could form another `Fn::Sub` variable.
             tree::text(&constant).filter(|text| !text.is_empty() && !text.contains(['$', '{']))
         });

@@ -65,7 +65,7 @@ impl Expander<'_> {
         else {
             return Err("a loop requires an identifier, a collection and a map".into());
         };
-        let items = match self.evaluator.constant(collection)? {
+        let items = match self.evaluator.evaluate_constant(collection)? {
             Some(Value::Array(items)) if !items.iter().any(|item| item == UNRESOLVED) => items,
             Some(other) if tree::is_unresolved(&other) => return Err("specify a value for the parameter of the collection".into()),
             _ => return Err("the collection must be a list that does not depend on resources, imports or NoEcho parameters".into()),
@@ -83,7 +83,7 @@ impl Expander<'_> {
 
     /// Copies a tree, replacing the variable in keys, `Ref` and `Fn::Sub`.
     fn substitute(&mut self, value: &Value, binding: &Binding<'_>) -> Result<Value, String> {
-        self.charge(tree::node_bytes(value))?;
+        self.charge_memory(tree::node_bytes(value))?;
         let members = match value {
             Value::Object(members) => members,
             Value::Array(items) => {
@@ -95,7 +95,7 @@ impl Expander<'_> {
             scalar => return Ok(scalar.clone()),
         };
         if members.len() == 1 && members.get("Ref").is_some_and(|name| name == binding.name) {
-            self.charge(binding.value.len())?;
+            self.charge_memory(binding.value.len())?;
             return Ok(binding.value.into());
         }
         let mut output = Map::new();
@@ -126,14 +126,14 @@ impl Expander<'_> {
         if count == 0 {
             return Ok(text.to_owned());
         }
-        self.charge(name.len() + count * value.len())?;
+        self.charge_memory(name.len() + count * value.len())?;
         let alphanumeric = value.replace(|c: char| !c.is_ascii_alphanumeric(), "");
         Ok(text
             .replace(&format!("&{{{name}}}"), &alphanumeric)
             .replace(&format!("${{{name}}}"), &value.replace("${", "${!")))
     }
 
-    fn charge(&mut self, bytes: usize) -> Result<(), String> {
+    fn charge_memory(&mut self, bytes: usize) -> Result<(), String> {
         self.bytes += bytes;
         if self.bytes > EXPANSION_BYTES_MAX {
             return Err("the template is too large after expanding its loops".into());

@@ -91,7 +91,7 @@ impl Declaration {
     }
 
     /// The value that `Ref` returns.
-    pub(crate) fn typed(&self, value: &str) -> Value {
+    pub(crate) fn typed_value(&self, value: &str) -> Value {
         if self.is_list() && value != UNRESOLVED {
             value.split(',').map(str::trim).collect()
         } else {
@@ -103,7 +103,7 @@ impl Declaration {
     pub(crate) fn check(&self, name: &str, value: &str, budget: &Budget) -> Result<(), String> {
         check_size(name, value)?;
         let (typed, pattern, allowed) = (
-            self.typed(value),
+            self.typed_value(value),
             self.pattern(budget).and_then(Result::ok),
             self.allowed_values().map(BTreeSet::from_iter),
         );

@@ -127,7 +127,7 @@ impl Handler for NestedStack<'_> {
             let name = cx.name(None, STACK_NAME_LEN_MAX);
             admit(self.phase, &name).await?;
             send(self.phase, Request::CreateStack(self.input(name.clone()))).await?;
-            self.find(cx).await?.ok_or_else(|| missing(&name))
+            self.find(cx).await?.ok_or_else(|| child_not_found(&name))
         })
     }
 
@@ -160,7 +160,7 @@ impl Handler for NestedStack<'_> {
             };
             send(self.phase, Request::DeleteStack(input)).await?;
             match expect(self.phase, &child.id, Status::DeleteComplete, "deleted").await {
-                Err(failure) if failure != missing(&child.id) => Err(failure),
+                Err(failure) if failure != child_not_found(&child.id) => Err(failure),
                 _ => Ok(()),
             }
         })
@@ -287,7 +287,7 @@ async fn wait(phase: &Phase<'_>, arn: &str) -> Result<Stored, Failure> {
     loop {
         let child = retry(&|| find(phase, arn))
             .await?
-            .ok_or_else(|| missing(arn))?;
+            .ok_or_else(|| child_not_found(arn))?;
         let mut stack = child.stack.clone();
         if !stack.is_busy() {
             return Ok(child);
@@ -330,7 +330,7 @@ async fn expect(
     )))
 }
 
-fn missing(name: &str) -> Failure {
+fn child_not_found(name: &str) -> Failure {
     invalid(format!("Stack [{name}] does not exist"))
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn delete(step: &Step<'_>, survivors: &[Instance]) -> Result<()
             .iter()
             .filter(|other| other.is_usable() && targets(registry, other).contains(target))
             .max_by_key(|other| other.updated_ms);
-        let handler = restrict(registry, successor.unwrap_or(&step.instance), target)?;
+        let handler = handler_for_target(registry, successor.unwrap_or(&step.instance), target)?;
         if successor.is_some() {
             retry(&|| handler.configure(&cx, physical.clone(), None))
                 .await
@@ -40,7 +40,7 @@ pub(super) async fn delete(step: &Step<'_>, survivors: &[Instance]) -> Result<()
 }
 
 /// The instance's handler for only one of its targets.
-fn restrict(
+fn handler_for_target(
     registry: &Registry,
     instance: &Instance,
     target: &Value,

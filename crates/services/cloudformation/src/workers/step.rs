@@ -15,7 +15,7 @@ use crate::registry::is_custom;
 use crate::session::StackSession;
 use crate::shapes::ResourceStatus;
 use crate::store::stack_store::StackWrite;
-use crate::store::table::{Group, decode, encode, unchanged};
+use crate::store::table::{Group, decode, encode, unchanged_precondition};
 
 const TOKEN_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 const TOKEN_LEN: usize = 12;
@@ -186,7 +186,7 @@ impl<'a> Step<'a> {
         if is_free
             && phase
                 .store
-                .commit(&[locks.write(&key, Some(encode(&holder)), unchanged(stored))])
+                .commit(&[locks.write(&key, Some(encode(&holder)), unchanged_precondition(stored))])
                 .await?
         {
             return Ok(Some(locks.delete(&key)));

@@ -20,7 +20,7 @@ const PAGE_DEFAULT: u32 = 100;
 type Key = (u64, String);
 
 /// Collects one page: of the history items inserted so far, the first ones after the cursor in scan order.
-struct Candidates {
+struct HistoryPageBuilder {
     items: BTreeMap<Key, HistoryItem>,
     capacity: usize,
     is_ascending: bool,
@@ -28,7 +28,7 @@ struct Candidates {
     range: RangeInclusive<u64>,
 }
 
-impl Candidates {
+impl HistoryPageBuilder {
     fn insert(&mut self, key: Key, item: HistoryItem) {
         self.items.insert(key, item);
         if self.items.len() <= self.capacity {
@@ -58,7 +58,7 @@ pub(super) async fn describe(
     let end = input
         .end_date
         .map_or(u64::MAX, |time| sequence(time) + SEQUENCES_PER_MS - 1);
-    let mut candidates = Candidates {
+    let mut candidates = HistoryPageBuilder {
         items: BTreeMap::new(),
         capacity: limit + 1,
         is_ascending,

@@ -20,7 +20,7 @@ use crate::shapes::{
 use crate::store::{Metrics, RangeQuery};
 
 /// Metrics per page of `ListMetrics`.
-const PAGE: usize = 500;
+const METRICS_PER_PAGE: usize = 500;
 /// The window of `RecentlyActive`.
 const RECENT_SECS: u32 = 3 * 3_600;
 /// Periods per `GetMetricStatistics` request.
@@ -40,8 +40,11 @@ pub(super) async fn list(
     // A metric with several units is listed once.
     all.dedup_by(|a, b| a.metric_key() == b.metric_key());
     let (mut remaining, mut listed) = (all.into_iter(), Vec::new());
-    while listed.len() < PAGE && remaining.len() > 0 {
-        let batch = remaining.by_ref().take(PAGE - listed.len()).collect();
+    while listed.len() < METRICS_PER_PAGE && remaining.len() > 0 {
+        let batch = remaining
+            .by_ref()
+            .take(METRICS_PER_PAGE - listed.len())
+            .collect();
         listed.extend(match input.recently_active {
             Some(_) => recently_active(&metrics, batch).await?,
             None => batch,

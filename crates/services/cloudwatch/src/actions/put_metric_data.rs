@@ -7,7 +7,7 @@ use levada_types::Timestamp;
 
 use super::call::{Call, fail};
 use crate::builtin;
-use crate::limits::{DATA_MAX, FUTURE_MS_MAX, MAGNITUDE_MAX, PAST_MS_MAX};
+use crate::limits::{DATA_MAX, FUTURE_MS_MAX, MAGNITUDE_MAX, TIMESTAMP_AGE_MS_MAX};
 use crate::point::Point;
 use crate::series::Series;
 use crate::shapes::ErrorKind::{
@@ -67,7 +67,7 @@ fn sample(
     now_ms: u64,
 ) -> Result<Sample, Failure> {
     let at_ms = datum.timestamp.map_or(now_ms, Timestamp::as_millis);
-    if at_ms + PAST_MS_MAX < now_ms || at_ms > now_ms + FUTURE_MS_MAX {
+    if at_ms + TIMESTAMP_AGE_MS_MAX < now_ms || at_ms > now_ms + FUTURE_MS_MAX {
         let bound = if at_ms < now_ms {
             "two weeks in the past"
         } else {

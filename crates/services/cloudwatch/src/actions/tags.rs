@@ -67,14 +67,14 @@ pub(super) fn list(
     call: &Call<'_>,
     input: &ListTagsForResourceInput,
 ) -> Result<ListTagsForResourceOutput, Failure> {
-    let resource = authorized(call, &input.resource_arn)?;
+    let resource = authorize_resource(call, &input.resource_arn)?;
     let tags = call.tags(resource).into_iter().flatten();
     Ok(ListTagsForResourceOutput {
         tags: Some(tags.map(|(key, value)| Tag { key, value }).collect()),
     })
 }
 
-fn authorized<'a>(call: &Call<'_>, arn: &'a str) -> Result<Resource<'a>, Failure> {
+fn authorize_resource<'a>(call: &Call<'_>, arn: &'a str) -> Result<Resource<'a>, Failure> {
     call.authorize(arn)?;
     call.resource(arn).ok_or_else(|| {
         let message = format!("{arn} is not an alarm or a dashboard of this account and region.");
@@ -94,7 +94,7 @@ async fn update(
             .map_err(|error| ErrorKind::InvalidParameterValue.error(error.to_string()))?;
         Ok(())
     };
-    match authorized(call, arn)? {
+    match authorize_resource(call, arn)? {
         Resource::Alarm(name) => {
             let edit =
                 |mut row: Option<Alarm>| apply(row.as_mut().map(|row| &mut row.tags)).map(|()| row);

@@ -36,7 +36,7 @@ pub(crate) async fn list(call: AdminCall<'_>, metrics: &Metrics) -> AdminResult 
             .iter()
             .any(|of| of.name == series.namespace && of.sampled.contains(&series.name.as_str()));
         if !is_sampled {
-            filter.offer(
+            filter.add_if_matching(
                 &series.namespace,
                 &series.name,
                 &series.dimensions,
@@ -58,7 +58,7 @@ pub(crate) async fn list(call: AdminCall<'_>, metrics: &Metrics) -> AdminResult 
     {
         let dimensions = [(namespace.dimension.to_owned(), resource)];
         for name in namespace.sampled {
-            filter.offer(namespace.name, name, &dimensions, unit(name));
+            filter.add_if_matching(namespace.name, name, &dimensions, unit(name));
         }
     }
     Ok(serde_json::json!(filter.list))
@@ -96,7 +96,13 @@ impl<'a> Filter<'a> {
         })
     }
 
-    fn offer(&mut self, namespace: &str, name: &str, dimensions: &[(String, String)], unit: &str) {
+    fn add_if_matching(
+        &mut self,
+        namespace: &str,
+        name: &str,
+        dimensions: &[(String, String)],
+        unit: &str,
+    ) {
         let occurs = |word: &String| {
             let values = dimensions.iter().map(|(_, value)| value.as_str());
             values

@@ -18,7 +18,7 @@ const RETENTION_MS: u64 = 30 * DAY_MS;
 const ITEMS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 4 << 20;
 /// Items per read or delete.
-const BATCH: usize = 100;
+const ITEMS_PER_BATCH: usize = 100;
 
 pub(crate) const SEQUENCES_PER_MS: u64 = 10;
 
@@ -78,7 +78,7 @@ impl<'a> History<'a> {
         loop {
             let batch = self
                 .broker
-                .checkpoints(&self.name, after.as_deref(), BATCH)
+                .checkpoints(&self.name, after.as_deref(), ITEMS_PER_BATCH)
                 .await?;
             // A batch is also limited in bytes, so a short one need not be the last.
             if batch.is_empty() {
@@ -134,7 +134,7 @@ impl<'a> History<'a> {
                 expired.push(key(sequence));
             }
         }
-        for keys in expired.chunks(BATCH) {
+        for keys in expired.chunks(ITEMS_PER_BATCH) {
             self.broker
                 .remove_named_checkpoints(&self.name, keys)
                 .await?;

@@ -111,7 +111,7 @@ async fn decide(
     let count = (window.periods + EXTRA_PERIODS) as u64;
     let to_ms = now_ms / period_ms * period_ms;
     let from_ms = to_ms.saturating_sub(count * period_ms);
-    let metrics = &metrics.tracking();
+    let metrics = &metrics.with_completeness_tracking();
     // A standard-resolution point is dated at the start of its minute, and can arrive a minute later. An alarm with a
     // shorter period would miss it, so its extra periods are minutes, unless the metric has high-resolution points.
     let extra_ms = EXTRA_PERIODS as u64 * MINUTE_MS.saturating_sub(period_ms);

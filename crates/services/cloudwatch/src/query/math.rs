@@ -216,10 +216,12 @@ impl Scope {
             Function::Abs => self.map_values(value, f64::abs),
             Function::Ceil => self.map_values(value, f64::ceil),
             Function::Floor => self.map_values(value, f64::floor),
-            Function::Diff => self.map_series(value, |series| steps(series, |change, _| change)),
-            Function::Rate => {
-                self.map_series(value, |series| steps(series, |change, secs| change / secs))
+            Function::Diff => {
+                self.map_series(value, |series| map_differences(series, |change, _| change))
             }
+            Function::Rate => self.map_series(value, |series| {
+                map_differences(series, |change, secs| change / secs)
+            }),
             Function::Sum
             | Function::Avg
             | Function::Min
@@ -478,7 +480,7 @@ fn finite(points: impl Iterator<Item = (u64, f64)>) -> Vec<(u64, f64)> {
 }
 
 /// Maps each pair of consecutive points. `change` receives their difference and the seconds between them.
-fn steps(series: &TimeSeries, change: impl Fn(f64, f64) -> f64) -> Vec<(u64, f64)> {
+fn map_differences(series: &TimeSeries, change: impl Fn(f64, f64) -> f64) -> Vec<(u64, f64)> {
     #[expect(clippy::cast_precision_loss, reason = "times have 42 bits")]
     let pairs = series.points.windows(2).map(|pair| {
         let secs = (pair[1].0 - pair[0].0) as f64 / 1_000.0;

@@ -13,8 +13,8 @@ use thiserror::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits::{
-    BATCH_POINTS_MAX, MINUTE_MS, PENDING_MAX, READER_WAIT_MAX, READERS_MAX, REPLY_BYTES_MAX,
-    RPC_TIMEOUT, SERIES_MAX,
+    BATCH_POINTS_MAX, BUFFERED_POINTS_MAX, MINUTE_MS, READER_WAIT_MAX, READERS_MAX,
+    REPLY_BYTES_MAX, RPC_TIMEOUT, SERIES_MAX,
 };
 use crate::point::Point;
 use crate::series::Series;
@@ -126,7 +126,7 @@ impl Metrics {
     }
 
     /// A handle that tracks [`Self::may_be_incomplete`] for its own reads.
-    pub(crate) fn tracking(&self) -> Self {
+    pub(crate) fn with_completeness_tracking(&self) -> Self {
         Self {
             may_be_incomplete: Arc::default(),
             ..self.clone()
@@ -185,7 +185,7 @@ impl Metrics {
             Some(existing) => existing.merge(point),
             None => {
                 pending.insert(key, point.clone());
-                if pending.len() > PENDING_MAX {
+                if pending.len() > BUFFERED_POINTS_MAX {
                     pending.pop_first();
                     self.broker
                         .count_dropped("cloudwatch", "metrics", DropReason::Overflow, 1);

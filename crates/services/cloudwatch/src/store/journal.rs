@@ -10,15 +10,15 @@ use levada_broker::{DropReason, RouteError};
 use tokio::sync::oneshot;
 
 use crate::builtin;
-use crate::limits::ADDS_WAITING_MAX;
+use crate::limits::QUEUED_WRITES_MAX;
 use crate::series::Series;
 use crate::store::owner::{JournalGuard, Owner, State};
 use crate::store::records::{self, Entry};
 use crate::store::rpc::{Add, Limit};
 
 /// The number of points that were omitted, or the limit that rejected all of them.
-type Added = Result<usize, Limit>;
-type AddResult = Result<Added, RouteError>;
+type AddOutcome = Result<usize, Limit>;
+type AddResult = Result<AddOutcome, RouteError>;
 
 /// Writes that wait for the next group commit.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl Owner {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
             // Built-in metrics get extra queue capacity, so custom metrics cannot crowd them out.
-            if waiting.len() >= ADDS_WAITING_MAX * (1 + usize::from(is_built_in(&add))) {
+            if waiting.len() >= QUEUED_WRITES_MAX * (1 + usize::from(is_built_in(&add))) {
                 return Ok(Err(Limit::Points));
             }
             if waiting.is_empty() {
@@ -72,13 +72,13 @@ impl Owner {
         &self,
         guard: &JournalGuard<'_>,
         adds: Vec<Add>,
-    ) -> Result<Vec<Added>, RouteError> {
+    ) -> Result<Vec<AddOutcome>, RouteError> {
         let (mut entries, mut seconds, mut results) = (Vec::new(), Vec::new(), Vec::new());
         for add in adds {
             let by_second = add.points.iter().filter(|item| item.second.is_some());
             let by_second: Vec<_> = by_second.cloned().collect();
             let count = add.points.len();
-            let entry = self.entry_of(&guard.state, add);
+            let entry = self.build_entry(&guard.state, add);
             let stored = entry.as_ref().map(|entry| entry.points.len());
             results.push(stored.map(|stored| count - stored).map_err(|limit| *limit));
             if let Ok(entry) = entry {
@@ -138,7 +138,7 @@ impl Owner {
     }
 
     /// Assigns ids, and counts the points that exceed the series limit as dropped.
-    fn entry_of(&self, state: &State, add: Add) -> Result<Entry, Limit> {
+    fn build_entry(&self, state: &State, add: Add) -> Result<Entry, Limit> {
         let is_built_in = is_built_in(&add);
         let named = add.points.into_iter();
         let points: Vec<_> = named

@@ -11,10 +11,10 @@ use levada_engine::proto::{Record, StreamRow, StreamStatus};
 use levada_types::{AccountId, Region, Timestamp};
 use tokio::sync::OnceCell;
 
-use crate::limits::{BATCH_POINTS_MAX, PUT_BYTES};
+use crate::limits::{BATCH_POINTS_MAX, LOG_APPEND_BYTES};
 
 /// How long to wait for a new stream to become writable.
-const READY_MAX: Duration = Duration::from_secs(10);
+const STREAM_READY_TIMEOUT: Duration = Duration::from_secs(10);
 const READ_BYTES: usize = 4 << 20;
 const RECORD_KIB_MAX: u32 = 10 * 1_024;
 
@@ -67,7 +67,7 @@ impl Log {
                 }
             }
         };
-        let ready = tokio::time::timeout(READY_MAX, ready).await;
+        let ready = tokio::time::timeout(STREAM_READY_TIMEOUT, ready).await;
         ready.unwrap_or(Err(RouteError::Unavailable))
     }
 
@@ -89,7 +89,7 @@ impl Log {
             let mut bytes = 0;
             let mut batch = Vec::new();
             while let Some(data) =
-                records.next_if(|next| batch.is_empty() || bytes + next.len() <= PUT_BYTES)
+                records.next_if(|next| batch.is_empty() || bytes + next.len() <= LOG_APPEND_BYTES)
             {
                 bytes += data.len();
                 batch.push(StreamRecord {

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::limits::{DATA_MAX, HOURS_DAYS, LISTED_DAYS};
+use crate::limits::{DATA_MAX, HOURS_DAYS, LISTING_IDLE_DAYS_MAX};
 use crate::series::Series;
 use crate::store::records::{self, SeriesBatch, SeriesEntry};
 use crate::store::rpc::SeriesName;
-use crate::store::shares::{Shares, Usage};
+use crate::store::shares::{SeriesQuotas, Usage};
 
 /// An account's idle series are evicted until its usage can grow by this fraction.
 const GROWTH_DIVISOR: usize = 3;
@@ -25,7 +25,7 @@ pub(crate) struct Names {
     ids: BTreeMap<Arc<Series>, u32>,
     rows: BTreeMap<u32, Row>,
     pub(crate) next_id: u32,
-    shares: Shares,
+    shares: SeriesQuotas,
 }
 
 #[derive(Debug)]
@@ -200,7 +200,7 @@ impl Names {
 }
 
 const fn is_listed(day: u64, today: u64) -> bool {
-    day + LISTED_DAYS >= today
+    day + LISTING_IDLE_DAYS_MAX >= today
 }
 
 #[cfg(test)]
@@ -223,8 +223,8 @@ mod tests {
         }
         assert_eq!(names.matching(&series("a", "")), [0, 1]);
         assert_eq!(names.matching(&series("a", "Count")), [1]);
-        assert_eq!(names.list("1", "r", 5 + LISTED_DAYS).len(), 3);
-        assert!(names.list("1", "r", 6 + LISTED_DAYS).is_empty());
+        assert_eq!(names.list("1", "r", 5 + LISTING_IDLE_DAYS_MAX).len(), 3);
+        assert!(names.list("1", "r", 6 + LISTING_IDLE_DAYS_MAX).is_empty());
         assert!(names.list("2", "r", 5).is_empty());
     }
 
@@ -236,7 +236,7 @@ mod tests {
         assert!(names.has_capacity_for([&first, &first].into_iter()));
         record(&mut names, &first, 1);
         record(&mut names, &series("later", ""), 2);
-        names.evict_idle(1 + LISTED_DAYS);
+        names.evict_idle(1 + LISTING_IDLE_DAYS_MAX);
         assert!(names.has_capacity_for([&first].into_iter()));
         assert!(!names.has_capacity_for([&other].into_iter()));
         assert_eq!(record(&mut names, &other, 2), None);

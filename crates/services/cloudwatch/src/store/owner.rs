@@ -23,14 +23,14 @@ use crate::store::rpc::{
 use crate::store::runs::DirectoryCache;
 
 /// The checkpoint key of the index.
-pub(crate) const CHECKPOINT: &str = "metrics";
+pub(crate) const INDEX_CHECKPOINT_KEY: &str = "metrics";
 pub(crate) const INDEX: &str = "index";
 /// The journal's retention: long enough for unflushed points to survive a shutdown over a long weekend.
-const JOURNAL_DAYS: u64 = 4;
+const JOURNAL_RETENTION_DAYS: u64 = 4;
 /// The retention of the high-resolution log, which is the minimum that a stream allows.
-const SECONDS_DAYS: u64 = 1;
+const HIGH_RESOLUTION_LOG_DAYS: u64 = 1;
 /// Extra retention for the streams of flushed points, because the index counts retention from the end of a day.
-const SPARE_DAYS: u64 = 2;
+const RETENTION_MARGIN_DAYS: u64 = 2;
 
 pub(crate) struct Logs {
     pub(crate) names: Log,
@@ -76,10 +76,10 @@ impl Owner {
             broker,
             logs: Logs {
                 names: Log::new(":metrics-names", HOURS_DAYS),
-                journal: Log::new(":metrics-journal", JOURNAL_DAYS),
-                seconds: Log::new(":metrics-seconds", SECONDS_DAYS),
-                minutes: Log::new(":metrics-minutes", MINUTES_DAYS + SPARE_DAYS),
-                fives: Log::new(":metrics-fives", FIVES_DAYS + SPARE_DAYS),
+                journal: Log::new(":metrics-journal", JOURNAL_RETENTION_DAYS),
+                seconds: Log::new(":metrics-seconds", HIGH_RESOLUTION_LOG_DAYS),
+                minutes: Log::new(":metrics-minutes", MINUTES_DAYS + RETENTION_MARGIN_DAYS),
+                fives: Log::new(":metrics-fives", FIVES_DAYS + RETENTION_MARGIN_DAYS),
                 hours: Log::new(":metrics-hours", HOURS_DAYS),
             },
             directories: DirectoryCache::default(),
@@ -132,7 +132,7 @@ impl Owner {
     }
 
     async fn load(&self) -> Result<Arc<State>, RouteError> {
-        let stored_index = self.broker.checkpoint(CHECKPOINT, INDEX).await?;
+        let stored_index = self.broker.checkpoint(INDEX_CHECKPOINT_KEY, INDEX).await?;
         let mut head = Head::default();
         if let Some(stored_index) = &stored_index {
             let read = serde_json::from_slice(stored_index);

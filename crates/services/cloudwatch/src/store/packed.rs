@@ -18,7 +18,7 @@ use crate::point::{Bucket, Point};
 
 const SEGMENT_TICKS: u64 = 60;
 /// The tag before an `f64`.
-const FLOAT: u64 = 1;
+const FLOAT_TAG: u64 = 1;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PackedSeries(Vec<Segment>);
@@ -155,14 +155,14 @@ fn put_number(packed: &mut Vec<u8>, number: f64) {
     if f64::from(whole).to_bits() == number.to_bits() {
         encode_varint(u64::from(whole) * 2, packed);
     } else {
-        encode_varint(FLOAT, packed);
+        encode_varint(FLOAT_TAG, packed);
         packed.extend(number.to_le_bytes());
     }
 }
 
 fn number(packed: &mut &[u8]) -> Option<f64> {
     match decode_varint(packed).ok()? {
-        FLOAT => packed.try_get_f64_le().ok(),
+        FLOAT_TAG => packed.try_get_f64_le().ok(),
         twice => u32::try_from(twice / 2).ok().map(f64::from),
     }
 }

@@ -8,13 +8,13 @@ use bytes::Bytes;
 use levada_broker::RouteError;
 
 use crate::limits::{
-    CHUNK_CACHE_BYTES_MAX, DAY, DIRECTORIES_MAX, FIVES_DAYS, HOUR, HOUR_RUNS_MAX, HOURS_DAYS,
-    MINUTES_DAYS, PUT_BYTES, SERIES_PER_CHUNK,
+    CACHED_DIRECTORIES_MAX, CHUNK_CACHE_BYTES_MAX, DAY, FIVES_DAYS, HOUR, HOURS_DAYS,
+    LOG_APPEND_BYTES, MINUTES_DAYS, RUNS_PER_HOUR_MAX, SERIES_PER_CHUNK,
 };
 use crate::point::Point;
 use crate::store::head::{FrozenHour, Index, Level, Run, minute_of};
 use crate::store::logs::Log;
-use crate::store::owner::{CHECKPOINT, INDEX, Owner, Periods, State};
+use crate::store::owner::{INDEX, INDEX_CHECKPOINT_KEY, Owner, Periods, State};
 use crate::store::packed::PackedSeries;
 use crate::store::records::{self, Chunk, Directory, StoredPoint};
 
@@ -73,7 +73,7 @@ impl Level {
 }
 
 /// The runs that overlap a range, at the finest resolution available for each day.
-fn finest(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
+fn finest_runs(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
     let overlaps =
         |run: &&Run| run.start < minutes.end && run.start + run.level.span() > minutes.start;
     let mut by_day: BTreeMap<u64, Level> = BTreeMap::new();
@@ -130,7 +130,7 @@ impl Owner {
             .0
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if cache.len() >= DIRECTORIES_MAX {
+        if cache.len() >= CACHED_DIRECTORIES_MAX {
             cache.pop_first();
         }
         cache.insert(key, Arc::clone(&directory));
@@ -167,7 +167,7 @@ impl Owner {
         chunks: &mut ChunkCache,
         periods: &mut Periods,
     ) -> Result<(), RouteError> {
-        for run in finest(runs, &periods.minutes) {
+        for run in finest_runs(runs, &periods.minutes) {
             let directory = self.directory(run).await?;
             let mut seen = BTreeSet::new();
             for id in ids {
@@ -261,7 +261,7 @@ impl Owner {
             let number = id / SERIES_PER_CHUNK;
             let chunk =
                 std::iter::from_fn(|| series.next_if(|(id, _)| id / SERIES_PER_CHUNK == number));
-            writer.put(number, chunk_of(chunk)).await?;
+            writer.put(number, build_chunk(chunk)).await?;
         }
         writer.end(hour.start, vec![hour.sampled]).await
     }
@@ -270,7 +270,7 @@ impl Owner {
     async fn merge_hour(&self, runs: &mut Vec<Run>, start: u64) -> Result<(), RouteError> {
         let is_of_hour = |run: &Run| run.level == Level::Minutes && run.start == start;
         let parts: Vec<Run> = runs.iter().copied().filter(is_of_hour).collect();
-        if parts.len() <= HOUR_RUNS_MAX {
+        if parts.len() <= RUNS_PER_HOUR_MAX {
             return Ok(());
         }
         let reader = Reader::open(self, parts).await?;
@@ -281,7 +281,7 @@ impl Owner {
                 series.entry(id).or_default().add(minute, point);
             };
             reader.read(number, add).await?;
-            let chunk = chunk_of(series.iter().map(|(id, packed)| (*id, packed)));
+            let chunk = build_chunk(series.iter().map(|(id, packed)| (*id, packed)));
             writer.put(number, chunk).await?;
         }
         let merged = writer.end(start, vec![reader.sampled(start)]).await?;
@@ -317,7 +317,7 @@ impl Owner {
             }
             for (index, writer) in writers.iter_mut().enumerate() {
                 let series = days.iter().map(|(id, day)| (*id, &day.rollups[index]));
-                writer.put(number, chunk_of(series)).await?;
+                writer.put(number, build_chunk(series)).await?;
             }
         }
         let [fives, hours] = writers;
@@ -336,7 +336,7 @@ impl Owner {
             .clone();
         if !self
             .broker
-            .set_checkpoint(CHECKPOINT, INDEX, value.clone(), stored_index)
+            .set_checkpoint(INDEX_CHECKPOINT_KEY, INDEX, value.clone(), stored_index)
             .await?
         {
             // Another node is the owner.
@@ -457,7 +457,7 @@ impl<'a> Writer<'a> {
         self.directory.chunks.push(number);
         self.bytes += record.len();
         self.records.push(record);
-        if self.bytes >= PUT_BYTES {
+        if self.bytes >= LOG_APPEND_BYTES {
             self.flush().await?;
         }
         Ok(())
@@ -486,7 +486,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn chunk_of<'a>(series: impl Iterator<Item = (u32, &'a PackedSeries)>) -> Chunk {
+fn build_chunk<'a>(series: impl Iterator<Item = (u32, &'a PackedSeries)>) -> Chunk {
     let points = series.flat_map(|(id, packed)| {
         packed.points().map(move |(minute, point)| StoredPoint {
             id,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use levada_broker::RouteError;
 use levada_types::Timestamp;
 
-use crate::limits::{MINUTE_MS, SECONDS_BYTES_MAX, SECONDS_MS};
+use crate::limits::{HIGH_RESOLUTION_BYTES_MAX, MINUTE_MS, SECONDS_MS};
 use crate::point::Point;
 use crate::store::head::Head;
 use crate::store::owner::{Owner, State};
@@ -17,7 +17,7 @@ use crate::store::records;
 use crate::store::rpc::{Add, Query, SeriesPoint};
 
 /// The length of a slice: high-resolution points in one slice are evicted together.
-const SLICE: u64 = 600;
+const EVICTION_SLICE_SECS: u64 = 600;
 
 /// Points by the first second of their slice.
 #[derive(Debug, Default)]
@@ -30,10 +30,13 @@ impl Seconds {
         if second < oldest {
             return;
         }
-        let slice = self.0.entry(second / SLICE * SLICE).or_default();
+        let slice = self
+            .0
+            .entry(second / EVICTION_SLICE_SECS * EVICTION_SLICE_SECS)
+            .or_default();
         slice.add(id, second, point);
         while let Some((start, _)) = self.0.first_key_value() {
-            if start + SLICE > oldest && self.bytes() <= SECONDS_BYTES_MAX {
+            if start + EVICTION_SLICE_SECS > oldest && self.bytes() <= HIGH_RESOLUTION_BYTES_MAX {
                 break;
             }
             self.0.pop_first();
@@ -49,7 +52,9 @@ impl Seconds {
         id: u32,
         seconds: std::ops::Range<u64>,
     ) -> impl Iterator<Item = (u64, Point)> {
-        let slices = self.0.range(seconds.start / SLICE * SLICE..seconds.end);
+        let slices = self
+            .0
+            .range(seconds.start / EVICTION_SLICE_SECS * EVICTION_SLICE_SECS..seconds.end);
         let points = slices.filter_map(move |(_, points)| points.get(id));
         points
             .flat_map(PackedSeries::points)
@@ -204,7 +209,7 @@ mod tests {
         seconds.add(1, now - SECONDS_MS / 1_000 - 1, &item, NOW_MS);
         assert!(seconds.0.is_empty());
         seconds.add(1, now, &item, NOW_MS);
-        let later_ms = NOW_MS + SECONDS_MS + SLICE * 1_000;
+        let later_ms = NOW_MS + SECONDS_MS + EVICTION_SLICE_SECS * 1_000;
         seconds.add(1, later_ms / 1_000, &item, later_ms);
         assert_eq!(seconds.0.len(), 1);
         // Distinct values take more memory.
@@ -218,7 +223,7 @@ mod tests {
                 later_ms,
             );
         }
-        assert!(seconds.bytes() <= SECONDS_BYTES_MAX);
+        assert!(seconds.bytes() <= HIGH_RESOLUTION_BYTES_MAX);
         assert!(seconds.0.len() > 1);
     }
 }

@@ -24,22 +24,22 @@ struct Pool {
 
 /// The pools of custom and of built-in series.
 #[derive(Debug, Default)]
-pub(super) struct Shares([Pool; 2]);
+pub(super) struct SeriesQuotas([Pool; 2]);
 
-fn pool_of(series: &Series) -> usize {
+fn pool_index(series: &Series) -> usize {
     builtin::is_reserved(&series.namespace).into()
 }
 
-impl Shares {
+impl SeriesQuotas {
     /// The usage of the account and pool of `series`.
     pub(super) fn usage(&self, series: &Series) -> Usage {
-        let own = self.0[pool_of(series)].accounts.get(&series.account);
+        let own = self.0[pool_index(series)].accounts.get(&series.account);
         own.copied().unwrap_or_default()
     }
 
     /// Whether the account of `series` can add `new` to the pool of `series`.
     pub(super) fn admits(&self, series: &Series, new: Usage) -> bool {
-        let (own, total) = (self.usage(series), self.0[pool_of(series)].total);
+        let (own, total) = (self.usage(series), self.0[pool_index(series)].total);
         // A pool is one and a half times the limit of one account.
         let fits = |own, total, new, limit| (own + new) + 2 * (total + new) <= 3 * limit;
         fits(own.count, total.count, new.count, SERIES_MAX)
@@ -47,7 +47,7 @@ impl Shares {
     }
 
     pub(super) fn add(&mut self, series: &Series) {
-        let pool = &mut self.0[pool_of(series)];
+        let pool = &mut self.0[pool_index(series)];
         let own = pool.accounts.entry(series.account.clone()).or_default();
         for usage in [own, &mut pool.total] {
             usage.count += 1;
@@ -56,7 +56,7 @@ impl Shares {
     }
 
     pub(super) fn remove(&mut self, series: &Series) {
-        let pool = &mut self.0[pool_of(series)];
+        let pool = &mut self.0[pool_index(series)];
         let own = pool.accounts.entry(series.account.clone()).or_default();
         for usage in [&mut *own, &mut pool.total] {
             usage.count -= 1;

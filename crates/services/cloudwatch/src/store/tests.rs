@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use futures::future::join_all;
 use levada_node::{Node, NodeOptions};
 
-use crate::limits::{DAY, HOUR, HOUR_RUNS_MAX, MINUTE_MS};
+use crate::limits::{DAY, HOUR, MINUTE_MS, RUNS_PER_HOUR_MAX};
 use crate::point::Point;
 use crate::series::Series;
 use crate::store::owner::Owner;
@@ -147,7 +147,7 @@ async fn repeated_flushes_of_late_points_are_merged() {
         assert_eq!(sum(&next, "a").await, f64::from(iteration));
         assert_eq!(sum(&next, "1").await, 2.0);
         let state = next.lock_journal().await.unwrap().state;
-        assert!(state.head().index.runs.len() <= HOUR_RUNS_MAX);
+        assert!(state.head().index.runs.len() <= RUNS_PER_HOUR_MAX);
     }
 }
 

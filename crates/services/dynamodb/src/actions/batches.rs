@@ -25,7 +25,7 @@ type PartitionWrites = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);
 /// Items per read from a partition. 25 items of the maximum size fit in one response between nodes.
 const ITEMS_PER_READ: usize = 25;
 
-fn duplicates() -> DynamoDbError {
+fn duplicate_keys_error() -> DynamoDbError {
     DynamoDbError::validation("Provided list of item keys contains duplicates")
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn get(
             // Each read includes the projection, so its size is counted once per key.
             projection.iter().try_for_each(|path| size.add(path))?;
             if !seen.insert(encode_item(key)) {
-                return Err(duplicates().into());
+                return Err(duplicate_keys_error().into());
             }
         }
         table_reads.push((name, table, table_request, projection));
@@ -110,7 +110,7 @@ pub(super) async fn write(
         let (tables, all, of_table) = by_partition.entry(table.row.partition).or_default();
         for write in writes {
             let write = match (write.put_request, write.delete_request) {
-                (Some(put), _) => put_of(&table, &put.item.unwrap_or_default())?,
+                (Some(put), _) => build_put(&table, &put.item.unwrap_or_default())?,
                 (None, delete) => {
                     let key = delete.and_then(|delete| delete.key).unwrap_or_default();
                     keys::check_key(&table, &key)?;
@@ -121,7 +121,7 @@ pub(super) async fn write(
                 }
             };
             if !seen.insert(write.key.clone()) {
-                return Err(duplicates().into());
+                return Err(duplicate_keys_error().into());
             }
             size.add(&write)?;
             all.push(write);
@@ -159,7 +159,7 @@ pub(super) async fn write(
     })
 }
 
-fn put_of(table: &Table, item: &Item) -> Result<ItemWrite, DynamoDbError> {
+fn build_put(table: &Table, item: &Item) -> Result<ItemWrite, DynamoDbError> {
     keys::check_item(table, item)?;
     Ok(ItemWrite {
         key: key_of(table, item),

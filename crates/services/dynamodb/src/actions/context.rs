@@ -16,7 +16,7 @@ use super::reserved::policy_of_table;
 use crate::codec::{DynamoDbError, DynamoDbErrorKind, table_name};
 
 /// The actions that a table's policy can grant to other accounts.
-const SHARED: [&str; 8] = [
+const CROSS_ACCOUNT_ACTIONS: [&str; 8] = [
     "ConditionCheckItem",
     "DeleteItem",
     "DescribeTable",
@@ -88,7 +88,8 @@ impl Context<'_> {
         };
         let (_, rest) = arn.split_once(&format!(":dynamodb:{}:", self.caller.region))?;
         let owner = rest.split_once(":table/")?.0.parse().ok()?;
-        (owner == self.caller.account || SHARED.contains(&self.action)).then_some(owner)
+        (owner == self.caller.account || CROSS_ACCOUNT_ACTIONS.contains(&self.action))
+            .then_some(owner)
     }
 
     async fn find_authorized(
@@ -159,12 +160,12 @@ impl Context<'_> {
             }
         }
         // Every attempt conflicted with a concurrent change to the table.
-        Err(too_many_changes().into())
+        Err(concurrent_change_error().into())
     }
 }
 
 /// The error when every attempt to change a table conflicted with a concurrent change.
-pub(super) fn too_many_changes() -> DynamoDbError {
+pub(super) fn concurrent_change_error() -> DynamoDbError {
     DynamoDbError::new(
         DynamoDbErrorKind::LimitExceeded,
         "Subscriber limit exceeded: too many concurrent changes to the table. Retry the request",

@@ -27,7 +27,7 @@ pub(super) async fn call(
     request: CreateTableRequest,
 ) -> Result<TableDescriptionResponse, Failure> {
     let name = request.table_name.clone().unwrap_or_default();
-    let mut row = row_of(cx, &request)?;
+    let mut row = build_table_row(cx, &request)?;
     if let Some(text) = &request.resource_policy {
         cx.with_action("PutResourcePolicy")
             .check(cx.caller.account, &name, None, None)?;
@@ -58,9 +58,12 @@ pub(super) async fn call(
     }
 }
 
-fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, DynamoDbError> {
+fn build_table_row(
+    cx: &Context<'_>,
+    request: &CreateTableRequest,
+) -> Result<TableRow, DynamoDbError> {
     let definitions = definitions_of(request.attribute_definitions.as_deref());
-    let key = key_of(request.key_schema.as_deref(), &definitions)?;
+    let key = build_key_schema(request.key_schema.as_deref(), &definitions)?;
     let on_demand = request.billing_mode.as_deref() == Some("PAY_PER_REQUEST");
     let mut indexes: Vec<IndexRow> = Vec::new();
     for input in request.global_secondary_indexes.iter().flatten() {
@@ -161,7 +164,7 @@ pub(super) fn throughput_of(input: &ProvisionedThroughputInput) -> Throughput {
 }
 
 /// Builds a key schema, taking the attribute types from the attribute definitions.
-fn key_of(
+fn build_key_schema(
     elements: Option<&[KeySchemaElementInput]>,
     definitions: &Definitions,
 ) -> Result<KeySchema, DynamoDbError> {
@@ -233,7 +236,7 @@ pub(super) fn index_of(
     Ok(IndexRow {
         config: Some(IndexConfig {
             name: input.index_name.clone().unwrap_or_default(),
-            key: Some(key_of(input.key_schema.as_deref(), definitions)?),
+            key: Some(build_key_schema(input.key_schema.as_deref(), definitions)?),
             projection: kind.into(),
             included,
         }),

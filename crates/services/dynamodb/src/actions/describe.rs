@@ -14,8 +14,8 @@ use crate::codec::{
 };
 
 /// The default warm throughput of an on-demand table, according to AWS's documentation.
-const WARM_READS: u64 = 12_000;
-const WARM_WRITES: u64 = 4_000;
+const WARM_READ_UNITS_DEFAULT: u64 = 12_000;
+const WARM_WRITE_UNITS_DEFAULT: u64 = 4_000;
 
 /// Describes a table. Changes complete synchronously, so a status other than `ACTIVE` appears only in the response to a
 /// change.
@@ -43,7 +43,7 @@ pub(super) fn describe(
         {
             definitions.push(AttributeDefinition {
                 attribute_name: attribute.name.clone(),
-                attribute_type: scalar(keys::type_name(attribute.r#type())),
+                attribute_type: scalar_type(keys::type_name(attribute.r#type())),
             });
         }
     }
@@ -56,7 +56,7 @@ pub(super) fn describe(
     TableDescription {
         attribute_definitions: Some(definitions),
         table_name: Some(row.name.clone()),
-        key_schema: Some(elements(&table_key)),
+        key_schema: Some(key_schema_elements(&table_key)),
         table_status: Some(status),
         creation_date_time: Some(Timestamp::from_millis(row.created_at).into()),
         provisioned_throughput: Some(throughput(row.throughput.as_ref())),
@@ -74,7 +74,7 @@ pub(super) fn describe(
         table_class_summary: (!row.table_class.is_empty()).then(|| TableClassSummary {
             table_class: Some(row.table_class.clone()),
         }),
-        warm_throughput: warm(table, row.throughput.as_ref(), status),
+        warm_throughput: describe_warm_throughput(table, row.throughput.as_ref(), status),
         deletion_protection_enabled: Some(row.protected),
         sse_description: encryption::describe(cx, table),
         stream_specification: stream
@@ -89,12 +89,12 @@ pub(super) fn describe(
     }
 }
 
-fn scalar(name: &str) -> ScalarAttributeType {
+fn scalar_type(name: &str) -> ScalarAttributeType {
     use levada_wire::model::Values as _;
     ScalarAttributeType::from_name(name).unwrap_or_default()
 }
 
-fn elements(key: &KeySchema) -> Vec<KeySchemaElement> {
+fn key_schema_elements(key: &KeySchema) -> Vec<KeySchemaElement> {
     let kinds = [KeyType::Hash, KeyType::Range];
     let elements = keys::key_attributes(key)
         .zip(kinds)
@@ -115,11 +115,15 @@ fn throughput(of: Option<&Throughput>) -> ProvisionedThroughputDescription {
 
 /// Returns the warm throughput of a table or index: its provisioned throughput, or AWS's on-demand default. As on AWS,
 /// it is omitted during creation and `ACTIVE` otherwise.
-fn warm(table: &Table, of: Option<&Throughput>, status: TableStatus) -> Option<WarmThroughput> {
+fn describe_warm_throughput(
+    table: &Table,
+    of: Option<&Throughput>,
+    status: TableStatus,
+) -> Option<WarmThroughput> {
     let ordered = of.filter(|_| !table.row.on_demand);
     (status != TableStatus::Creating).then(|| WarmThroughput {
-        read_units_per_second: Some(ordered.map_or(WARM_READS, |of| of.read)),
-        write_units_per_second: Some(ordered.map_or(WARM_WRITES, |of| of.write)),
+        read_units_per_second: Some(ordered.map_or(WARM_READ_UNITS_DEFAULT, |of| of.read)),
+        write_units_per_second: Some(ordered.map_or(WARM_WRITE_UNITS_DEFAULT, |of| of.write)),
         status: Some(TableStatus::Active),
     })
 }
@@ -137,7 +141,7 @@ fn describe_index(
     };
     GlobalSecondaryIndexDescription {
         index_arn: Some(format!("{}/index/{}", arn_of(table), config.name)),
-        key_schema: Some(elements(&config.key.unwrap_or_default())),
+        key_schema: Some(key_schema_elements(&config.key.unwrap_or_default())),
         index_name: Some(config.name),
         projection: Some(codec::Projection {
             projection_type: Some(kind),
@@ -148,6 +152,6 @@ fn describe_index(
         provisioned_throughput: Some(throughput(index.throughput.as_ref())),
         index_size_bytes: Some(0),
         item_count: Some(0),
-        warm_throughput: warm(table, index.throughput.as_ref(), status),
+        warm_throughput: describe_warm_throughput(table, index.throughput.as_ref(), status),
     }
 }

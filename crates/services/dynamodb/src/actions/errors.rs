@@ -76,7 +76,7 @@ pub(super) fn check_write_result(
         );
         return Err(AwsError::internal_failure().into());
     }
-    Err(error_of(table, action, result).into())
+    Err(write_error(table, action, result).into())
 }
 
 /// The cancellation reason for one write of a canceled transaction.
@@ -93,11 +93,11 @@ pub(super) fn cancellation_reason(
         }
         WriteStatus::TablesFull => (
             "ItemCollectionSizeLimitExceeded",
-            Some(error_of(table, action, result).message.into_owned()),
+            Some(write_error(table, action, result).message.into_owned()),
         ),
         _ => (
             "ValidationError",
-            Some(error_of(table, action, result).message.into_owned()),
+            Some(write_error(table, action, result).message.into_owned()),
         ),
     };
     let item = match result.status() {
@@ -111,7 +111,7 @@ pub(super) fn cancellation_reason(
     }
 }
 
-fn error_of(
+fn write_error(
     table: &Table,
     action: Option<&item_write::Action>,
     result: &WriteResult,
@@ -172,7 +172,7 @@ fn error_of(
                 "Size of the key {attribute} has exceeded the maximum size limit of index {index}"
             ));
         }
-        WriteStatus::TooDeep => too_deep(),
+        WriteStatus::TooDeep => nesting_error_message(),
         WriteStatus::Done | WriteStatus::ConditionFailed | WriteStatus::Malformed => {
             "The conditional request failed".to_owned()
         }
@@ -181,7 +181,7 @@ fn error_of(
 }
 
 /// The message for lists and maps that are nested too deeply.
-pub(super) fn too_deep() -> String {
+pub(super) fn nesting_error_message() -> String {
     format!(
         "Nesting Levels have exceeded supported limits: Attributes can have at most {} levels of nesting",
         attribute::NESTING_MAX

@@ -64,7 +64,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
     }
     check_sizes(&schema, item)?;
     if item.values().any(|value| !value.is_within_nesting_limit()) {
-        return Err(DynamoDbError::validation(errors::too_deep()));
+        return Err(DynamoDbError::validation(errors::nesting_error_message()));
     }
     if item_size(item) > ITEM_BYTES_MAX {
         return Err(DynamoDbError::validation(
@@ -77,7 +77,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
 /// Checks that `key` has exactly the attributes of the table's key.
 pub(super) fn check_key(table: &Table, key: &Item) -> Result<(), DynamoDbError> {
     let schema = schema(table);
-    if !has_exactly(key, key_attributes(&schema)) {
+    if !has_exact_key_attributes(key, key_attributes(&schema)) {
         return Err(DynamoDbError::validation(
             "The provided key element does not match the schema",
         ));
@@ -102,7 +102,7 @@ pub(super) fn check_start(
             all.push(part);
         }
     }
-    if has_exactly(start, all.into_iter()) {
+    if has_exact_key_attributes(start, all.into_iter()) {
         return Ok(());
     }
     Err(DynamoDbError::validation(
@@ -110,7 +110,10 @@ pub(super) fn check_start(
     ))
 }
 
-fn has_exactly<'a>(key: &Item, parts: impl Iterator<Item = &'a KeyDefinition>) -> bool {
+fn has_exact_key_attributes<'a>(
+    key: &Item,
+    parts: impl Iterator<Item = &'a KeyDefinition>,
+) -> bool {
     let mut count = 0;
     for part in parts {
         let fits = key

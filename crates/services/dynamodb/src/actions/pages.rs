@@ -32,7 +32,7 @@ pub(super) async fn query(
     cx: &Context<'_>,
     request: QueryRequest,
 ) -> Result<PageResponse, Failure> {
-    let table = table_of(
+    let table = find_table_with_index(
         cx,
         request.table_name.as_deref(),
         request.index_name.as_deref(),
@@ -69,7 +69,7 @@ pub(super) async fn query(
 
 pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageResponse, Failure> {
     let expressions = request.parse_expressions()?;
-    let table = table_of(
+    let table = find_table_with_index(
         cx,
         request.table_name.as_deref(),
         request.index_name.as_deref(),
@@ -97,7 +97,7 @@ pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageR
 }
 
 /// Finds the table. If the local catalog lacks the index, the node catches up with the leader first.
-async fn table_of(
+async fn find_table_with_index(
     cx: &Context<'_>,
     name_or_arn: Option<&str>,
     index: Option<&str>,

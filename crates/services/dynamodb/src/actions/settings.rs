@@ -101,7 +101,7 @@ pub(super) async fn update_backups(
     };
     let changed = cx.change(name_or_arn, edit).await;
     let (_, table) = changed.map_err(|failure| map_backup_error(failure, name_or_arn))?;
-    Ok(backups(&table, cx.host.now_ms()))
+    Ok(backups_response(&table, cx.host.now_ms()))
 }
 
 pub(super) async fn describe_backups(
@@ -111,10 +111,10 @@ pub(super) async fn describe_backups(
     let name_or_arn = request.table_name.as_deref();
     let table = cx.current(name_or_arn).await;
     let table = table.map_err(|failure| map_backup_error(failure, name_or_arn))?;
-    Ok(backups(&table, cx.host.now_ms()))
+    Ok(backups_response(&table, cx.host.now_ms()))
 }
 
-fn backups(table: &Table, now_ms: u64) -> ContinuousBackupsResponse {
+fn backups_response(table: &Table, now_ms: u64) -> ContinuousBackupsResponse {
     let row = &table.row;
     let now = Timestamp::from_millis(now_ms);
     let is_on = row.point_in_time;
@@ -122,7 +122,7 @@ fn backups(table: &Table, now_ms: u64) -> ContinuousBackupsResponse {
         continuous_backups_description: Some(ContinuousBackupsDescription {
             continuous_backups_status: Switch::Enabled,
             point_in_time_recovery_description: Some(PointInTimeRecoveryDescription {
-                point_in_time_recovery_status: Some(switch(is_on)),
+                point_in_time_recovery_status: Some(to_switch(is_on)),
                 recovery_period_in_days: is_on.then_some(row.recovery_days),
                 earliest_restorable_date_time: is_on
                     .then(|| Timestamp::from_millis(row.created_at).into()),
@@ -132,7 +132,7 @@ fn backups(table: &Table, now_ms: u64) -> ContinuousBackupsResponse {
     }
 }
 
-fn switch(is_on: bool) -> Switch {
+fn to_switch(is_on: bool) -> Switch {
     if is_on {
         Switch::Enabled
     } else {
@@ -196,7 +196,7 @@ pub(super) async fn describe_time_to_live(
     let attribute = &table.row.ttl_attribute;
     Ok(DescribeTimeToLiveResponse {
         time_to_live_description: Some(TimeToLiveDescription {
-            time_to_live_status: Some(switch(!attribute.is_empty())),
+            time_to_live_status: Some(to_switch(!attribute.is_empty())),
             attribute_name: (!attribute.is_empty()).then(|| attribute.clone()),
         }),
     })

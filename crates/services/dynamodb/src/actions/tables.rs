@@ -5,7 +5,7 @@ use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Failure, pagination};
 use levada_types::limits::TABLES_LISTED_MAX;
 
-use super::context::{Context, too_many_changes};
+use super::context::{Context, concurrent_change_error};
 use super::describe::describe;
 use super::errors;
 use crate::codec::{
@@ -50,7 +50,7 @@ pub(super) async fn delete(
             Err(error) => return Err(errors::from_catalog_error(error, &table.row.name)),
         }
     }
-    Err(too_many_changes().into())
+    Err(concurrent_change_error().into())
 }
 
 pub(super) async fn list(

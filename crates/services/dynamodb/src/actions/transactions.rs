@@ -67,7 +67,7 @@ pub(super) async fn write(
     check_same_partition(&tables)?;
     let actions: Vec<_> = writes.iter().map(|write| write.action.clone()).collect();
     let (token, fingerprint) = match &request.client_request_token {
-        Some(token) => (token_of(cx, token), fingerprint(&writes)),
+        Some(token) => (hash_idempotency_token(cx, token), fingerprint(&writes)),
         None => Default::default(),
     };
     let writes = WriteItems {
@@ -111,11 +111,13 @@ pub(super) async fn write(
     let units = results().map(|((result, table), _)| (table, 2.0 * write_units(result.item_bytes)));
     let returns_capacity = is_capacity_requested(request.return_consumed_capacity.as_ref());
     Ok(TransactWriteItemsResponse {
-        consumed_capacity: returns_capacity.then(|| by_table(units)),
+        consumed_capacity: returns_capacity.then(|| capacity_by_table(units)),
     })
 }
 
-fn by_table<'a>(units: impl Iterator<Item = (&'a Arc<Table>, f64)>) -> Vec<ConsumedCapacity> {
+fn capacity_by_table<'a>(
+    units: impl Iterator<Item = (&'a Arc<Table>, f64)>,
+) -> Vec<ConsumedCapacity> {
     let mut sums: Vec<ConsumedCapacity> = Vec::new();
     for (table, units) in units {
         match sums.iter_mut().find(|sum| sum.table_name == table.row.name) {
@@ -169,7 +171,7 @@ async fn to_item_write(
 }
 
 /// The first 16 bytes of a hash of a caller's idempotency token.
-fn token_of(cx: &Context<'_>, token: &str) -> bytes::Bytes {
+fn hash_idempotency_token(cx: &Context<'_>, token: &str) -> bytes::Bytes {
     let mut hash = Sha256::new();
     hash.update(cx.caller.account.to_string());
     hash.update([0]);
@@ -237,6 +239,6 @@ pub(super) async fn get(
     let units = units.map(|(table, item)| (table, 2.0 * read_units(item.item_bytes, Some(true))));
     Ok(TransactGetItemsResponse {
         responses,
-        consumed_capacity: returns_capacity.then(|| by_table(units)),
+        consumed_capacity: returns_capacity.then(|| capacity_by_table(units)),
     })
 }

@@ -394,7 +394,7 @@ impl TransactWriteItem {
     pub fn parse(&self) -> Result<ParsedWrite<'_>, DynamoDbError> {
         const WHAT: &str = "ConditionExpression";
         static NONE: Item = Item::new();
-        fn given(item: &Option<Item>) -> &Item {
+        fn item_or_empty(item: &Option<Item>) -> &Item {
             item.as_ref().unwrap_or(&NONE)
         }
         macro_rules! simple {
@@ -402,7 +402,7 @@ impl TransactWriteItem {
                 let mut variables = $one.variables()?;
                 let steps = variables.condition(WHAT, $one.condition_expression.as_deref())?;
                 variables.finish()?;
-                Ok($one.parse(TransactAction::$action(given(&$one.$member)), steps))
+                Ok($one.parse(TransactAction::$action(item_or_empty(&$one.$member)), steps))
             }};
         }
         match (&self.condition_check, &self.put, &self.delete, &self.update) {
@@ -414,7 +414,10 @@ impl TransactWriteItem {
                 let update = variables.update(one.update_expression.as_deref())?;
                 let steps = variables.condition(WHAT, one.condition_expression.as_deref())?;
                 variables.finish()?;
-                Ok(one.parse(TransactAction::Update(given(&one.key), update), steps))
+                Ok(one.parse(
+                    TransactAction::Update(item_or_empty(&one.key), update),
+                    steps,
+                ))
             }
             _ => Err(DynamoDbError::validation(
                 "TransactItems can only contain one of Check, Put, Update or Delete",

@@ -6,7 +6,7 @@ use levada_wire::model::{Violations, input};
 use super::{DynamoDbError, SSESpecificationInput, Shape, check_table_name};
 
 /// The AWS managed key, which applies if a request specifies none.
-const KEY_DEFAULT: &str = "alias/aws/dynamodb";
+const KMS_KEY_DEFAULT: &str = "alias/aws/dynamodb";
 const BILLING_ON_DEMAND: &str = "PAY_PER_REQUEST";
 
 input! {
@@ -47,8 +47,8 @@ impl_shape!(CreateTableRequest {
         if let Some(encryption) = &self.sse_specification {
             encryption.check_arguments()?;
         }
-        reject("LocalSecondaryIndexes", &self.local_secondary_indexes)?;
-        reject("VectorIndexes", &self.vector_indexes)?;
+        reject_unsupported("LocalSecondaryIndexes", &self.local_secondary_indexes)?;
+        reject_unsupported("VectorIndexes", &self.vector_indexes)?;
         let indexes = self.global_secondary_indexes.as_ref().map_or(0, Vec::len);
         if indexes > TABLE_INDEXES_MAX {
             return Err(too_many_indexes());
@@ -68,12 +68,12 @@ impl_shape!(CreateTableRequest {
 
 impl_shape!(UpdateTableRequest {
     fn check_arguments(&self) -> Result<(), DynamoDbError> {
-        reject("ReplicaUpdates", &self.replica_updates)?;
-        reject(
+        reject_unsupported("ReplicaUpdates", &self.replica_updates)?;
+        reject_unsupported(
             "GlobalTableWitnessUpdates",
             &self.global_table_witness_updates,
         )?;
-        reject("VectorIndexUpdates", &self.vector_index_updates)?;
+        reject_unsupported("VectorIndexUpdates", &self.vector_index_updates)?;
         if let Some(encryption) = &self.sse_specification {
             encryption.check_arguments()?;
         }
@@ -117,7 +117,7 @@ impl SSESpecificationInput {
     /// The requested key, if encryption is enabled.
     pub fn requested_key(&self) -> Option<&str> {
         let is_on = self.enabled == Some(true);
-        is_on.then(|| self.kms_master_key_id.as_deref().unwrap_or(KEY_DEFAULT))
+        is_on.then(|| self.kms_master_key_id.as_deref().unwrap_or(KMS_KEY_DEFAULT))
     }
 }
 
@@ -128,7 +128,7 @@ pub fn too_many_indexes() -> DynamoDbError {
     ))
 }
 
-fn reject(member: &str, list: &Option<Vec<Unsupported>>) -> Result<(), DynamoDbError> {
+fn reject_unsupported(member: &str, list: &Option<Vec<Unsupported>>) -> Result<(), DynamoDbError> {
     if list.as_ref().is_none_or(Vec::is_empty) {
         return Ok(());
     }

@@ -28,7 +28,7 @@ impl StreamSpecification {
 }
 
 /// Returns the table's enabled stream if `is_public` is set, and its active Kinesis destination otherwise.
-async fn current(
+async fn find_open_feed(
     cx: &StackContext<'_>,
     table: &str,
     is_public: bool,
@@ -46,7 +46,7 @@ pub(super) async fn configure_stream(
     table: &mut Physical,
     desired: Option<&StreamSpecification>,
 ) -> Result<(), Failure> {
-    let view_type = current(cx, &table.id, true)
+    let view_type = find_open_feed(cx, &table.id, true)
         .await?
         .map(|stream| stream.view_type());
     if view_type != desired.map(|desired| desired.stream_view_type.as_str()) {
@@ -63,7 +63,7 @@ pub(super) async fn configure_stream(
         }
     }
     table.attributes.remove("StreamArn");
-    if let Some(stream) = current(cx, &table.id, true).await? {
+    if let Some(stream) = find_open_feed(cx, &table.id, true).await? {
         table.set("StreamArn", stream.arn());
     }
     Ok(())
@@ -74,7 +74,7 @@ pub(super) async fn configure_destination(
     table: &str,
     desired: Option<&KinesisSpecification>,
 ) -> Result<(), Failure> {
-    let mut active = current(cx, table, false)
+    let mut active = find_open_feed(cx, table, false)
         .await?
         .map(|stream| stream.feed.destination);
     if let Some(arn) =

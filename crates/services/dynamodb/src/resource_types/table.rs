@@ -90,7 +90,7 @@ pub(super) struct ResourcePolicy {
 /// The response of `DescribeTable`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Described {
+struct DescribeTableOutput {
     table: Description,
 }
 
@@ -154,7 +154,7 @@ impl Table {
     }
 
     async fn update(&self, cx: &StackContext<'_>, name: &str, old: &Self) -> Result<(), Failure> {
-        let Described { table } = cx
+        let DescribeTableOutput { table } = cx
             .call(&API, "DescribeTable", json!({"TableName": name}))
             .await?
             .parse()?;

@@ -127,7 +127,7 @@ pub(super) async fn list(
     input: &shapes::ListEventBusesRequest,
 ) -> Result<shapes::ListEventBusesResponse, Failure> {
     call.authorize_account()?;
-    let default = call.any_bus(None);
+    let default = call.resolve_bus(None);
     let mut buses = BusRow::all(call.broker(), &row_prefix(default.account, &default.region));
     if let Err(position) = buses.binary_search_by(|(key, _)| key.name.cmp(&default.name)) {
         buses.insert(position, (default, BusRow::default()));

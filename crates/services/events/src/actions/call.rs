@@ -27,7 +27,7 @@ impl<'a> Call<'a> {
     }
 
     /// Resolves the name or ARN of a bus in any account.
-    pub(super) fn any_bus(self, name: Option<&str>) -> BusKey {
+    pub(super) fn resolve_bus(self, name: Option<&str>) -> BusKey {
         let name = name.unwrap_or(DEFAULT_BUS);
         BusKey::from_arn(name)
             .unwrap_or_else(|| BusKey::new(self.caller.account, &self.caller.region, name))
@@ -76,7 +76,7 @@ impl<'a> Call<'a> {
 
     /// Authorizes the action on a bus, which need not exist.
     pub(super) fn bus(self, name: Option<&str>) -> Result<BusKey, AwsError> {
-        let key = self.any_bus(name);
+        let key = self.resolve_bus(name);
         self.check_owner(&key)?;
         self.authorize(
             &key.arn(),
@@ -93,7 +93,7 @@ impl<'a> Call<'a> {
         name: &str,
         keys: &[(&str, &str)],
     ) -> Result<RuleKey, AwsError> {
-        let key = self.any_bus(bus).rule(name);
+        let key = self.resolve_bus(bus).rule(name);
         let creator = key.bus.account.to_string();
         let keys = &[keys, &[("events:creatorAccount", &creator)]].concat();
         self.check_owner(&key.bus)?;
@@ -113,7 +113,7 @@ impl<'a> Call<'a> {
         prefix: &str,
         after: Option<&str>,
     ) -> Result<impl Iterator<Item = (RuleKey, RuleRow)> + use<>, AwsError> {
-        let bus = self.any_bus(bus);
+        let bus = self.resolve_bus(bus);
         self.check_owner(&bus)?;
         self.authorize_account()?;
         self.read_bus(&bus)?;
@@ -169,7 +169,9 @@ impl<'a> Call<'a> {
         edit: Edit<'_, BusRow>,
     ) -> Result<(), Failure> {
         self.change::<BusRow>(key.row_name(), &|row| {
-            let mut bus = key.or_implicit(row.take()).ok_or_else(|| key.not_found())?;
+            let mut bus = key
+                .stored_or_default(row.take())
+                .ok_or_else(|| key.not_found())?;
             bus.modified_ms = self.host.now_ms();
             edit(row.insert(bus))
         })

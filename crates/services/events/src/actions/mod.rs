@@ -37,7 +37,7 @@ pub(crate) async fn execute(
         };
     }
     if !matches!(request, Request::PutEvents(_)) {
-        cx.caller.set_request_tags(tags::named_in(&request));
+        cx.caller.set_request_tags(tags::tags_in_request(&request));
         cx.host.broker().catch_up_catalog().await?;
     }
     dispatch! {

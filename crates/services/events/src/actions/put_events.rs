@@ -38,7 +38,7 @@ pub(super) async fn put(
     dispatcher.rules.confirm(call.broker()).await?;
     let mut puts = Vec::with_capacity(input.entries.len());
     for entry in &input.entries {
-        let key = call.any_bus(entry.event_bus_name.as_deref());
+        let key = call.resolve_bus(entry.event_bus_name.as_deref());
         let bus = dispatcher.rules.bus(call.host, &key).await;
         authorize(call, &key, bus.as_deref(), entry)?;
         call.host

@@ -10,7 +10,7 @@ use crate::model::{BusKey, RuleKey};
 use crate::shapes::{self, ErrorKind, Request, Tag};
 
 /// The tags that a request sets or removes, for policy conditions.
-pub(super) fn named_in(request: &Request) -> Vec<NamedTag> {
+pub(super) fn tags_in_request(request: &Request) -> Vec<NamedTag> {
     let tags = match request {
         Request::CreateEventBus(input) => input.tags.as_ref(),
         Request::PutRule(input) => input.tags.as_ref(),

@@ -17,7 +17,7 @@ const RESPONSE_BYTES_MAX: usize = 32 * 1024;
 /// The lifetime of a token without `expires_in`, and the longest time for which any is used.
 const LIFETIME_SECS_MAX: u64 = 3_600;
 /// How long a failure without `Retry-After` is cached, so that waiting deliveries do not each repeat it.
-const FAILURE_MS: u64 = 1_000;
+const FAILURE_CACHE_MS: u64 = 1_000;
 
 /// The last result, and when it expires.
 type Slot = tokio::sync::Mutex<Option<(Result<String, DeliveryError>, u64)>>;
@@ -86,8 +86,8 @@ impl Tokens {
                     "Failed to obtain an OAuth token for connection {}: {error}",
                     connection.settings.name
                 );
-                let lifetime_ms =
-                    FAILURE_MS.max(error.retry_after().unwrap_or_default().as_millis() as u64);
+                let lifetime_ms = FAILURE_CACHE_MS
+                    .max(error.retry_after().unwrap_or_default().as_millis() as u64);
                 // An error of the token endpoint is never a permanent rejection of the record.
                 let error = DeliveryError {
                     report: error.report,

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::model::Destination;
 
 /// The longest wait for a start time. It is short, because a waiting request has already loaded its settings.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(2);
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The next free start time of each destination. Entries that are in the past are removed.
@@ -24,7 +24,7 @@ impl StartTimes {
     fn reserve(&mut self, arn: String, rate: u32, now: Instant) -> Option<Duration> {
         self.0.retain(|_, next| *next > now);
         let next = self.0.entry(arn).or_insert(now);
-        let wait = Some(*next - now).filter(|wait| *wait <= WAIT_MAX)?;
+        let wait = Some(*next - now).filter(|wait| *wait <= RATE_LIMIT_WAIT_MAX)?;
         *next += Duration::from_secs(1) / rate.max(1);
         Some(wait)
     }

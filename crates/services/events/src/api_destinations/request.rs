@@ -18,7 +18,7 @@ use levada_types::AccountId;
 use crate::shapes::ConnectionHttpParameters;
 
 /// The timeout of one request. Source: "API destinations as targets in Amazon EventBridge".
-const TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of the response of an enrichment or a token endpoint.
 pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// A connection or target cannot set these headers. Source: "Headers in requests to API destinations". That list also has
@@ -230,7 +230,7 @@ impl Request {
             method: self.method,
             headers: self.headers,
         };
-        let call = client.call_within(call, TIMEOUT, RESPONSE_BYTES_MAX + 1);
+        let call = client.call_within(call, REQUEST_TIMEOUT, RESPONSE_BYTES_MAX + 1);
         let (report, is_final) = match on_behalf_of(account, call).await {
             Ok(response) if response.status.is_success() => return Ok(response),
             Ok(response) => (

@@ -28,9 +28,9 @@ use crate::rules::target::{CompiledTarget, Destination};
 /// How long a producer waits for a target. It exceeds an election, because an abandoned write can cause a duplicate.
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a timeout, the target's events go directly to its retry queue for this long.
-const SUSPENSION_MS: u64 = 30_000;
+const TARGET_SUSPENSION_MS: u64 = 30_000;
 /// Concurrent deliveries of one event, and the total size of their copies of it.
-const IN_FLIGHT_MAX: usize = 64;
+const CONCURRENT_DELIVERIES_MAX: usize = 64;
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 /// The error in the dead letter of an event that went directly to its retry queue.
 const NOT_ATTEMPTED: &str = "The event expired before its first attempt.";
@@ -135,9 +135,10 @@ impl Dispatcher {
         rules: &[Arc<CompiledRule>],
         event: Event,
     ) -> Result<(), RouteError> {
-        let in_flight_max = (IN_FLIGHT_BYTES_MAX / event.json.len()).clamp(1, IN_FLIGHT_MAX);
-        let forwards_max =
-            (IN_FLIGHT_BYTES_MAX / event.json.len() / IN_FLIGHT_MAX).clamp(1, IN_FLIGHT_MAX);
+        let in_flight_max =
+            (IN_FLIGHT_BYTES_MAX / event.json.len()).clamp(1, CONCURRENT_DELIVERIES_MAX);
+        let forwards_max = (IN_FLIGHT_BYTES_MAX / event.json.len() / CONCURRENT_DELIVERIES_MAX)
+            .clamp(1, CONCURRENT_DELIVERIES_MAX);
         let event = Arc::new(event);
         let mut in_flight = FuturesUnordered::new();
         let mut result = Ok(());
@@ -196,7 +197,7 @@ impl Dispatcher {
                 Err(_) => {
                     target
                         .suspended_until_ms
-                        .store(host.now_ms() + SUSPENSION_MS, Relaxed);
+                        .store(host.now_ms() + TARGET_SUSPENSION_MS, Relaxed);
                     timed_out()
                 }
             }

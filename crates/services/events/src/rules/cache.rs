@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tracing::error;
 
 use crate::model::{BusKey, BusRow, RuleKey, RuleRow};
-use crate::rules::compiled::{CompiledBus, CompiledRule, is_same};
+use crate::rules::compiled::{CompiledBus, CompiledRule, is_same_row};
 
 /// The buses are evicted when there are this many, or when their indexes take this much memory.
 const CACHED_BUSES_MAX: usize = 4_096;
@@ -20,7 +20,7 @@ const INDEX_BYTES_MAX: u64 = 512 << 20;
 const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long rules are used after the catalog's leader has confirmed them. A rule change waits longer than this for a node that
 /// does not respond, so even a partitioned node cannot miss a rule whose creation has been acknowledged.
-const LEASE: Duration = Duration::from_millis(250);
+const CATALOG_LEASE_TTL: Duration = Duration::from_millis(250);
 
 /// A bus and its rules in the local catalog.
 struct Rows {
@@ -44,7 +44,8 @@ impl Rows {
                 .iter()
                 .zip(&bus.rules)
                 .all(|((name, stored), rule)| {
-                    name.rsplit(':').next() == Some(&rule.key.name) && is_same(stored, &rule.stored)
+                    name.rsplit(':').next() == Some(&rule.key.name)
+                        && is_same_row(stored, &rule.stored)
                 })
     }
 }
@@ -73,10 +74,10 @@ impl RuleCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Catches up with the catalog's leader if the [`LEASE`] has expired. Call this before matching new events.
+    /// Catches up with the catalog's leader if the [`CATALOG_LEASE_TTL`] has expired. Call this before matching new events.
     pub(crate) async fn confirm(&self, broker: &Broker) -> Result<(), RouteError> {
         let (now, confirmed_at) = (Instant::now(), self.lock().confirmed_at);
-        if confirmed_at.is_none_or(|at| now > at + LEASE) {
+        if confirmed_at.is_none_or(|at| now > at + CATALOG_LEASE_TTL) {
             broker.catch_up_catalog().await?;
             self.lock().confirmed_at = Some(now);
         }
@@ -166,7 +167,7 @@ impl RuleCache {
 
     fn compile_rule(&self, name: String, stored: Bytes) -> Option<Arc<CompiledRule>> {
         let cached = self.lock().rules.get(&name).cloned();
-        if let Some(rule) = cached.filter(|rule| is_same(&rule.stored, &stored)) {
+        if let Some(rule) = cached.filter(|rule| is_same_row(&rule.stored, &stored)) {
             return Some(rule);
         }
         let rule = CompiledRule::new(RuleKey::from_row_name(&name)?, stored)
@@ -197,7 +198,7 @@ impl RuleCache {
         let is_outdated = |rule: &Arc<CompiledRule>| {
             broker
                 .value(RuleRow::KIND, &rule.key.row_name())
-                .is_none_or(|(stored, _)| !is_same(&stored, &rule.stored))
+                .is_none_or(|(stored, _)| !is_same_row(&stored, &rule.stored))
         };
         for rule in rules.into_iter().filter(is_outdated) {
             self.lock().rules.remove(&rule.key.row_name());

@@ -16,7 +16,7 @@ use crate::model::{BusKey, BusRow, RuleKey, RuleRow};
 use crate::rules::target::CompiledTarget;
 
 /// Compares stored rows. An unchanged row usually has the same address.
-pub(crate) fn is_same(a: &Bytes, b: &Bytes) -> bool {
+pub(crate) fn is_same_row(a: &Bytes, b: &Bytes) -> bool {
     std::ptr::eq(&**a, &**b) || a == b
 }
 

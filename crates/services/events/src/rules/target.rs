@@ -144,7 +144,7 @@ impl CompiledTarget {
             * match &self.input {
                 Input::Event | Input::Constant => 0,
                 Input::Path(_) => 1,
-                Input::Template(template) => template.passes(),
+                Input::Template(template) => template.scan_count(),
             }
     }
 

@@ -140,7 +140,7 @@ impl Template {
     }
 
     /// The maximum number of times that rendering scans an event.
-    pub(crate) const fn passes(&self) -> usize {
+    pub(crate) const fn scan_count(&self) -> usize {
         self.placeholders.len()
     }
 

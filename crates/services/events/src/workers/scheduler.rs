@@ -26,11 +26,11 @@ use crate::rules::compiled::CompiledRule;
 /// The kind of the [`Progress`] rows in the shared store.
 const KIND: &str = "events/schedule";
 /// How long a claim excludes other nodes.
-const CLAIM_MS: u64 = 30_000;
+const CLAIM_TTL_MS: u64 = 30_000;
 /// After an outage, each occurrence that was missed within this period fires. All older ones fire as one.
 const CATCH_UP_MS: u64 = 300_000;
 /// The delay between retries.
-const TICK: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often a paused schedule checks whether its account is still over its storage quota.
 const QUOTA_RETRY_MS: u64 = 5_000;
 const CLEANUP_PAGE_ROWS: usize = 1_000;
@@ -92,7 +92,7 @@ pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
                 }
             }
         }
-        sleep(TICK).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
@@ -137,7 +137,7 @@ async fn fire_if_due(
         }
     };
     let claim = Progress {
-        claimed_until_ms: now_ms + CLAIM_MS,
+        claimed_until_ms: now_ms + CLAIM_TTL_MS,
         ..progress
     };
     let claim = Bytes::from(claim.encode_to_vec());
@@ -169,7 +169,7 @@ async fn fire_if_due(
         .await
         .is_err()
     {
-        sleep(TICK).await;
+        sleep(RETRY_DELAY).await;
     }
     Ok(0)
 }

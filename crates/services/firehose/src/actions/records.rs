@@ -21,7 +21,11 @@ pub(super) async fn put(
 ) -> Result<PutRecordOutput, Failure> {
     let mut ingested = store(call, vec![input.record.data]).await?;
     Ok(PutRecordOutput {
-        record_id: ingested.record_ids.pop().flatten().ok_or_else(throttled)?,
+        record_id: ingested
+            .record_ids
+            .pop()
+            .flatten()
+            .ok_or_else(throttling_error)?,
         encrypted: Some(ingested.is_encrypted),
     })
 }
@@ -61,13 +65,13 @@ async fn store(call: &Call<'_>, records: Vec<Bytes>) -> Result<Ingested, Failure
         PutError::HasSource => invalid(
             "This operation is not permitted on KinesisStreamAsSource delivery stream type.",
         ),
-        PutError::Route(RouteError::Overloaded) => throttled(),
+        PutError::Route(RouteError::Overloaded) => throttling_error(),
         PutError::Route(error) => error.into(),
     })?;
     ingested.is_encrypted &= call.host.encryption().may_report_enabled();
     Ok(ingested)
 }
 
-fn throttled() -> Failure {
+fn throttling_error() -> Failure {
     ErrorKind::ServiceUnavailable.error(SLOW_DOWN).into()
 }

@@ -17,7 +17,7 @@ pub(crate) const DESTINATION_ID: &str = "destinationId-000000000001";
 type Requested = (Kind, DestinationSettings);
 
 pub(super) fn from_create(input: &shapes::CreateDeliveryStreamInput) -> Result<Requested, Failure> {
-    exactly_one([
+    require_one_destination([
         convert(Kind::S3, &input.s3_destination_configuration),
         convert(Kind::S3, &input.extended_s3_destination_configuration),
         convert(
@@ -38,7 +38,7 @@ pub(super) fn from_create(input: &shapes::CreateDeliveryStreamInput) -> Result<R
 }
 
 pub(super) fn from_update(input: &shapes::UpdateDestinationInput) -> Result<Requested, Failure> {
-    exactly_one([
+    require_one_destination([
         convert(Kind::S3, &input.s3_destination_update),
         convert(Kind::S3, &input.extended_s3_destination_update),
         convert(Kind::HttpEndpoint, &input.http_endpoint_destination_update),
@@ -56,7 +56,9 @@ fn convert(kind: Kind, member: &Option<impl Convert<DestinationSettings>>) -> Op
     Some((kind, member.as_ref()?.convert()))
 }
 
-fn exactly_one(members: impl IntoIterator<Item = Option<Requested>>) -> Result<Requested, Failure> {
+fn require_one_destination(
+    members: impl IntoIterator<Item = Option<Requested>>,
+) -> Result<Requested, Failure> {
     let mut present = members.into_iter().flatten();
     match (present.next(), present.next()) {
         (Some(only), None) => Ok(only),

@@ -7,10 +7,10 @@ use flate2::write::{DeflateEncoder, GzEncoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 /// The block size of snappy-java.
-const SNAPPY_BLOCK: usize = 32 * 1024;
+const SNAPPY_BLOCK_BYTES: usize = 32 * 1024;
 /// The largest input block whose compressed form fits Hadoop's 256 KiB buffer. Snappy can expand its input by a sixth
 /// plus 32 bytes.
-const HADOOP_BLOCK: usize = 256 * 1024 - (256 * 1024 / 6 + 32);
+const HADOOP_BLOCK_BYTES: usize = 256 * 1024 - (256 * 1024 / 6 + 32);
 /// The magic number of snappy-java, its version, and the minimum compatible version.
 const SNAPPY_HEADER: [u8; 16] = [
     0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1,
@@ -82,15 +82,15 @@ impl Compression {
             Compression::Zstd => Ok(compress_to_vec(&plain[..], CompressionLevel::Fastest)),
             Compression::Snappy => {
                 let mut framed = SNAPPY_HEADER.to_vec();
-                for block in plain.chunks(SNAPPY_BLOCK) {
+                for block in plain.chunks(SNAPPY_BLOCK_BYTES) {
                     push_block(&mut framed, block)?;
                 }
                 Ok(framed)
             }
             Compression::HadoopSnappy => {
                 let mut framed = Vec::new();
-                for block in plain.chunks(HADOOP_BLOCK) {
-                    framed.extend_from_slice(&length(block)?);
+                for block in plain.chunks(HADOOP_BLOCK_BYTES) {
+                    framed.extend_from_slice(&length_prefix(block)?);
                     push_block(&mut framed, block)?;
                 }
                 Ok(framed)
@@ -99,7 +99,7 @@ impl Compression {
     }
 }
 
-fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
+fn length_prefix(bytes: &[u8]) -> io::Result<[u8; 4]> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     Ok(length.to_be_bytes())
 }
@@ -107,7 +107,7 @@ fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
 fn push_block(framed: &mut Vec<u8>, block: &[u8]) -> io::Result<()> {
     let compressed = snap::raw::Encoder::new().compress_vec(block);
     let compressed = compressed.map_err(io::Error::other)?;
-    framed.extend_from_slice(&length(&compressed)?);
+    framed.extend_from_slice(&length_prefix(&compressed)?);
     framed.extend_from_slice(&compressed);
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::store::KeyForm;
 const PREFIX_CHARS_MAX: usize = 512;
 /// 2021-09-22T22:22:22.222Z, a Wednesday in September: the time with the longest formatted fields, for checking prefix
 /// lengths.
-const LONGEST_TIME_MS: u64 = 1_632_349_342_222;
+const LONGEST_FORMATTED_TIME_MS: u64 = 1_632_349_342_222;
 
 #[derive(Default)]
 pub(crate) struct KeyTemplate {
@@ -92,14 +92,14 @@ fn firehose_expression(expression: &str) -> Result<Segment, String> {
 }
 
 /// The byte offset at which an evaluated prefix exceeds the limit. Keys with placeholders are checked for each record instead.
-fn overflow(prefix: &str) -> Option<usize> {
+fn prefix_overflow_offset(prefix: &str) -> Option<usize> {
     let (offset, _) = prefix.char_indices().nth(PREFIX_CHARS_MAX)?;
     (!has_partition_keys(prefix)).then_some(offset)
 }
 
 /// Truncates a prefix to the length limit, because stored settings may predate [`KeyTemplate::validate`].
-fn truncated(mut prefix: String) -> String {
-    prefix.truncate(overflow(&prefix).unwrap_or(prefix.len()));
+fn truncate_prefix(mut prefix: String) -> String {
+    prefix.truncate(prefix_overflow_offset(&prefix).unwrap_or(prefix.len()));
     prefix
 }
 
@@ -195,9 +195,9 @@ impl KeyTemplate {
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
-        let time = self.time(LONGEST_TIME_MS);
+        let time = self.time(LONGEST_FORMATTED_TIME_MS);
         for (member, prefix) in [("Prefix", &self.data), ("ErrorOutputPrefix", &self.errors)] {
-            if overflow(&prefix.evaluate("processing-failed", &time)).is_some() {
+            if prefix_overflow_offset(&prefix.evaluate("processing-failed", &time)).is_some() {
                 return Err(format!(
                     "{member} must have at most {PREFIX_CHARS_MAX} characters after it is evaluated."
                 ));
@@ -221,7 +221,7 @@ impl KeyTemplate {
     /// A new key for an object whose oldest record arrived at `at_ms`.
     pub(crate) fn data_key(&self, stream: &str, version: u64, at_ms: u64) -> String {
         let time = self.time(at_ms);
-        let mut key = truncated(self.data.evaluate("", &time));
+        let mut key = truncate_prefix(self.data.evaluate("", &time));
         if self.is_channel {
             return format!("{key}-{}{}", random::uuid().text(), self.extension);
         }
@@ -243,7 +243,7 @@ impl KeyTemplate {
         at_ms: u64,
     ) -> String {
         let time = self.time(at_ms);
-        let mut key = truncated(self.errors.evaluate(error_type, &time));
+        let mut key = truncate_prefix(self.errors.evaluate(error_type, &time));
         if !self.errors.has_expressions() {
             key += &format!("{error_type}/{}", hour_folder(&time));
         }

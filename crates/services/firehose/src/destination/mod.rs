@@ -86,7 +86,7 @@ impl Destination {
 
     /// Whether Lambda events or error output lines include each record's shard and sequence number in the Kinesis
     /// source.
-    pub(crate) const fn reports_origins(&self) -> bool {
+    pub(crate) const fn reports_kinesis_origins(&self) -> bool {
         self.processors.function.is_some() || self.conversion.is_some()
     }
 
@@ -130,7 +130,7 @@ impl Destination {
             destination.redshift = Some(Redshift::new(settings)?);
             destination.backup = Self::for_backup(settings, zones)?;
         } else {
-            (destination.bytes_max, destination.wait_ms) = buffering(settings)?;
+            (destination.bytes_max, destination.wait_ms) = buffering_limits(settings)?;
             // Matches the backup modes `AllData`, `AllDocuments` and `AllEvents`.
             if non_empty(&settings.s3_backup_mode).is_some_and(|mode| mode.starts_with("All")) {
                 destination.backup = Some(Box::new(bucket()?));
@@ -153,7 +153,7 @@ impl Destination {
     }
 
     fn for_bucket(settings: &DestinationSettings, zones: &Database) -> Result<Self, String> {
-        let (bytes_max, wait_ms) = buffering(settings)?;
+        let (bytes_max, wait_ms) = buffering_limits(settings)?;
         let format = settings.compression_format.unwrap_or_default();
         let compression = Compression::from_name(format.name()).unwrap_or_default();
         let conversion = settings
@@ -249,7 +249,7 @@ fn bucket_name(arn: &Option<String>) -> Result<String, String> {
 }
 
 /// The buffering hints, in bytes and milliseconds.
-fn buffering(settings: &DestinationSettings) -> Result<(u64, u64), String> {
+fn buffering_limits(settings: &DestinationSettings) -> Result<(u64, u64), String> {
     let hints = settings.buffering_hints.clone().unwrap_or_default();
     let (mib, secs) = match (hints.size_in_mbs, hints.interval_in_seconds) {
         (Some(mib), Some(secs)) => (mib, secs),

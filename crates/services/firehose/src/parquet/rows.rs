@@ -143,16 +143,16 @@ fn roll_back<T>(entries: &mut Vec<T>, len: usize) {
 }
 
 /// Appends the leaf columns of a type, in file order.
-fn columns_of(kind: &Type, columns: &mut Vec<Column>) {
+fn append_leaf_columns(kind: &Type, columns: &mut Vec<Column>) {
     match kind {
-        Type::List(of) => columns_of(of, columns),
+        Type::List(of) => append_leaf_columns(of, columns),
         Type::Map(key, value) => {
-            columns_of(key, columns);
-            columns_of(value, columns);
+            append_leaf_columns(key, columns);
+            append_leaf_columns(value, columns);
         }
         Type::Struct(fields) => fields
             .iter()
-            .for_each(|(_, kind)| columns_of(kind, columns)),
+            .for_each(|(_, kind)| append_leaf_columns(kind, columns)),
         _ => columns.push(Column {
             values: Values::for_type(kind),
             definitions: Vec::new(),
@@ -168,7 +168,7 @@ impl<'s> Rows<'s> {
         zones: &'s Database,
     ) -> Self {
         let mut columns = Vec::new();
-        columns_of(&schema.columns, &mut columns);
+        append_leaf_columns(&schema.columns, &mut columns);
         Self {
             schema,
             columns,

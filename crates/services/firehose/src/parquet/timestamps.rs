@@ -51,7 +51,7 @@ pub(super) fn parse(
     let guessed_epoch = || {
         let may_guess = formats.is_empty() && (is_number || text.len() >= EPOCH_STRING_LEN_MIN);
         let (whole, _) = scaled(text, 0).filter(|_| may_guess)?;
-        epoch(
+        parse_epoch_time(
             text,
             if whole.unsigned_abs() < EPOCH_SECS_MAX {
                 6
@@ -85,7 +85,7 @@ fn has_full_year(text: &str) -> bool {
 }
 
 /// Parses an epoch time whose unit is 10^`scale` microseconds.
-fn epoch(text: &str, scale: u32) -> Option<Time> {
+fn parse_epoch_time(text: &str, scale: u32) -> Option<Time> {
     let micros = i64::try_from(scaled(text, scale)?.0).ok()?;
     Some(DateTime::from_timestamp_micros(micros)?.fixed_offset())
 }
@@ -130,7 +130,7 @@ impl Format {
 
     fn parse(&self, mut text: &str, zones: &Database) -> Option<Time> {
         let Self::Pattern(tokens) = self else {
-            return epoch(text, 3);
+            return parse_epoch_time(text, 3);
         };
         let (mut fields, mut zone) = (Parsed::new(), None);
         for (at, token) in tokens.iter().enumerate() {
@@ -152,7 +152,7 @@ impl Format {
                 Token::Text(letter) => set_text(&mut fields, &mut zone, zones, letter, text)?,
             };
         }
-        let local = complete(&mut fields).filter(|_| text.is_empty())?;
+        let local = fill_missing_fields(&mut fields).filter(|_| text.is_empty())?;
         let offset_secs = match (fields.offset(), zone) {
             (None, Some(zone)) => {
                 let at_ms = zone
@@ -229,7 +229,7 @@ fn set_text<'t>(
 
 /// Fills in defaults for the fields that the pattern lacks. Fields that were parsed are preserved, because chrono's
 /// setters do not overwrite a value.
-fn complete(fields: &mut Parsed) -> Option<NaiveDateTime> {
+fn fill_missing_fields(fields: &mut Parsed) -> Option<NaiveDateTime> {
     if fields.isoweek().is_none() {
         if fields.year_mod_100().is_none() {
             let _ = fields.set_year(1970);

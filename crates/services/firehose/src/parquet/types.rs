@@ -8,9 +8,9 @@ use parquet::schema::types::Type as ParquetType;
 use serde::Deserialize;
 
 /// Maximum nesting depth of a column type.
-const DEPTH_MAX: usize = 16;
+const TYPE_DEPTH_MAX: usize = 16;
 /// Maximum precision of a decimal.
-const DIGITS_MAX: u32 = 38;
+const DECIMAL_PRECISION_MAX: u32 = 38;
 /// Maximum number of columns in a file, counting each field of a struct.
 const COLUMNS_MAX: usize = 10_000;
 /// Maximum length of a column or field name, as in Glue. A file repeats a struct's name for each of its fields.
@@ -119,7 +119,7 @@ impl Type {
 
     /// Parses a type at the start of `text`, and returns the rest.
     fn parse_prefix(text: &str, depth: usize) -> Option<(Self, &str)> {
-        if depth > DEPTH_MAX {
+        if depth > TYPE_DEPTH_MAX {
             return None;
         }
         let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -147,7 +147,8 @@ impl Type {
                 let (digits, rest) = within.split_once(')')?;
                 let (precision, scale) = digits.split_once(',').unwrap_or((digits, "0"));
                 let (precision, scale) = (precision.parse().ok()?, scale.parse().ok()?);
-                let is_valid = (1..=DIGITS_MAX).contains(&precision) && scale <= precision;
+                let is_valid =
+                    (1..=DECIMAL_PRECISION_MAX).contains(&precision) && scale <= precision;
                 return is_valid.then_some((Self::Decimal(precision, scale), rest));
             }
             "array" => {

@@ -14,7 +14,7 @@ const RECORD_BYTES_MAX: u64 = 8 << 20;
 /// A batch ends when its decompressed records reach this size.
 pub(crate) const BATCH_BYTES_MAX: u64 = 32 << 20;
 /// The highest compression ratio of DEFLATE.
-const RATIO_MAX: u64 = 1_032;
+const COMPRESSION_RATIO_MAX: u64 = 1_032;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Decompression {
@@ -37,7 +37,7 @@ struct LogEvent {
 /// The largest possible size of a batch after decompression.
 pub(crate) fn expanded_bytes_max(bytes: u64) -> u64 {
     bytes
-        .saturating_mul(RATIO_MAX)
+        .saturating_mul(COMPRESSION_RATIO_MAX)
         .min(BATCH_BYTES_MAX + RECORD_BYTES_MAX)
 }
 

@@ -34,7 +34,8 @@ const ORIGIN_OVERHEAD: usize = 256;
 /// JSON escaping expands one byte to at most six.
 const ESCAPE_FACTOR: usize = 6;
 /// The delays between invocations with the same records.
-const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(60));
+const INVOCATION_RETRY_POLICY: RetryPolicy =
+    RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(60));
 pub(crate) const CONCURRENT_INVOCATIONS: usize = 4;
 /// Maximum number of records in one Lambda event.
 const EVENT_RECORDS_MAX: usize = 10_000;
@@ -202,7 +203,7 @@ impl Function {
             if !is_final {
                 Progress::store_error(&invoker.context.broker, invoker.stream_key, &reason).await;
                 tokio::select! {
-                    () = tokio::time::sleep(RETRY.delay(attempts)) => {}
+                    () = tokio::time::sleep(INVOCATION_RETRY_POLICY.delay(attempts)) => {}
                     () = invoker.updates.updated() => {}
                     // A long series of retries must not hold memory that other delivery streams need.
                     () = invoker.memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),

@@ -20,7 +20,7 @@ pub(crate) const FROM_FUNCTION: &str = "partitionKeyFromLambda";
 /// Maximum number of dynamic partitions in a batch. AWS has the same quota for active partitions.
 const PARTITIONS_MAX: usize = 500;
 /// A step ends after this many rejected records, so that their errors can be written.
-const STEP_REJECTED_MAX: usize = 5_000;
+const STEP_REJECTED_RECORDS_MAX: usize = 5_000;
 /// A step ends after this time, so that a slow query does not hold up other delivery streams.
 const STEP_TIME_MAX: Duration = Duration::from_millis(500);
 
@@ -68,21 +68,25 @@ impl Partitioner {
     fn step_with(&mut self, query: Option<&Compiled>) -> Vec<(Record, RecordError)> {
         let (mut rejected, started) = (Vec::new(), Instant::now());
         while let Some(record) = self.remaining.next() {
-            match self.key_of(query, &record) {
+            match self.object_key_of(query, &record) {
                 Ok(key) => self.objects.entry(key).or_default().push(record),
                 Err(failure) => rejected.push((record, failure)),
             }
-            if rejected.len() >= STEP_REJECTED_MAX || started.elapsed() >= STEP_TIME_MAX {
+            if rejected.len() >= STEP_REJECTED_RECORDS_MAX || started.elapsed() >= STEP_TIME_MAX {
                 break;
             }
         }
         rejected
     }
 
-    fn key_of(&self, query: Option<&Compiled>, record: &Record) -> Result<String, RecordError> {
+    fn object_key_of(
+        &self,
+        query: Option<&Compiled>,
+        record: &Record,
+    ) -> Result<String, RecordError> {
         let key = query
             .map_or_else(|| Ok(PartitionKeys::new()), |query| query.run(record))
-            .and_then(|from_query| fill(&self.template, &from_query, &record.keys))
+            .and_then(|from_query| fill_placeholders(&self.template, &from_query, &record.keys))
             .and_then(|key| check_length(self.form.apply(&key)))
             .map_err(|reason| {
                 RecordError::new("DynamicPartitioning.MetadataExtractionFailed", &reason)
@@ -99,7 +103,7 @@ impl Partitioner {
 }
 
 /// Replaces the placeholders of a key.
-fn fill(
+fn fill_placeholders(
     key: &str,
     from_query: &PartitionKeys,
     from_function: &[(String, String)],

@@ -9,7 +9,7 @@ use jaq_json::{Num, Val};
 use crate::json;
 
 /// A record's budget is the base plus a multiple of its size, up to the maximum.
-const BASE: usize = 4 << 20;
+const BASE_BUDGET_BYTES: usize = 4 << 20;
 const PER_INPUT_BYTE: usize = 1_024;
 const MAX: usize = 128 << 20;
 /// Maximum nesting depth of a computed value, because printing, comparing and dropping it are recursive.
@@ -31,9 +31,9 @@ impl From<Exhausted> for Exn<'_, Val> {
 impl Budget {
     pub(super) fn for_input(input: &Val) -> Self {
         let size = Self(Cell::new(MAX / PER_INPUT_BYTE)).charge_value(input);
-        Self(Cell::new(
-            size.map_or(MAX, |size| MAX.min(BASE + size * PER_INPUT_BYTE)),
-        ))
+        Self(Cell::new(size.map_or(MAX, |size| {
+            MAX.min(BASE_BUDGET_BYTES + size * PER_INPUT_BYTE)
+        })))
     }
 
     pub(super) fn charge(&self, cost: usize) -> Result<(), Exhausted> {

@@ -18,11 +18,11 @@ use super::budget::{Budget, STEP};
 use crate::json;
 
 /// Maximum number of consecutive digits in a number, because parsing and printing an integer take quadratic time.
-const DIGITS_MAX: usize = 1_000;
+const NUMBER_DIGITS_MAX: usize = 1_000;
 /// Maximum size of a regular expression, both as text and compiled.
 const REGEX_BYTES_MAX: usize = 64 << 10;
 /// AWS's error message for a record that is not JSON.
-const NOT_JSON: &str = "Non JSON record provided";
+const NOT_JSON_MESSAGE: &str = "Non JSON record provided";
 
 /// The jaq data type that passes an [`Evaluation`] to native functions.
 pub(super) struct Metered;
@@ -141,13 +141,13 @@ fn normalize_all(value: &mut Val) {
 pub(super) fn parse_json(data: &[u8]) -> Result<Val, String> {
     let size = json::measure(data)?;
     // Validate as strict JSON first. jaq also accepts comments, which could hide nesting from the depth check.
-    serde_json::from_slice::<IgnoredAny>(data).map_err(|_| NOT_JSON)?;
-    if size.digits > DIGITS_MAX {
+    serde_json::from_slice::<IgnoredAny>(data).map_err(|_| NOT_JSON_MESSAGE)?;
+    if size.digits > NUMBER_DIGITS_MAX {
         return Err(format!(
-            "The record has a number of more than {DIGITS_MAX} digits"
+            "The record has a number of more than {NUMBER_DIGITS_MAX} digits"
         ));
     }
-    let mut value = read::parse_single(data).map_err(|_| NOT_JSON)?;
+    let mut value = read::parse_single(data).map_err(|_| NOT_JSON_MESSAGE)?;
     normalize_all(&mut value);
     Ok(value)
 }
@@ -164,7 +164,7 @@ fn to_number(value: Val) -> ValX<'static> {
     }
     let digits = text(&value)?.trim_ascii();
     match digits.parse() {
-        Ok(float) if digits.len() <= DIGITS_MAX => {
+        Ok(float) if digits.len() <= NUMBER_DIGITS_MAX => {
             Ok(Num::from_str_radix(digits, 10).map_or(number(float), Val::Num))
         }
         _ => Err(error("cannot parse as number")),

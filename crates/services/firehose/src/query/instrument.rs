@@ -26,9 +26,9 @@ const VALUE_FUNCTIONS: &str = "@base64 @base64d @json @text @uri add arrays asci
     strflocaltime strftime strings strptime test to_entries todate todateiso8601 tojson tonumber tostring trim trunc type \
     unique utf8bytelength values";
 /// Variables for evaluated arguments. A query cannot spell these names.
-const ARGUMENTS: [&str; 3] = ["$!0", "$!1", "$!2"];
+const ARGUMENT_VARIABLES: [&str; 3] = ["$!0", "$!1", "$!2"];
 
-fn is_in(functions: &str, name: &str) -> bool {
+fn is_listed_function(functions: &str, name: &str) -> bool {
     functions.split(' ').any(|function| function == name)
 }
 
@@ -58,12 +58,12 @@ fn charge_output(term: Term<'_>) -> Term<'_> {
 }
 
 fn argument(index: usize) -> Term<'static> {
-    charge_output(Term::Var(ARGUMENTS[index]))
+    charge_output(Term::Var(ARGUMENT_VARIABLES[index]))
 }
 
 /// Evaluates `body` for each combination of the arguments' outputs, so that each combination is charged.
 fn bind_arguments<'s>(arguments: Vec<Term<'s>>, body: Term<'s>) -> Term<'s> {
-    let named = arguments.into_iter().zip(ARGUMENTS);
+    let named = arguments.into_iter().zip(ARGUMENT_VARIABLES);
     named.fold(body, |body, (value, name)| bind(value, name, body))
 }
 
@@ -159,7 +159,7 @@ fn operator<'s>(
         Update => update(left, right),
         UpdateMath(op) => bind(
             right,
-            ARGUMENTS[2],
+            ARGUMENT_VARIABLES[2],
             update(left, arithmetic(Term::Id, op, argument(2))),
         ),
         Assign | UpdateAlt => {
@@ -174,11 +174,13 @@ fn function<'s>(name: &'s str, mut arguments: Vec<Term<'s>>) -> Result<Term<'s>,
         arguments.iter().try_for_each(check_target)?;
     }
     arguments.iter_mut().try_for_each(rewrite)?;
-    if is_in(CONSTANT_FUNCTIONS, name) {
+    if is_listed_function(CONSTANT_FUNCTIONS, name) {
         Ok(Term::Call(name, arguments))
-    } else if is_in(FILTER_FUNCTIONS, name) {
+    } else if is_listed_function(FILTER_FUNCTIONS, name) {
         Ok(charge_input(Term::Call(name, arguments)))
-    } else if is_in(VALUE_FUNCTIONS, name) && arguments.len() <= ARGUMENTS.len() {
+    } else if is_listed_function(VALUE_FUNCTIONS, name)
+        && arguments.len() <= ARGUMENT_VARIABLES.len()
+    {
         let body = charge_input(Term::Call(
             name,
             (0..arguments.len()).map(argument).collect(),

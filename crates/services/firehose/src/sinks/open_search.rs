@@ -27,9 +27,9 @@ const BULK_PATH: &str =
 pub(super) const BULK_DOCUMENTS_MAX: usize = 2_000;
 pub(super) const BULK_BYTES_MAX: usize = 8 << 20;
 /// Bytes of a document's action line besides the names of its index and type.
-const ACTION_BYTES: usize = 112;
+const ACTION_LINE_OVERHEAD_BYTES: usize = 112;
 /// Response bytes allowed for each bulk item, in addition to the document text that its error may quote.
-const ITEM_BYTES: usize = 4_096;
+const RESPONSE_ITEM_BYTES: usize = 4_096;
 
 pub(crate) struct OpenSearch {
     pub(super) url: Endpoint,
@@ -146,7 +146,9 @@ impl OpenSearch {
     }
 
     pub(super) fn action_bytes_max(&self) -> usize {
-        ACTION_BYTES + self.index.len() + self.document_type.as_ref().map_or(0, String::len)
+        ACTION_LINE_OVERHEAD_BYTES
+            + self.index.len()
+            + self.document_type.as_ref().map_or(0, String::len)
     }
 
     pub(super) fn error_details(&self, id: &str, record: &Record) -> Details<'_> {
@@ -219,7 +221,7 @@ impl OpenSearch {
             ("content-type", "application/x-ndjson"),
             ("authorization", user.as_deref().unwrap_or_default()),
         ]);
-        let bytes_max = RESPONSE_BYTES_MAX + count * ITEM_BYTES + 2 * body.len();
+        let bytes_max = RESPONSE_BYTES_MAX + count * RESPONSE_ITEM_BYTES + 2 * body.len();
         let response = post(
             &context.host.outbound.client,
             &url,

@@ -21,11 +21,11 @@ const ACK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const INVALID_DATA: u64 = 6;
 /// Splunk's codes for errors that are not retryable: no data, invalid data, a missing or blank event, and invalid
 /// indexed fields.
-const PERMANENT: [u64; 5] = [5, INVALID_DATA, 12, 13, 15];
+const PERMANENT_ERROR_CODES: [u64; 5] = [5, INVALID_DATA, 12, 13, 15];
 /// Maximum number of bytes read from a response.
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
 /// AWS's error codes for the collector's status codes.
-const CODES: [(u64, &str); 8] = [
+const AWS_ERROR_CODES: [(u64, &str); 8] = [
     (1, "Splunk.DisabledToken"),
     (2, "Splunk.InvalidToken"),
     (3, "Splunk.InvalidToken"),
@@ -51,7 +51,7 @@ struct Response {
     acks: Option<BTreeMap<u64, bool>>,
 }
 
-fn retryable(code: &'static str, message: &str) -> Outcome {
+fn retryable_outcome(code: &'static str, message: &str) -> Outcome {
     Outcome::Retryable(RecordError::new(code, message))
 }
 
@@ -112,8 +112,8 @@ impl Splunk {
             RESPONSE_BYTES_MAX,
         )
         .await;
-        let response =
-            response.map_err(|error| retryable("Splunk.ConnectionClosed", &error.to_string()))?;
+        let response = response
+            .map_err(|error| retryable_outcome("Splunk.ConnectionClosed", &error.to_string()))?;
         if cookies.is_empty() {
             let set = response.headers.get_all(http::header::SET_COOKIE).iter();
             let pairs: Vec<&str> = set
@@ -125,14 +125,16 @@ impl Splunk {
             Ok(body) if response.status == StatusCode::OK => return Ok(body),
             body => body.ok().and_then(|body| body.code),
         };
-        let name = CODES.iter().find(|(known, _)| Some(*known) == code);
+        let name = AWS_ERROR_CODES
+            .iter()
+            .find(|(known, _)| Some(*known) == code);
         let name = match name {
             Some((_, name)) => name,
             None if response.status == StatusCode::NOT_FOUND => "Splunk.URLNotFound",
             None => "Splunk.ServerError",
         };
         let is_permanent = response.status == StatusCode::PAYLOAD_TOO_LARGE
-            || code.is_some_and(|code| PERMANENT.contains(&code));
+            || code.is_some_and(|code| PERMANENT_ERROR_CODES.contains(&code));
         let error = unexpected_response(name, &response);
         Err(if is_permanent {
             Outcome::Rejected(error)
@@ -157,7 +159,7 @@ impl Splunk {
         let Some(id) = receipt.ack_id else {
             let reason =
                 "the collector returned no ackId: enable indexer acknowledgement for the token";
-            return Err(retryable("Splunk.DisabledAck", reason));
+            return Err(retryable_outcome("Splunk.DisabledAck", reason));
         };
         let query = format!(r#"{{"acks":[{id}]}}"#);
         let deadline = Instant::now() + self.ack_timeout;
@@ -181,7 +183,7 @@ impl Splunk {
                 let secs = self.ack_timeout.as_secs();
                 let reason =
                     format!("the collector has not acknowledged the records within {secs} s");
-                return Err(retryable("Splunk.AckTimeout", &reason));
+                return Err(retryable_outcome("Splunk.AckTimeout", &reason));
             }
             tokio::time::sleep(ACK_POLL_INTERVAL).await;
         }

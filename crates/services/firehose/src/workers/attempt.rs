@@ -26,9 +26,9 @@ const RECORD_OVERHEAD: u64 = 256;
 /// Memory for a record's line in the error output or in a response, besides its data.
 const LINE_OVERHEAD: u64 = 4_096;
 /// Memory for the event and the response of an invocation.
-const INVOCATION_BYTES: u64 = 16 * MIB;
+const INVOCATION_MEMORY_BYTES: u64 = 16 * MIB;
 /// Memory for a Parquet file beyond the size of its records.
-const PARQUET_BYTES: u64 = 32 * MIB;
+const PARQUET_OVERHEAD_BYTES: u64 = 32 * MIB;
 
 /// The result of an attempt that did not fail.
 pub(crate) enum Outcome {
@@ -59,7 +59,7 @@ pub(crate) async fn deliver(
     let calls_endpoint = destination.http_sink.is_some()
         || processors.function.is_some()
         || destination.redshift.is_some();
-    let with_origins = source.kinesis_arn.is_some() && destination.reports_origins();
+    let with_origins = source.kinesis_arn.is_some() && destination.reports_kinesis_origins();
     let bytes = memory_needed(sealed, destination, &unpacking, with_origins);
     let (memory, _oversized) = context
         .reserve(output.stream_key, calls_endpoint, bytes)
@@ -155,13 +155,13 @@ fn memory_needed(
     }
     if let Some(function) = &destination.processors.function {
         let invocations = function.invocations_max(records, bytes, with_origins);
-        extra += INVOCATION_BYTES * invocations.min(CONCURRENT_INVOCATIONS as u64);
+        extra += INVOCATION_MEMORY_BYTES * invocations.min(CONCURRENT_INVOCATIONS as u64);
         if invocations > CONCURRENT_INVOCATIONS as u64 {
             bytes = sealed.output_bytes_max() as u64 + expanded;
         }
     }
     if destination.conversion.is_some() {
-        extra += PARQUET_BYTES;
+        extra += PARQUET_OVERHEAD_BYTES;
     }
     // Three copies exist at once: the records, the object or request built from them, and its compressed form.
     3 * bytes + extra

@@ -16,7 +16,7 @@ use crate::workers::context::{BATCH_KEY_BYTES_MAX, BATCH_RECORDS_MAX, READ_LIMIT
 use crate::workers::source::Source;
 
 /// The longest wait for a first record, after which the worker reloads its row and shards.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const FIRST_RECORD_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The delay between scans while records keep arriving.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -93,7 +93,7 @@ pub(super) async fn gather(
     // until their records expire.
     let mut unreadable: BTreeMap<u32, String> = BTreeMap::new();
     let mut watch = broker.watch_stream(source.stream.row.stream);
-    let idle_until = Instant::now() + WAIT_MAX;
+    let idle_until = Instant::now() + FIRST_RECORD_WAIT_MAX;
     loop {
         flush.start(broker, source).await?;
         // A flush lasts until its records are committed, because an update can discard this batch.
@@ -151,7 +151,7 @@ pub(super) async fn gather(
                     (record.sent_at, Instant::now() + Duration::from_millis(left))
                 });
                 bytes += length;
-                if destination.reports_origins() {
+                if destination.reports_kinesis_origins() {
                     key_bytes += record.group.len() as u64;
                 }
                 let delivered = progress.delivered_count(shard.number, record.position);

@@ -26,7 +26,7 @@ pub(crate) const BATCH_KEY_BYTES_MAX: u64 = 32 * MIB;
 /// Maximum number of concurrent jobs that parse JSON. Each can need about 100 MiB for one record.
 const COMPUTE_JOBS_MAX: usize = 3;
 /// Minimum memory reservation for a batch.
-const BATCH_BYTES_MIN: usize = 1 << 20;
+const RESERVATION_BYTES_MIN: usize = 1 << 20;
 /// The size of one read from a shard.
 pub(crate) const READ_LIMIT: BatchLimit = BatchLimit {
     records: 10_000,
@@ -38,7 +38,7 @@ pub(crate) struct WorkerContext {
     pub(crate) broker: Broker,
     pub(crate) stores: Stores,
     /// One lock per memory budget, held by a batch that exceeds the largest reservation.
-    oversized: [Mutex<()>; 2],
+    oversized_batch_locks: [Mutex<()>; 2],
     compute: Arc<Semaphore>,
 }
 
@@ -48,7 +48,7 @@ impl WorkerContext {
             broker: host.broker().clone(),
             host,
             stores,
-            oversized: Default::default(),
+            oversized_batch_locks: Default::default(),
             compute: Arc::new(Semaphore::new(COMPUTE_JOBS_MAX)),
         }
     }
@@ -66,9 +66,9 @@ impl WorkerContext {
     ) -> (Permit, Option<MutexGuard<'_, ()>>) {
         let memory = &self.host.memory;
         let (budget, oversized) = if calls_endpoint {
-            (&memory.output, &self.oversized[0])
+            (&memory.output, &self.oversized_batch_locks[0])
         } else {
-            (&memory.input, &self.oversized[1])
+            (&memory.input, &self.oversized_batch_locks[1])
         };
         let (bytes, max) = (
             usize::try_from(bytes).unwrap_or(usize::MAX),
@@ -78,7 +78,7 @@ impl WorkerContext {
         // Acquire the memory before the lock, so that the memory budget limits how many batches of one account wait for
         // the lock.
         let permit = budget
-            .acquire(owner, bytes.clamp(BATCH_BYTES_MIN, max))
+            .acquire(owner, bytes.clamp(RESERVATION_BYTES_MIN, max))
             .await;
         if bytes <= max {
             return (permit, None);

@@ -15,7 +15,7 @@ use crate::workers::context::WorkerContext;
 pub(crate) const RETRY: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(120));
 /// How long a request in flight may still take after its destination was updated.
-const UPDATE_GRACE: Duration = Duration::from_secs(10);
+const UPDATE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Why an attempt ended before its batch was complete.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl Updates {
     pub(crate) async fn run<T>(&self, request: impl Future<Output = T>) -> Result<T, Stop> {
         tokio::select! {
             response = request => Ok(response),
-            () = async { self.updated().await; sleep(UPDATE_GRACE).await } => Err(Stop::Interrupted),
+            () = async { self.updated().await; sleep(UPDATE_GRACE_PERIOD).await } => Err(Stop::Interrupted),
         }
     }
 }

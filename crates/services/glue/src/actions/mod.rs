@@ -21,7 +21,7 @@ type Read<'a> = dyn Fn(&Transaction<'_>) -> Result<Response, Failure> + Send + S
 type Change<'a> = dyn Fn(&mut Transaction<'_>) -> Result<Response, Failure> + Send + Sync + 'a;
 
 pub(crate) async fn execute(cx: Context<'_>, request: &Request) -> Result<Response, Failure> {
-    cx.caller.set_request_tags(tags::named_in(request));
+    cx.caller.set_request_tags(tags::tags_in_request(request));
     authorize(cx, request)?;
     let (account, region) = (cx.caller.account, cx.caller.region.as_str());
     macro_rules! dispatch {

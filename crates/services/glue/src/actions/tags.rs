@@ -9,7 +9,7 @@ use crate::model::{DatabaseRow, TableRow};
 use crate::shapes::{self, ErrorKind, Request};
 
 /// The tags that a request sets or removes, for policy conditions.
-pub(super) fn named_in(request: &Request) -> Vec<NamedTag> {
+pub(super) fn tags_in_request(request: &Request) -> Vec<NamedTag> {
     match request {
         Request::CreateDatabase(input) => tags::added(input.tags.iter().flatten()),
         Request::TagResource(input) => tags::added(&input.tags_to_add),

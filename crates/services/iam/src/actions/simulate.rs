@@ -250,10 +250,11 @@ impl Simulation {
             resource: self.resource.as_ref().map(|source| &*source.policy),
         };
         let (decision, matched) = match policies.authorize(request) {
-            Ok(()) => (Decision::Allowed, self.matched(request, false)),
-            Err(denial) if denial.is_explicit => {
-                (Decision::ExplicitDeny, self.matched(request, true))
-            }
+            Ok(()) => (Decision::Allowed, self.matched_statements(request, false)),
+            Err(denial) if denial.is_explicit => (
+                Decision::ExplicitDeny,
+                self.matched_statements(request, true),
+            ),
             Err(_) => (Decision::ImplicitDeny, Vec::new()),
         };
         let boundary_detail = policies.boundary.map(|boundary| {
@@ -284,7 +285,11 @@ impl Simulation {
     }
 
     /// The Deny statements, or the Allow statements, that match the request.
-    fn matched(&self, request: &iam::Request<'_>, denies: bool) -> Vec<shapes::Statement> {
+    fn matched_statements(
+        &self,
+        request: &iam::Request<'_>,
+        denies: bool,
+    ) -> Vec<shapes::Statement> {
         let matches = |statement: &iam::StatementResult| {
             statement.mismatch.is_none() && statement.denies == denies
         };

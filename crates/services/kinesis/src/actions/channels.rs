@@ -15,7 +15,7 @@ use levada_types::limits::TAGS_MAX;
 use levada_wire::AwsError;
 
 use super::access::{self, PolicyTarget};
-use super::context::{Context, must_be_active, reference_to};
+use super::context::{Context, check_active, reference_to};
 use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
 use super::{encryption, pages};
@@ -28,7 +28,7 @@ use crate::codec::{
 };
 
 /// The default and the maximum of `MaxResults`.
-const PAGE_MAX: usize = 100;
+const PAGE_SIZE_MAX: usize = 100;
 /// Maximum number of channels per account and region.
 const CHANNELS_MAX: usize = 1_000;
 const FRESHNESS_SECS_MAX: i64 = 900;
@@ -61,7 +61,7 @@ pub(super) async fn create(
         .parse()
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid StreamARN.")))?;
     let stream = cx.current(&reference_to(&arn)).await?;
-    must_be_active(&stream)?;
+    check_active(&stream)?;
     if !stream.row.on_demand {
         return Err(invalid(
             "Channels are supported only on data streams in on-demand capacity mode.",
@@ -85,7 +85,7 @@ pub(super) async fn create(
     authorize_delivery(cx, &role, &settings.s3_destination_configuration, &stream)
         .map_err(|error| KinesisError::new(KinesisErrorKind::AccessDenied, error.message))?;
     authorize_prefixes(cx, &role, &settings.s3_destination_configuration).await?;
-    encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_READ)?;
+    encryption::check_key(cx.host, cx.caller, &stream, encryption::READ_KEY_OPERATIONS)?;
     let channel = Channel {
         created_ms: cx.host.now_ms(),
         tags,
@@ -95,7 +95,7 @@ pub(super) async fn create(
     let account = cx.caller.account;
     let channels = Channels::new(cx.broker, account, &cx.caller.region);
     let existing = channels.list();
-    if existing.len() >= CHANNELS_MAX || existing.iter().any(|other| reads(other, &stream)) {
+    if existing.len() >= CHANNELS_MAX || existing.iter().any(|other| reads_stream(other, &stream)) {
         let message = format!(
             "The limit is one S3 channel per stream, and {CHANNELS_MAX} channels per account in a region."
         );
@@ -230,7 +230,8 @@ pub(super) async fn list(
         .filter(|channel| Some(&channel.settings.channel_name) > after.as_ref())
         .filter(matches_filter)
         .map(|channel| summary(cx, &channel));
-    let (page, has_more) = pages::take_page(summaries, pages::size(request.max_results, PAGE_MAX));
+    let (page, has_more) =
+        pages::take_page(summaries, pages::size(request.max_results, PAGE_SIZE_MAX));
     let last = page.last().filter(|_| has_more);
     Ok(ListChannelsResponse {
         next_token: last.map(|last| pages::token(cx, Kind::Channels, &[], &last.channel_name)),
@@ -239,15 +240,18 @@ pub(super) async fn list(
 }
 
 /// How many channels read a stream.
-pub(super) fn count_on(cx: &Context<'_>, stream: &Stream) -> u32 {
+pub(super) fn count_stream_channels(cx: &Context<'_>, stream: &Stream) -> u32 {
     let all = Channels::new(cx.broker, stream.account, &stream.region).list();
-    let count = all.iter().filter(|channel| reads(channel, stream)).count();
+    let count = all
+        .iter()
+        .filter(|channel| reads_stream(channel, stream))
+        .count();
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 /// Fails if a stream has channels.
 pub(super) fn check_no_channels(cx: &Context<'_>, stream: &Stream) -> Result<(), KinesisError> {
-    if count_on(cx, stream) == 0 {
+    if count_stream_channels(cx, stream) == 0 {
         return Ok(());
     }
     let (name, account) = (&stream.row.name, stream.account);
@@ -273,7 +277,7 @@ pub(super) async fn change_tags(
     Ok(Empty {})
 }
 
-fn reads(channel: &Channel, stream: &Stream) -> bool {
+fn reads_stream(channel: &Channel, stream: &Stream) -> bool {
     channel.source.stream == stream.row.stream
 }
 

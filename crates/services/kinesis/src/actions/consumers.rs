@@ -9,7 +9,7 @@ use levada_types::Timestamp;
 use levada_wire::AwsError;
 
 use super::access::{self, PolicyTarget};
-use super::context::{Context, arn_of, must_be_active, reference_of, reference_to};
+use super::context::{Context, arn_of, check_active, reference_of, reference_to};
 use super::list_shards::{check_creation_time, check_same_stream};
 use super::opaque_tokens::Kind;
 use super::pages;
@@ -22,7 +22,7 @@ use crate::codec::{
 };
 
 /// The default and maximum page size.
-const PAGE_MAX: usize = 100;
+const PAGE_SIZE_MAX: usize = 100;
 
 /// The resource that an ARN identifies.
 pub(super) enum Resource {
@@ -103,7 +103,7 @@ pub(super) async fn register(
     let name = request.consumer_name.clone().unwrap_or_default();
     let tags = request.tags.clone().unwrap_or_default();
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         let mut row = stream.row.clone();
         let (of, account) = (&stream.row.name, stream.account);
         let position = row.consumers.binary_search_by(|c| c.name.cmp(&name));
@@ -160,7 +160,7 @@ pub(super) async fn describe(
 ) -> Result<DescribeStreamConsumerResponse, Failure> {
     let reference = request.consumer()?;
     let stream = match &reference {
-        ConsumerReference::Arn(arn) => stream_read_by(cx, arn).await?,
+        ConsumerReference::Arn(arn) => stream_of_consumer(cx, arn).await?,
         // A caller of another account must give the consumer's ARN.
         ConsumerReference::Name(stream, _) => {
             let cx = authorize_consumer(cx, &reference).await?;
@@ -194,7 +194,7 @@ pub(super) async fn list(
     };
     let rows = stream.row.consumers.iter();
     let rows = rows.filter(|row| after.as_ref().is_none_or(|after| row.name > *after));
-    let (page, has_more) = pages::take_page(rows, pages::size(request.max_results, PAGE_MAX));
+    let (page, has_more) = pages::take_page(rows, pages::size(request.max_results, PAGE_SIZE_MAX));
     let last = page.last().filter(|_| has_more);
     let next_token =
         last.map(|row| pages::token(cx, Kind::Consumers, &[stream.row.stream], &row.name));
@@ -206,7 +206,7 @@ pub(super) async fn list(
 
 /// Returns a consumer's stream, after catching up with the catalog leader. A caller from another account is authorized
 /// by the consumer's policy, not the stream's.
-pub(super) async fn stream_read_by(
+pub(super) async fn stream_of_consumer(
     cx: &Context<'_>,
     arn: &ConsumerArn,
 ) -> Result<Arc<Stream>, Failure> {
@@ -249,22 +249,22 @@ pub(super) fn by_arn<'a>(
     arn: &ConsumerArn,
 ) -> Result<&'a ConsumerRow, KinesisError> {
     let mut rows = stream.row.consumers.iter();
-    rows.find(|row| is_named(row, arn))
+    rows.find(|row| matches_arn(row, arn))
         .ok_or_else(|| not_found(stream, &arn.name))
 }
 
 /// Like `by_arn`, in a row that is being changed.
-pub(super) fn consumer_in<'a>(
+pub(super) fn find_consumer_mut<'a>(
     stream: &Stream,
     row: &'a mut StreamRow,
     arn: &ConsumerArn,
 ) -> Result<&'a mut ConsumerRow, KinesisError> {
     let mut rows = row.consumers.iter_mut();
-    rows.find(|row| is_named(row, arn))
+    rows.find(|row| matches_arn(row, arn))
         .ok_or_else(|| not_found(stream, &arn.name))
 }
 
-fn is_named(row: &ConsumerRow, arn: &ConsumerArn) -> bool {
+fn matches_arn(row: &ConsumerRow, arn: &ConsumerArn) -> bool {
     *row.name == *arn.name && row.created_at / 1_000 == arn.created_secs
 }
 

@@ -261,7 +261,7 @@ pub(super) fn arn_of(stream: &Stream) -> StreamArn {
 }
 
 /// Fails while another change to the stream is in progress.
-pub(super) fn must_be_active(stream: &Stream) -> Result<(), KinesisError> {
+pub(super) fn check_active(stream: &Stream) -> Result<(), KinesisError> {
     if stream.row.status() == StreamStatus::Active {
         return Ok(());
     }

@@ -4,7 +4,7 @@ use levada_engine::proto::StreamStatus;
 use levada_host::Failure;
 
 use super::context::{Context, Edit, reference_of};
-use super::{channels, queues::must_have_no_queues};
+use super::{channels, queues::check_no_queues};
 use crate::codec::{DeleteStreamRequest, Empty, KinesisError, KinesisErrorKind};
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteStreamRequest) -> Result<Empty, Failure> {
@@ -14,7 +14,7 @@ pub(super) async fn call(cx: &Context<'_>, request: DeleteStreamRequest) -> Resu
         if stream.row.status() == StreamStatus::Deleting {
             return Ok(Edit::Nothing);
         }
-        must_have_no_queues(stream)?;
+        check_no_queues(stream)?;
         channels::check_no_channels(cx, stream)?;
         if !stream.row.consumers.is_empty() && !with_consumers {
             let (name, account) = (&stream.row.name, stream.account);

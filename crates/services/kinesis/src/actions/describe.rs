@@ -15,7 +15,7 @@ use crate::codec::{
 };
 
 /// The default and maximum number of shards per page.
-const PAGE_MAX: usize = 100;
+const PAGE_SIZE_MAX: usize = 100;
 
 pub(super) async fn stream(
     cx: &Context<'_>,
@@ -27,7 +27,7 @@ pub(super) async fn stream(
     let rows = stream
         .shards()
         .filter(|shard| after.is_none_or(|after| shard.number > after));
-    let max = pages::size(request.limit, PAGE_MAX);
+    let max = pages::size(request.limit, PAGE_SIZE_MAX);
     let (rows, has_more_shards) = pages::take_page(rows, max);
     let row = &stream.row;
     let description = StreamDescription {
@@ -56,7 +56,7 @@ pub(super) async fn summary(
     let stream = cx.current(&reference).await?;
     Ok(DescribeStreamSummaryResponse {
         stream_description_summary: StreamDescriptionSummary {
-            channel_count: channels::count_on(cx, &stream),
+            channel_count: channels::count_stream_channels(cx, &stream),
             ..summarize(cx, &stream, reference.name)
         },
     })

@@ -5,7 +5,7 @@ use levada_engine::proto::StreamRow;
 use levada_host::encryption::{KeyAccessError, KeyOperation, KeyProblem, KeyUse, NO_MASTER_KEY};
 use levada_host::{Caller, Failure, Host};
 
-use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
+use super::context::{Context, Edit, arn_of, check_active, reference_of};
 use crate::codec::{
     Empty, EncryptionType, KinesisError, KinesisErrorKind as Kind, StartStreamEncryptionRequest,
     StopStreamEncryptionRequest, StreamReference, Values as _,
@@ -13,9 +13,9 @@ use crate::codec::{
 
 /// The KMS permissions that a producer needs. Source: the developer guide, "Permissions to use user-generated KMS
 /// keys".
-pub(super) const TO_PUT: &[KeyOperation] = &[KeyOperation::GenerateDataKey];
+pub(super) const PUT_KEY_OPERATIONS: &[KeyOperation] = &[KeyOperation::GenerateDataKey];
 /// The KMS permissions that a consumer needs.
-pub(crate) const TO_READ: &[KeyOperation] = &[KeyOperation::Decrypt];
+pub(crate) const READ_KEY_OPERATIONS: &[KeyOperation] = &[KeyOperation::Decrypt];
 
 pub(super) async fn start(
     cx: &Context<'_>,
@@ -51,7 +51,7 @@ async fn set(
         return Err(KinesisError::invalid_argument(message).into());
     }
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         if key.is_empty() && stream.row.encryption_key.is_empty() {
             // The exception type matches AWS, but the message is specific to Levada.
             let (name, account) = (&stream.row.name, stream.account);
@@ -63,7 +63,7 @@ async fn set(
             if !cx.host.encryption().may_report_enabled() {
                 return Err(KinesisError::invalid_argument(NO_MASTER_KEY));
             }
-            check_named(cx.host, cx.caller, (stream, &key), &[])?;
+            check_named_key(cx.host, cx.caller, (stream, &key), &[])?;
         }
         Ok(Edit::from(StreamRow {
             encryption_key: key.clone(),
@@ -83,11 +83,11 @@ pub(crate) fn check_key(
 ) -> Result<(), KinesisError> {
     match stream.row.encryption_key.as_str() {
         "" => Ok(()),
-        key => check_named(host, caller, (stream, key), operations),
+        key => check_named_key(host, caller, (stream, key), operations),
     }
 }
 
-fn check_named(
+fn check_named_key(
     host: &Host,
     caller: &Caller,
     (stream, key): (&Stream, &str),

@@ -33,7 +33,7 @@ pub(super) async fn call(
     }
     let shard = stream.shard(iterator.shard);
     let shard = shard.ok_or_else(|| errors::no_such_shard(id.0, &stream))?;
-    encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_READ)?;
+    encryption::check_key(cx.host, cx.caller, &stream, encryption::READ_KEY_OPERATIONS)?;
     end_dry_run(cx, request.dry_run)?;
     let records_max = request.limit.and_then(|limit| usize::try_from(limit).ok());
     let records_max = records_max.unwrap_or(GET_RECORDS_MAX as usize);

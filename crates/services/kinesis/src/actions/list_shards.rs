@@ -12,7 +12,7 @@ use super::{pages, shards};
 use crate::codec::{KinesisError, ListShardsRequest, ListShardsResponse, Shape as _, ShardFilter};
 
 /// The default and maximum page size.
-const PAGE_MAX: usize = 1_000;
+const PAGE_SIZE_MAX: usize = 1_000;
 
 /// A shard filter in the form that is stored in a page token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl ShardScope {
 
     /// Whether the filter selects a shard. A shard opens when its parents close. If the parents have expired, they
     /// closed before the trim horizon.
-    fn has(self, stream: &Stream, shard: &ShardRow) -> bool {
+    fn includes_shard(self, stream: &Stream, shard: &ShardRow) -> bool {
         let parents = || {
             let numbers = [shard.parent, shard.adjacent_parent].into_iter().flatten();
             numbers.filter_map(|number| stream.shard(number))
@@ -107,9 +107,9 @@ pub(super) async fn call(
         }
     };
     let rows = stream.shards().filter(|shard| {
-        after.is_none_or(|after| shard.number > after) && scope.has(&stream, shard)
+        after.is_none_or(|after| shard.number > after) && scope.includes_shard(&stream, shard)
     });
-    let (page, has_more) = pages::take_page(rows, pages::size(request.max_results, PAGE_MAX));
+    let (page, has_more) = pages::take_page(rows, pages::size(request.max_results, PAGE_SIZE_MAX));
     let last = page.last().filter(|_| has_more);
     let next_token = last.map(|last| {
         let [kind, at] = scope.to_numbers();

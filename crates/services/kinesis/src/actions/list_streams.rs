@@ -10,7 +10,7 @@ use super::status::status_of;
 use crate::codec::{ListStreamsRequest, ListStreamsResponse, StreamSummary};
 
 /// The default and maximum page size.
-const PAGE_MAX: usize = 100;
+const PAGE_SIZE_MAX: usize = 100;
 
 pub(super) async fn call(
     cx: &Context<'_>,
@@ -23,7 +23,7 @@ pub(super) async fn call(
         }
         None => request.exclusive_start_stream_name,
     };
-    let max = pages::size(request.limit, PAGE_MAX);
+    let max = pages::size(request.limit, PAGE_SIZE_MAX);
     cx.broker.catch_up_catalog().await?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let found = cx

@@ -42,7 +42,7 @@ use crate::codec::{KinesisError, KinesisErrorKind, Request, Response};
 use context::Context;
 
 pub(crate) use context::is_usable;
-pub(crate) use encryption::{TO_READ, check_key};
+pub(crate) use encryption::{READ_KEY_OPERATIONS, check_key};
 use levada_host::Caller;
 use levada_host::Failure;
 use levada_host::Host;

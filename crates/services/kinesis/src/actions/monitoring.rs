@@ -6,7 +6,7 @@ use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
 use levada_host::Failure;
 
-use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
+use super::context::{Context, Edit, arn_of, check_active, reference_of};
 use super::describe::metrics_of;
 use crate::codec::{
     DisableEnhancedMonitoringRequest, EnableEnhancedMonitoringRequest, EnhancedMonitoringResponse,
@@ -54,7 +54,7 @@ async fn set(
     change: impl Fn(&BTreeSet<MetricsName>) -> BTreeSet<MetricsName> + Send + Sync,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         let enabled = metrics_of(&stream.row).shard_level_metrics;
         let enabled = change(&enabled.into_iter().collect());
         Ok(Edit::from(StreamRow {

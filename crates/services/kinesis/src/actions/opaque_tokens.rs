@@ -8,7 +8,7 @@ use crate::codec::{KinesisError, KinesisErrorKind};
 pub(super) use levada_host::signed_tokens::{Fields, Kind, TokenSigner};
 
 /// How long an iterator or a page token is valid, in milliseconds.
-pub(super) const VALID_FOR_MS: u64 = 300_000;
+pub(super) const TOKEN_TTL_MS: u64 = 300_000;
 
 /// A position in a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,14 +53,14 @@ impl ShardIterator {
         let iterator = fields
             .and_then(|fields| Self::parse(Fields(&fields)))
             .ok_or_else(KinesisError::invalid_shard_iterator)?;
-        if now_ms.saturating_sub(iterator.issued_ms) > VALID_FOR_MS {
+        if now_ms.saturating_sub(iterator.issued_ms) > TOKEN_TTL_MS {
             let (created, now) = (
                 clock::human_readable(iterator.issued_ms),
                 clock::human_readable(now_ms),
             );
             let message = format!(
                 "Iterator expired. The iterator was created at time {created} while right now it is {now} which is \
-                 further in the future than the tolerated delay of {VALID_FOR_MS} milliseconds."
+                 further in the future than the tolerated delay of {TOKEN_TTL_MS} milliseconds."
             );
             return Err(KinesisError::new(
                 KinesisErrorKind::ExpiredIterator,
@@ -114,12 +114,12 @@ mod tests {
     fn iterator_is_valid_for_five_minutes() {
         let text = iterator().encode(&TokenSigner::from_cluster_id(1));
         assert!(text.len() <= levada_types::limits::SHARD_ITERATOR_LEN_MAX);
-        assert_eq!(open(&text, 1_000_000 + VALID_FOR_MS), Ok(iterator()));
+        assert_eq!(open(&text, 1_000_000 + TOKEN_TTL_MS), Ok(iterator()));
         assert_eq!(open(&format!("\"{text}\"\n"), 0), Ok(iterator()));
         // Decoded by a node whose clock is behind that of the issuing node.
         assert_eq!(open(&text, 0), Ok(iterator()));
         assert_eq!(
-            open(&text, 1_000_001 + VALID_FOR_MS).unwrap_err(),
+            open(&text, 1_000_001 + TOKEN_TTL_MS).unwrap_err(),
             "ExpiredIteratorException: Iterator expired. The iterator was created at time Thu Jan 01 00:16:40 UTC 1970 \
              while right now it is Thu Jan 01 00:21:40 UTC 1970 which is further in the future than the tolerated delay \
              of 300000 milliseconds."

@@ -4,7 +4,7 @@ use levada_broker::Stream;
 use levada_host::pagination;
 
 use super::context::Context;
-use super::opaque_tokens::{Fields, Kind, VALID_FOR_MS};
+use super::opaque_tokens::{Fields, Kind, TOKEN_TTL_MS};
 use crate::codec::{KinesisError, KinesisErrorKind, ShardId};
 
 /// The size of a page. As on AWS, `max` is the default and the upper bound.
@@ -53,7 +53,7 @@ pub(super) fn open<const N: usize>(
     let fields = cx.token_signer().verify(kind, token).ok_or_else(invalid)?;
     let mut fields = Fields(&fields);
     let issued_ms = fields.u64().ok_or_else(invalid)?;
-    if cx.host.now_ms().saturating_sub(issued_ms) > VALID_FOR_MS {
+    if cx.host.now_ms().saturating_sub(issued_ms) > TOKEN_TTL_MS {
         return Err(KinesisError::new(
             KinesisErrorKind::ExpiredNextToken,
             "The NextToken has expired. Tokens are valid for 300 seconds.",

@@ -5,10 +5,10 @@ use levada_engine::proto::{StreamRow, StreamStatus};
 use levada_host::Failure;
 
 use super::access::PolicyTarget;
-use super::consumers::{Resource, consumer_in};
+use super::consumers::{Resource, find_consumer_mut};
 use super::context::{Context, reference_to};
 use super::policy_document;
-use super::queues::queue_in;
+use super::queues::find_queue_mut;
 use super::status::status_of;
 use crate::codec::{
     DeleteResourcePolicyRequest, Empty, GetResourcePolicyRequest, GetResourcePolicyResponse,
@@ -58,7 +58,7 @@ pub(super) async fn get(
     let resource = Resource::from_arn(request.resource_arn.as_deref())?;
     let (cx, stream) = resource.stream(cx).await?;
     let stream = cx.current(&reference_to(&stream)).await?;
-    must_be_usable(&stream)?;
+    check_usable(&stream)?;
     let mut row = stream.row.clone();
     let policy = policy_of(&stream, &mut row, &resource)?;
     Ok(GetResourcePolicyResponse {
@@ -76,7 +76,7 @@ async fn change(
     change: impl Fn(&mut String) -> Result<(), KinesisError> + Send + Sync,
 ) -> Result<Empty, Failure> {
     let edit = |stream: &Stream| {
-        must_be_usable(stream)?;
+        check_usable(stream)?;
         let mut row = stream.row.clone();
         change(policy_of(stream, &mut row, resource)?)?;
         Ok(row.into())
@@ -87,7 +87,7 @@ async fn change(
 }
 
 /// Rejects access to policies while the stream is being created or deleted.
-fn must_be_usable(stream: &Stream) -> Result<(), KinesisError> {
+fn check_usable(stream: &Stream) -> Result<(), KinesisError> {
     if matches!(
         stream.row.status(),
         StreamStatus::Active | StreamStatus::Updating
@@ -111,8 +111,8 @@ fn policy_of<'a>(
 ) -> Result<&'a mut String, KinesisError> {
     Ok(match resource {
         Resource::Stream(_) => &mut row.policy,
-        Resource::Consumer(arn) => &mut consumer_in(stream, row, arn)?.policy,
-        Resource::Queue(arn) => &mut queue_in(row, arn)?.policy,
+        Resource::Consumer(arn) => &mut find_consumer_mut(stream, row, arn)?.policy,
+        Resource::Queue(arn) => &mut find_queue_mut(row, arn)?.policy,
     })
 }
 

@@ -82,7 +82,7 @@ fn read(text: &str, arn: &str, target: PolicyTarget) -> Result<String, String> {
     let partition = arn.split(':').nth(1).unwrap_or("aws");
     let read = statements
         .into_iter()
-        .map(|statement| elements(statement, partition));
+        .map(|statement| parse_statement(statement, partition));
     let statements: Vec<Statement<'_>> = read.collect::<Result<_, _>>()?;
     // AWS reports only the position of the first syntax error. This message is Levada's.
     Policy::parse(text).map_err(|why| format!("Syntax error: {why}"))?;
@@ -104,7 +104,7 @@ fn read(text: &str, arn: &str, target: PolicyTarget) -> Result<String, String> {
 }
 
 /// Parses a statement. Fails if it lacks a required element or has a prohibited one.
-fn elements<'a>(statement: &'a Value, partition: &str) -> Result<Statement<'a>, String> {
+fn parse_statement<'a>(statement: &'a Value, partition: &str) -> Result<Statement<'a>, String> {
     let Value::Object(statement) = statement else {
         return Err("Could not parse the policy: Statement is not well formatted.".to_owned());
     };
@@ -126,14 +126,14 @@ fn elements<'a>(statement: &'a Value, partition: &str) -> Result<Statement<'a>, 
         sid: statement.get("Sid"),
         effect,
         principal: with_account_arns(principal, partition),
-        action: without_single_list(action.clone()),
-        resource: without_single_list(resource.clone()),
+        action: unwrap_single_element_list(action.clone()),
+        resource: unwrap_single_element_list(resource.clone()),
         condition: statement.get("Condition"),
     })
 }
 
 /// Replaces a list of one value by the value.
-fn without_single_list(value: Value) -> Value {
+fn unwrap_single_element_list(value: Value) -> Value {
     match value {
         Value::Array(mut list) if list.len() == 1 => list.remove(0),
         other => other,
@@ -154,7 +154,7 @@ fn with_account_arns(principal: &Value, partition: &str) -> Value {
     let kinds = kinds.iter().map(|(kind, names)| {
         let names = match names {
             Value::Array(names) => {
-                without_single_list(Value::Array(names.iter().map(as_arn).collect()))
+                unwrap_single_element_list(Value::Array(names.iter().map(as_arn).collect()))
             }
             one => as_arn(one),
         };

@@ -14,7 +14,7 @@ pub(super) async fn call(
     mut request: PutRecordRequest,
 ) -> Result<PutRecordResponse, Failure> {
     let stream = cx.stream(&request).await?;
-    encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_PUT)?;
+    encryption::check_key(cx.host, cx.caller, &stream, encryption::PUT_KEY_OPERATIONS)?;
     if let Some(after) = request.sequence_number_for_ordering.as_deref()
         && after.parse::<SequenceNumber>().is_err()
     {
@@ -25,7 +25,7 @@ pub(super) async fn call(
         .into());
     }
     let mut selector = ShardSelector::new(&stream);
-    request.check_for(record_bytes_max(&stream), selector.needs_key())?;
+    request.check_against_stream(record_bytes_max(&stream), selector.needs_key())?;
     let explicit = request.hash_key()?;
     let data = request.data.take().unwrap_or_default().0;
     let record = selector.assign(&stream, request.partition_key.take(), explicit, data);

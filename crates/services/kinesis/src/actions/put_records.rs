@@ -16,9 +16,9 @@ pub(super) async fn call(
     mut request: PutRecordsRequest,
 ) -> Result<PutRecordsResponse, Failure> {
     let stream = cx.stream(&request).await?;
-    encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_PUT)?;
+    encryption::check_key(cx.host, cx.caller, &stream, encryption::PUT_KEY_OPERATIONS)?;
     let mut selector = ShardSelector::new(&stream);
-    request.check_for(record_bytes_max(&stream), selector.needs_key())?;
+    request.check_against_stream(record_bytes_max(&stream), selector.needs_key())?;
     let entries = request.records.take().unwrap_or_default();
     let mut records = Vec::with_capacity(entries.len());
     for mut entry in entries {

@@ -66,7 +66,12 @@ async fn receive_from(
     guard: &mut ClaimGuard,
 ) -> Receiving {
     let queue = queues::usable(cx, arn).await?;
-    encryption::check_key(cx.host, cx.caller, &queue.stream, encryption::TO_READ)?;
+    encryption::check_key(
+        cx.host,
+        cx.caller,
+        &queue.stream,
+        encryption::READ_KEY_OPERATIONS,
+    )?;
     let limit = limit.and_then(|n| u32::try_from(n).ok());
     let ms = |secs: i64| u64::try_from(secs).unwrap_or(0) * 1_000;
     let options = ReceiveOptions {
@@ -82,7 +87,12 @@ async fn receive_from(
             let (cx, row) = (Context { caller, ..*cx }, queue.row());
             let found = Some((row.policy.as_str(), &row.tags));
             check_access(&cx, PolicyTarget::Queue, arn, arn.account, found)?;
-            encryption::check_key(cx.host, caller, &queue.stream, encryption::TO_READ)?;
+            encryption::check_key(
+                cx.host,
+                caller,
+                &queue.stream,
+                encryption::READ_KEY_OPERATIONS,
+            )?;
         }
         Ok(())
     };
@@ -174,7 +184,7 @@ fn record(
     })
 }
 
-fn kind_of(source: RecordSet) -> Kind {
+fn token_kind(source: RecordSet) -> Kind {
     match source {
         RecordSet::Live => Kind::QueueRecord,
         RecordSet::Dead => Kind::DeadLetter,
@@ -195,18 +205,18 @@ fn handle(
         epoch_of(queue, receipt),
     ];
     let fields = numbers.map(u64::to_be_bytes).concat();
-    signer.sign(kind_of(source), &fields)
+    signer.sign(token_kind(source), &fields)
 }
 
 /// Decodes a receipt handle. Returns `None` unless it was issued for this queue and this kind of record (regular or
 /// dead letter).
-fn receipt_of(
+fn decode_receipt(
     signer: &TokenSigner,
     queue: &StreamQueue,
     source: RecordSet,
     handle: &str,
 ) -> Option<StreamReceipt> {
-    let fields = signer.verify(kind_of(source), handle)?;
+    let fields = signer.verify(token_kind(source), handle)?;
     let mut fields = Fields(&fields);
     let is_of_queue = fields.u64()? == queue.row().queue;
     let receipt = StreamReceipt {
@@ -277,7 +287,7 @@ pub(super) async fn change_visibility(
     request: UpdateQueueRecordsVisibilityRequest,
 ) -> Batch {
     let arn = request.queue()?;
-    change_in(cx, &arn, RecordSet::Live, request.entries).await
+    change_visibility_in(cx, &arn, RecordSet::Live, request.entries).await
 }
 
 pub(super) async fn change_visibility_of_dead(
@@ -285,10 +295,10 @@ pub(super) async fn change_visibility_of_dead(
     request: UpdateDeadLetterQueueRecordsVisibilityRequest,
 ) -> Batch {
     let arn = request.queue()?;
-    change_in(cx, &arn, RecordSet::Dead, request.entries).await
+    change_visibility_in(cx, &arn, RecordSet::Dead, request.entries).await
 }
 
-async fn change_in(
+async fn change_visibility_in(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
     source: RecordSet,
@@ -342,7 +352,7 @@ impl Entries {
         };
         for handle in handles {
             let handle = handle.unwrap_or_default();
-            if let Some(receipt) = receipt_of(&signer, queue, source, &handle) {
+            if let Some(receipt) = decode_receipt(&signer, queue, source, &handle) {
                 entries.handle_indexes.push(entries.handles.len());
                 entries.receipts.push(receipt);
             }
@@ -450,7 +460,7 @@ mod tests {
         let text = handle(&signer, &queue(4), RecordSet::Live, &receipt);
         assert!(text.len() <= levada_types::limits::STREAM_RECEIPT_LEN_MAX);
         let open =
-            |queue: &StreamQueue, source, text: &str| receipt_of(&signer, queue, source, text);
+            |queue: &StreamQueue, source, text: &str| decode_receipt(&signer, queue, source, text);
         assert_eq!(open(&queue(4), RecordSet::Live, &text), Some(receipt));
         assert_eq!(open(&queue(4), RecordSet::Dead, &text), None);
         assert_eq!(open(&queue(6), RecordSet::Live, &text), None);

@@ -14,7 +14,7 @@ use levada_wire::AwsError;
 use levada_wire::protocol::member::EpochTime;
 
 use super::access::{self, PolicyTarget};
-use super::context::{Context, arn_of, must_be_active, reference_to};
+use super::context::{Context, arn_of, check_active, reference_to};
 use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
 use super::pages;
@@ -29,7 +29,7 @@ use crate::codec::{
 };
 
 /// The default and maximum page size. AWS's model allows pages that are shorter than requested.
-const PAGE_MAX: usize = 100;
+const PAGE_SIZE_MAX: usize = 100;
 
 pub(super) async fn create(
     cx: &Context<'_>,
@@ -44,7 +44,7 @@ pub(super) async fn create(
         )
         .into());
     };
-    let (start, start_at) = start_of(cx, on.starting_position.as_ref())?;
+    let (start, start_at) = parse_starting_position(cx, on.starting_position.as_ref())?;
     let mut queue = StreamQueueRow {
         name: name.clone(),
         start: start.into(),
@@ -60,7 +60,7 @@ pub(super) async fn create(
     }
     let arn: StreamArn = stream_arn(on.stream_arn.as_deref())?;
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         if !stream.row.on_demand {
             return Err(invalid(
                 "Queues are supported only on data streams in on-demand capacity mode.",
@@ -69,7 +69,7 @@ pub(super) async fn create(
         check_reader_limit(stream)?;
         let mut row = stream.row.clone();
         if row.queues.iter().any(|queue| queue.name == name) {
-            return Err(exists(&name, cx));
+            return Err(queue_exists_error(&name, cx));
         }
         row.queues.push(queue.clone());
         Ok(row.into())
@@ -148,7 +148,7 @@ pub(super) async fn list(
             })
         })
     };
-    let max = pages::size(request.max_results, PAGE_MAX);
+    let max = pages::size(request.max_results, PAGE_SIZE_MAX);
     let found = cx
         .broker
         .stream_queues(account, region, after.as_deref(), max + 1, is_listed);
@@ -189,11 +189,11 @@ pub(super) async fn current(
 ) -> Result<StreamQueue, Failure> {
     cx.broker.catch_up_catalog().await?;
     let found = number_of(cx, arn).and_then(|number| cx.broker.stream_queue(number));
-    Ok(authorized(cx, arn, found)?)
+    Ok(authorize_queue(cx, arn, found)?)
 }
 
 /// Checks that the queue found by number matches the whole ARN, and authorizes the request on it.
-fn authorized(
+fn authorize_queue(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
     found: Option<StreamQueue>,
@@ -211,7 +211,7 @@ pub(super) async fn usable(cx: &Context<'_>, arn: &StreamQueueArn) -> Result<Str
         Some(number) => cx.broker.find_stream_queue(number).await?,
         None => None,
     };
-    if authorized(cx, arn, found.clone()).is_err() {
+    if authorize_queue(cx, arn, found.clone()).is_err() {
         // Another node may have just created the queue or changed its policy.
         found = Some(current(cx, arn).await?);
     }
@@ -222,7 +222,7 @@ pub(super) async fn usable(cx: &Context<'_>, arn: &StreamQueueArn) -> Result<Str
             proto::StreamStatus::Active | proto::StreamStatus::Updating
         )
     };
-    Ok(authorized(cx, arn, found.filter(is_usable))?)
+    Ok(authorize_queue(cx, arn, found.filter(is_usable))?)
 }
 
 /// Changes a queue in its stream's row.
@@ -236,7 +236,7 @@ pub(super) async fn change(
     let (_, after) = cx
         .change(&reference_to(&stream), &|stream: &Stream| {
             let mut row = stream.row.clone();
-            edit(queue_in(&mut row, arn)?)?;
+            edit(find_queue_mut(&mut row, arn)?)?;
             Ok(row.into())
         })
         .await?;
@@ -245,7 +245,7 @@ pub(super) async fn change(
 }
 
 /// Finds the queue with this ARN in a stream row that is being updated.
-pub(super) fn queue_in<'a>(
+pub(super) fn find_queue_mut<'a>(
     row: &'a mut StreamRow,
     arn: &StreamQueueArn,
 ) -> Result<&'a mut StreamQueueRow, KinesisError> {
@@ -294,7 +294,7 @@ pub(super) fn check_reader_limit(stream: &Stream) -> Result<(), KinesisError> {
 }
 
 /// Fails if the stream has queues. The message is Levada's.
-pub(super) fn must_have_no_queues(stream: &Stream) -> Result<(), KinesisError> {
+pub(super) fn check_no_queues(stream: &Stream) -> Result<(), KinesisError> {
     if stream.row.queues.is_empty() {
         return Ok(());
     }
@@ -334,7 +334,7 @@ pub(super) fn too_many_tags(queue: &str) -> KinesisError {
     ))
 }
 
-fn exists(name: &str, cx: &Context<'_>) -> KinesisError {
+fn queue_exists_error(name: &str, cx: &Context<'_>) -> KinesisError {
     let account = cx.caller.account;
     KinesisError::new(
         KinesisErrorKind::ResourceInUse,
@@ -342,7 +342,7 @@ fn exists(name: &str, cx: &Context<'_>) -> KinesisError {
     )
 }
 
-fn start_of(
+fn parse_starting_position(
     cx: &Context<'_>,
     start: Option<&QueueStartingPositionInput>,
 ) -> Result<(StreamQueueStart, u64), KinesisError> {

@@ -6,7 +6,7 @@ use levada_host::Failure;
 use levada_types::limits::{SHARD_COUNT_MAX, SHARDS_MAX};
 
 use super::account;
-use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
+use super::context::{Context, Edit, arn_of, check_active, reference_of};
 use super::shards::id_of;
 use crate::codec::{
     Empty, KinesisError, KinesisErrorKind, MergeShardsRequest, ShardId, SplitShardRequest,
@@ -17,8 +17,8 @@ pub(super) async fn split(cx: &Context<'_>, request: SplitShardRequest) -> Resul
     let at = request.new_starting_hash_key()?.0;
     let text = request.shard_to_split.as_deref().unwrap_or_default();
     let edit = |stream: &Stream| {
-        must_be_provisioned(stream)?;
-        must_be_active(stream)?;
+        check_provisioned(stream)?;
+        check_active(stream)?;
         let shard = open_shard(stream, text)?;
         let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
         if at <= first.saturating_add(1) || at >= last {
@@ -43,8 +43,8 @@ pub(super) async fn merge(cx: &Context<'_>, request: MergeShardsRequest) -> Resu
     let one = request.shard_to_merge.as_deref().unwrap_or_default();
     let adjacent = request.adjacent_shard_to_merge.as_deref();
     let edit = |stream: &Stream| {
-        must_be_provisioned(stream)?;
-        must_be_active(stream)?;
+        check_provisioned(stream)?;
+        check_active(stream)?;
         let (a, b) = (
             open_shard(stream, one)?,
             open_shard(stream, adjacent.unwrap_or_default())?,
@@ -76,10 +76,10 @@ pub(super) async fn update_shard_count(
         .and_then(|n| u32::try_from(n).ok());
     let target = target.unwrap_or_default();
     let edit = |stream: &Stream| {
-        must_be_provisioned(stream)?;
-        must_be_active(stream)?;
-        let current = open_count(stream);
-        check_target(current, target)?;
+        check_provisioned(stream)?;
+        check_active(stream)?;
+        let current = open_shard_count(stream);
+        check_target_shard_count(current, target)?;
         if target > current {
             let counts = cx.broker.stream_counts(stream.account, &stream.region);
             account::check_shard_limit(cx.caller, counts, target - current)?;
@@ -89,18 +89,18 @@ pub(super) async fn update_shard_count(
     let (before, _) = cx.change(&reference_of(&request)?, &edit).await?;
     Ok(UpdateShardCountResponse {
         stream_name: before.row.name.clone(),
-        current_shard_count: open_count(&before),
+        current_shard_count: open_shard_count(&before),
         target_shard_count: target,
         stream_arn: arn_of(&before).to_string(),
     })
 }
 
-fn open_count(stream: &Stream) -> u32 {
+fn open_shard_count(stream: &Stream) -> u32 {
     u32::try_from(stream.open_shards().len()).unwrap_or(SHARDS_MAX)
 }
 
 /// Checks that the target shard count is between half and twice the current count.
-fn check_target(current: u32, target: u32) -> Result<(), KinesisError> {
+fn check_target_shard_count(current: u32, target: u32) -> Result<(), KinesisError> {
     let invalid = |direction: &str| {
         KinesisError::invalid_argument(format!(
             "UpdateShardCount cannot scale {direction} your current open shard count. Current open shard count: \
@@ -141,7 +141,7 @@ fn open_shard<'a>(stream: &'a Stream, text: &str) -> Result<&'a ShardRow, Kinesi
     Ok(shard)
 }
 
-fn must_be_provisioned(stream: &Stream) -> Result<(), KinesisError> {
+fn check_provisioned(stream: &Stream) -> Result<(), KinesisError> {
     if !stream.row.on_demand {
         return Ok(());
     }
@@ -169,7 +169,7 @@ mod tests {
             (10_000, 10_001, false),
         ] {
             assert_eq!(
-                check_target(current, target).is_ok(),
+                check_target_shard_count(current, target).is_ok(),
                 fits,
                 "{current} {target}"
             );

@@ -6,7 +6,7 @@ use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
 use levada_host::Failure;
 
-use super::context::{Context, Edit, must_be_active, reference_of};
+use super::context::{Context, Edit, check_active, reference_of};
 use crate::codec::{
     DecreaseStreamRetentionPeriodRequest, Empty, IncreaseStreamRetentionPeriodRequest,
     KinesisError, StreamReference,
@@ -33,15 +33,15 @@ async fn set(
     cx: &Context<'_>,
     reference: &StreamReference<'_>,
     hours: Option<i64>,
-    must_not_be: Ordering,
+    forbidden_ordering: Ordering,
 ) -> Result<Empty, Failure> {
     let hours = hours.and_then(|hours| u32::try_from(hours).ok());
     let hours = hours.unwrap_or_default();
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         let existing = stream.row.retention_hours;
-        if hours.cmp(&existing) == must_not_be {
-            let (than, other) = match must_not_be {
+        if hours.cmp(&existing) == forbidden_ordering {
+            let (than, other) = match forbidden_ordering {
                 Ordering::Less => ("shorter", "DecreaseRetentionPeriod"),
                 _ => ("longer", "IncreaseRetentionPeriod"),
             };

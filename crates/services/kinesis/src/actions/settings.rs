@@ -5,9 +5,9 @@ use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
 use levada_host::Failure;
 
-use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
+use super::context::{Context, Edit, arn_of, check_active, reference_of};
 use super::describe::warm_throughput_of;
-use super::{channels, queues::must_have_no_queues};
+use super::{channels, queues::check_no_queues};
 use crate::codec::{
     Empty, KinesisError, KinesisErrorKind, StreamMode, UpdateMaxRecordSizeRequest,
     UpdateStreamModeRequest, UpdateStreamRecordDistributionStrategyRequest,
@@ -23,9 +23,9 @@ pub(super) async fn mode(
     let on_demand = mode == Some(StreamMode::OnDemand);
     let warm = number(request.warm_throughput_mibps);
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         if !on_demand {
-            must_have_no_queues(stream)?;
+            check_no_queues(stream)?;
             channels::check_no_channels(cx, stream)?;
         }
         Ok(Edit::from(StreamRow {
@@ -44,7 +44,7 @@ pub(super) async fn max_record_size(
 ) -> Result<Empty, Failure> {
     let size = number(request.max_record_size_kib);
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
+        check_active(stream)?;
         Ok(Edit::from(StreamRow {
             record_kib_max: size.unwrap_or(stream.row.record_kib_max),
             ..stream.row.clone()
@@ -60,8 +60,8 @@ pub(super) async fn warm_throughput(
 ) -> Result<UpdateStreamWarmThroughputResponse, Failure> {
     let warm = number(request.warm_throughput_mibps);
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
-        must_be_on_demand(stream)?;
+        check_active(stream)?;
+        check_on_demand(stream)?;
         Ok(Edit::from(StreamRow {
             warm_mib_per_s: warm.unwrap_or(stream.row.warm_mib_per_s),
             ..stream.row.clone()
@@ -84,8 +84,8 @@ pub(super) async fn distribution(
         .clone()
         .unwrap_or_default();
     let edit = |stream: &Stream| {
-        must_be_active(stream)?;
-        must_be_on_demand(stream)?;
+        check_active(stream)?;
+        check_on_demand(stream)?;
         Ok(Edit::from(StreamRow {
             distribution: strategy.clone(),
             ..stream.row.clone()
@@ -99,7 +99,7 @@ fn number(given: Option<i64>) -> Option<u32> {
     given.and_then(|n| u32::try_from(n).ok())
 }
 
-fn must_be_on_demand(stream: &Stream) -> Result<(), KinesisError> {
+fn check_on_demand(stream: &Stream) -> Result<(), KinesisError> {
     if stream.row.on_demand {
         return Ok(());
     }

@@ -12,15 +12,15 @@ use super::shards::id_of;
 use crate::codec::{KinesisError, Position, SequenceNumber};
 
 /// How far a timestamp may lie in the future, in milliseconds, because the caller's clock may be ahead.
-const CLOCK_AHEAD_MS: u64 = 1_000;
+const CLOCK_SKEW_MAX_MS: u64 = 1_000;
 /// Set in the shard field of a sequence number that lies between a record and the next one. No shard's number has this bit.
-const AFTER_RECORD: u32 = 1 << 31;
+const AFTER_RECORD_FLAG: u32 = 1 << 31;
 
 /// Returns a sequence number between this record's and the next record's. With it, `AT_SEQUENCE_NUMBER` and
 /// `AFTER_SEQUENCE_NUMBER` both resume at the next record.
 pub(super) fn number_after(record: SequenceNumber) -> SequenceNumber {
     SequenceNumber {
-        shard: record.shard | AFTER_RECORD,
+        shard: record.shard | AFTER_RECORD_FLAG,
         ..record
     }
 }
@@ -35,15 +35,15 @@ pub(super) async fn position_of(
     let fail = |error| errors::from_route_error(error, stream);
     Ok(match position {
         Position::AtSequenceNumber(number) => {
-            let number = number_in(cx, stream, shard, number)?;
-            let is_after = number.shard & AFTER_RECORD != 0;
+            let number = parse_sequence_number(cx, stream, shard, number)?;
+            let is_after = number.shard & AFTER_RECORD_FLAG != 0;
             shard.resume_position(
                 number.position.saturating_add(is_after.into()),
                 number.epoch,
             )
         }
         Position::AfterSequenceNumber(number) => {
-            let number = number_in(cx, stream, shard, number)?;
+            let number = parse_sequence_number(cx, stream, shard, number)?;
             shard.resume_position(number.position.saturating_add(1), number.epoch)
         }
         Position::TrimHorizon => 0,
@@ -59,7 +59,7 @@ pub(super) async fn position_of(
 
 /// Rejects a timestamp in the future.
 pub(super) fn check_not_in_future(at: Timestamp, now_ms: u64) -> Result<(), KinesisError> {
-    if at.as_millis() <= now_ms.saturating_add(CLOCK_AHEAD_MS) {
+    if at.as_millis() <= now_ms.saturating_add(CLOCK_SKEW_MAX_MS) {
         return Ok(());
     }
     Err(KinesisError::invalid_argument(format!(
@@ -70,7 +70,7 @@ pub(super) fn check_not_in_future(at: Timestamp, now_ms: u64) -> Result<(), Kine
 }
 
 /// Parses a sequence number, and rejects one that belongs to another shard.
-fn number_in(
+fn parse_sequence_number(
     cx: &Context<'_>,
     stream: &Stream,
     shard: &ShardRow,
@@ -85,7 +85,7 @@ fn number_in(
         ))
     };
     let number: SequenceNumber = text.parse().map_err(|_| invalid(""))?;
-    let encoded_shard = number.shard & !AFTER_RECORD;
+    let encoded_shard = number.shard & !AFTER_RECORD_FLAG;
     if encoded_shard != shard.number {
         return Err(KinesisError::invalid_argument(format!(
             "Invalid StartingSequenceNumber. It encodes {}, while it was used in a call to a shard with {}",

@@ -46,7 +46,7 @@ pub(super) async fn call(
     protocol: Protocol,
 ) -> Result<Frames, Failure> {
     let arn = request.consumer()?;
-    let stream = consumers::stream_read_by(cx, &arn).await?;
+    let stream = consumers::stream_of_consumer(cx, &arn).await?;
     if !is_usable(&stream) {
         return Err(KinesisError::stream_not_found(&arn.stream.name, stream.account).into());
     }
@@ -60,7 +60,7 @@ pub(super) async fn call(
     }
     let shard = shards::find(&stream, request.shard_id.as_deref().unwrap_or_default())?.clone();
     let next = start::position_of(cx, &stream, &shard, request.position()?).await?;
-    encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_READ)?;
+    encryption::check_key(cx.host, cx.caller, &stream, encryption::READ_KEY_OPERATIONS)?;
     end_dry_run(cx, request.dry_run)?;
     let key = SubscriptionKey {
         stream: stream.row.stream,
@@ -127,7 +127,7 @@ fn until_revoked(cx: &Context<'_>, arn: ConsumerArn, stream: u64) -> BoxFuture<'
             };
             let found = Some((consumer.policy.as_str(), &consumer.tags));
             check_access(&cx, PolicyTarget::Consumer, &arn, stream.account, found)?;
-            encryption::check_key(&host, &caller, &stream, encryption::TO_READ)?;
+            encryption::check_key(&host, &caller, &stream, encryption::READ_KEY_OPERATIONS)?;
             Ok(())
         }
     })
@@ -150,7 +150,7 @@ struct Subscription {
 }
 
 /// Why no more frames are sent.
-enum End {
+enum EndReason {
     /// The subscription ended normally.
     Done,
     /// The client has stopped reading.
@@ -167,19 +167,19 @@ impl Subscription {
         let mut ended = self.ended.clone();
         let end = tokio::select! {
             end = self.push(&sender) => end,
-            failure = revoked => End::Revoked(failure),
-            () = tokio::time::sleep(SUBSCRIPTION_DURATION) => End::Done,
-            _ = draining.wait_for(|draining| *draining) => End::Done,
+            failure = revoked => EndReason::Revoked(failure),
+            () = tokio::time::sleep(SUBSCRIPTION_DURATION) => EndReason::Done,
+            _ = draining.wait_for(|draining| *draining) => EndReason::Done,
             // A later subscription has taken over.
-            _ = ended.changed() => End::Done,
-            () = sender.frames.closed() => End::Disconnected,
+            _ = ended.changed() => EndReason::Done,
+            () = sender.frames.closed() => EndReason::Disconnected,
         };
         match end {
-            End::Stalled => {
+            EndReason::Stalled => {
                 debug!(consumer = %self.arn, "a SubscribeToShard consumer stopped reading events");
                 sender.abort();
             }
-            End::Revoked(Failure::Aws(error)) if error.fault == Fault::Sender => {
+            EndReason::Revoked(Failure::Aws(error)) if error.fault == Fault::Sender => {
                 // The event stream's model has no access-denied exception, so send a generic error frame, whose headers
                 // SDKs can decode.
                 let headers = [
@@ -191,14 +191,14 @@ impl Subscription {
                     let _ = send(&sender, frame).await;
                 }
             }
-            End::Revoked(_) | End::Done | End::Disconnected => {}
+            EndReason::Revoked(_) | EndReason::Done | EndReason::Disconnected => {}
         }
     }
 
     /// Sends events until the shard ends, the stream or the consumer is deleted, or the client stops reading.
-    async fn push(&mut self, sender: &FrameSender) -> End {
+    async fn push(&mut self, sender: &FrameSender) -> EndReason {
         let Ok(frame) = initial_response(self.protocol) else {
-            return End::Done;
+            return EndReason::Done;
         };
         if let Err(end) = send(sender, frame).await {
             return end;
@@ -210,20 +210,20 @@ impl Subscription {
                     if let Ok(frame) = exception(&error, self.protocol) {
                         let _ = send(sender, frame).await;
                     }
-                    return End::Done;
+                    return EndReason::Done;
                 }
             };
             let is_last = event.child_shards.is_some();
             // Encoding cannot fail, because the records of one event are far below the frame size limit.
             let Ok(frame) = event.frame(self.protocol) else {
-                return End::Done;
+                return EndReason::Done;
             };
             drop(event);
             if let Err(end) = send(sender, frame).await {
                 return end;
             }
             if is_last {
-                return End::Done;
+                return EndReason::Done;
             }
         }
     }
@@ -340,13 +340,13 @@ impl Subscription {
     }
 }
 
-async fn send(sender: &FrameSender, frame: bytes::Bytes) -> Result<(), End> {
+async fn send(sender: &FrameSender, frame: bytes::Bytes) -> Result<(), EndReason> {
     let sent = sender
         .frames
         .send_timeout(frame, READER_STALL_TIMEOUT)
         .await;
     sent.map_err(|error| match error {
-        tokio::sync::mpsc::error::SendTimeoutError::Timeout(_) => End::Stalled,
-        tokio::sync::mpsc::error::SendTimeoutError::Closed(_) => End::Disconnected,
+        tokio::sync::mpsc::error::SendTimeoutError::Timeout(_) => EndReason::Stalled,
+        tokio::sync::mpsc::error::SendTimeoutError::Closed(_) => EndReason::Disconnected,
     })
 }

@@ -7,9 +7,9 @@ use levada_engine::proto::StreamRow;
 use levada_host::Failure;
 use levada_types::limits::{STREAM_TAG_KEYS_MAX, TAGS_MAX};
 
-use super::consumers::{Resource, consumer_in};
+use super::consumers::{Resource, find_consumer_mut};
 use super::context::{Context, reference_of, reference_to};
-use super::queues::queue_in;
+use super::queues::find_queue_mut;
 use super::{channels, pages};
 use crate::codec::{
     AddTagsToStreamRequest, ChannelArn, Empty, KinesisError, ListTagsForResourceRequest,
@@ -134,8 +134,8 @@ fn tags_of<'a>(
 ) -> Result<&'a mut Tags, KinesisError> {
     Ok(match resource {
         Resource::Stream(_) => &mut row.tags,
-        Resource::Consumer(arn) => &mut consumer_in(stream, row, arn)?.tags,
-        Resource::Queue(arn) => &mut queue_in(row, arn)?.tags,
+        Resource::Consumer(arn) => &mut find_consumer_mut(stream, row, arn)?.tags,
+        Resource::Queue(arn) => &mut find_queue_mut(row, arn)?.tags,
     })
 }
 

@@ -7,7 +7,7 @@ use levada_host::admin::{AdminCall, Request, ViewError};
 use levada_host::search::{Matcher, Search};
 use levada_host::web::memory::reserve_shard_read;
 
-use crate::actions::{TO_READ, check_key};
+use crate::actions::{READ_KEY_OPERATIONS, check_key};
 
 /// The size of one read, which limits the memory that a search uses.
 const READ_RECORDS_MAX: usize = 4_096;
@@ -23,7 +23,7 @@ pub(super) async fn step(
         host.on_behalf_of(&caller)
             .read_stream(stream)
             .map_err(ViewError::denied)?;
-        check_key(host, &caller, stream, TO_READ).map_err(ViewError::denied)?;
+        check_key(host, &caller, stream, READ_KEY_OPERATIONS).map_err(ViewError::denied)?;
     }
     let mut search = Search::new(request, broker.now_ms())?;
     if request.after.is_none() {
@@ -55,7 +55,7 @@ pub(super) async fn step(
                 if search.is_full() {
                     return Ok(search.pause());
                 }
-                let found = examine(&search.matcher, shard, record);
+                let found = match_record(&search.matcher, shard, record);
                 search.advance(record.position, found);
             }
             tokio::task::yield_now().await;
@@ -64,7 +64,7 @@ pub(super) async fn step(
     Ok(search.step)
 }
 
-fn examine(matcher: &Matcher, shard: &ShardRow, record: &Record) -> Option<Match> {
+fn match_record(matcher: &Matcher, shard: &ShardRow, record: &Record) -> Option<Match> {
     let is_match =
         matcher.matches_body(&record.payload) || matcher.matches_metadata(record.group.as_bytes());
     let number = levada_host::sequence_number(shard, record.position);

@@ -105,10 +105,10 @@ impl Constraints for Violations {
         let pairs: Vec<String> = map.iter().map(|(k, v)| format!("{k}={v}")).collect();
         let formatted = format!("{{{}}}", pairs.join(", "));
         self.length(path, &formatted, map.len(), count);
-        if let Some(constraint) = violated("Map keys", map.keys(), &keys) {
+        if let Some(constraint) = violated_length_constraint("Map keys", map.keys(), &keys) {
             self.add(path, Some(&formatted), constraint);
         }
-        if let Some(constraint) = violated("Map value", map.values(), &values) {
+        if let Some(constraint) = violated_length_constraint("Map value", map.values(), &values) {
             self.add(path, Some(&formatted), constraint);
         }
     }
@@ -123,7 +123,7 @@ impl Constraints for Violations {
         let Some(texts) = texts else { return };
         let formatted = list(texts);
         self.length(path, &formatted, texts.len(), count);
-        if let Some(constraint) = violated("Member", texts.iter(), &each) {
+        if let Some(constraint) = violated_length_constraint("Member", texts.iter(), &each) {
             self.add(path, Some(&formatted), constraint);
         }
     }
@@ -131,7 +131,7 @@ impl Constraints for Violations {
 
 /// Returns the violated length constraint, if any of the strings has an invalid length. `part` names them in the
 /// message.
-fn violated<'a>(
+fn violated_length_constraint<'a>(
     part: &str,
     mut texts: impl Iterator<Item = &'a String>,
     lengths: &Lengths,

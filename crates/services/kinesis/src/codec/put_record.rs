@@ -33,7 +33,11 @@ impl PutRecordRequest {
     }
 
     /// Runs the checks that depend on the stream: the record size, and whether a partition key is required.
-    pub fn check_for(&self, bytes_max: usize, needs_key: bool) -> Result<(), KinesisError> {
+    pub fn check_against_stream(
+        &self,
+        bytes_max: usize,
+        needs_key: bool,
+    ) -> Result<(), KinesisError> {
         let mut violations = Violations::default();
         if needs_key {
             violations.required("partitionKey", &self.partition_key);

@@ -41,7 +41,11 @@ fn path(number: usize, member: &str) -> String {
 
 impl PutRecordsRequest {
     /// Runs the checks that depend on the stream: the record sizes, and whether partition keys are required.
-    pub fn check_for(&self, bytes_max: usize, needs_keys: bool) -> Result<(), KinesisError> {
+    pub fn check_against_stream(
+        &self,
+        bytes_max: usize,
+        needs_keys: bool,
+    ) -> Result<(), KinesisError> {
         let mut violations = Violations::default();
         for (record, n) in self.records.iter().flatten().zip(1..) {
             if needs_keys && record.partition_key.is_none() {

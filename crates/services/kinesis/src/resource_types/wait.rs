@@ -11,11 +11,14 @@ use levada_host::stacks::StackContext;
 use crate::codec::KinesisError;
 
 /// How long to wait for a change before the deployment step fails with a retryable error.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a stream once no change is in progress. A completed deletion gives a not-found error.
 pub(super) async fn settled(cx: &StackContext<'_>, name: &str) -> Result<Arc<Stream>, Failure> {
-    let (broker, deadline) = (cx.host.broker(), tokio::time::Instant::now() + WAIT_MAX);
+    let (broker, deadline) = (
+        cx.host.broker(),
+        tokio::time::Instant::now() + CHANGE_TIMEOUT,
+    );
     broker.catch_up_catalog().await?;
     loop {
         let generation = broker.catalog_generation();

@@ -44,7 +44,7 @@ pub(super) async fn create(
     call.authorize_account()?;
 
     let mut key = Key {
-        tags: tags::initial(&call, &added)?,
+        tags: tags::validate_initial(&call, &added)?,
         policy: policy::validate(&call, input.policy.as_deref(), bypass)?,
         description: input.description.unwrap_or_default(),
         ..new_key(&call, is_multi_region)
@@ -126,7 +126,7 @@ pub(super) async fn replicate(
             region: region.clone(),
             created_ms: tx.now_ms(),
             description: input.description.clone().unwrap_or_default(),
-            tags: tags::initial(&call, &added)?,
+            tags: tags::validate_initial(&call, &added)?,
             policy: policy::validate(&call, input.policy.as_deref(), bypass)?,
             grant_count: 0,
             ..key.clone()

@@ -25,7 +25,7 @@ pub(super) async fn enable(call: Call<'_>, input: shapes::EnableKeyRotationReque
         check_rotatable(&call, key)?;
         let current = key.rotation.map(|rotation| rotation.days);
         let days = days.or(current).unwrap_or(PERIOD_DAYS_DEFAULT);
-        key.rotation = Some(Rotation::every(days, call.host.now_ms()));
+        key.rotation = Some(Rotation::with_period_days(days, call.host.now_ms()));
         Ok(())
     })
     .await?;

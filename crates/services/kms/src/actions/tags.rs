@@ -47,7 +47,7 @@ pub(super) fn add_to_context(call: &Call<'_>, added: &[Tag]) {
 }
 
 /// Authorizes and validates the tags of a new key.
-pub(super) fn initial(call: &Call<'_>, added: &[Tag]) -> Result<Tags> {
+pub(super) fn validate_initial(call: &Call<'_>, added: &[Tag]) -> Result<Tags> {
     let mut tags = Tags::new();
     if !added.is_empty() {
         call.authorize_dependent("TagResource", "*")?;

@@ -101,7 +101,7 @@ pub(super) async fn delete_reserved(
 }
 
 /// Provisioned concurrency is only stored, so it is always ready.
-fn provisioned(
+fn describe_provisioned(
     function: &Function,
     qualifier: &str,
 ) -> Option<GetProvisionedConcurrencyConfigResponse> {
@@ -119,7 +119,11 @@ fn provisioned(
 }
 
 /// Authorizes the action on an alias or published version, and resolves it.
-async fn provisionable(call: &Call<'_>, name: &str, qualifier: &str) -> Result<Resolved, Failure> {
+async fn authorize_provisioning(
+    call: &Call<'_>,
+    name: &str,
+    qualifier: &str,
+) -> Result<Resolved, Failure> {
     let target = call.authorize(name, Some(qualifier))?;
     match (qualifier, call.action) {
         (LATEST, Action::PutProvisionedConcurrencyConfig) => Err(invalid(
@@ -133,7 +137,7 @@ async fn provisionable(call: &Call<'_>, name: &str, qualifier: &str) -> Result<R
 }
 
 fn check_provisioned(function: &Function, qualifier: &str, count: u32) -> Result<(), Failure> {
-    let is_provisioned = |name: &str| provisioned(function, name).is_some();
+    let is_provisioned = |name: &str| describe_provisioned(function, name).is_some();
     let aliases = &function.aliases;
     if aliases
         .get(qualifier)
@@ -166,7 +170,7 @@ pub(super) async fn put_provisioned(
     call: &Call<'_>,
     input: PutProvisionedConcurrencyConfigRequest,
 ) -> Result<PutProvisionedConcurrencyConfigResponse, Failure> {
-    let target = provisionable(call, &input.function_name, &input.qualifier)
+    let target = authorize_provisioning(call, &input.function_name, &input.qualifier)
         .await?
         .target;
     let count = input.provisioned_concurrent_executions;
@@ -195,8 +199,8 @@ pub(super) async fn get_provisioned(
     call: &Call<'_>,
     input: GetProvisionedConcurrencyConfigRequest,
 ) -> Result<GetProvisionedConcurrencyConfigResponse, Failure> {
-    let resolved = provisionable(call, &input.function_name, &input.qualifier).await?;
-    provisioned(&resolved.function, &input.qualifier).ok_or_else(|| {
+    let resolved = authorize_provisioning(call, &input.function_name, &input.qualifier).await?;
+    describe_provisioned(&resolved.function, &input.qualifier).ok_or_else(|| {
         ErrorKind::ProvisionedConcurrencyConfigNotFound
             .error("No Provisioned Concurrency Config found for this function")
             .into()
@@ -207,7 +211,7 @@ pub(super) async fn delete_provisioned(
     call: &Call<'_>,
     input: DeleteProvisionedConcurrencyConfigRequest,
 ) -> Result<(), Failure> {
-    let target = provisionable(call, &input.function_name, &input.qualifier)
+    let target = authorize_provisioning(call, &input.function_name, &input.qualifier)
         .await?
         .target;
     call.update_function(&target.key, &|function| {
@@ -228,7 +232,7 @@ pub(super) async fn list_provisioned(
     let items = function.scopes.keys().filter_map(|name| {
         let item = ProvisionedConcurrencyConfigListItem {
             function_arn: Some(key.qualified_arn(Some(name))),
-            ..provisioned(&function, name)?.convert()
+            ..describe_provisioned(&function, name)?.convert()
         };
         Some((name.clone(), item))
     });

@@ -49,7 +49,7 @@ const PROCESSES_MAX: usize = 1_000;
 /// Polls in flight, including aborted ones that have not been collected.
 const POLLS_MAX: usize = 4 * PROCESSES_MAX;
 /// A poll that returns empty sooner than this is repeated after a delay, to avoid a busy loop.
-const EMPTY_WAIT_MIN: Duration = Duration::from_secs(1);
+const EMPTY_POLL_TIME_MIN: Duration = Duration::from_secs(1);
 const EMPTY_DELAY: Duration = Duration::from_millis(50);
 
 /// The result of one process's poll.
@@ -131,7 +131,7 @@ struct Exchange {
     hosted_processes: watch::Sender<u32>,
 }
 
-async fn drained(draining: &mut watch::Receiver<bool>) {
+async fn wait_for_drain(draining: &mut watch::Receiver<bool>) {
     // The sender lives as long as the process.
     let _ = draining.wait_for(|draining| *draining).await;
 }
@@ -222,7 +222,7 @@ impl Exchange {
                         return ClosedBy::Supervisor;
                     }
                 }
-                () = drained(&mut draining) => return ClosedBy::Node,
+                () = wait_for_drain(&mut draining) => return ClosedBy::Node,
                 () = sleep_until(until) => return ClosedBy::Node,
             }
         }
@@ -352,7 +352,7 @@ impl Session {
                 }
                 (None, Intent::Work) => {}
             }
-            if since.elapsed() < EMPTY_WAIT_MIN {
+            if since.elapsed() < EMPTY_POLL_TIME_MIN {
                 sleep(EMPTY_DELAY).await;
             }
             poll = self.poll(process, None, intent);

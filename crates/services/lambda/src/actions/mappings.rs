@@ -14,7 +14,7 @@ use crate::actions::call::{Call, Page};
 use crate::actions::mapping_settings;
 use crate::actions::tags::check_tag_count;
 use crate::dispatch::dispatcher::fetch_status;
-use crate::dispatch::pool::{OK, PROBLEM};
+use crate::dispatch::pool::{OK, PROBLEM_PREFIX};
 use crate::error::{conflict, invalid, resource_not_found};
 use crate::format::new_id;
 use crate::model::function::Function;
@@ -174,7 +174,7 @@ fn describe(
     };
     let result = match last_result {
         None => "No records processed",
-        Some(result) if result == OK || result.starts_with(PROBLEM) => result,
+        Some(result) if result == OK || result.starts_with(PROBLEM_PREFIX) => result,
         Some(_) => "PROBLEM: Function call failed",
     };
     let result = (mapping.source != SourceKind::Queue).then(|| result.to_owned());

@@ -8,7 +8,7 @@ use levada_wire::lambda::LATEST;
 use sha2::{Digest as _, Sha256};
 
 use crate::actions::execution_role::role_id;
-use crate::dispatch::pool::{HOSTED, Job};
+use crate::dispatch::pool::{HOSTED_GROUP, Job};
 use crate::format::to_json;
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
@@ -32,7 +32,7 @@ impl WorkerKind {
     pub(super) fn for_group(group: &str) -> Self {
         match group {
             "" => Self::Shared,
-            HOSTED => Self::Host,
+            HOSTED_GROUP => Self::Host,
             _ => Self::Dedicated,
         }
     }

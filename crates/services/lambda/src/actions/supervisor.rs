@@ -8,7 +8,7 @@ use crate::actions::authorization::Authorizer;
 use crate::actions::call::Call;
 use crate::actions::process_config::{ConfigTags, WorkerKind, registration};
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Completion, HOSTED, Intent, Poll};
+use crate::dispatch::pool::{Completion, HOSTED_GROUP, Intent, Poll};
 use crate::error::{function_not_found, invalid};
 use crate::format::millis;
 use crate::model::function::Function;
@@ -99,7 +99,7 @@ pub(super) async fn authorize_polling(
     check_exists(call.broker, &target.key).await?;
     let group = if input.is_hosted == Some(true) {
         call.auth.function_host()?;
-        HOSTED.to_owned()
+        HOSTED_GROUP.to_owned()
     } else {
         target.scope().unwrap_or_default().to_owned()
     };

@@ -11,7 +11,7 @@ use levada_types::AccountId;
 use super::backlog;
 use crate::destination::SENDER;
 use crate::dispatch::dispatcher::fetch_status;
-use crate::dispatch::pool::{OK, PROBLEM};
+use crate::dispatch::pool::{OK, PROBLEM_PREFIX};
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
@@ -110,7 +110,7 @@ async fn describe(
             backlog: waiting,
             oldest_age_ms: lag_ms.flatten(),
             error: error
-                .map(|error| error.trim_start_matches(PROBLEM))
+                .map(|error| error.trim_start_matches(PROBLEM_PREFIX))
                 .or(is_throttled.then_some("the function's reserved concurrency is 0"))
                 .map(str::to_owned),
             ..Edge::new(source_arn(mapping), &node.id)

@@ -7,7 +7,7 @@ use levada_broker::RouteError;
 use tokio::time::{Instant, timeout};
 
 /// How long a confirmation is valid. A catalog write waits longer than this for a node that does not respond.
-const LEASE: Duration = Duration::from_millis(250);
+const LEASE_TTL: Duration = Duration::from_millis(250);
 /// The longest delay that a confirmation adds to an invocation.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -26,7 +26,7 @@ impl CatalogLease {
         catch_up: impl Future<Output = Result<(), RouteError>>,
     ) -> bool {
         let (now, confirmed_at) = (Instant::now(), *self.lock());
-        if confirmed_at.is_some_and(|at| now < at + LEASE) {
+        if confirmed_at.is_some_and(|at| now < at + LEASE_TTL) {
             return true;
         }
         let is_confirmed = timeout(CONFIRM_TIMEOUT, catch_up).await == Ok(Ok(()));
@@ -49,7 +49,7 @@ mod tests {
         assert!(!lease.confirm(ready(Err(RouteError::Unavailable))).await);
         assert!(lease.confirm(ready(Ok(()))).await);
         assert!(lease.confirm(pending()).await);
-        tokio::time::advance(LEASE).await;
+        tokio::time::advance(LEASE_TTL).await;
         assert!(!lease.confirm(pending()).await);
     }
 }

@@ -19,7 +19,7 @@ use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::peer::{self, Request, Response};
 use crate::dispatch::pool::{
-    HOSTED, Interruption, Job, Poll, PollRejected, Pool, RunResult, Status,
+    HOSTED_GROUP, Interruption, Job, Poll, PollRejected, Pool, RunResult, Status,
 };
 use crate::dispatch::recent::RecentVersions;
 use crate::limits::{
@@ -191,7 +191,7 @@ impl Dispatcher {
     /// Whether a job that was just assigned to a worker of `group` may be tagged from the local catalog. A function host selects
     /// its code by the tag, so the catalog must contain every completed update.
     pub(crate) async fn confirm_config(&self, group: &str) -> bool {
-        group != HOSTED
+        group != HOSTED_GROUP
             || self
                 .pools
                 .catalog_lease

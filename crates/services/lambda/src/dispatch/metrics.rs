@@ -13,13 +13,13 @@ use crate::model::name::ResourceKey;
 
 const MINUTE_MS: u64 = 60_000;
 /// Metrics are published this long before a minute ends, so that they fall within it.
-const LEAD_MS: u64 = 500;
+const PUBLISH_LEAD_MS: u64 = 500;
 
 impl Dispatcher {
     pub(crate) async fn publish_metrics(&self, host: &Host) -> Infallible {
         let mut published = BTreeMap::new();
         loop {
-            let delay_ms = MINUTE_MS - (host.now_ms() + LEAD_MS) % MINUTE_MS;
+            let delay_ms = MINUTE_MS - (host.now_ms() + PUBLISH_LEAD_MS) % MINUTE_MS;
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
             let mut previous = std::mem::take(&mut published);
             for (key, pool) in self.local_pools() {

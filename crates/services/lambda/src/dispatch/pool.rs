@@ -28,14 +28,14 @@ use crate::limits::{
 };
 use crate::model::name::ResourceKey;
 
-pub(crate) use self::groups::HOSTED;
+pub(crate) use self::groups::HOSTED_GROUP;
 pub(crate) use self::handoff::Handoff;
 pub(crate) use self::reservation::{Interruption, Reservation, RunResult};
 
 /// The result of a mapping whose last batch succeeded.
 pub(crate) const OK: &str = "OK";
 /// The prefix of a mapping's result when it is stalled by something other than its function.
-pub(crate) const PROBLEM: &str = "PROBLEM: ";
+pub(crate) const PROBLEM_PREFIX: &str = "PROBLEM: ";
 
 /// One invocation of a function.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub(crate) enum Intent {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Poll {
     pub(crate) worker: String,
-    /// The version or alias that the worker is dedicated to. Empty for the shared group, or [`HOSTED`].
+    /// The version or alias that the worker is dedicated to. Empty for the shared group, or [`HOSTED_GROUP`].
     pub(crate) group: String,
     /// The id of a streaming connection, or 0 for a single request.
     pub(crate) connection: u64,
@@ -131,7 +131,7 @@ struct Assignment {
     /// When the pool stops waiting for the outcome.
     deadline: Instant,
     /// Heartbeat intervals since the worker's last heartbeat.
-    silent_intervals: u32,
+    missed_heartbeats: u32,
     /// A previous owner started the job, so this pool does not have its event.
     is_adopted: bool,
     completion: oneshot::Sender<RunResult>,
@@ -344,7 +344,7 @@ impl Pool {
             }
             if let Some(worker) = state.workers.get_mut(name) {
                 if let Some(assignment) = &mut worker.assignment {
-                    assignment.silent_intervals = 0;
+                    assignment.missed_heartbeats = 0;
                 }
                 if poll.intent != Intent::Heartbeat {
                     worker.connection = poll.connection;

@@ -14,12 +14,12 @@ use crate::format::to_json;
 
 const JSON: &str = "application/json";
 /// Function URLs share the console's origin. Without `allow-same-origin`, a browser gives their pages an opaque one.
-const SANDBOX: HeaderValue =
+const SANDBOX_POLICY: HeaderValue =
     HeaderValue::from_static("sandbox allow-scripts allow-forms allow-popups allow-downloads");
 /// The console's session cookie, which a function may neither read nor set.
 pub(super) const CONSOLE_COOKIE: &str = "levada-console";
 /// Response headers that would affect the whole origin.
-const ORIGIN_WIDE: &[&str] = &[
+const ORIGIN_WIDE_HEADERS: &[&str] = &[
     "alt-svc",
     "clear-site-data",
     "nel",
@@ -29,7 +29,7 @@ const ORIGIN_WIDE: &[&str] = &[
 ];
 
 /// Headers that the server sets itself.
-const FRAMING: &[&str] = &[
+const FRAMING_HEADERS: &[&str] = &[
     "connection",
     "content-length",
     "transfer-encoding",
@@ -48,15 +48,15 @@ pub(super) fn error((status, message): (StatusCode, &str)) -> HttpResponse {
 pub(super) fn from_payload(payload: &Bytes) -> HttpResponse {
     let parsed: Value = levada_wire::protocol::tree::from_slice(payload).unwrap_or_default();
     let mut response =
-        structured(&parsed).unwrap_or_else(|| page(StatusCode::OK, JSON, payload.clone()));
+        structured_response(&parsed).unwrap_or_else(|| page(StatusCode::OK, JSON, payload.clone()));
     // Browsers enforce every policy, so the function's own cannot relax this one.
     response
         .headers_mut()
-        .append(CONTENT_SECURITY_POLICY, SANDBOX);
+        .append(CONTENT_SECURITY_POLICY, SANDBOX_POLICY);
     response
 }
 
-fn structured(payload: &Value) -> Option<HttpResponse> {
+fn structured_response(payload: &Value) -> Option<HttpResponse> {
     let status = StatusCode::from_u16(payload["statusCode"].as_u64()?.try_into().ok()?).ok()?;
     let text = |value: &Value| {
         value
@@ -96,7 +96,7 @@ fn is_allowed(name: &HeaderName, value: &HeaderValue) -> bool {
     if name == SET_COOKIE {
         return !String::from_utf8_lossy(value.as_bytes()).contains(CONSOLE_COOKIE);
     }
-    !FRAMING.contains(&name.as_str()) && !ORIGIN_WIDE.contains(&name.as_str())
+    !FRAMING_HEADERS.contains(&name.as_str()) && !ORIGIN_WIDE_HEADERS.contains(&name.as_str())
 }
 
 #[cfg(test)]

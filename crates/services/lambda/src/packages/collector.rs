@@ -22,11 +22,11 @@ const GRACE_PASSES: u32 = 5;
 const PAGE_BLOBS_MAX: u64 = 500;
 
 /// The number of passes for which blobs have been unused, by key and version.
-type Unused = BTreeMap<(String, u64), u32>;
+type UnusedPassCounts = BTreeMap<(String, u64), u32>;
 
 pub(crate) async fn run(broker: &Broker) -> Infallible {
     let mut leader_loop = broker.catalog_leader_loop();
-    let mut by_store = BTreeMap::<u64, Unused>::new();
+    let mut by_store = BTreeMap::<u64, UnusedPassCounts>::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let mut previous = std::mem::take(&mut by_store);
@@ -53,11 +53,11 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
 async fn collect(
     broker: &Broker,
     store: &BlobStore,
-    previous: Unused,
-) -> Result<Unused, RouteError> {
+    previous: UnusedPassCounts,
+) -> Result<UnusedPassCounts, RouteError> {
     broker.catch_up_catalog().await?;
     let used = used_hashes(broker, store.owner());
-    let (mut unused, mut next) = (Unused::new(), Some(String::new()));
+    let (mut unused, mut next) = (UnusedPassCounts::new(), Some(String::new()));
     while let Some(from) = next {
         let page = broker
             .list_blobs(

@@ -18,7 +18,7 @@ pub(crate) const BYTES_MAX: usize = 6 * 1024 * 1024;
 const CHUNK_BYTES: usize = 256 * 1_024;
 const CHUNKS_PER_READ: usize = 4;
 /// Archived packages per function. Those of older versions are deleted.
-const ARCHIVED_MAX: usize = 10;
+const ARCHIVED_PACKAGES_MAX: usize = 10;
 
 /// The location of a package in the checkpoint table.
 pub(crate) struct PackageKey(String);
@@ -93,10 +93,10 @@ pub(crate) async fn archive_package(broker: &Broker, key: &ResourceKey) -> Resul
     if hashes.is_empty() {
         return Ok(());
     }
-    if let Some(evicted) = hashes.get(ARCHIVED_MAX) {
+    if let Some(evicted) = hashes.get(ARCHIVED_PACKAGES_MAX) {
         PackageKey::archived(key, evicted).delete(broker).await?;
     }
-    hashes.truncate(ARCHIVED_MAX);
+    hashes.truncate(ARCHIVED_PACKAGES_MAX);
     let zip = PackageKey::latest(key).load(broker).await?;
     let sha256 = store::hash(&zip);
     if hashes.contains(&&sha256) {

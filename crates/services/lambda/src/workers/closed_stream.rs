@@ -15,7 +15,7 @@ use crate::workers::context::Updates;
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Consecutive checks that must find the stream finished before the mapping is disabled. AWS also takes about two
 /// minutes.
-const CHECKS_MIN: u32 = 4;
+const FINISHED_CHECKS_MIN: u32 = 4;
 
 /// Runs beside the worker of the mapping whose row is `name`.
 pub(crate) async fn monitor(broker: &Broker, name: String, updates: Updates) -> Infallible {
@@ -27,7 +27,7 @@ pub(crate) async fn monitor(broker: &Broker, name: String, updates: Updates) -> 
         };
         let is_finished = is_finished(broker, &config.mapping).await.unwrap_or(false);
         checks = if is_finished { checks + 1 } else { 0 };
-        if checks >= CHECKS_MIN {
+        if checks >= FINISHED_CHECKS_MIN {
             disable(broker, &name, &config.mapping).await;
         }
     }

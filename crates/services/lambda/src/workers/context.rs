@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::destination::SENDER;
 use crate::dispatch::dispatcher::{WorkerLost, follow};
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Job, PROBLEM, Pool, Reservation};
+use crate::dispatch::pool::{Job, PROBLEM_PREFIX, Pool, Reservation};
 use crate::format::new_id;
 use crate::metrics::Metric;
 use crate::model::function::Function;
@@ -104,7 +104,7 @@ pub(crate) fn mapping_problem(
     mapping: &Mapping,
 ) -> Option<String> {
     if mapping.is_source_closed && !mapping.is_enabled {
-        return Some(format!("{PROBLEM}Stream is closed"));
+        return Some(format!("{PROBLEM_PREFIX}Stream is closed"));
     }
     let key = ResourceKey::parse(&mapping.function).filter(|_| mapping.is_enabled)?;
     if mapping.source != SourceKind::Queue
@@ -112,11 +112,11 @@ pub(crate) fn mapping_problem(
     {
         let arn = &mapping.source_arn;
         return Some(format!(
-            "{PROBLEM}the stream {arn} was deleted. Delete the mapping and create a new one."
+            "{PROBLEM_PREFIX}the stream {arn} was deleted. Delete the mapping and create a new one."
         ));
     }
     let error = check_mapping(host, &key, function, mapping).err()?;
-    Some(format!("{PROBLEM}{error}"))
+    Some(format!("{PROBLEM_PREFIX}{error}"))
 }
 
 impl WorkerContext {

@@ -37,14 +37,14 @@ use crate::workers::isolation::{self, Isolation};
 /// The default of `MaximumEventAgeInSeconds`.
 const AGE_SECS_MAX: u32 = 6 * 60 * 60;
 /// The default of `MaximumRetryAttempts`.
-const RETRIES: u32 = 2;
+const RETRIES_DEFAULT: u32 = 2;
 /// As on AWS, the retries follow after one minute and after two more.
 const RETRY: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(60), Duration::from_secs(120)).without_jitter();
 /// The delay of an event that found no worker.
 const NO_WORKER_DELAY: Duration = Duration::from_secs(1);
 /// Maximum events in flight that were received before a worker was reserved for them.
-const UNASSIGNED_MAX: usize = 16;
+const UNASSIGNED_EVENTS_MAX: usize = 16;
 /// How long a received event waits for a worker of its version.
 const WORKER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// How often the queue is swept for expired events while no worker is free.
@@ -102,7 +102,7 @@ impl QueueHandler for Invoker {
         let max = if self.needs_worker_first(function) && !self.isolation.is_full() {
             usize::MAX
         } else {
-            UNASSIGNED_MAX
+            UNASSIGNED_EVENTS_MAX
         };
         QueueSettings::new(
             RouteKind::AsyncInvocation.for_account(self.key.account),
@@ -185,7 +185,7 @@ fn next_attempt(
     let settings = function.event_settings(event.qualifier.as_deref());
     let retries = settings
         .and_then(|settings| settings.retries_max)
-        .unwrap_or(RETRIES);
+        .unwrap_or(RETRIES_DEFAULT);
     let age_secs = settings
         .and_then(|settings| settings.age_max_secs)
         .unwrap_or(AGE_SECS_MAX);
@@ -209,7 +209,11 @@ impl Invoker {
     }
 
     /// Waits for `wait`, unless the event must return to the queue first.
-    async fn hold<T>(&self, permit: &Permit, wait: impl Future<Output = T>) -> Option<T> {
+    async fn wait_unless_released<T>(
+        &self,
+        permit: &Permit,
+        wait: impl Future<Output = T>,
+    ) -> Option<T> {
         tokio::select! {
             biased;
             () = self.cx.ownership_ending() => None,
@@ -226,7 +230,7 @@ impl Invoker {
         if isolation_permit.is_none() && !is_sweep {
             slot = Slot::Unassigned;
             isolation_permit = self
-                .hold(permit, self.isolation.enter(&cx.pool, losses))
+                .wait_unless_released(permit, self.isolation.enter(&cx.pool, losses))
                 .await;
             if isolation_permit.is_none() {
                 return Ok(None);
@@ -250,7 +254,7 @@ impl Invoker {
             Slot::Sweep => return Ok(Some(Disposition::RetryAfter(Duration::ZERO))),
             Slot::Unassigned => {
                 let reserve = timeout(WORKER_WAIT_MAX, cx.pool.reserve(&groups));
-                match self.hold(permit, reserve).await {
+                match self.wait_unless_released(permit, reserve).await {
                     Some(Ok(worker)) => worker,
                     Some(Err(_)) => return Ok(Some(Disposition::RetryAfter(NO_WORKER_DELAY))),
                     None => return Ok(None),

@@ -16,12 +16,12 @@ use crate::model::name::ResourceKey;
 
 /// After its worker was lost this many times, an event is suspected of crashing it. At most [`SUSPECTS_MAX`] suspects
 /// run concurrently.
-const SUSPECT_LOSSES: u32 = 2;
+const SUSPECT_AFTER_WORKER_LOSSES: u32 = 2;
 const SUSPECTS_MAX: u32 = 16;
 /// After its worker was lost this many times, an event runs alone.
-const ALONE_LOSSES: u32 = 3;
+const ISOLATE_AFTER_WORKER_LOSSES: u32 = 3;
 /// After an event's worker was lost this many times, each loss counts as a failed attempt.
-const FAILED_LOSSES: u32 = 5;
+const FAIL_AFTER_WORKER_LOSSES: u32 = 5;
 /// Semaphore permits; more than any function has workers.
 const PERMITS: u32 = 1 << 20;
 /// The backoff after an event's worker was lost. Its jitter separates the events of functions that share a host.
@@ -47,15 +47,17 @@ impl Isolation {
 
     /// Admits an event that is not a suspect, if that needs no wait.
     pub(super) fn try_enter(&self, losses: u32) -> Option<IsolationPermit<'_>> {
-        let permit = (losses < SUSPECT_LOSSES).then(|| self.0.try_acquire())?;
+        let permit = (losses < SUSPECT_AFTER_WORKER_LOSSES).then(|| self.0.try_acquire())?;
         Some((Some(permit.ok()?), None))
     }
 
     /// Waits until an event may run. The caller must hold no worker.
     pub(super) async fn enter<'a>(&'a self, pool: &'a Pool, losses: u32) -> IsolationPermit<'a> {
         let (permits, exclusive) = match losses {
-            ..SUSPECT_LOSSES => (1, None),
-            SUSPECT_LOSSES..ALONE_LOSSES => (PERMITS / SUSPECTS_MAX, None),
+            ..SUSPECT_AFTER_WORKER_LOSSES => (1, None),
+            SUSPECT_AFTER_WORKER_LOSSES..ISOLATE_AFTER_WORKER_LOSSES => {
+                (PERMITS / SUSPECTS_MAX, None)
+            }
             _ => (PERMITS, Some(pool.isolated_event.lock().await)),
         };
         (self.0.acquire_many(permits).await.ok(), exclusive)
@@ -65,7 +67,7 @@ impl Isolation {
 /// The failed attempt that the loss of an event's worker counts as, if any. The error is shown until its status
 /// expires, because the successes of other events must not clear it.
 pub(super) fn failure(host: &Host, key: &ResourceKey, id: &str, losses: u32) -> Option<Outcome> {
-    if losses < FAILED_LOSSES {
+    if losses < FAIL_AFTER_WORKER_LOSSES {
         return None;
     }
     let message = format!(

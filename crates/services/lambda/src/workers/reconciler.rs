@@ -22,7 +22,7 @@ use crate::workers::event_queue::EventQueue;
 use crate::workers::{closed_stream, destinations, event_poller, queue_poller, shard};
 
 /// How often all pools are maintained.
-const POOL_INTERVAL: Duration = Duration::from_secs(60);
+const POOL_MAINTENANCE_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest region name that can take the suffix. With a longer name, the pending event queues are in the region
 /// itself.
 const SUFFIXED_REGION_LEN_MAX: usize = 31 - PENDING_EVENTS_SUFFIX.len();
@@ -47,7 +47,7 @@ async fn maintain_pools(dispatcher: &Dispatcher) -> Infallible {
     let exists = |name: &str| broker.value(Function::KIND, name).is_some();
     let mut feed = broker.catalog_feed();
     loop {
-        let changes = feed.next(POOL_INTERVAL).await;
+        let changes = feed.next(POOL_MAINTENANCE_INTERVAL).await;
         if changes == Changes::All {
             dispatcher.retain_pools(|name| exists(name) && dispatcher.is_local(name));
         }

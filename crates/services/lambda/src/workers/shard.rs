@@ -20,7 +20,7 @@ use tracing::warn;
 
 use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{PROBLEM, Reservation};
+use crate::dispatch::pool::{PROBLEM_PREFIX, Reservation};
 use crate::format::to_json;
 use crate::limits::PAYLOAD_BYTES_MAX;
 use crate::metrics::Metric;
@@ -185,7 +185,7 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
                 format!("the stream {} was deleted", config.mapping.source_arn)
             }
             RouteError::TierUnreadable(cause) | RouteError::Unreadable(cause) => {
-                format!("{PROBLEM}{cause}")
+                format!("{PROBLEM_PREFIX}{cause}")
             }
             _ => return,
         };
@@ -536,13 +536,13 @@ impl Shard<'_> {
             };
             Metric::DESTINATION_FAILURES.record(&cx.host, &config.key, 1);
             let problem = format!(
-                "{PROBLEM}{shard} is blocked until its failure destination accepts a record: {error}"
+                "{PROBLEM_PREFIX}{shard} is blocked until its failure destination accepts a record: {error}"
             );
             if cx
                 .pool
                 .results()
                 .get(uuid)
-                .is_none_or(|last| !last.starts_with(PROBLEM))
+                .is_none_or(|last| !last.starts_with(PROBLEM_PREFIX))
             {
                 warn!(
                     mapping = uuid,
@@ -556,7 +556,7 @@ impl Shard<'_> {
             .pool
             .results()
             .get(uuid)
-            .is_none_or(|last| last.starts_with(PROBLEM))
+            .is_none_or(|last| last.starts_with(PROBLEM_PREFIX))
         {
             self.record_failure(config, batch, condition, None);
         }

@@ -60,7 +60,7 @@ impl Window {
 }
 
 /// The state in a function's response.
-fn state_of(outcome: &Outcome) -> Option<Map<String, Value>> {
+fn state_in_response(outcome: &Outcome) -> Option<Map<String, Value>> {
     let mut response = bounded_json::parse(&outcome.payload)?;
     match response.get_mut("state")?.take() {
         Value::Object(state) => Some(state),
@@ -113,7 +113,7 @@ impl Shard<'_> {
         let Some(window) = &mut checkpoint.progress.window else {
             return Ok(());
         };
-        let state = state_of(outcome);
+        let state = state_in_response(outcome);
         window.state =
             state.ok_or("the response has no state object, which a tumbling window requires")?;
         Ok(())
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn state_is_ignored_unless_it_is_a_json_object() {
         let state = |text: &'static str| {
-            state_of(&Outcome {
+            state_in_response(&Outcome {
                 payload: text.as_bytes().into(),
                 ..Outcome::default()
             })

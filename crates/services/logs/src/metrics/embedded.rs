@@ -110,7 +110,7 @@ struct Extractor<'a> {
 
 impl Extractor<'_> {
     /// Records an error if `part` is `None`.
-    fn valid<T>(&mut self, part: Option<T>) -> Option<T> {
+    fn record_if_invalid<T>(&mut self, part: Option<T>) -> Option<T> {
         self.has_error |= part.is_none();
         part
     }
@@ -123,7 +123,8 @@ impl Extractor<'_> {
             Some(number) => number.as_f64()? as u64,
         };
         for directive in metadata.cloud_watch_metrics {
-            if let Some(directive) = self.valid(Directive::deserialize(directive).ok()) {
+            if let Some(directive) = self.record_if_invalid(Directive::deserialize(directive).ok())
+            {
                 self.add_directive(directive, timestamp_ms)?;
             }
         }
@@ -136,14 +137,14 @@ impl Extractor<'_> {
             let metric = Definition::deserialize(definition)
                 .ok()
                 .and_then(|metric| Some((self.root.get(&metric.name)?, metric)));
-            let Some((member, metric)) = self.valid(metric) else {
+            let Some((member, metric)) = self.record_if_invalid(metric) else {
                 continue;
             };
             // Many definitions can refer to one large member.
             self.budget
                 .spend(size(member) * NUMBER_COST)
                 .then_some(())?;
-            let observed = self.valid(observations(member));
+            let observed = self.record_if_invalid(observations(member));
             let Some(observed) = observed.filter(has_samples) else {
                 continue;
             };
@@ -179,7 +180,7 @@ impl Extractor<'_> {
         let mut sets = BTreeSet::new();
         for names in declared {
             let names = BTreeSet::<String>::deserialize(names).ok();
-            let names = self.valid(names.filter(|names| names.iter().all(is_scalar)));
+            let names = self.record_if_invalid(names.filter(|names| names.iter().all(is_scalar)));
             let Some(mut names) = names else { continue };
             // As on AWS, an empty value yields a metric without dimensions.
             if names.iter().any(is_empty) {

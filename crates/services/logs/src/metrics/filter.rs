@@ -75,7 +75,7 @@ impl<'a> CompiledFilter<'a> {
         let mut samples = Samples::default();
         for event in events.iter().take_while(|_| !budget.is_exhausted()) {
             let sample = if self.pattern.matches(&event.message, budget) {
-                self.matched(event)
+                self.sample_for_match(event)
             } else if let Some(default) = self.metric.default_value {
                 Some(self.sample(event, default, Vec::new()))
             } else {
@@ -91,7 +91,7 @@ impl<'a> CompiledFilter<'a> {
         samples
     }
 
-    fn matched(&self, event: &Event) -> Option<CustomSample> {
+    fn sample_for_match(&self, event: &Event) -> Option<CustomSample> {
         let mut fields = self.pattern.select(&self.selectors, &event.message)?;
         let value = self.constant.or_else(|| number(&fields.pop()?))?;
         Some(self.sample(event, value, fields))

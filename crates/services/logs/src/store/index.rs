@@ -18,7 +18,7 @@ use crate::limits::{EVENT_LEAD_MS_MAX, HOUR_MS};
 use crate::model::Group;
 
 /// The size of a segment.
-pub(crate) const SEGMENT: BatchLimit = BatchLimit {
+pub(crate) const SEGMENT_LIMIT: BatchLimit = BatchLimit {
     records: 1_024,
     bytes: 1 << 20,
 };
@@ -110,7 +110,7 @@ pub(crate) async fn write(
     let data = entry.encode_to_vec();
     // Update the index after about one write per segment. Selecting by position needs no state that the nodes would
     // have to share.
-    let period = (SEGMENT.bytes / data.len().max(1)).clamp(1, SEGMENT.records);
+    let period = (SEGMENT_LIMIT.bytes / data.len().max(1)).clamp(1, SEGMENT_LIMIT.records);
     let position = append(broker, group, group.event_shard(), stream, data).await?;
     if position.is_multiple_of(period as u64) {
         // The entry is stored, so a failed update must not fail the request.
@@ -152,7 +152,7 @@ async fn visit_since(
     let ends = broker.shard_ends(index, since).await?;
     let mut reader = ShardSource::new(broker, index, ends.since.min(ends.next.saturating_sub(1)));
     let mut covered = 0;
-    while let Some(records) = reader.read_to(ends.next, SEGMENT).await? {
+    while let Some(records) = reader.read_to(ends.next, SEGMENT_LIMIT).await? {
         for record in &records {
             let mut summary: Summary = decode(record)?;
             if summary.end > covered {
@@ -166,7 +166,7 @@ async fn visit_since(
     let end = broker.shard_ends(events, None).await?.next;
     let mut reader = ShardSource::new(broker, events, covered);
     let mut is_contiguous = true;
-    while let Some(records) = reader.read_to(end, SEGMENT).await? {
+    while let Some(records) = reader.read_to(end, SEGMENT_LIMIT).await? {
         let summary = Summary::from_records(&records)?;
         // Do not store the summary of the last segment, which can still grow. A failed append is ignored, so that reads
         // succeed on a full disk.

@@ -12,7 +12,7 @@ use crate::model::{Filter, Group};
 
 const READER: &str = "logs-subscriptions";
 /// Checkpoints that are read or removed at a time.
-const PAGE: usize = 100;
+const ROWS_PER_PAGE: usize = 100;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -68,7 +68,7 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     let mut ids: Vec<String> = Vec::new();
     loop {
         let page = broker
-            .checkpoints(READER, ids.last().map(String::as_str), PAGE)
+            .checkpoints(READER, ids.last().map(String::as_str), ROWS_PER_PAGE)
             .await?;
         if page.is_empty() {
             break;
@@ -83,7 +83,7 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
         tokio::task::yield_now().await;
     }
     ids.retain(|id| !live.contains(id));
-    for page in ids.chunks(PAGE) {
+    for page in ids.chunks(ROWS_PER_PAGE) {
         broker.remove_named_checkpoints(READER, page).await?;
     }
     Ok(())

@@ -12,7 +12,7 @@ use levada_host::Host;
 use levada_host::expressions::{Budget, WorkLimitExceeded};
 use levada_worker::ShardSource;
 
-use super::index::{self, SEGMENT, Span, Summary};
+use super::index::{self, SEGMENT_LIMIT, Span, Summary};
 use super::records::{Entry, Event, EventId, decode};
 use crate::limits::{BATCH_BYTES_MAX, SCAN_BYTES_MAX, WORK_PER_SCANNED_BYTE};
 use crate::model::Group;
@@ -57,14 +57,14 @@ impl Query {
     }
 }
 
-pub(crate) struct Found {
+pub(crate) struct FoundEvent {
     pub(crate) id: EventId,
     pub(crate) stream: String,
     pub(crate) ingested_ms: u64,
     pub(crate) event: Event,
 }
 
-impl Found {
+impl FoundEvent {
     fn size(&self) -> usize {
         self.event.size() + self.stream.len()
     }
@@ -72,7 +72,7 @@ impl Found {
 
 pub(crate) struct Page {
     /// In the direction of the query.
-    pub(crate) events: Vec<Found>,
+    pub(crate) events: Vec<FoundEvent>,
     /// If there may be more results: the start of the remaining range, or its end for a backward query.
     pub(crate) resume_at: Option<EventId>,
 }
@@ -84,7 +84,7 @@ struct Search {
     segments: BTreeMap<(u128, u64), u64>,
     deletions: BTreeMap<String, u64>,
     /// The best results so far, by rank.
-    results: BTreeMap<u128, Found>,
+    results: BTreeMap<u128, FoundEvent>,
     result_bytes: usize,
     /// The lowest rank that is left for the next page.
     cutoff: Option<u128>,
@@ -154,7 +154,7 @@ impl Search {
                 {
                     self.insert(
                         rank,
-                        Found {
+                        FoundEvent {
                             id,
                             stream: record.group.clone(),
                             ingested_ms: record.sent_at,
@@ -170,7 +170,7 @@ impl Search {
         Ok(())
     }
 
-    fn insert(&mut self, rank: u128, found: Found) {
+    fn insert(&mut self, rank: u128, found: FoundEvent) {
         self.result_bytes += found.size();
         self.results.insert(rank, found);
         while self.results.len() > 1
@@ -209,7 +209,7 @@ pub(crate) async fn search(
     .await?;
     while let Some(positions) = search.next_segment() {
         let mut reader = ShardSource::new(broker, group.event_shard(), positions.start);
-        while let Some(records) = reader.read_to(positions.end, SEGMENT).await? {
+        while let Some(records) = reader.read_to(positions.end, SEGMENT_LIMIT).await? {
             let scan = |work: &Budget| search.scan(&records, work);
             match host.expressions.run_metered(group.account(), scan).await? {
                 Ok(scanned) => scanned?,

@@ -16,11 +16,11 @@ use crate::limits::{STREAM_NAME_BYTES_MAX, STREAMS_MAX};
 use crate::model::Group;
 
 /// Rows that are read or removed at a time.
-const PAGE: usize = 1_000;
+const ROWS_PER_PAGE: usize = 1_000;
 /// A node's allowance: the log streams that it creates for an account before it counts the account's streams again.
-const ALLOWANCE_MAX: usize = 1_000;
+const CREATIONS_BEFORE_RECOUNT_MAX: usize = 1_000;
 /// Accounts whose allowances a node caches.
-const ALLOWANCES_MAX: usize = 4_096;
+const CACHED_ACCOUNTS_MAX: usize = 4_096;
 
 pub(crate) struct StreamInfo {
     pub(crate) created_ms: u64,
@@ -46,7 +46,11 @@ async fn rows(
     loop {
         let after = rows.last().map_or(prefix, |(key, _)| key);
         let page = broker
-            .list_shared(&kind(account), (!after.is_empty()).then_some(after), PAGE)
+            .list_shared(
+                &kind(account),
+                (!after.is_empty()).then_some(after),
+                ROWS_PER_PAGE,
+            )
             .await?;
         let is_last = page.last().is_none_or(|(key, _)| !key.starts_with(prefix));
         for (key, value) in page.into_iter().filter(|(key, _)| key.starts_with(prefix)) {
@@ -67,7 +71,7 @@ async fn remove_rows(
     rows: &[(String, u64)],
 ) -> Result<(), RouteError> {
     let kind = kind(account);
-    for page in rows.chunks(PAGE) {
+    for page in rows.chunks(ROWS_PER_PAGE) {
         try_join_all(page.iter().map(|(key, _)| broker.remove_shared(&kind, key))).await?;
     }
     Ok(())
@@ -104,10 +108,13 @@ impl StreamQuota {
         }
         let free = STREAMS_MAX.saturating_sub(count_rows(broker, account).await?);
         let mut allowances = lock();
-        if allowances.len() >= ALLOWANCES_MAX {
+        if allowances.len() >= CACHED_ACCOUNTS_MAX {
             allowances.clear();
         }
-        allowances.insert(account, free.min(ALLOWANCE_MAX).saturating_sub(1));
+        allowances.insert(
+            account,
+            free.min(CREATIONS_BEFORE_RECOUNT_MAX).saturating_sub(1),
+        );
         Ok(free > 0)
     }
 }

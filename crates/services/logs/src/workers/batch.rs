@@ -15,14 +15,14 @@ use crate::shapes::Distribution;
 use crate::store::records::{Entry, EventId, decode};
 
 /// Limits the events of one message, so that even incompressible text fits into a record or an asynchronous invocation.
-const MESSAGE: BatchLimit = BatchLimit {
+const MESSAGE_LIMIT: BatchLimit = BatchLimit {
     records: 2_000,
     bytes: 256 * 1024,
 };
 /// An event is split if its compressed message exceeds this size. In base64, it is just below Lambda's limit of 1 MiB.
 const COMPRESSED_BYTES_MAX: usize = 750 * 1024;
 
-pub(super) struct Selected {
+pub(super) struct SelectedEvents {
     /// Events by the name of their log stream.
     streams: BTreeMap<String, Vec<MessageEvent>>,
     pattern: Pattern,
@@ -43,7 +43,7 @@ pub(super) async fn select(
     filter: &Filter,
     records: &[Record],
     confirmed: &BTreeMap<u64, EventEnd>,
-) -> Result<Selected, String> {
+) -> Result<SelectedEvents, String> {
     let looping = functions_invoked_by(host, group, &filter.destination);
     let mut last_confirmed = BTreeMap::new();
     for record in records {
@@ -101,7 +101,7 @@ pub(super) async fn select(
                 ..MessageEvent::default()
             });
     }
-    Ok(Selected { streams, pattern })
+    Ok(SelectedEvents { streams, pattern })
 }
 
 const fn end_of(record: &Record, index: usize, text: &str) -> EventEnd {
@@ -141,7 +141,7 @@ fn functions_invoked_by(host: &Host, group: &Group, destination: &str) -> BTreeS
 pub(super) fn encode(
     group: &Group,
     filter: &Filter,
-    Selected { streams, pattern }: Selected,
+    SelectedEvents { streams, pattern }: SelectedEvents,
 ) -> Result<Vec<VecDeque<Payload>>, String> {
     streams
         .into_iter()
@@ -163,7 +163,7 @@ fn encode_stream(
         let count = if parts > 0 {
             1
         } else {
-            MESSAGE.fit(&events, |event| event.message.len())
+            MESSAGE_LIMIT.fit(&events, |event| event.message.len())
         };
         // The parts of a split event have no fields.
         for event in events[..count].iter_mut().filter(|_| parts == 0) {

@@ -21,12 +21,12 @@ use tracing::{debug, warn};
 use super::batch::{self, Payload};
 use crate::destination::{Destination, route};
 use crate::model::{Filter, Group};
-use crate::store::index::SEGMENT;
+use crate::store::index::SEGMENT_LIMIT;
 use crate::store::progress::Progress;
 
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(200), Duration::from_secs(10));
 /// The memory for each byte of a batch while its events are decoded, matched and compressed.
-const EXPANSION: usize = 16;
+const MEMORY_PER_BATCH_BYTE: usize = 16;
 /// How long a batch collects further records.
 const BATCH_WINDOW: Duration = Duration::from_millis(200);
 /// Log streams with a message in flight.
@@ -85,7 +85,7 @@ impl Subscription {
             .host
             .memory
             .output
-            .acquire(owner, EXPANSION * bytes)
+            .acquire(owner, MEMORY_PER_BATCH_BYTE * bytes)
             .await;
         let Config { group, filter } = config.clone();
         let selected = batch::select(&self.host, &group, &filter, records, confirmed).await?;
@@ -149,7 +149,7 @@ impl<S: ConfigSource<Config = Config>> ShardHandler<S> for Subscription {
     }
 
     fn batching(&self, _: &Config) -> (BatchLimit, Duration) {
-        (SEGMENT, BATCH_WINDOW)
+        (SEGMENT_LIMIT, BATCH_WINDOW)
     }
 
     /// A filter needs no permission for its own group.

@@ -5,7 +5,7 @@ use levada_shapes::Convert as _;
 use levada_types::Timestamp;
 
 use super::call::Call;
-use super::settings::described;
+use super::settings::settings_for_describe;
 use crate::model::PipeRow;
 use crate::shapes::{self, PipeState, RequestedPipeStateDescribeResponse as DesiredState};
 
@@ -41,7 +41,7 @@ pub(super) fn describe(
     name: &str,
 ) -> Result<shapes::DescribePipeResponse, Failure> {
     let row = call.load(name)?;
-    let ((desired, current), settings) = (states(&row), described(&row));
+    let ((desired, current), settings) = (states(&row), settings_for_describe(&row));
     Ok(shapes::DescribePipeResponse {
         desired_state: Some(desired),
         current_state: Some(current),

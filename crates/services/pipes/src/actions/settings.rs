@@ -15,7 +15,7 @@ use crate::shapes::{
 };
 use crate::stage::Kind;
 
-pub(super) fn updated(
+pub(super) fn merge_update(
     host: &Host,
     old: CreatePipeRequest,
     input: UpdatePipeRequest,
@@ -187,7 +187,7 @@ pub(super) fn remove_empty(settings: &mut CreatePipeRequest) {
 }
 
 /// The settings that `DescribePipe` returns. As on AWS, the only default that it shows is the batch size.
-pub(super) fn described(row: &PipeRow) -> CreatePipeRequest {
+pub(super) fn settings_for_describe(row: &PipeRow) -> CreatePipeRequest {
     let mut settings = row.settings.clone();
     // Older versions stored empty templates.
     remove_empty(&mut settings);

@@ -7,7 +7,7 @@ use levada_types::Timestamp;
 
 use super::call::{Call, invalid};
 use super::read::states;
-use super::settings::{remove_empty, updated};
+use super::settings::{merge_update, remove_empty};
 use crate::limits::PIPES_MAX;
 use crate::model::PipeRow;
 use crate::pipe::Pipe;
@@ -18,7 +18,7 @@ use crate::shapes::{
 };
 
 /// As on AWS, the response reports a transition, although that is already complete.
-fn changed(row: PipeRow, transition: PipeState) -> Changed {
+fn change_response(row: PipeRow, transition: PipeState) -> Changed {
     Changed {
         desired_state: Some(states(&row).0),
         current_state: Some(transition),
@@ -113,13 +113,13 @@ pub(super) async fn create(
         None => Ok(()),
     })
     .await?;
-    Ok(changed(row, PipeState::Creating))
+    Ok(change_response(row, PipeState::Creating))
 }
 
 pub(super) async fn update(call: Call<'_>, input: UpdatePipeRequest) -> Result<Changed, Failure> {
     let old = call.load(&input.name)?;
     let mut new = PipeRow {
-        settings: updated(call.host, old.settings.clone(), input)?,
+        settings: merge_update(call.host, old.settings.clone(), input)?,
         ..old.clone()
     };
     check(call, &mut new).await?;
@@ -134,7 +134,7 @@ pub(super) async fn update(call: Call<'_>, input: UpdatePipeRequest) -> Result<C
             Ok(())
         })
         .await?;
-    Ok(changed(row, PipeState::Updating))
+    Ok(change_response(row, PipeState::Updating))
 }
 
 pub(super) async fn set_state(
@@ -155,7 +155,7 @@ pub(super) async fn set_state(
     } else {
         PipeState::Stopping
     };
-    Ok(changed(row, transition))
+    Ok(change_response(row, transition))
 }
 
 pub(super) async fn delete(call: Call<'_>, name: &str) -> Result<Changed, Failure> {
@@ -168,7 +168,7 @@ pub(super) async fn delete(call: Call<'_>, name: &str) -> Result<Changed, Failur
     call.host.broker().remove_checkpoints(&row.uuid).await?;
     Ok(Changed {
         desired_state: Some(RequestedPipeStateDescribeResponse::Deleted),
-        ..changed(row, PipeState::Deleting)
+        ..change_response(row, PipeState::Deleting)
     })
 }
 

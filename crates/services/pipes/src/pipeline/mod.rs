@@ -47,7 +47,7 @@ pub(crate) async fn process(
         .collect();
     let outcomes = match &pipe.enrichment {
         Some(stage) => {
-            in_chunks(stage, passed, |range| {
+            process_in_chunks(stage, passed, |range| {
                 enrich_chunk(sender, stage, &passed[range])
             })
             .await
@@ -99,7 +99,7 @@ async fn filter(host: &Host, pipe: &Pipe, events: &[&Event]) -> Vec<bool> {
 }
 
 /// Processes ranges of events whose records fit into one invocation.
-async fn in_chunks<F: Future<Output = Vec<Outcome>>>(
+async fn process_in_chunks<F: Future<Output = Vec<Outcome>>>(
     stage: &Stage,
     events: &[&Event],
     process: impl Fn(Range<usize>) -> F,
@@ -122,7 +122,7 @@ async fn in_chunks<F: Future<Output = Vec<Outcome>>>(
     outcomes
 }
 
-async fn in_order<'a, F: Future<Output = Vec<Outcome>>>(
+async fn process_in_order<'a, F: Future<Output = Vec<Outcome>>>(
     events: &[&'a Event],
     send: impl Fn(Vec<&'a Event>) -> F,
 ) -> Vec<Outcome> {
@@ -141,7 +141,7 @@ async fn enrich_chunk(sender: &Sender<'_>, stage: &Stage, events: &[&Event]) -> 
     if stage.kind == Kind::Function {
         return vec![enrich(sender, stage, events.to_vec()).await; events.len()];
     }
-    in_order(events, |wave| {
+    process_in_order(events, |wave| {
         join_all(
             wave.into_iter()
                 .map(|event| enrich(sender, stage, vec![event]))
@@ -158,7 +158,7 @@ async fn enrich(sender: &Sender<'_>, stage: &Stage, inputs: Vec<&Event>) -> Outc
     let mut memory = budget
         .acquire(sender.permit.owner(), RESPONSE_BYTES_EXPECTED)
         .await;
-    let outputs = responses::enriched(&sender.call(stage, &inputs).await?, &inputs)
+    let outputs = responses::parse_enrichment(&sender.call(stage, &inputs).await?, &inputs)
         .map_err(|error| Unsettled::Failed(sender.report(stage, error)))?;
     memory.resize(
         outputs
@@ -185,7 +185,7 @@ async fn enrich(sender: &Sender<'_>, stage: &Stage, inputs: Vec<&Event>) -> Outc
 }
 
 async fn deliver(sender: &Sender<'_>, events: &[&Event]) -> Vec<Outcome> {
-    in_chunks(&sender.pipe.target, events, |range| {
+    process_in_chunks(&sender.pipe.target, events, |range| {
         deliver_chunk(sender, &events[range])
     })
     .await
@@ -194,7 +194,7 @@ async fn deliver(sender: &Sender<'_>, events: &[&Event]) -> Vec<Outcome> {
 async fn deliver_chunk(sender: &Sender<'_>, events: &[&Event]) -> Vec<Outcome> {
     let stage = &sender.pipe.target;
     if stage.kind != Kind::Function {
-        return in_order(events, |wave| sender.send_each(stage, wave)).await;
+        return process_in_order(events, |wave| sender.send_each(stage, wave)).await;
     }
     let fail = |error| Unsettled::Failed(sender.report(stage, error));
     let response = sender.call(stage, events).await;

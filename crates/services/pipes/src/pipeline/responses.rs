@@ -15,7 +15,10 @@ use crate::limits::ENRICHED_EVENTS_MAX;
 
 /// Parses an enrichment's response into events. An array contains any number of them, an empty response none, and any
 /// other response one.
-pub(super) fn enriched(response: &str, inputs: &[&Event]) -> Result<Vec<Event>, DeliveryError> {
+pub(super) fn parse_enrichment(
+    response: &str,
+    inputs: &[&Event],
+) -> Result<Vec<Event>, DeliveryError> {
     let json = compact(response).unwrap_or_else(|_| serde_json::json!(response).to_string());
     let values = match json.as_str() {
         "\"\"" | "{}" | "null" => Vec::new(),

@@ -34,7 +34,7 @@ fn parameters(pipe: &Pipe) -> Parameters {
 }
 
 /// The failure count of a record that must not be retried.
-const REJECTED: u32 = u32::MAX;
+const PERMANENT_FAILURE_COUNT: u32 = u32::MAX;
 
 /// The limit that a record has exceeded. Deployment tools send an age of 0 for an unset one.
 fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Option<DropReason> {
@@ -43,7 +43,7 @@ fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Op
         parameters.maximum_retry_attempts,
         parameters.maximum_record_age_in_seconds,
     ) {
-        _ if pending.failures == REJECTED => Some(DropReason::Rejected),
+        _ if pending.failures == PERMANENT_FAILURE_COUNT => Some(DropReason::Rejected),
         (Some(max @ 0..), _) if i64::from(pending.failures) > max => {
             Some(DropReason::RetriesExhausted)
         }
@@ -148,9 +148,9 @@ impl ShardHandler<PipeWatch> for Handler {
                 Err(Unsettled::Deferred) => continue,
                 Err(Unsettled::Failed(error)) => {
                     *failures = if ends_retries(row, &parameters, &error) {
-                        REJECTED
+                        PERMANENT_FAILURE_COUNT
                     } else {
-                        (*failures + 1).min(REJECTED - 1)
+                        (*failures + 1).min(PERMANENT_FAILURE_COUNT - 1)
                     };
                     Disposition::RetryAfter(error.retry_after().unwrap_or_default())
                 }

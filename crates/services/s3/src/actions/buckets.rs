@@ -19,7 +19,9 @@ use crate::limits::{BUCKETS_MAX, CONFIGURATION_BYTES_MAX};
 use crate::model::{keys, to_json};
 use crate::protocol::payload::Payload;
 use crate::protocol::xml::{self, NAMESPACE};
-use crate::storage::bucket::{Attributes, Bucket, STORE_PREFIX, attribute, bucket_arn, page_of};
+use crate::storage::bucket::{
+    Attributes, Bucket, STORE_PREFIX, attribute, bucket_arn, first_page_request,
+};
 
 /// `DeleteBucket` waits up to ten seconds for the delivery of pending notifications.
 const DRAIN_POLLS_MAX: usize = 100;
@@ -130,7 +132,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<HttpResponse> {
         if bucket
             .list(ListBlobs {
                 count_max: 1,
-                ..page_of(keys::EVENTS)
+                ..first_page_request(keys::EVENTS)
             })
             .await?
             .blobs

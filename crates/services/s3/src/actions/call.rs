@@ -118,9 +118,12 @@ impl Call<'_> {
     }
 
     /// A transaction that commits only if the request's `If-Match` and `If-None-Match` hold.
-    pub(super) async fn conditional<'b>(&'b self, bucket: &'b Bucket) -> Result<Transaction<'b>> {
+    pub(super) async fn conditional_transaction<'b>(
+        &'b self,
+        bucket: &'b Bucket,
+    ) -> Result<Transaction<'b>> {
         let key = &self.request.key;
-        let mut transaction = Transaction::traced(bucket, self.cx.host, self.cx.caller)?;
+        let mut transaction = Transaction::with_tracing(bucket, self.cx.host, self.cx.caller)?;
         match self.request.header("if-none-match") {
             Some("*") => transaction.require(
                 BlobCondition::version(keys::object(key), 0),

@@ -38,7 +38,7 @@ struct Identifier {
 
 pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
     let (bucket, key) = (call.bucket().await?, &call.request.key);
-    let mut transaction = call.conditional(&bucket).await?;
+    let mut transaction = call.conditional_transaction(&bucket).await?;
     if bucket.object(key).await?.is_some() {
         transaction.delete_object(call.event(EventKind::Delete, key));
         transaction.commit().await?;
@@ -61,7 +61,7 @@ pub(super) async fn objects(call: &Call<'_>, payload: Payload<'_>) -> Result<Htt
         .try_for_each(|object| check_key(&object.key))?;
     let mut results = Vec::new();
     for objects in delete.objects.chunks(DELETES_PER_WRITE_MAX) {
-        let mut transaction = Transaction::traced(&bucket, call.cx.host, call.cx.caller)?;
+        let mut transaction = Transaction::with_tracing(&bucket, call.cx.host, call.cx.caller)?;
         for object in objects {
             let result = check(call, &bucket, object).map_err(describe);
             if result.is_ok() {

@@ -12,7 +12,7 @@ use crate::model::object::Object;
 use crate::protocol::request::{Request, encode_key};
 use crate::protocol::routes::Action;
 use crate::protocol::xml;
-use crate::storage::bucket::{Bucket, page_of};
+use crate::storage::bucket::{Bucket, first_page_request};
 
 /// A page, and the parameters that all list actions share.
 struct Listing<'a> {
@@ -43,7 +43,7 @@ impl<'a> Listing<'a> {
                 from,
                 delimiter,
                 count_max,
-                ..page_of(prefix)
+                ..first_page_request(prefix)
             })
             .await?;
         let last = page

@@ -10,7 +10,7 @@ use md5::{Digest as _, Md5};
 use serde::Deserialize;
 
 use super::call::Call;
-use super::put::{stage_copy, uploaded, write_summary};
+use super::put::{stage_copy, upload_response, write_summary};
 use crate::error::{Code, Error, Result, no_such_upload};
 use crate::limits::{DOCUMENT_BYTES_MAX, PART_BYTES_MIN, PARTS_MAX};
 use crate::model::event::EventKind;
@@ -21,7 +21,7 @@ use crate::protocol::payload::Payload;
 use crate::protocol::request::{Request, encode_key};
 use crate::protocol::routes::Action;
 use crate::protocol::xml;
-use crate::storage::bucket::{Bucket, page_of};
+use crate::storage::bucket::{Bucket, first_page_request};
 use crate::storage::transaction::Transaction;
 use crate::storage::upload::{Staged, check_size};
 
@@ -159,7 +159,7 @@ pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Re
             write_summary(out, &metadata, modified_ms)
         })
     } else {
-        uploaded(&metadata)
+        upload_response(&metadata)
     })
 }
 
@@ -230,7 +230,7 @@ async fn assemble(call: &Call<'_>, bucket: &Bucket, listed: &[CompletedPart]) ->
         upload_id: Some(id.to_owned()),
         part_sizes: parts.iter().map(|part| part.blob.size()).collect(),
     };
-    let mut transaction = call.conditional(bucket).await?;
+    let mut transaction = call.conditional_transaction(bucket).await?;
     transaction.require(
         BlobCondition::exists(keys::upload(&request.key, id)),
         no_such_upload(),
@@ -262,7 +262,7 @@ async fn select_parts(bucket: &Bucket, id: &str, listed: &[CompletedPart]) -> Re
             "The list of parts was not in ascending order. Parts must be ordered by part number.",
         ));
     }
-    let (mut stored, mut cursor) = (BTreeMap::new(), page_of(keys::parts(id)));
+    let (mut stored, mut cursor) = (BTreeMap::new(), first_page_request(keys::parts(id)));
     while let Some(blobs) = bucket.scan(&mut cursor).await? {
         stored.extend(blobs.into_iter().map(|blob| (blob.key.clone(), blob)));
     }
@@ -364,7 +364,7 @@ pub(super) async fn list_parts(call: &Call<'_>) -> Result<HttpResponse> {
         .list(ListBlobs {
             from: keys::part(id, marker + 1),
             count_max,
-            ..page_of(&prefix)
+            ..first_page_request(&prefix)
         })
         .await?;
     let parts = page

@@ -37,7 +37,7 @@ pub(super) async fn object(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     staged.metadata.headers = headers;
     staged.metadata.latin1_headers = request.latin1_headers.clone();
     staged.metadata.uses_kms = uses_kms(request, &bucket);
-    Ok(uploaded(
+    Ok(upload_response(
         &commit(call, &bucket, staged, EventKind::Put).await?.0,
     ))
 }
@@ -101,7 +101,7 @@ async fn commit(
     let bucket = bucket.reload().await?;
     staged
         .commit_object(
-            call.conditional(&bucket).await?,
+            call.conditional_transaction(&bucket).await?,
             call.event(kind, &call.request.key),
         )
         .await
@@ -155,7 +155,7 @@ pub(super) async fn stage_copy(
 }
 
 /// The response to the upload of an object or a part.
-pub(super) fn uploaded(metadata: &Metadata) -> HttpResponse {
+pub(super) fn upload_response(metadata: &Metadata) -> HttpResponse {
     let mut response = xml::empty(StatusCode::OK);
     xml::set_header(&mut response, "etag", &metadata.quoted_etag());
     set_checksum(&mut response, metadata);

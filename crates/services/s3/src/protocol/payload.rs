@@ -24,7 +24,7 @@ use crate::limits::CHUNK_TIMEOUT;
 
 pub(crate) type Source<'a> = BoxStream<'a, Result<Bytes>>;
 
-pub(crate) fn buffered(body: Bytes) -> Source<'static> {
+pub(crate) fn buffered_source(body: Bytes) -> Source<'static> {
     stream::iter([Ok(body)]).boxed()
 }
 

@@ -37,7 +37,7 @@ pub(crate) fn bucket_arn(region: &Region, name: &str) -> String {
 }
 
 /// A request for the first page of the blobs with a prefix.
-pub(crate) fn page_of(prefix: impl Into<String>) -> ListBlobs {
+pub(crate) fn first_page_request(prefix: impl Into<String>) -> ListBlobs {
     ListBlobs {
         prefix: prefix.into(),
         count_max: PAGE_MAX,
@@ -248,7 +248,7 @@ impl Bucket {
 
     /// Deletes a bucket that has the key [`keys::CLOSED`], and counts its undelivered notifications as dropped.
     pub(crate) async fn delete_closed(&self) -> Result<()> {
-        let mut cursor = page_of(keys::EVENTS);
+        let mut cursor = first_page_request(keys::EVENTS);
         while let Some(events) = self.scan(&mut cursor).await? {
             self.broker
                 .count_dropped("s3", &self.arn(), DropReason::Rejected, events.len() as u64);

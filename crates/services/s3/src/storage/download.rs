@@ -13,7 +13,7 @@ use super::bucket::Bucket;
 use crate::error::{Result, unavailable};
 use crate::limits::RETIRED_RETENTION;
 use crate::model::object::Object;
-use crate::protocol::payload::{Source, buffered};
+use crate::protocol::payload::{Source, buffered_source};
 
 /// How often a read restarts because the object was replaced between the reads of its metadata and its data.
 const ATTEMPTS_MAX: usize = 32;
@@ -54,7 +54,7 @@ impl Download {
                     .map(|key| AbortOnDropHandle::new(tokio::spawn(renew(bucket.clone(), key)))),
             };
             if let Some(first) = reader.read().await? {
-                let data = buffered(first)
+                let data = buffered_source(first)
                     .chain(stream::try_unfold(reader, Reader::step))
                     .boxed();
                 return Ok(Some(Self {

@@ -46,7 +46,11 @@ impl<'a> Transaction<'a> {
     }
 
     /// A transaction whose changes of objects are traced, if the request is sampled.
-    pub(crate) fn traced(bucket: &'a Bucket, host: &'a Host, caller: &Caller) -> Result<Self> {
+    pub(crate) fn with_tracing(
+        bucket: &'a Bucket,
+        host: &'a Host,
+        caller: &Caller,
+    ) -> Result<Self> {
         Ok(Self {
             trace: ChangeTrace::start(host, caller, bucket),
             ..Self::new(bucket)?

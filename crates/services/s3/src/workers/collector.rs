@@ -13,13 +13,13 @@ use levada_engine::proto::{Blob, BlobCondition, BlobWrite};
 use crate::error::Result;
 use crate::limits::{RETIRED_RETENTION, STAGED_RETENTION};
 use crate::model::keys;
-use crate::storage::bucket::{Bucket, page_of};
+use crate::storage::bucket::{Bucket, first_page_request};
 use crate::storage::capacity::Capacity;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long a bucket may be marked as closed before the collector completes its deletion. It is longer than a
 /// `DeleteBucket` request takes.
-const CLOSED_RETENTION: Duration = Duration::from_secs(30);
+const DELETION_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(broker: &Broker, capacity: &Capacity) -> Infallible {
     loop {
@@ -53,7 +53,7 @@ async fn collect(bucket: &Bucket) -> Result<()> {
         (keys::STAGED, STAGED_RETENTION),
         (RETIRED_PREFIX, RETIRED_RETENTION),
     ] {
-        let mut cursor = page_of(prefix);
+        let mut cursor = first_page_request(prefix);
         loop {
             let mut blobs = list(cursor.clone());
             let Some(last) = blobs.last() else { break };
@@ -68,9 +68,9 @@ async fn collect(bucket: &Bucket) -> Result<()> {
             .await?;
         }
     }
-    if list(page_of(keys::CLOSED))
+    if list(first_page_request(keys::CLOSED))
         .pop()
-        .is_some_and(|marker| age(&marker) > CLOSED_RETENTION)
+        .is_some_and(|marker| age(&marker) > DELETION_GRACE_PERIOD)
     {
         bucket.delete_closed().await?;
     }

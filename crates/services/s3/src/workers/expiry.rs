@@ -11,7 +11,7 @@ use crate::error::{Result, precondition_failed};
 use crate::model::event::{Event, EventKind};
 use crate::model::keys;
 use crate::model::lifecycle::Lifecycle;
-use crate::storage::bucket::{Bucket, attribute, page_of};
+use crate::storage::bucket::{Bucket, attribute, first_page_request};
 use crate::storage::transaction::Transaction;
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -53,7 +53,7 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
 
 async fn apply(bucket: &Bucket) -> Result<()> {
     for prefix in [keys::OBJECTS, keys::UPLOADS] {
-        let mut cursor = page_of(prefix);
+        let mut cursor = first_page_request(prefix);
         while let Some(blobs) = bucket.scan(&mut cursor).await? {
             // The rules are read after the page, so a removed rule never applies to an object that was written later.
             let bucket = bucket.reload().await?;

@@ -23,7 +23,7 @@ use crate::limits::NOTIFICATION_RETENTION;
 use crate::model::event::{Envelope, Event};
 use crate::model::{from_json, keys};
 use crate::state::{NotificationCounts, S3};
-use crate::storage::bucket::{Bucket, page_of};
+use crate::storage::bucket::{Bucket, first_page_request};
 
 /// The scan finds the backlogs of partitions that this node has started to lead, and those whose wake-up was lost.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ pub(crate) async fn run(service: &S3, host: &Arc<Host>) -> Infallible {
         for bucket in buckets {
             let request = ListBlobs {
                 delimiter: keys::SEPARATOR.to_owned(),
-                ..page_of(keys::EVENTS)
+                ..first_page_request(keys::EVENTS)
             };
             for prefix in broker
                 .list_blobs_if_leader(&bucket.store, request)
@@ -101,7 +101,7 @@ impl Backlog {
         let request = ListBlobs {
             from: from.to_owned(),
             count_max,
-            ..page_of(keys::events(&self.destination))
+            ..first_page_request(keys::events(&self.destination))
         };
         self.bucket
             .broker

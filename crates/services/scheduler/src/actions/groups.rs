@@ -20,9 +20,9 @@ async fn change(
     key: GroupKey<'_>,
     edit: Edit<'_, Option<Group>>,
 ) -> Result<(), Failure> {
-    let changed = call
-        .broker
-        .change_document(key.row_name(), |row| Ok((edit(key.or_implicit(row))?, ())));
+    let changed = call.broker.change_document(key.row_name(), |row| {
+        Ok((edit(key.stored_or_default(row))?, ()))
+    });
     changed.await.map_err(|error| {
         Failure::from_document_error(error, |message| {
             ErrorKind::ServiceQuotaExceeded.error(message)
@@ -41,7 +41,7 @@ fn pairs(list: &[Tag]) -> impl Iterator<Item = (&String, &String)> {
     list.iter().map(|tag| (&tag.key, &tag.value))
 }
 
-fn merged(mut all: Tags, new: &[Tag]) -> Result<Tags, AwsError> {
+fn merge_tags(mut all: Tags, new: &[Tag]) -> Result<Tags, AwsError> {
     tags::merge(&mut all, pairs(new), "schedule group")
         .map_err(|error| ErrorKind::Validation.error(error.to_string()))?;
     Ok(all)
@@ -78,7 +78,7 @@ pub(super) async fn create(
             name: input.name.clone(),
             created_ms: call.host.now_ms(),
             client_token: input.client_token.clone(),
-            tags: merged(Tags::new(), &new_tags)?,
+            tags: merge_tags(Tags::new(), &new_tags)?,
             is_deleting: false,
         })),
     })
@@ -181,7 +181,7 @@ pub(super) fn list(
     })
 }
 
-fn tagged<'a>(call: Call<'a>, arn: &'a str) -> Result<GroupKey<'a>, Failure> {
+fn group_for_tagging<'a>(call: Call<'a>, arn: &'a str) -> Result<GroupKey<'a>, Failure> {
     let name = arn.strip_prefix(&call.key("").arn()).ok_or_else(|| {
         ErrorKind::ResourceNotFound.error(format!(
             "{arn} is not a schedule group in this account and region."
@@ -194,7 +194,7 @@ pub(super) fn list_tags(
     call: Call<'_>,
     input: shapes::ListTagsForResourceInput,
 ) -> Result<shapes::ListTagsForResourceOutput, Failure> {
-    let key = tagged(call, &input.resource_arn)?;
+    let key = group_for_tagging(call, &input.resource_arn)?;
     let group = key.find(call.broker)?.ok_or_else(|| key.not_found())?;
     Ok(shapes::ListTagsForResourceOutput {
         tags: Some(
@@ -213,12 +213,16 @@ pub(super) async fn tag(
 ) -> Result<shapes::TagResourceOutput, Failure> {
     call.caller
         .set_request_tags(tags::added(pairs(&input.tags)));
-    modify(call, tagged(call, &input.resource_arn)?, &|group| {
-        Ok(Group {
-            tags: merged(group.tags, &input.tags)?,
-            ..group
-        })
-    })
+    modify(
+        call,
+        group_for_tagging(call, &input.resource_arn)?,
+        &|group| {
+            Ok(Group {
+                tags: merge_tags(group.tags, &input.tags)?,
+                ..group
+            })
+        },
+    )
     .await?;
     Ok(Default::default())
 }
@@ -228,10 +232,14 @@ pub(super) async fn untag(
     input: shapes::UntagResourceInput,
 ) -> Result<shapes::UntagResourceOutput, Failure> {
     call.caller.set_request_tags(tags::removed(&input.tag_keys));
-    modify(call, tagged(call, &input.resource_arn)?, &|mut group| {
-        group.tags.retain(|key, _| !input.tag_keys.contains(key));
-        Ok(group)
-    })
+    modify(
+        call,
+        group_for_tagging(call, &input.resource_arn)?,
+        &|mut group| {
+            group.tags.retain(|key, _| !input.tag_keys.contains(key));
+            Ok(group)
+        },
+    )
     .await?;
     Ok(Default::default())
 }

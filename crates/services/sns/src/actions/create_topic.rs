@@ -37,10 +37,14 @@ async fn create(cx: &Context<'_>, request: &CreateTopicInput) -> Result<Arc<Topi
             .broker
             .find_topic(arn.account, &arn.region, arn.name.as_str());
         if let Some(topic) = found.await? {
-            check_same(request, &topic)?;
+            check_matches_existing(request, &topic)?;
             return Ok(topic);
         }
-        match cx.broker.create_topic(row_of(request, &arn)?).await? {
+        match cx
+            .broker
+            .create_topic(build_topic_row(request, &arn)?)
+            .await?
+        {
             Ok(topic) => return Ok(topic),
             // Another request created the topic concurrently. The next attempt compares against it.
             Err(CatalogError::TopicExists) => {}
@@ -50,7 +54,7 @@ async fn create(cx: &Context<'_>, request: &CreateTopicInput) -> Result<Arc<Topi
     Err(SnsError::throttled().into())
 }
 
-fn row_of(request: &CreateTopicInput, arn: &TopicArn) -> Result<TopicRow, SnsError> {
+fn build_topic_row(request: &CreateTopicInput, arn: &TopicArn) -> Result<TopicRow, SnsError> {
     let requested = request.topic_attributes()?;
     policy::check(requested.policy())
         .map_err(|why| SnsError::invalid_because("Attributes", why))?;
@@ -76,7 +80,7 @@ fn tags_of(request: &CreateTopicInput) -> BTreeMap<String, String> {
 }
 
 /// Rejects a request that differs from the existing topic. Values that the request omits are not compared.
-fn check_same(request: &CreateTopicInput, topic: &Topic) -> Result<(), SnsError> {
+fn check_matches_existing(request: &CreateTopicInput, topic: &Topic) -> Result<(), SnsError> {
     if request.differs_from(&attributes_of(&topic.row)) {
         return Err(SnsError::topic_has_other_attributes());
     }

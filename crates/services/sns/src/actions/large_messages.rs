@@ -9,7 +9,7 @@ use levada_types::limits::{SNS_LIST_RESULTS, TOPIC_MESSAGE_BYTES_DEFAULT};
 use crate::codec::{SnsError, SubscriptionProtocol, TopicAttributes};
 use crate::topic::attributes_for_publishing;
 
-fn are_large(attributes: &TopicAttributes) -> bool {
+fn allows_large_messages(attributes: &TopicAttributes) -> bool {
     let longest = attributes.maximum_message_size_bytes;
     longest.is_some_and(|bytes| bytes > TOPIC_MESSAGE_BYTES_DEFAULT)
 }
@@ -19,7 +19,7 @@ pub(super) fn check_protocol(
     topic: &Topic,
     protocol: SubscriptionProtocol,
 ) -> Result<(), SnsError> {
-    if protocol.can_be_large() || !are_large(&attributes_for_publishing(&topic.row)) {
+    if protocol.can_be_large() || !allows_large_messages(&attributes_for_publishing(&topic.row)) {
         return Ok(());
     }
     let reason = format!(
@@ -35,7 +35,7 @@ pub(super) fn check_change(
     topic: &Topic,
     changes: &TopicAttributes,
 ) -> Result<(), SnsError> {
-    if !are_large(changes) {
+    if !allows_large_messages(changes) {
         return Ok(());
     }
     let mut after = 0;

@@ -22,7 +22,7 @@ pub(super) async fn call(
     cx: &Context<'_>,
     request: ListSubscriptionsInput,
 ) -> Result<ListSubscriptionsResponse, Failure> {
-    let after = after(request.next_token.as_deref())?;
+    let after = decode_page_start(request.next_token.as_deref())?;
     cx.broker.catch_up_catalog().await?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let found = cx
@@ -35,7 +35,7 @@ pub(super) async fn by_topic(
     cx: &Context<'_>,
     request: ListSubscriptionsByTopicInput,
 ) -> Result<ListSubscriptionsResponse, Failure> {
-    let after = after(request.next_token.as_deref())?;
+    let after = decode_page_start(request.next_token.as_deref())?;
     let arn = TopicArn::parse(&request.topic_arn, "TopicArn")?;
     let topic = cx.current_topic(&arn, "ListSubscriptionsByTopic").await?;
     let found = cx
@@ -45,7 +45,7 @@ pub(super) async fn by_topic(
 }
 
 /// Decodes the subscription number after which the page starts.
-fn after(token: Option<&str>) -> Result<u64, SnsError> {
+fn decode_page_start(token: Option<&str>) -> Result<u64, SnsError> {
     let last = decode_token(token)?;
     last.map_or(Ok(0), |last| {
         last.parse()

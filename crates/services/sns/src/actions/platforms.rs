@@ -26,11 +26,11 @@ use crate::platform_store::{
 /// first ID may belong to an endpoint that now has another token.
 const IDS_PER_TOKEN_MAX: u32 = 16;
 
-fn no_application() -> Failure {
+fn application_not_found() -> Failure {
     SnsError::platform_application_does_not_exist().into()
 }
 
-fn no_endpoint() -> Failure {
+fn endpoint_not_found() -> Failure {
     SnsError::endpoint_does_not_exist().into()
 }
 
@@ -40,7 +40,7 @@ fn store_full() -> Failure {
 }
 
 /// Checks the account's storage quota, so that one account cannot fill the shared store.
-async fn admit(cx: &Context<'_>, attributes: &Attributes) -> Result<(), Failure> {
+async fn check_storage_quota(cx: &Context<'_>, attributes: &Attributes) -> Result<(), Failure> {
     let bytes = attributes.values().map(String::len).sum();
     Ok(cx
         .host
@@ -54,7 +54,7 @@ fn own_application(
     arn: PlatformApplicationArn,
 ) -> Result<PlatformApplicationArn, Failure> {
     let is_own = arn.account == cx.caller.account && arn.region == cx.caller.region;
-    is_own.then_some(arn).ok_or_else(no_application)
+    is_own.then_some(arn).ok_or_else(application_not_found)
 }
 
 fn own_endpoint(
@@ -64,7 +64,7 @@ fn own_endpoint(
     let application_arn = &arn.application;
     let is_own =
         application_arn.account == cx.caller.account && application_arn.region == cx.caller.region;
-    is_own.then_some(arn).ok_or_else(no_endpoint)
+    is_own.then_some(arn).ok_or_else(endpoint_not_found)
 }
 
 /// Checks that the platform endpoint of a new subscription exists.
@@ -89,7 +89,7 @@ pub(super) async fn create(
     };
     let kind = applications_of(arn.account, &arn.region);
     let attributes = request.application_attributes();
-    admit(cx, &attributes).await?;
+    check_storage_quota(cx, &attributes).await?;
     let value = encode(&attributes);
     let name = application_name(&arn);
     let put = cx
@@ -134,7 +134,7 @@ pub(super) async fn get(
     let arn = own_application(cx, request.application()?)?;
     let found = store::application(cx.broker, &arn).await?;
     Ok(GetPlatformApplicationAttributesResponse {
-        attributes: public_attributes(found.ok_or_else(no_application)?),
+        attributes: public_attributes(found.ok_or_else(application_not_found)?),
     })
 }
 
@@ -157,17 +157,17 @@ pub(super) async fn set(
 ) -> Result<(), Failure> {
     let arn = own_application(cx, request.application()?)?;
     if store::application(cx.broker, &arn).await?.is_none() {
-        return Err(no_application());
+        return Err(application_not_found());
     }
     let kind = applications_of(arn.account, &arn.region);
     let (name, changes) = (application_name(&arn), request.changes()?);
     if changes.keys().ne([store::ENABLED]) {
-        admit(cx, &changes).await?;
+        check_storage_quota(cx, &changes).await?;
     }
     let changed = store::change(cx.broker, &kind, &name, |attributes| {
         merge(attributes, &changes);
     });
-    to_response(changed.await?, no_application)
+    to_response(changed.await?, application_not_found)
 }
 
 fn merge(attributes: &mut Attributes, changes: &Attributes) {
@@ -229,9 +229,9 @@ pub(super) async fn create_endpoint(
 ) -> Result<CreateEndpointResponse, Failure> {
     let application = own_application(cx, request.application()?)?;
     let found = store::application(cx.broker, &application).await?;
-    let of_application = found.ok_or_else(no_application)?;
+    let of_application = found.ok_or_else(application_not_found)?;
     let attributes = request.endpoint_attributes()?;
-    admit(cx, &attributes).await?;
+    check_storage_quota(cx, &attributes).await?;
     for generation in 0..IDS_PER_TOKEN_MAX {
         let arn = PlatformEndpointArn {
             id: endpoint_id(&application, &request.token, generation).into(),
@@ -291,7 +291,7 @@ pub(super) async fn get_endpoint(
     let arn = own_endpoint(cx, request.endpoint()?)?;
     let found = store::endpoint(cx.broker, &arn).await?;
     Ok(GetEndpointAttributesResponse {
-        attributes: found.ok_or_else(no_endpoint)?,
+        attributes: found.ok_or_else(endpoint_not_found)?,
     })
 }
 
@@ -301,12 +301,12 @@ pub(super) async fn set_endpoint(
 ) -> Result<(), Failure> {
     let arn = own_endpoint(cx, request.endpoint()?)?;
     if store::endpoint(cx.broker, &arn).await?.is_none() {
-        return Err(no_endpoint());
+        return Err(endpoint_not_found());
     }
     let kind = endpoints_of(&arn.application);
     let changes = request.changes()?;
     if changes.keys().ne([store::ENABLED]) {
-        admit(cx, &changes).await?;
+        check_storage_quota(cx, &changes).await?;
     }
     let changed = store::change(cx.broker, &kind, &arn.id, |attributes| {
         merge(attributes, &changes);
@@ -315,7 +315,7 @@ pub(super) async fn set_endpoint(
     if changed == Changed::Done {
         publish_event(cx, &arn, Event::Updated).await?;
     }
-    to_response(changed, no_endpoint)
+    to_response(changed, endpoint_not_found)
 }
 
 /// Publishes an event to the topic that is currently configured in the endpoint's application.
@@ -336,7 +336,7 @@ pub(super) async fn list_endpoints(
 ) -> Result<ListEndpointsByPlatformApplicationResponse, Failure> {
     let application = own_application(cx, request.application()?)?;
     if store::application(cx.broker, &application).await?.is_none() {
-        return Err(no_application());
+        return Err(application_not_found());
     }
     let kind = endpoints_of(&application);
     let (page, next_token) = page(cx, &kind, request.next_token.as_deref()).await?;

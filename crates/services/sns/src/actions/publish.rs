@@ -18,11 +18,13 @@ pub(super) async fn call(
     let arn = match request.target()? {
         PublishTarget::Topic(arn) => arn,
         PublishTarget::Endpoint(arn) => {
-            return publish_direct::to_endpoint(cx, &request, &arn).await;
+            return publish_direct::publish_to_platform_endpoint(cx, &request, &arn).await;
         }
-        PublishTarget::PhoneNumber(to) => return publish_direct::to_number(cx, &request, to).await,
+        PublishTarget::PhoneNumber(to) => {
+            return publish_direct::publish_to_phone_number(cx, &request, to).await;
+        }
     };
-    to_topic(cx, &arn, &request, false).await
+    publish_to_topic(cx, &arn, &request, false).await
 }
 
 /// Publishes a message on behalf of another service's worker. With `is_once`, the message is deduplicated by its text,
@@ -40,7 +42,7 @@ pub(crate) async fn publish_delivery(
         broker: write.host.broker(),
         caller: write.caller,
     };
-    to_topic(
+    publish_to_topic(
         &cx,
         &TopicArn::parse(&write.target.arn, "TopicArn")?,
         &request,
@@ -49,7 +51,7 @@ pub(crate) async fn publish_delivery(
     .await
 }
 
-async fn to_topic(
+async fn publish_to_topic(
     cx: &Context<'_>,
     arn: &TopicArn,
     request: &PublishRequest,

@@ -14,7 +14,7 @@ use crate::platform_store::find_platform_endpoint;
 use crate::sms;
 
 /// Sends an SMS message to a phone number.
-pub(super) async fn to_number(
+pub(super) async fn publish_to_phone_number(
     cx: &Context<'_>,
     request: &PublishRequest,
     number: &str,
@@ -38,7 +38,7 @@ pub(super) async fn to_number(
 }
 
 /// Sends a push notification to a platform endpoint.
-pub(super) async fn to_endpoint(
+pub(super) async fn publish_to_platform_endpoint(
     cx: &Context<'_>,
     request: &PublishRequest,
     arn: &PlatformEndpointArn,

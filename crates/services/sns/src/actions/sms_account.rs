@@ -20,7 +20,7 @@ use crate::codec::{
 use crate::platform_store::{self, Attributes, Changed};
 use crate::sms::{KIND, name_of, settings};
 
-fn no_sandbox() -> Failure {
+fn sandbox_unsupported_error() -> Failure {
     // This message is specific to Levada, because AWS always has a sandbox.
     SnsError::invalid_parameter("the SMS sandbox is not supported").into()
 }
@@ -103,7 +103,7 @@ pub(super) async fn create_in_sandbox(
     _: &Context<'_>,
     _: CreateSMSSandboxPhoneNumberInput,
 ) -> Result<CreateSMSSandboxPhoneNumberResult, Failure> {
-    Err(no_sandbox())
+    Err(sandbox_unsupported_error())
 }
 
 pub(super) async fn verify_in_sandbox(

@@ -47,7 +47,7 @@ pub(super) async fn call(
         delegated_access::check_endpoint(cx, &topic, request.endpoint()).await?;
     }
     delegated_access::check_dead_letter_queue(cx, &topic, &attributes).await?;
-    let needs_token = needs_token(cx, protocol, request.endpoint())?;
+    let needs_token = needs_confirmation_token(cx, protocol, request.endpoint())?;
     let endpoint = endpoint_of(cx, &topic, protocol, request.endpoint()).await?;
     let row = SubscriptionRow {
         topic: topic.row.topic,
@@ -90,7 +90,7 @@ async fn subscribe(
             return Ok(subscribed);
         }
         let found = &subscribed.row;
-        let same = check_same(attributes, found);
+        let same = check_matches_existing(attributes, found);
         let is_owner = same.is_err() && found.account == row.account;
         if found.token.is_empty() || !(row.token.is_empty() || is_owner) {
             same?;
@@ -138,7 +138,7 @@ async fn endpoint_of(
 }
 
 /// Whether the endpoint's owner has to confirm the subscription.
-fn needs_token(
+fn needs_confirmation_token(
     cx: &Context<'_>,
     protocol: SubscriptionProtocol,
     endpoint: &str,
@@ -164,7 +164,10 @@ fn response(topic: &Topic, subscribed: &Subscribed, wants_arn: bool) -> Subscrib
 }
 
 /// Rejects a request that differs from the existing subscription. Attributes that the request omits are not compared.
-fn check_same(requested: &SubscriptionAttributes, row: &SubscriptionRow) -> Result<(), SnsError> {
+fn check_matches_existing(
+    requested: &SubscriptionAttributes,
+    row: &SubscriptionRow,
+) -> Result<(), SnsError> {
     if requested.differs_from(&SubscriptionAttributes::from_stored(&row.attributes)) {
         return Err(SnsError::subscription_has_other_attributes());
     }

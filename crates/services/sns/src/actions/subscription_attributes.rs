@@ -26,7 +26,7 @@ pub(super) async fn get(
     let account = row.account.parse().unwrap_or(topic.account);
     let replay_status = replay_policies::status(cx.broker, &topic, &row).await?;
     Ok(GetSubscriptionAttributesResponse {
-        attributes: stored(&row).describe(
+        attributes: stored_attributes(&row).describe(
             &arn,
             &SubscriptionFacts {
                 endpoint: &redact_password(&row.endpoint),
@@ -54,7 +54,7 @@ pub(super) async fn set(
     let replay_policy = SubscriptionAttributeName::ReplayPolicy.as_str();
     let is_about_replays = changes.verbatim.contains_key(replay_policy);
     // The filter policy must be valid for its scope, whichever of the two is being set.
-    let checked = stored(&row).with(&changes);
+    let checked = stored_attributes(&row).with(&changes);
     let is_about_filters = changes
         .verbatim
         .keys()
@@ -65,7 +65,7 @@ pub(super) async fn set(
             .map_err(SnsError::invalid_parameter)?;
     }
     cx.change_subscription(row.number, |before, row| {
-        let attributes = stored(before).with(&changes);
+        let attributes = stored_attributes(before).with(&changes);
         if is_about_filters
             && (attributes.filter_policy != checked.filter_policy
                 || attributes.filter_policy_scope != checked.filter_policy_scope)
@@ -85,7 +85,7 @@ pub(super) async fn set(
     Ok(())
 }
 
-fn stored(row: &Subscription) -> SubscriptionAttributes {
+fn stored_attributes(row: &Subscription) -> SubscriptionAttributes {
     SubscriptionAttributes::from_stored(&row.to_row().attributes)
 }
 

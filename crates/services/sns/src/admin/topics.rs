@@ -18,7 +18,7 @@ use crate::deliver::redacted_endpoint;
 use crate::filters::Sample;
 
 /// Maximum number of topics and subscriptions that `topics/failing` scans.
-const SCANNED_MAX: usize = 20_000;
+const SCANNED_ROWS_MAX: usize = 20_000;
 
 /// A page of topics.
 pub(super) fn list(scope: &Scope, request: &Request) -> Value {
@@ -179,7 +179,7 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
     let broker = &scope.broker;
     let mut found = Vec::new();
     let (mut after, mut scanned) = (None, 0);
-    while scanned < SCANNED_MAX {
+    while scanned < SCANNED_ROWS_MAX {
         let topics = broker.topics(scope.account, &scope.region, after.as_deref(), PAGE);
         let mut rows = Vec::new();
         for topic in &topics {

@@ -63,7 +63,7 @@ impl Members<'_> {
     }
 
     /// Unwraps a parsed value, and records the first type error.
-    fn readable<T: Default>(&mut self, read: Result<T, AwsError>) -> T {
+    fn value_or_record_error<T: Default>(&mut self, read: Result<T, AwsError>) -> T {
         read.unwrap_or_else(|error| {
             self.malformed.get_or_insert(error);
             T::default()
@@ -94,7 +94,7 @@ impl Members<'_> {
     /// Reads base64-encoded bytes.
     pub(super) fn blob(&mut self, name: &str) -> Option<bytes::Bytes> {
         let read = self.form.opt_blob(name);
-        self.readable(read)
+        self.value_or_record_error(read)
     }
 
     /// Reads a list of strings with a constraint. They have the path `name.N.member`.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{SnsError, SubscriptionProtocol};
 
 /// The key of the text for protocols without their own entry.
-const DEFAULT: &str = "default";
+const DEFAULT_TEXT_KEY: &str = "default";
 
 /// The texts of one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl<'a> MessageTexts<'a> {
             |why: &str| SnsError::invalid_parameter(format_args!("Message Structure - {why}"));
         let Texts(texts) = levada_wire::protocol::tree::from_slice(message.as_bytes())
             .map_err(|_| reject("JSON message body failed to parse"))?;
-        if needs_default && !texts.contains_key(DEFAULT) {
+        if needs_default && !texts.contains_key(DEFAULT_TEXT_KEY) {
             return Err(reject("No default entry in JSON message body"));
         }
         Ok(Self::ByProtocol(texts))
@@ -61,12 +61,14 @@ impl<'a> MessageTexts<'a> {
     pub fn to_platform(&self, platform: &str) -> Result<(&str, bool), SnsError> {
         let has_text = match self {
             Self::Same(_) => true,
-            Self::ByProtocol(texts) => [platform, DEFAULT].iter().any(|k| texts.contains_key(*k)),
+            Self::ByProtocol(texts) => [platform, DEFAULT_TEXT_KEY]
+                .iter()
+                .any(|k| texts.contains_key(*k)),
         };
         if has_text {
             return Ok(self.for_platform(platform));
         }
-        let what = format!("JSON must contain an entry for '{DEFAULT}' or '{platform}'.");
+        let what = format!("JSON must contain an entry for '{DEFAULT_TEXT_KEY}' or '{platform}'.");
         Err(SnsError::invalid_parameter(what))
     }
 
@@ -75,7 +77,7 @@ impl<'a> MessageTexts<'a> {
         match self {
             Self::Same(message) => message,
             Self::ByProtocol(texts) => {
-                let text = texts.get(key).or_else(|| texts.get(DEFAULT));
+                let text = texts.get(key).or_else(|| texts.get(DEFAULT_TEXT_KEY));
                 text.map_or("", String::as_str)
             }
         }
@@ -87,8 +89,8 @@ struct Texts(BTreeMap<String, String>);
 
 impl<'de> Deserialize<'de> for Texts {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        struct V;
-        impl<'de> Visitor<'de> for V {
+        struct TextsVisitor;
+        impl<'de> Visitor<'de> for TextsVisitor {
             type Value = Texts;
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a JSON object")
@@ -106,7 +108,7 @@ impl<'de> Deserialize<'de> for Texts {
                 Err(E::custom("expected a JSON object, found null"))
             }
         }
-        d.deserialize_map(V)
+        d.deserialize_map(TextsVisitor)
     }
 }
 

@@ -59,10 +59,10 @@ impl SetSMSAttributesInput {
             match Name::from_name(name) {
                 None => return reject(format!("{name} is not a valid attribute")),
                 // This is AWS's message for an invalid value, including its spelling.
-                Some(Name::DefaultSenderID) if !is_setting(Name::DefaultSenderID, value) => {
+                Some(Name::DefaultSenderID) if !is_valid_setting(Name::DefaultSenderID, value) => {
                     return reject("DefaultSendID is not a valid attribute".to_owned());
                 }
-                Some(known) if !is_setting(known, value) => {
+                Some(known) if !is_valid_setting(known, value) => {
                     return reject(format!("{name} is invalid"));
                 }
                 Some(_) => {}
@@ -73,7 +73,7 @@ impl SetSMSAttributesInput {
 }
 
 /// Whether the value is valid for the setting. The bounds are documented.
-fn is_setting(name: Name, value: &str) -> bool {
+fn is_valid_setting(name: Name, value: &str) -> bool {
     match name {
         Name::DefaultSMSType => matches!(value, "Promotional" | "Transactional"),
         Name::DeliveryStatusSuccessSamplingRate => matches!(value.parse::<u32>(), Ok(0..=100)),
@@ -82,7 +82,7 @@ fn is_setting(name: Name, value: &str) -> bool {
         _ if value.is_empty() => true,
         Name::DefaultSenderID => is_sender_id(value),
         Name::DeliveryStatusIAMRole => arn::is_arn_of(value, "iam", "role/"),
-        Name::UsageReportS3Bucket => is_bucket(value),
+        Name::UsageReportS3Bucket => is_bucket_name(value),
     }
 }
 
@@ -92,7 +92,7 @@ fn is_sender_id(value: &str) -> bool {
         && value.bytes().any(|b| b.is_ascii_alphabetic())
 }
 
-fn is_bucket(value: &str) -> bool {
+fn is_bucket_name(value: &str) -> bool {
     (3..=BUCKET_LEN_MAX).contains(&value.len())
         && value
             .bytes()

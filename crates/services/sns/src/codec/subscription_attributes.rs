@@ -107,13 +107,13 @@ impl SubscriptionAttributes {
         value: &str,
         facts: &SubscriptionFacts<'_>,
     ) -> Result<Self, AttributeError> {
-        let read = Self::for_set_anywhere(name, value)?;
+        let read = Self::parse_unchecked_change(name, value)?;
         read.check_against(facts)?;
         Ok(read)
     }
 
     /// Like `for_set`, without the checks that depend on the subscription.
-    pub(super) fn for_set_anywhere(name: &str, value: &str) -> Result<Self, AttributeError> {
+    pub(super) fn parse_unchecked_change(name: &str, value: &str) -> Result<Self, AttributeError> {
         let known = Name::from_name(name);
         let known = known.ok_or_else(|| AttributeError::Unknown(name.to_owned()))?;
         let mut read = Self::default();

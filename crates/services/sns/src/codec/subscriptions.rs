@@ -92,7 +92,7 @@ impl SetSubscriptionAttributesInput {
 
     pub(super) fn check(&self) -> Result<(), SnsError> {
         self.subscription()?;
-        SubscriptionAttributes::for_set_anywhere(&self.attribute_name, self.value())
+        SubscriptionAttributes::parse_unchecked_change(&self.attribute_name, self.value())
             .map(drop)
             .map_err(AttributeError::into_single_attribute_error)
     }

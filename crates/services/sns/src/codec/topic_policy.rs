@@ -100,7 +100,7 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
         if !all {
             return Err(reject(OUT_OF_SCOPE));
         }
-        if !names_accounts(statement) {
+        if !has_valid_account_ids(statement) {
             return Err(reject(NO_PRINCIPAL));
         }
     }
@@ -108,7 +108,7 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
 }
 
 /// Whether a statement's principals have well-formed account IDs. Their existence is not checked.
-fn names_accounts(statement: &Value) -> bool {
+fn has_valid_account_ids(statement: &Value) -> bool {
     let names = ["Principal", "NotPrincipal"].map(|of| statement.get(of)?.get("AWS"));
     let is_valid = |name: &Value| {
         let Some(name) = name.as_str() else {

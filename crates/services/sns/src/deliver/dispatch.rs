@@ -16,7 +16,7 @@ use super::egress::Egress;
 use super::outbound_message::OutboundMessage;
 use super::worker::Transport;
 use crate::document_signer::DocumentSigner;
-use crate::limits::REQUESTS_TIME_MAX;
+use crate::limits::HTTP_DELIVERY_TIMEOUT;
 use crate::queue_policy::SENDER;
 use crate::transport::Outbound;
 
@@ -60,7 +60,7 @@ impl Dispatcher {
     }
 
     /// Traces an attempt that `Host::deliver` has not traced.
-    fn traced(&self, message: &OutboundMessage, report: Report) -> Report {
+    fn trace_attempt(&self, message: &OutboundMessage, report: Report) -> Report {
         if let Some(parent) = message.span {
             let kind = if report.verdict == Verdict::Delivered {
                 StepKind::Delivered
@@ -89,8 +89,9 @@ impl Dispatcher {
         if let Ok(stored) = StoredMessage::from_payload(message.payload.clone()) {
             record.trace = String::from_utf8_lossy(&stored.trace_header).into_owned();
         }
-        let Ok(result) = timeout(REQUESTS_TIME_MAX, self.host.deliver(route, record)).await else {
-            return self.traced(message, Report::retry(None, "the delivery timed out"));
+        let Ok(result) = timeout(HTTP_DELIVERY_TIMEOUT, self.host.deliver(route, record)).await
+        else {
+            return self.trace_attempt(message, Report::retry(None, "the delivery timed out"));
         };
         let Err(error) = result else {
             self.egress
@@ -118,7 +119,7 @@ impl Transport for Dispatcher {
     async fn deliver(&self, message: &OutboundMessage, health: EndpointHealth) -> Report {
         let (outbound, endpoint) = match message.prepare(self.host.broker(), &self.signer).await {
             Ok(prepared) => prepared,
-            Err(report) => return self.traced(message, report),
+            Err(report) => return self.trace_attempt(message, report),
         };
         let source = message.topic.arn();
         // No grant is needed, because access to the endpoint was checked when the subscription was created.
@@ -205,6 +206,6 @@ impl Transport for Dispatcher {
                 1,
             );
         }
-        self.traced(message, report)
+        self.trace_attempt(message, report)
     }
 }

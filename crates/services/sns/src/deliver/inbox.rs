@@ -21,7 +21,7 @@ use levada_worker::{Settled, receive_partition};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, MEMORY_FACTOR};
+use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, DELIVERY_MEMORY_FACTOR};
 use super::outbound_message::{OutboundMessage, is_confirmation_payload};
 use super::redacted_endpoint;
 use super::settings::Settings;
@@ -161,7 +161,14 @@ impl PartitionInbox {
     async fn receive(&self, max: usize) -> Result<Vec<Buffer<ReceivedMessage>>, RouteError> {
         let owner = RouteKind::Subscription.for_account(self.rows().topic.account);
         let queue_partition = (&*self.queue, self.partition);
-        receive_partition(&self.host, owner, queue_partition, max, MEMORY_FACTOR).await
+        receive_partition(
+            &self.host,
+            owner,
+            queue_partition,
+            max,
+            DELIVERY_MEMORY_FACTOR,
+        )
+        .await
     }
 
     fn claimed(
@@ -232,7 +239,7 @@ impl PartitionInbox {
     }
 
     /// Converts the result of deleting, delaying or dead-lettering a message. A deleted queue counts as success.
-    fn settled(&self, result: Result<(), RouteError>) -> Result<(), InboxError> {
+    fn map_settle_result(&self, result: Result<(), RouteError>) -> Result<(), InboxError> {
         match result {
             Ok(()) | Err(RouteError::NoSuchQueue) => {
                 self.in_flight.fetch_sub(1, Ordering::Relaxed);
@@ -374,7 +381,7 @@ impl Inbox for PartitionInbox {
         if !claim.is_confirmation {
             self.count(SampleKind::Notified);
         }
-        self.settled(self.delete(claim, Settled::confirmed()).await)
+        self.map_settle_result(self.delete(claim, Settled::confirmed()).await)
     }
 
     async fn retry_later(
@@ -384,7 +391,7 @@ impl Inbox for PartitionInbox {
         report: &Report,
     ) -> Result<(), InboxError> {
         self.record(report);
-        self.settled(self.change_visibility(claim, delay).await)
+        self.map_settle_result(self.change_visibility(claim, delay).await)
     }
 
     async fn give_up(&self, claim: &Claim, why: GiveUp, report: &Report) -> Result<(), InboxError> {
@@ -402,6 +409,6 @@ impl Inbox for PartitionInbox {
         if !claim.is_confirmation {
             self.count(SampleKind::NotNotified);
         }
-        self.settled(self.move_to_dead_letter_queue(claim, why).await)
+        self.map_settle_result(self.move_to_dead_letter_queue(claim, why).await)
     }
 }

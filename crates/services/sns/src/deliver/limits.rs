@@ -15,7 +15,7 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const CONTENDED_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Memory to reserve for a delivery, as a multiple of the stored message size. It covers the message and an envelope in
 /// which JSON escapes every byte.
-pub(super) const MEMORY_FACTOR: usize = 8;
+pub(super) const DELIVERY_MEMORY_FACTOR: usize = 8;
 
 /// The minimum retry delay of a message that neither its endpoint nor its dead-letter queue has accepted.
 pub(super) const DEAD_LETTER_RETRY_MIN: Duration = Duration::from_secs(5);

@@ -27,7 +27,7 @@ use crate::transport::{
 /// The subject of confirmation emails.
 const CONFIRMATION_SUBJECT: &str = "AWS Notification - Subscription Confirmation";
 /// The documented maximum length of the topic's display name at the start of an SMS message.
-const NAME_IN_TEXT_LEN_MAX: usize = 10;
+const SMS_DISPLAY_NAME_LEN_MAX: usize = 10;
 
 /// A message, and the subscription that it is for.
 pub(super) struct OutboundMessage {
@@ -59,7 +59,7 @@ pub(super) fn is_confirmation_payload(payload: &Bytes) -> bool {
 }
 
 /// Whether the protocol delivers the signature. Messages for other protocols are not signed.
-fn shows_signature(protocol: SubscriptionProtocol) -> bool {
+fn includes_signature(protocol: SubscriptionProtocol) -> bool {
     use SubscriptionProtocol as P;
     match protocol {
         P::Http | P::Https | P::EmailJson | P::Lambda => true,
@@ -78,7 +78,7 @@ impl OutboundMessage {
         let mut stored = stored.map_err(|error| Report::permanent_failure(None, error))?;
         // None for a protocol that only a newer version knows.
         let protocol = SubscriptionProtocol::from_name(&self.row.protocol);
-        if protocol.is_some_and(shows_signature) {
+        if protocol.is_some_and(includes_signature) {
             signer.sign(&mut stored).await;
         }
         let notification = stored.notification.clone();
@@ -238,7 +238,7 @@ impl DecodedMessage<'_> {
         let (topic, attributes) = (&self.message.topic, self.stored.attribute_map());
         let sender = text_sender(broker, topic.account, &topic.region, &attributes);
         let name = self.display_name().map(|name| {
-            let prefix: String = name.chars().take(NAME_IN_TEXT_LEN_MAX).collect();
+            let prefix: String = name.chars().take(SMS_DISPLAY_NAME_LEN_MAX).collect();
             prefix + "> "
         });
         let endpoint = self.endpoint();
@@ -277,7 +277,7 @@ impl DecodedMessage<'_> {
     fn record(&self) -> Outbound {
         let mut data = self.document().to_vec();
         if !self.stored.subscription_arn.is_empty() {
-            data = on_one_line(&data);
+            data = minify_json(&data);
             data.push(b'\n');
         }
         Outbound::Firehose { data: data.into() }
@@ -306,7 +306,7 @@ impl DecodedMessage<'_> {
 }
 
 /// Removes the whitespace outside strings from a JSON document.
-fn on_one_line(document: &[u8]) -> Vec<u8> {
+fn minify_json(document: &[u8]) -> Vec<u8> {
     let (mut is_text, mut is_escaped) = (false, false);
     let mut output = document.to_vec();
     output.retain(|byte| {
@@ -363,6 +363,6 @@ mod tests {
     fn whitespace_is_removed_only_outside_strings() {
         let document = "{\n  \"a b\" : \"c \\\" \\\\\",\n  \"d\" : { }\n}";
         let line = r#"{"a b":"c \" \\","d":{}}"#;
-        assert_eq!(on_one_line(document.as_bytes()), line.as_bytes());
+        assert_eq!(minify_json(document.as_bytes()), line.as_bytes());
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use levada_outbound::{Report, Verdict};
 
 use crate::codec::{RetryPolicy, SubscriptionProtocol};
-use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
+use crate::limits::{IN_DOUBT_RESEND_DELAY_MIN, IN_DOUBT_RESEND_PERIOD_MAX, SOCKET_BUSY_DELAY};
 
 /// The reason for abandoning a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -62,13 +62,13 @@ pub(super) struct Schedule {
     /// The effective policy.
     pub retry: RetryPolicy,
     /// Whether the receiver can detect duplicate messages.
-    pub knows_repeats: bool,
+    pub detects_duplicates: bool,
 }
 
 impl Schedule {
     /// Returns the action after an attempt.
     pub(super) fn next(&self, history: AttemptHistory, report: &Report) -> NextAction {
-        let is_sent_twice = report.verdict == Verdict::InDoubt && !self.knows_repeats;
+        let is_sent_twice = report.verdict == Verdict::InDoubt && !self.detects_duplicates;
         match report.verdict {
             Verdict::Delivered => return NextAction::Done,
             Verdict::PermanentFailure => return NextAction::GiveUp(GiveUp::Rejected),
@@ -77,14 +77,16 @@ impl Schedule {
         }
         let next_attempt = history.attempts.saturating_add(1);
         let delay = self.retry.delay_before_attempt_ms(next_attempt);
-        let is_over = is_sent_twice && history.since_first >= REPEAT_SPAN_MAX;
+        let is_over = is_sent_twice && history.since_first >= IN_DOUBT_RESEND_PERIOD_MAX;
         let Some(delay) = delay.filter(|_| !is_over) else {
             return NextAction::GiveUp(GiveUp::Exhausted);
         };
         let requested = report.wait.unwrap_or_default();
         let delay = Duration::from_millis(delay).max(requested);
         NextAction::Later(match is_sent_twice {
-            true => delay.max(REPEAT_WAIT_MIN).max(history.since_first),
+            true => delay
+                .max(IN_DOUBT_RESEND_DELAY_MIN)
+                .max(history.since_first),
             false => delay,
         })
     }
@@ -92,10 +94,10 @@ impl Schedule {
     /// Returns the action after an attempt that was aborted by shutdown. The next leader retries immediately, unless
     /// the delivery is in doubt.
     pub(super) fn after_shutdown(&self, is_in_doubt: bool) -> NextAction {
-        NextAction::Later(match (is_in_doubt, self.knows_repeats) {
+        NextAction::Later(match (is_in_doubt, self.detects_duplicates) {
             (false, _) => Duration::ZERO,
             (true, true) => Duration::from_secs(self.retry.min_delay_target_secs.into()),
-            (true, false) => REPEAT_WAIT_MIN,
+            (true, false) => IN_DOUBT_RESEND_DELAY_MIN,
         })
     }
 }
@@ -104,7 +106,7 @@ impl Schedule {
 pub(super) fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Schedule {
     Schedule {
         retry,
-        knows_repeats: protocol.is_http(),
+        detects_duplicates: protocol.is_http(),
     }
 }
 
@@ -136,7 +138,7 @@ mod tests {
     fn http(retry: RetryPolicy) -> Schedule {
         Schedule {
             retry,
-            knows_repeats: true,
+            detects_duplicates: true,
         }
     }
 
@@ -232,19 +234,19 @@ mod tests {
                 })
                 .collect();
                 assert!((4..=8).contains(&waits.len()), "{waits:?}");
-                assert!(waits.iter().all(|wait| *wait >= REPEAT_WAIT_MIN));
+                assert!(waits.iter().all(|wait| *wait >= IN_DOUBT_RESEND_DELAY_MIN));
                 assert!(waits.is_sorted());
             }
             // A message that was certainly not received gets no extra delay.
             let soon = schedule.next(tried(1), &Report::retry(None, ""));
-            assert!(matches!(soon, NextAction::Later(wait) if wait < REPEAT_WAIT_MIN));
+            assert!(matches!(soon, NextAction::Later(wait) if wait < IN_DOUBT_RESEND_DELAY_MIN));
             assert_eq!(
                 schedule.after_shutdown(false),
                 NextAction::Later(Duration::ZERO)
             );
             assert_eq!(
                 schedule.after_shutdown(true),
-                NextAction::Later(REPEAT_WAIT_MIN)
+                NextAction::Later(IN_DOUBT_RESEND_DELAY_MIN)
             );
         }
         let http = http(RetryPolicy::HTTP_DEFAULT);

@@ -14,7 +14,7 @@ use crate::deliver::schedule::{fixed_policy, schedule};
 use crate::deliver::worker::WorkerSettings;
 
 /// The attribute with the delivery policy, of topics and of subscriptions.
-const POLICY: &str = "DeliveryPolicy";
+const DELIVERY_POLICY_ATTRIBUTE: &str = "DeliveryPolicy";
 /// The content type for protocols without a policy, which do not use it.
 const NO_CONTENT_TYPE: &str = "";
 
@@ -31,10 +31,10 @@ pub(super) struct Settings {
 impl Settings {
     /// Computes a subscription's settings. Its rate limit is divided among the partitions of its delivery queue.
     pub(super) fn new(topic: &Topic, row: &Subscription, partition_count: usize) -> Self {
-        let topic_policy = topic.row.attributes.get(POLICY);
+        let topic_policy = topic.row.attributes.get(DELIVERY_POLICY_ATTRIBUTE);
         Self::from_policies(
             &row.protocol,
-            row.attribute(POLICY),
+            row.attribute(DELIVERY_POLICY_ATTRIBUTE),
             topic_policy.map(|text| &**text),
             partition_count,
         )
@@ -89,7 +89,7 @@ impl Settings {
 
 /// Returns an attribute map with only the delivery policy, because other attributes are slow to parse.
 fn policy_attribute(policy: Option<&str>) -> BTreeMap<String, String> {
-    let policy = policy.map(|text| (POLICY.to_owned(), text.to_owned()));
+    let policy = policy.map(|text| (DELIVERY_POLICY_ATTRIBUTE.to_owned(), text.to_owned()));
     policy.into_iter().collect()
 }
 

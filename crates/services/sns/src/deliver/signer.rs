@@ -11,7 +11,7 @@ use crate::sign::{SignatureVersion, Signer, SigningError};
 use crate::signer::MessageSigner;
 
 /// The key's directory, below the data directory.
-const DIRECTORY: &str = "sns";
+const KEY_DIRECTORY: &str = "sns";
 
 /// A node's key and certificate.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ impl NodeSigner {
     /// Reads the node's key, or generates one, which can take a few seconds.
     #[boxed]
     pub async fn open(data_dir: &Path, now: SystemTime) -> Result<Self, SigningError> {
-        let directory = data_dir.join(DIRECTORY);
+        let directory = data_dir.join(KEY_DIRECTORY);
         let opened = tokio::task::spawn_blocking(move || Signer::open(&directory, now)).await;
         let opened = opened.map_err(|error| SigningError::KeyGeneration(error.to_string()))?;
         Ok(Self(Arc::new(opened?)))

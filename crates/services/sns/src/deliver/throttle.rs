@@ -8,14 +8,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The bucket's capacity is one second's tokens divided by this number.
-const BURST_PER_SECOND: f64 = 10.0;
+const BURSTS_PER_SECOND: f64 = 10.0;
 
 #[derive(Debug)]
 pub(crate) struct Throttle {
     /// Tokens added per second, or `None` if the rate is unlimited.
     per_second: Option<f64>,
     tokens: f64,
-    counted_at: Instant,
+    refilled_at: Instant,
 }
 
 impl Throttle {
@@ -23,7 +23,7 @@ impl Throttle {
         Self {
             per_second: per_second.map(|rate| f64::from(rate.get())),
             tokens: 1.0,
-            counted_at: now,
+            refilled_at: now,
         }
     }
 
@@ -32,9 +32,9 @@ impl Throttle {
         let Some(per_second) = self.per_second else {
             return max;
         };
-        let capacity = (per_second / BURST_PER_SECOND).max(1.0);
-        let gained = (now - self.counted_at).as_secs_f64() * per_second;
-        self.counted_at = now;
+        let capacity = (per_second / BURSTS_PER_SECOND).max(1.0);
+        let gained = (now - self.refilled_at).as_secs_f64() * per_second;
+        self.refilled_at = now;
         self.tokens = (self.tokens + gained).min(capacity);
         let taken = max.min(self.tokens as usize);
         self.tokens -= taken as f64;
@@ -61,7 +61,7 @@ impl Throttle {
 mod tests {
     use super::*;
 
-    fn sent_in(secs: u64, rate: u32, max: usize) -> usize {
+    fn count_sent(secs: u64, rate: u32, max: usize) -> usize {
         let started = Instant::now();
         let mut throttle = Throttle::new(NonZeroU32::new(rate), started);
         let mut now = started;
@@ -77,9 +77,9 @@ mod tests {
 
     #[test]
     fn throughput_matches_the_rate_limit() {
-        assert!((10..=11).contains(&sent_in(10, 1, 10)));
-        assert!((95..=101).contains(&sent_in(10, 10, 10)));
-        assert!((9_000..=10_100).contains(&sent_in(10, 1_000, 10)));
+        assert!((10..=11).contains(&count_sent(10, 1, 10)));
+        assert!((95..=101).contains(&count_sent(10, 10, 10)));
+        assert!((9_000..=10_100).contains(&count_sent(10, 1_000, 10)));
     }
 
     #[test]

@@ -26,7 +26,7 @@ use crate::deliver::schedule::{AttemptHistory, GiveUp, NextAction, Schedule};
 use crate::deliver::stats::DeliveryStats;
 use crate::deliver::throttle::Throttle;
 use crate::limits::{
-    CLAIM_MAX, CLAIM_RENEWAL_INTERVAL, DELIVERY_TIME_MAX, IN_FLIGHT_MAX, INBOX_RETRY_DELAY,
+    CLAIM_MESSAGES_MAX, CLAIM_RENEWAL_INTERVAL, DELIVERY_TIMEOUT, IN_FLIGHT_MAX, INBOX_RETRY_DELAY,
     SETTLE_ATTEMPTS_MAX, SHUTDOWN_GRACE,
 };
 
@@ -247,7 +247,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             let resume_at = match self.flow_control.paused_until(now) {
                 _ if free == 0 => now,
                 Some(at) => at,
-                None => match self.throttle.take(free.min(CLAIM_MAX), now) {
+                None => match self.throttle.take(free.min(CLAIM_MESSAGES_MAX), now) {
                     0 => now + self.throttle.wait(),
                     max => return max,
                 },
@@ -292,17 +292,17 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
     }
 
     async fn finish(&mut self) {
-        if self.all_ended().await {
+        if self.wait_for_attempts().await {
             return;
         }
         self.abandon.cancel();
         // A second grace period, to release the messages.
-        if !self.all_ended().await {
+        if !self.wait_for_attempts().await {
             self.attempts.shutdown().await;
         }
     }
 
-    async fn all_ended(&mut self) -> bool {
+    async fn wait_for_attempts(&mut self) -> bool {
         let ended = async { while self.attempts.join_next().await.is_some() {} };
         tokio::time::timeout(SHUTDOWN_GRACE, ended).await.is_ok()
     }
@@ -337,7 +337,7 @@ where
         let delivery = in_doubt.scope(self.transport.deliver(&self.claimed.message, self.health));
         let report = tokio::select! {
             biased;
-            report = tokio::time::timeout(DELIVERY_TIME_MAX, delivery) => Some(report),
+            report = tokio::time::timeout(DELIVERY_TIMEOUT, delivery) => Some(report),
             () = self.abandon.cancelled() => None,
             never = self.renew_claim() => match never {},
         };

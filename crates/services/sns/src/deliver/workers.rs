@@ -24,7 +24,7 @@ use super::metrics::StatsByProtocol;
 use super::wakeup::Wakeup;
 
 /// Identifies a queue partition.
-type Key = (QueueId, PartitionId);
+type QueuePartitionKey = (QueueId, PartitionId);
 
 /// Runs workers until `stop` is cancelled, and returns when all have ended.
 pub(super) async fn run(
@@ -51,10 +51,10 @@ pub(super) async fn run(
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
-            Some(key) = workers.running.exited() => workers.ended(key),
+            Some(key) = workers.running.exited() => workers.on_worker_exit(key),
             partitions = &mut ready => {
                 for (queue, partition) in partitions {
-                    workers.woken((queue.id, partition));
+                    workers.on_messages((queue.id, partition));
                 }
                 ready.set(broker.next_deliveries());
             }
@@ -78,16 +78,16 @@ struct Workers {
     transport: Arc<Dispatcher>,
     stats: Arc<StatsByProtocol>,
     stop: CancellationToken,
-    running: Supervisor<Key, Running>,
+    running: Supervisor<QueuePartitionKey, Running>,
     /// The queue partitions that wait for a worker, without duplicates.
-    waiting: VecDeque<Key>,
-    is_waiting: BTreeSet<Key>,
+    waiting: VecDeque<QueuePartitionKey>,
+    is_waiting: BTreeSet<QueuePartitionKey>,
     is_contended: watch::Sender<bool>,
 }
 
 impl Workers {
     /// Handles new messages in a queue partition.
-    fn woken(&mut self, key: Key) {
+    fn on_messages(&mut self, key: QueuePartitionKey) {
         if let Some(running) = self.running.get(&key) {
             running.wake.notify_one();
         } else if self.is_waiting.insert(key) {
@@ -95,9 +95,9 @@ impl Workers {
         }
     }
 
-    fn ended(&mut self, key: Key) {
+    fn on_worker_exit(&mut self, key: QueuePartitionKey) {
         if self.host.broker().has_claimable(key.0, key.1) {
-            self.woken(key);
+            self.on_messages(key);
         }
     }
 
@@ -116,7 +116,7 @@ impl Workers {
         publish(&self.is_contended, is_contended);
     }
 
-    fn start(&mut self, key: Key, queue: Arc<Queue>) {
+    fn start(&mut self, key: QueuePartitionKey, queue: Arc<Queue>) {
         let running = Running {
             wake: Arc::new(Notify::new()),
             stop: self.stop.child_token(),

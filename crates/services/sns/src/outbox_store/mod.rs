@@ -13,12 +13,12 @@ const TABLE_NAME: &str = "outbox";
 const ENTRIES_MAX: u64 = 10_000;
 /// Maximum total size of summaries and texts. Every replica of the partition holds them in memory.
 const BYTES_MAX: u64 = 32 * 1024 * 1024;
-/// A full outbox frees 1/`FREED_DIVISOR` of both limits, so that eviction does not run for every entry.
-const FREED_DIVISOR: u64 = 8;
+/// A full outbox frees 1/`EVICTION_DIVISOR` of both limits, so that eviction does not run for every entry.
+const EVICTION_DIVISOR: u64 = 8;
 /// The shared store kind (key prefix) under which summaries are listed. Text chunks use their entry's ID as the kind.
 const SUMMARIES_KIND: &str = "lines";
 /// Minimum number of rows per entry: the listed summary, a copy of it under the entry's ID, and one chunk of text.
-const ROWS_MIN: u64 = 3;
+const ROWS_PER_ENTRY_MIN: u64 = 3;
 /// Maximum size of a chunk.
 const CHUNK_BYTES_MAX: usize = 256 * 1024;
 /// Number of chunks that one request reads.
@@ -194,7 +194,7 @@ impl OutboxStore<'_> {
             }
             Self::drop_entries(&table, &evicted).await?;
             if is_full {
-                let low_watermark = |max: u64| max - max / FREED_DIVISOR;
+                let low_watermark = |max: u64| max - max / EVICTION_DIVISOR;
                 let is_above = Self::has_at_least(
                     &table,
                     low_watermark(ENTRIES_MAX),
@@ -221,7 +221,7 @@ impl OutboxStore<'_> {
         bytes: u64,
     ) -> Result<bool, RouteError> {
         let size = table.size().await?;
-        Ok(size.items >= entries * ROWS_MIN || size.bytes >= bytes)
+        Ok(size.items >= entries * ROWS_PER_ENTRY_MIN || size.bytes >= bytes)
     }
 
     async fn drop_entries(

@@ -13,7 +13,7 @@ use levada_wire::message::{StoredAttribute, StoredMessage, Uuid};
 use prost::Message as _;
 
 use super::trace::Routing;
-use super::{Message, Publisher, Tally};
+use super::{DeliveryCounts, Message, Publisher};
 use crate::admission::admit;
 use crate::topic::attributes_for_publishing;
 use crate::{codec, filters};
@@ -60,7 +60,7 @@ impl Publisher<'_> {
         }
         let is_once = messages.iter().all(|message| message.is_once);
         let published = self.broker.start_fan_out(topic, &stored, is_once).await?;
-        self.count(topic, messages, &Tally::default());
+        self.count(topic, messages, &DeliveryCounts::default());
         for (span, published) in spans.into_iter().zip(&published) {
             if let Some(span) = span {
                 self.trace_published(topic, span, published);
@@ -145,9 +145,9 @@ pub(crate) async fn send_page(
         &message.texts,
     )
     .await;
-    let mut tally = Tally {
+    let mut tally = DeliveryCounts {
         filtered_out: page.subscribers.subscriptions.len() - selected.subscriptions.len(),
-        ..Tally::default()
+        ..DeliveryCounts::default()
     };
     let (copies, errors) = publisher
         .build_outgoing(

@@ -15,7 +15,7 @@ use crate::{filters, recipients};
 const DUPLICATE: &str = "Not delivered: a message with the same MessageDeduplicationId, or the same body, was published in the last 5 minutes. The sender received that message's ID.";
 
 /// Maximum number of filter match steps, and of failure steps, that are recorded for one message.
-const STEPS_MAX: usize = 100;
+const STEPS_PER_MESSAGE_MAX: usize = 100;
 /// Maximum number of subscriptions that are checked for a higher sampling rate than the topic's.
 const SAMPLED_SUBSCRIPTIONS_MAX: usize = 1_024;
 
@@ -126,7 +126,7 @@ impl Publisher<'_> {
                     .attribute("FilterPolicy")
                     .map(|_| (StepKind::Matched, &one.row))
             });
-        for (kind, row) in matches.take(STEPS_MAX) {
+        for (kind, row) in matches.take(STEPS_PER_MESSAGE_MAX) {
             tracer
                 .step(parent, kind, &arn)
                 .target(subscription_target(row))
@@ -164,7 +164,7 @@ impl Publisher<'_> {
 
     fn trace_failures(&self, parent: SpanContext, arn: &str, routing: &Routing<'_>) {
         let tracer = &self.host.tracer;
-        for (index, fits) in routing.errors.iter().take(STEPS_MAX) {
+        for (index, fits) in routing.errors.iter().take(STEPS_PER_MESSAGE_MAX) {
             let row = &routing.matched.subscriptions[*index].row;
             let (span, route) = (
                 tracer.child(parent),
@@ -190,7 +190,7 @@ impl Publisher<'_> {
             }
             .record();
         }
-        if let omitted @ 1.. = routing.errors.len().saturating_sub(STEPS_MAX) {
+        if let omitted @ 1.. = routing.errors.len().saturating_sub(STEPS_PER_MESSAGE_MAX) {
             tracer
                 .step(parent, StepKind::Omitted, arn)
                 .detail(&format!("Further subscriptions also failed ({omitted})."))

@@ -30,16 +30,16 @@ fn public_key(pem: &str) -> Vec<u8> {
 #[test]
 fn reopened_signer_reuses_its_key_and_certificate_files() {
     let directory = tempfile::tempdir().unwrap();
-    let within = directory.path().join("new");
-    let first = Signer::open(&within, SystemTime::now()).unwrap();
+    let key_directory = directory.path().join("new");
+    let first = Signer::open(&key_directory, SystemTime::now()).unwrap();
     let mode = |name: &str| {
-        let metadata = std::fs::metadata(within.join(name)).unwrap();
+        let metadata = std::fs::metadata(key_directory.join(name)).unwrap();
         metadata.permissions().mode() & 0o777
     };
     assert_eq!(mode(KEY_FILE), 0o600);
     assert_eq!(mode(CERTIFICATE_FILE), 0o644);
-    assert_eq!(std::fs::read_dir(&within).unwrap().count(), 2);
-    let again = Signer::open(&within, SystemTime::now()).unwrap();
+    assert_eq!(std::fs::read_dir(&key_directory).unwrap().count(), 2);
+    let again = Signer::open(&key_directory, SystemTime::now()).unwrap();
     assert_eq!(again.certificate_pem(), first.certificate_pem());
     assert_eq!(again.id(), first.id());
     assert_eq!(first.id().len(), 32);
@@ -50,31 +50,31 @@ fn reopened_signer_reuses_its_key_and_certificate_files() {
     );
 
     // A missing certificate is recreated for the same key.
-    std::fs::remove_file(within.join(CERTIFICATE_FILE)).unwrap();
-    let renewed = Signer::open(&within, SystemTime::now()).unwrap();
+    std::fs::remove_file(key_directory.join(CERTIFICATE_FILE)).unwrap();
+    let renewed = Signer::open(&key_directory, SystemTime::now()).unwrap();
     assert_eq!(
         public_key(renewed.certificate_pem()),
         public_key(first.certificate_pem())
     );
 
     // A file that is not a key is not replaced.
-    std::fs::write(within.join(KEY_FILE), "no key").unwrap();
+    std::fs::write(key_directory.join(KEY_FILE), "no key").unwrap();
     assert!(matches!(
-        Signer::open(&within, SystemTime::now()),
+        Signer::open(&key_directory, SystemTime::now()),
         Err(SigningError::NotAKey(_))
     ));
-    std::fs::write(within.join(KEY_FILE), [0xff]).unwrap();
+    std::fs::write(key_directory.join(KEY_FILE), [0xff]).unwrap();
     assert!(matches!(
-        Signer::open(&within, SystemTime::now()),
+        Signer::open(&key_directory, SystemTime::now()),
         Err(SigningError::File(_))
     ));
 
-    signatures_fit_the_certificate(&first);
-    openssl_agrees(&first);
+    assert_signatures_match_certificate(&first);
+    assert_openssl_verifies(&first);
 }
 
 /// Not a separate test, so that it can reuse a key: key generation takes seconds in a debug build.
-fn signatures_fit_the_certificate(signer: &Signer) {
+fn assert_signatures_match_certificate(signer: &Signer) {
     let key = public_key(signer.certificate_pem());
     for (version, algorithm) in [
         (
@@ -93,7 +93,7 @@ fn signatures_fit_the_certificate(signer: &Signer) {
 }
 
 /// Verifies the signatures with OpenSSL, which most SNS message validators use.
-fn openssl_agrees(signer: &Signer) {
+fn assert_openssl_verifies(signer: &Signer) {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     std::fs::write(path("c.pem"), signer.certificate_pem()).unwrap();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use levada_outbound::in_doubt::InDoubtFlag;
 use levada_outbound::{EndpointHealth, FUNCTION_NOT_FOUND, Invocation, Report, Transports};
 
-use crate::limits::REQUESTS_TIME_MAX;
+use crate::limits::HTTP_DELIVERY_TIMEOUT;
 use crate::transport::email::{Mail, Mailer};
 use crate::transport::http::Post;
 use crate::transport::push::{Push, PushMessage};
@@ -60,7 +60,7 @@ impl Senders {
                 .await;
         }
         let sending = self.send(message, health);
-        let sent = tokio::time::timeout(REQUESTS_TIME_MAX, sending).await;
+        let sent = tokio::time::timeout(HTTP_DELIVERY_TIMEOUT, sending).await;
         sent.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"))
     }
 

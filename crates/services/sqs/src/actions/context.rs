@@ -93,7 +93,7 @@ impl Context<'_> {
             None => return Err(Denial::NOT_SHARED),
         };
         let request = AccessRequest {
-            action: action.in_policies(),
+            action: action.policy_name(),
             resource: &queue.arn,
             owner: queue.account,
             keys: &[],

@@ -18,7 +18,7 @@ pub(super) struct Handles {
     now_ms: u64,
 }
 
-fn mark(marks: &MacKeys, bytes: &[u8]) -> [u8; MAC_LEN] {
+fn compute_mac(marks: &MacKeys, bytes: &[u8]) -> [u8; MAC_LEN] {
     let mut mark = [0; MAC_LEN];
     mark.copy_from_slice(&hmac::sign(&marks.receipts, bytes).as_ref()[..MAC_LEN]);
     mark
@@ -36,7 +36,7 @@ impl Handles {
     pub(super) fn encode(&self, receipt: &Receipt, format: u32) -> String {
         match &self.marks {
             Some(marks) if marks.is_signing_enabled => {
-                receipt::encode_with_mac(receipt, &|bytes| mark(marks, bytes))
+                receipt::encode_with_mac(receipt, &|bytes| compute_mac(marks, bytes))
             }
             _ if format > 1 => receipt::encode(receipt),
             _ => receipt::encode_with_hyphens(receipt),
@@ -47,7 +47,7 @@ impl Handles {
         let Some(marks) = &self.marks else {
             return receipt::decode(handle, Verification::Checksum);
         };
-        let mark = |bytes: &[u8]| mark(marks, bytes);
+        let mark = |bytes: &[u8]| compute_mac(marks, bytes);
         let proof = if self.now_ms < marks.accept_unsigned_until_ms {
             Verification::Either(&mark)
         } else {

@@ -33,6 +33,6 @@ pub(super) async fn check(
     if allowed {
         Ok(())
     } else {
-        Err(RedrivePolicy::target_forbids(text).into())
+        Err(RedrivePolicy::target_denies_source_error(text).into())
     }
 }

@@ -30,7 +30,7 @@ pub(super) async fn call(
         .ok_or_else(|| SqsError::resource_not_found("SourceArn"))?;
     let source = cx.authorized(source).await?;
     if cx.broker.dead_letter_sources(source.id, None, 1).is_empty() {
-        return Err(StartMessageMoveTaskRequest::source_is_no_dead_letter_queue().into());
+        return Err(StartMessageMoveTaskRequest::source_not_dead_letter_queue_error().into());
     }
     let behalf = cx.host.on_behalf_of(cx.caller);
     behalf.use_queue(&source, SOURCE_ACTIONS)?;

@@ -35,7 +35,7 @@ pub(super) async fn step(
                     return Ok(search.pause());
                 }
                 let position = message.position;
-                let found = examine(&mut search, message);
+                let found = match_message(&mut search, message);
                 search.advance(position, found);
             }
             if !has_more {
@@ -47,7 +47,7 @@ pub(super) async fn step(
     Ok(search.step)
 }
 
-fn examine(search: &mut Search, message: PeekedMessage) -> Option<Match> {
+fn match_message(search: &mut Search, message: PeekedMessage) -> Option<Match> {
     let decoded = message.record.and_then(|record| {
         let stored = StoredMessage::from_payload(record.payload).ok()?;
         Some((

@@ -176,7 +176,7 @@ impl QueueAttributes {
                 Some(known) => {
                     // The value was validated when it was set. One that only a newer version allows counts as unset.
                     let _ = read.set(known, value);
-                    canonical(known, value)
+                    normalize_value(known, value)
                 }
                 None => value.clone(),
             };
@@ -203,7 +203,8 @@ impl QueueAttributes {
                 return Err(SqsError::invalid_attribute_value_because(name, reason));
             }
             read.set(known, value)?;
-            read.verbatim.insert(name.clone(), canonical(known, value));
+            read.verbatim
+                .insert(name.clone(), normalize_value(known, value));
         }
         Ok(read)
     }
@@ -432,7 +433,7 @@ fn check_settable(name: Name, fifo: bool) -> Result<(), SqsError> {
 
 /// Normalizes a valid value as AWS does. Numbers lose leading zeros, booleans become `true` or `false`, a redrive
 /// policy's count becomes a number, and a policy's statements become a list. Other values are unchanged.
-fn canonical(name: Name, value: &str) -> String {
+fn normalize_value(name: Name, value: &str) -> String {
     let rewritten = match name {
         Name::DelaySeconds
         | Name::MaximumMessageSize
@@ -445,7 +446,7 @@ fn canonical(name: Name, value: &str) -> String {
         Name::SqsManagedSseEnabled | Name::FifoQueue | Name::ContentBasedDeduplication => {
             parse_bool(value).map(|flag| flag.to_string())
         }
-        Name::RedrivePolicy => RedrivePolicy::rewritten(value),
+        Name::RedrivePolicy => RedrivePolicy::normalize_receive_count(value),
         Name::Policy => Statements::with_statement_list(value),
         _ => None,
     };

@@ -25,12 +25,12 @@ pub(super) fn map_from_form(form: &Form, key: &str) -> Result<MessageAttributeMa
 
 /// Whether attributes are user or system attributes, for error messages.
 #[derive(Clone, Copy)]
-enum Owner {
+enum AttributeKind {
     User,
     System,
 }
 
-impl Owner {
+impl AttributeKind {
     const fn as_str(self) -> &'static str {
         match self {
             Self::User => "(user)",
@@ -50,7 +50,7 @@ pub(super) fn check_attributes(attributes: &MessageAttributeMap) -> Result<(), S
     }
     for (name, value) in attributes {
         check_name(name)?;
-        check_value(Owner::User, name, value)?;
+        check_value(AttributeKind::User, name, value)?;
     }
     Ok(())
 }
@@ -62,7 +62,7 @@ pub(super) fn check_system_attributes(attributes: &MessageAttributeMap) -> Resul
             let message = format!("Message system attribute name '{name}' is invalid.");
             return Err(SqsError::invalid_parameter(message));
         }
-        check_value(Owner::System, name, value)?;
+        check_value(AttributeKind::System, name, value)?;
         if value.data_type != "String" {
             // Not verified against AWS.
             let message = format!("The type of message system attribute '{name}' must be String.");
@@ -104,7 +104,11 @@ fn has_reserved_prefix(name: &str) -> bool {
     })
 }
 
-fn check_value(owner: Owner, name: &str, value: &MessageAttributeValue) -> Result<(), SqsError> {
+fn check_value(
+    owner: AttributeKind,
+    name: &str,
+    value: &MessageAttributeValue,
+) -> Result<(), SqsError> {
     let reject = |message: String| Err(SqsError::invalid_parameter(message));
     let owner = owner.as_str();
     let data_type = &value.data_type;

@@ -114,7 +114,7 @@ macro_rules! actions {
 
         impl Action {
             /// The action's name in policies.
-            pub const fn in_policies(self) -> &'static str {
+            pub const fn policy_name(self) -> &'static str {
                 match self { $(Self::$name => concat!("sqs:", stringify!($name)),)* }
             }
         }

@@ -26,7 +26,7 @@ impl StartMessageMoveTaskRequest {
     }
 
     /// The error for a source that is not the dead-letter queue of any queue.
-    pub fn source_is_no_dead_letter_queue() -> SqsError {
+    pub fn source_not_dead_letter_queue_error() -> SqsError {
         SqsError::invalid_parameter("Source queue must be configured as a Dead Letter Queue.")
     }
 

@@ -40,7 +40,7 @@ fn task_id(task: u64) -> String {
 }
 
 /// Extracts the task number from an ID. Also accepts the plain digits that earlier versions issued.
-fn task_of(id: &str) -> Option<u64> {
+fn parse_task_id(id: &str) -> Option<u64> {
     let Some((high, low)) = id.split_once(TASK_ID_MIDDLE) else {
         return id.parse().ok();
     };
@@ -72,7 +72,7 @@ impl TaskHandle {
             let bytes = BASE64_STANDARD.decode(text).ok()?;
             let json: TaskHandleJson = serde_json::from_slice(&bytes).ok()?;
             Some(Self {
-                task: task_of(&json.task_id),
+                task: parse_task_id(&json.task_id),
                 source: json.source_arn.parse().ok()?,
             })
         };
@@ -105,10 +105,10 @@ mod tests {
         };
         assert_eq!(TaskHandle::decode(&handle.encode()).unwrap(), handle);
         for task in [0, 1, 1 << 48, u64::MAX] {
-            assert_eq!(task_of(&task_id(task)), Some(task));
+            assert_eq!(parse_task_id(&task_id(task)), Some(task));
         }
         assert_eq!(task_id(42), "00000000-0000-4000-8000-00000000002a");
-        assert_eq!(task_of("42"), Some(42));
+        assert_eq!(parse_task_id("42"), Some(42));
         // A handle that AWS issued is well-formed, but identifies no task here.
         let json = br#"{"taskId":"0b1e7f0c-1111-4222-8333-444455556666","sourceArn":"arn:aws:sqs:us-east-1:000000000001:dead"}"#;
         let foreign = TaskHandle::decode(&BASE64_STANDARD.encode(json)).unwrap();

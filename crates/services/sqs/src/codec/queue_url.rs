@@ -6,7 +6,7 @@ use levada_types::{AccountId, QueueName, Region};
 use super::{SqsError, SqsErrorKind};
 
 /// The path prefix of a URL that contains a region.
-const WITH_REGION: &str = "queue/";
+const REGION_PATH_PREFIX: &str = "queue/";
 
 /// The queue that a URL identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub struct QueueLocator {
 pub fn build(base: &str, region: Option<&Region>, account: AccountId, name: &QueueName) -> String {
     let base = base.trim_end_matches('/');
     match region {
-        Some(region) => format!("{base}/{WITH_REGION}{region}/{account}/{name}"),
+        Some(region) => format!("{base}/{REGION_PATH_PREFIX}{region}/{account}/{name}"),
         None => format!("{base}/{account}/{name}"),
     }
 }
@@ -44,7 +44,7 @@ pub fn parse(url: &str) -> Result<QueueLocator, SqsError> {
         None => url.strip_prefix('/').unwrap_or(url),
     };
     let invalid = || invalid_address(url);
-    let (region, path) = match path.strip_prefix(WITH_REGION) {
+    let (region, path) = match path.strip_prefix(REGION_PATH_PREFIX) {
         Some(rest) => {
             let (region, path) = rest.split_once('/').ok_or_else(invalid)?;
             (Some(region.parse().map_err(|_| invalid())?), path)
@@ -79,7 +79,7 @@ pub fn elasticmq_name(url: &str) -> Option<QueueName> {
         Some((_, rest)) => rest.split_once('/')?.1,
         None => url.strip_prefix('/')?,
     };
-    path.strip_prefix(WITH_REGION)?
+    path.strip_prefix(REGION_PATH_PREFIX)?
         .trim_end_matches('/')
         .parse()
         .ok()

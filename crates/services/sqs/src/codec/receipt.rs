@@ -75,11 +75,11 @@ fn write(bytes: &mut [u8], version: u8, receipt: &Receipt) {
 }
 
 /// Decodes a handle. The caller must check that it belongs to the request's queue.
-pub fn decode(handle: &str, proof: Verification<'_>) -> Result<Receipt, SqsError> {
-    parse(handle, proof).ok_or_else(|| SqsError::receipt_handle_is_invalid(handle))
+pub fn decode(handle: &str, verification: Verification<'_>) -> Result<Receipt, SqsError> {
+    parse(handle, verification).ok_or_else(|| SqsError::receipt_handle_is_invalid(handle))
 }
 
-fn parse(handle: &str, proof: Verification<'_>) -> Option<Receipt> {
+fn parse(handle: &str, verification: Verification<'_>) -> Option<Receipt> {
     let len = match handle.len() {
         HANDLE_LEN => LEN,
         HANDLE_LEN_WITH_MAC => LEN_WITH_MAC,
@@ -91,7 +91,7 @@ fn parse(handle: &str, proof: Verification<'_>) -> Option<Receipt> {
         return None;
     }
     let (body, end) = bytes[..len].split_at(BODY_LEN);
-    let is_good = match (body[0], proof) {
+    let is_good = match (body[0], verification) {
         (VERSION, Verification::Checksum | Verification::Either(_)) => {
             end == crc32c::crc32c(body).to_be_bytes()
         }
@@ -169,7 +169,7 @@ mod tests {
         let (marked, plain) = (encode_with_mac(&receipt, &mark), encode(&receipt));
         assert_eq!(marked.len(), HANDLE_LEN_WITH_MAC);
         let other = |_: &[u8]| [0; MAC_LEN];
-        for (handle, proof, is_good) in [
+        for (handle, verification, is_good) in [
             (&marked, Verification::Mac(&mark), true),
             (&marked, Verification::Either(&mark), true),
             (&marked, Verification::Mac(&other), false),
@@ -177,7 +177,7 @@ mod tests {
             (&plain, Verification::Either(&mark), true),
             (&plain, Verification::Mac(&mark), false),
         ] {
-            assert_eq!(decode(handle, proof).is_ok(), is_good, "{handle}");
+            assert_eq!(decode(handle, verification).is_ok(), is_good, "{handle}");
         }
     }
 

@@ -76,7 +76,7 @@ impl RedrivePolicy {
     }
 
     /// Rewrites a policy whose count is a string, so that it is a number. Returns `None` for any other policy.
-    pub(super) fn rewritten(text: &str) -> Option<String> {
+    pub(super) fn normalize_receive_count(text: &str) -> Option<String> {
         let document: Value = serde_json::from_str(text).ok()?;
         let count = document.get("maxReceiveCount")?.as_str()?;
         let number: u32 = count.parse().ok()?;
@@ -100,7 +100,7 @@ impl RedrivePolicy {
 
     /// The error for a dead-letter queue whose redrive allow policy excludes the source. The message is not verified
     /// against AWS.
-    pub fn target_forbids(text: &str) -> SqsError {
+    pub fn target_denies_source_error(text: &str) -> SqsError {
         let reason =
             "Dead-letter queue does not allow this queue to use it as a dead-letter queue.";
         SqsError::invalid_value(text, "RedrivePolicy", reason)

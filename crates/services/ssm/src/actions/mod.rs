@@ -16,7 +16,7 @@ pub(crate) async fn execute(cx: Context<'_>, request: &Request) -> Result<Respon
         caller: cx.caller,
         action: request.action(),
     };
-    cx.caller.set_request_tags(tags::named_in(request));
+    cx.caller.set_request_tags(tags::tags_in_request(request));
     cx.host.broker().catch_up_catalog().await?;
     Ok(match request {
         Request::AddTagsToResource(input) => {

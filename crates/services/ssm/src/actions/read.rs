@@ -6,7 +6,7 @@ use levada_types::Timestamp;
 use levada_wire::AwsError;
 
 use super::call::{Call, not_found};
-use crate::model::{self, DATA_TYPE, ParameterRow, Version, relative};
+use crate::model::{self, DATA_TYPE, ParameterRow, Version, relative_name};
 use crate::shapes::{self, ErrorKind, Parameter, ParameterStringFilter};
 
 const PAGE_ITEMS_DEFAULT: u32 = 10;
@@ -193,12 +193,12 @@ fn matches(filter: &ParameterStringFilter, row: &ParameterRow) -> bool {
     let is_match = |pattern: &String| match (key, option) {
         ("Path", _) => {
             let directory = format!("{}/", pattern.trim_end_matches('/'));
-            let rest = relative(actual).strip_prefix(relative(&directory));
+            let rest = relative_name(actual).strip_prefix(relative_name(&directory));
             rest.is_some_and(|rest| option == Some("Recursive") || !rest.contains('/'))
         }
         (_, Some("Contains")) => actual.contains(pattern.as_str()),
-        (_, Some("BeginsWith")) => relative(actual).starts_with(relative(pattern)),
-        _ => relative(actual) == relative(pattern),
+        (_, Some("BeginsWith")) => relative_name(actual).starts_with(relative_name(pattern)),
+        _ => relative_name(actual) == relative_name(pattern),
     };
     filter
         .values

@@ -11,7 +11,7 @@ use crate::limits::{
     ADVANCED_VALUE_BYTES_MAX, NAME_LEVELS_MAX, PARAMETERS_MAX, STANDARD_VALUE_BYTES_MAX,
     VERSIONS_MAX,
 };
-use crate::model::{self, DATA_TYPE, ParameterRow, Version, relative};
+use crate::model::{self, DATA_TYPE, ParameterRow, Version, relative_name};
 use crate::shapes::{self, ErrorKind, ParameterTier, ParameterType, PutParameterRequest};
 
 pub(super) async fn put(
@@ -73,7 +73,7 @@ fn check_pattern(pattern: Option<&str>, value: &str, budget: &Budget) -> Result<
 }
 
 fn validate(name: &str, input: &PutParameterRequest) -> Result<(), AwsError> {
-    let levels: Vec<_> = relative(name).split('/').collect();
+    let levels: Vec<_> = relative_name(name).split('/').collect();
     if levels.len() > NAME_LEVELS_MAX {
         return Err(ErrorKind::HierarchyLevelLimitExceeded.error(format!(
             "A parameter name can have at most {NAME_LEVELS_MAX} levels."

@@ -30,7 +30,7 @@ pub(crate) async fn dispatch(
         Request::GetTagKeys(input) => {
             let select = |tags: Tags| tags.into_keys().collect();
             let (keys, token) =
-                search::distinct(host, caller, input.pagination_token, select).await?;
+                search::distinct_strings(host, caller, input.pagination_token, select).await?;
             Response::GetTagKeys(GetTagKeysOutput {
                 pagination_token: Some(token),
                 tag_keys: Some(keys),
@@ -39,7 +39,7 @@ pub(crate) async fn dispatch(
         Request::GetTagValues(input) => {
             let select = |mut tags: Tags| Vec::from_iter(tags.remove(&input.key));
             let (values, token) =
-                search::distinct(host, caller, input.pagination_token, select).await?;
+                search::distinct_strings(host, caller, input.pagination_token, select).await?;
             Response::GetTagValues(GetTagValuesOutput {
                 pagination_token: Some(token),
                 tag_values: Some(values),

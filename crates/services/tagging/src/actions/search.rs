@@ -13,7 +13,7 @@ const RESOURCES_PER_PAGE_DEFAULT: u32 = 50;
 /// Keys or values per page.
 const STRINGS_PER_PAGE: usize = 1_000;
 /// Resources to read from a service at a time.
-const BATCH: usize = 1_000;
+const RESOURCES_PER_READ: usize = 1_000;
 
 /// A position in a scan. As a token it is `SERVICE/AFTER`.
 #[derive(Default)]
@@ -61,8 +61,10 @@ async fn scan(
             .collect();
         let mut has_more = selects_all || !types.is_empty();
         while has_more {
-            let batch = taggable.list(host, caller, after.as_deref(), BATCH).await?;
-            has_more = batch.len() >= BATCH;
+            let batch = taggable
+                .list(host, caller, after.as_deref(), RESOURCES_PER_READ)
+                .await?;
+            has_more = batch.len() >= RESOURCES_PER_READ;
             for resource in batch {
                 let resource_type = resource.arn.split([':', '/']).nth(5).unwrap_or_default();
                 let is_selected = selects_all || types.contains(&resource_type);
@@ -127,7 +129,7 @@ fn matches(filter: &TagFilter, tags: &Tags) -> bool {
 }
 
 /// A sorted page of the distinct strings that `select` takes from resources' tags, and the next token.
-pub(super) async fn distinct(
+pub(super) async fn distinct_strings(
     host: &Host,
     caller: &Caller,
     token: Option<String>,

@@ -36,7 +36,7 @@ impl Call<'_> {
         let recording = self.open(input.stream_name, input.stream_arn).await?;
         let span = input.fragment_selector.map_or(Span::ALL, |selector| {
             let range = selector.timestamp_range;
-            span_of(
+            selector_span(
                 selector.fragment_selector_type,
                 range.start_timestamp,
                 range.end_timestamp,
@@ -69,7 +69,7 @@ impl Call<'_> {
         require_retention(&recording)?;
         let selector = input.clip_fragment_selector;
         let range = selector.timestamp_range;
-        let span = span_of(
+        let span = selector_span(
             selector.fragment_selector_type,
             range.start_timestamp,
             range.end_timestamp,
@@ -147,16 +147,16 @@ fn require_retention(recording: &Recording) -> Result<(), AwsError> {
     Ok(())
 }
 
-fn clock_of(selector: FragmentSelectorType) -> Clock {
+fn selector_clock(selector: FragmentSelectorType) -> Clock {
     match selector {
         FragmentSelectorType::ProducerTimestamp => Clock::Producer,
         FragmentSelectorType::ServerTimestamp => Clock::Server,
     }
 }
 
-fn span_of(selector: FragmentSelectorType, start: Timestamp, end: Timestamp) -> Span {
+fn selector_span(selector: FragmentSelectorType, start: Timestamp, end: Timestamp) -> Span {
     Span {
-        clock: clock_of(selector),
+        clock: selector_clock(selector),
         from_ms: start.as_millis(),
         to_ms: end.as_millis(),
     }
@@ -185,7 +185,7 @@ fn session_span(
 
     let clock = selector
         .fragment_selector_type
-        .map_or(Clock::Server, clock_of);
+        .map_or(Clock::Server, selector_clock);
     let span = |from_ms, to_ms| Span {
         clock,
         from_ms,

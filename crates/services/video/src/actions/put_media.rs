@@ -40,11 +40,11 @@ const IDLE_ACK_INTERVAL: Duration = Duration::from_secs(10);
 /// The idle timeout during a takeover or shutdown.
 const CLOSING_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How far in the future a producer timestamp may be.
-const AHEAD_MS_MAX: u64 = 86_400_000;
+const TIMESTAMP_LEAD_MS_MAX: u64 = 86_400_000;
 /// The clock skew that [`timecode_origin`] tolerates.
-const SKEW_MS: u64 = 1_000;
+const CLOCK_SKEW_MS: u64 = 1_000;
 /// The earliest valid producer timestamp: the year 2000. Earlier ones come from a clock that was never set.
-const OLDEST_MS: u64 = 946_684_800_000;
+const TIMESTAMP_MS_MIN: u64 = 946_684_800_000;
 
 /// The `ErrorId` and `ErrorCode` of an acknowledgement.
 type AckError = (u16, &'static str);
@@ -249,7 +249,7 @@ impl Producer {
                     None => return Next::End,
                 },
                 () = lease.wait_until_displaced(), if !self.is_closing => self.is_closing = true,
-                () = drained(&mut self.draining), if !self.is_closing => self.is_closing = true,
+                () = wait_for_drain(&mut self.draining), if !self.is_closing => self.is_closing = true,
                 () = self.acks.frames.closed() => return Next::Disconnected,
                 () = tokio::time::sleep(left.min(IDLE_ACK_INTERVAL)) => {
                     let is_over = started.elapsed() >= idle_timeout;
@@ -287,7 +287,9 @@ impl Producer {
                     );
                 }
                 let producer_ms = self.start_ms.saturating_add(timecode_ms);
-                if !(OLDEST_MS..=self.recording.now_ms() + AHEAD_MS_MAX).contains(&producer_ms) {
+                if !(TIMESTAMP_MS_MIN..=self.recording.now_ms() + TIMESTAMP_LEAD_MS_MAX)
+                    .contains(&producer_ms)
+                {
                     return Err((4007, "INVALID_PRODUCER_TIMESTAMP"));
                 }
                 let number = recorder
@@ -384,7 +386,7 @@ impl Producer {
 /// After reconnecting, Amazon's producer declares a new start time but continues its old timecodes, which would put fragments
 /// in the future. In that case the previous origin is reused if it fits. Otherwise the first fragment gets the declared time.
 fn timecode_origin(declared_ms: u64, first_ms: u64, newest: Option<&Fragment>, now_ms: u64) -> u64 {
-    let latest_ms = now_ms + SKEW_MS;
+    let latest_ms = now_ms + CLOCK_SKEW_MS;
     if first_ms == 0 || declared_ms.saturating_add(first_ms) <= latest_ms {
         return declared_ms;
     }
@@ -398,7 +400,7 @@ fn timecode_origin(declared_ms: u64, first_ms: u64, newest: Option<&Fragment>, n
         .unwrap_or_else(|| declared_ms.saturating_sub(first_ms))
 }
 
-async fn drained(draining: &mut watch::Receiver<bool>) {
+async fn wait_for_drain(draining: &mut watch::Receiver<bool>) {
     // The sender lives as long as the process.
     let _ = draining.wait_for(|draining| *draining).await;
 }

@@ -73,7 +73,7 @@ fn page(
 
 const NO_STORE: &str = "no-store";
 /// The `Cache-Control` value for fragments, which never change.
-const IMMUTABLE: &str = "private, max-age=3600, immutable";
+const IMMUTABLE_CACHE_CONTROL: &str = "private, max-age=3600, immutable";
 
 async fn respond(
     host: &Host,
@@ -117,7 +117,7 @@ async fn serve_file(
         let init = init.ok_or_else(|| {
             invalid_argument("The Tracks parameter is invalid. Use the URL in the media playlist.")
         })?;
-        return Ok(page(MP4, init, IMMUTABLE));
+        return Ok(page(MP4, init, IMMUTABLE_CACHE_CONTROL));
     }
     let recording = store.open(&session.key).await?;
     let recording = recording.filter(|found| found.row.created_ms == session.created_ms);
@@ -159,7 +159,7 @@ async fn serve_file(
             let segment =
                 media_segment(&tracks.codecs, &loaded.frames, fragment.producer_ms, number);
             Ok(response::with_memory_share(
-                page(MP4, segment, IMMUTABLE),
+                page(MP4, segment, IMMUTABLE_CACHE_CONTROL),
                 loaded.share,
             ))
         }

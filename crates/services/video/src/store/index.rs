@@ -10,7 +10,7 @@ use levada_engine::proto::ShardRow;
 use tokio::time::Instant;
 
 use super::fragment::Fragment;
-use crate::limits::{PAGE_ENTRIES, PAGES_MAX, RUNS_MAX};
+use crate::limits::{CACHED_PAGES_MAX, PAGE_ENTRIES, SEARCHED_RUNS_MAX};
 use crate::store::Store;
 
 /// An upper bound on the size of a page.
@@ -51,7 +51,7 @@ impl Lru {
             self.by_use.remove(&used);
         }
         self.by_use.insert(self.uses, key);
-        while self.pages.len() > PAGES_MAX {
+        while self.pages.len() > CACHED_PAGES_MAX {
             let Some((_, oldest)) = self.by_use.pop_first() else {
                 return;
             };
@@ -60,7 +60,7 @@ impl Lru {
     }
 }
 
-const fn page_of(position: u64) -> u64 {
+const fn page_number(position: u64) -> u64 {
     position.saturating_sub(1) / PAGE_ENTRIES
 }
 
@@ -83,7 +83,7 @@ impl Index<'_> {
     }
 
     async fn page(&mut self, position: u64) -> Result<Page, RouteError> {
-        let number = page_of(position);
+        let number = page_number(position);
         let (first, end) = (number * PAGE_ENTRIES + 1, (number + 1) * PAGE_ENTRIES + 1);
         let is_full = end <= self.positions.end;
         let (key, pages) = ((self.entries.log, number), &self.store.0.pages.0);
@@ -134,7 +134,7 @@ impl Index<'_> {
     pub(crate) async fn runs(&mut self) -> Result<Vec<Range<u64>>, RouteError> {
         let mut runs = Vec::new();
         let mut end = self.positions.end;
-        while end > self.positions.start && runs.len() < RUNS_MAX {
+        while end > self.positions.start && runs.len() < SEARCHED_RUNS_MAX {
             let last = self.entry(end - 1).await?;
             let start = last.map_or(end - 1, |last| last.run);
             let start = start.clamp(self.positions.start, end - 1);
@@ -182,21 +182,25 @@ mod tests {
     fn evicts_the_least_recently_used_page() {
         let mut cache = Lru::default();
         let page = || Page::from(Vec::new());
-        for number in 0..PAGES_MAX as u64 {
+        for number in 0..CACHED_PAGES_MAX as u64 {
             cache.put((1, number), page());
         }
         assert!(cache.get((1, 0)).is_some());
         cache.put((2, 0), page());
         assert!(cache.get((1, 0)).is_some());
         assert!(cache.get((1, 1)).is_none());
-        assert_eq!(cache.pages.len(), PAGES_MAX);
-        assert_eq!(cache.by_use.len(), PAGES_MAX);
+        assert_eq!(cache.pages.len(), CACHED_PAGES_MAX);
+        assert_eq!(cache.by_use.len(), CACHED_PAGES_MAX);
     }
 
     #[test]
     fn first_page_starts_at_position_one() {
         assert_eq!(
-            (page_of(1), page_of(PAGE_ENTRIES), page_of(PAGE_ENTRIES + 1)),
+            (
+                page_number(1),
+                page_number(PAGE_ENTRIES),
+                page_number(PAGE_ENTRIES + 1)
+            ),
             (0, 0, 1)
         );
     }

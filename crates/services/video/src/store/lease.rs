@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use levada_types::boxed;
 use tokio::sync::{OwnedMutexGuard, watch};
 
-use crate::limits::TAKEOVER_MAX;
+use crate::limits::TAKEOVER_TIMEOUT;
 use crate::model::StreamKey;
 use crate::store::Store;
 
@@ -54,7 +54,7 @@ impl Store {
             write_lock: None,
         };
         // After a timeout both connections write. The index tolerates interleaved fragments.
-        let write_lock = tokio::time::timeout(TAKEOVER_MAX, write_lock.lock_owned()).await;
+        let write_lock = tokio::time::timeout(TAKEOVER_TIMEOUT, write_lock.lock_owned()).await;
         lease.write_lock = write_lock.ok();
         lease
     }

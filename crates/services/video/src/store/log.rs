@@ -13,7 +13,7 @@ use crate::limits::RETENTION_MARGIN_HOURS;
 use crate::model::{StreamKey, VideoStream};
 
 /// How long to wait for a new backing stream to become active.
-const READY_MAX: Duration = Duration::from_secs(10);
+const STREAM_READY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Attempts of a retention change that conflicts with other updates.
 const ATTEMPTS_MAX: usize = 16;
 
@@ -113,7 +113,7 @@ impl VideoStream {
                 broker.catalog_changed(generation).await;
             }
         };
-        let ready = tokio::time::timeout(READY_MAX, ready).await;
+        let ready = tokio::time::timeout(STREAM_READY_TIMEOUT, ready).await;
         ready.unwrap_or(Err(RouteError::Unavailable))
     }
 

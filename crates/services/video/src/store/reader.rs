@@ -23,7 +23,7 @@ const PARTS_PER_READ: usize = 2;
 const REPLICA_LAG_MAX: Duration = Duration::from_secs(5);
 /// How far the index order may differ from the order of fragment numbers. A connection's last fragment can be committed
 /// after the first ones of its successor.
-const REORDER_MAX: u64 = 64;
+const REORDER_DISTANCE_MAX: u64 = 64;
 
 /// Selects one of a fragment's two timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,7 +148,8 @@ impl Recording {
         let positions = index.positions.clone();
         let is_after = move |fragment: &Fragment| fragment.number >= number;
         let position = index.first_where(positions.clone(), &is_after).await?;
-        let around = position.saturating_sub(REORDER_MAX)..position.saturating_add(REORDER_MAX);
+        let around = position.saturating_sub(REORDER_DISTANCE_MAX)
+            ..position.saturating_add(REORDER_DISTANCE_MAX);
         let neighbors = (around.start.max(positions.start)..around.end.min(positions.end))
             .filter(|other| *other != position);
         for position in std::iter::once(position).chain(neighbors) {

@@ -8,7 +8,7 @@ use levada_types::AccountId;
 /// after that point counts, so an account that is far above its quota has reserves too.
 const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
 /// Maximum number of accounts whose rejections are counted.
-const COUNTERS_MAX: usize = 50_000;
+const REJECTION_COUNTERS_MAX: usize = 50_000;
 
 /// An allowance beyond the quota for one kind of change. The reserves are separate, so that exhausting one cannot block
 /// other kinds.
@@ -81,7 +81,8 @@ impl Ledger {
     }
 
     pub(crate) fn count_rejection(&mut self, account: AccountId) {
-        if self.rejections.len() < COUNTERS_MAX || self.rejections.contains_key(&account) {
+        if self.rejections.len() < REJECTION_COUNTERS_MAX || self.rejections.contains_key(&account)
+        {
             *self.rejections.entry(account).or_default() += 1;
         }
     }

@@ -21,7 +21,7 @@ pub(crate) struct State {
 
 /// The state of a running scrubber.
 #[derive(Clone)]
-pub(crate) struct Active {
+pub(crate) struct RunningScrubber {
     pub(crate) interval: Duration,
     pub(crate) progress: Progress,
     pub(crate) list_error: Option<String>,
@@ -31,12 +31,12 @@ pub(crate) struct Active {
 /// The state that a scrubber shares with requests. It is empty while the scrubber does not run on this node.
 #[derive(Default)]
 pub(crate) struct Shared {
-    active: Mutex<Option<Active>>,
+    active: Mutex<Option<RunningScrubber>>,
     pub(crate) requested: Notify,
 }
 
 impl Shared {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<Active>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<RunningScrubber>> {
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 const FINDINGS_MAX: usize = 200;
 const DETAIL_BYTES_MAX: usize = 600;
 /// With this many unverified items, the cause is probably common to all, and the pass waits instead of skipping more.
-const UNVERIFIED_MAX: usize = 50;
+const UNVERIFIED_ITEMS_MAX: usize = 50;
 /// The first delay of a retry, which then doubles.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 /// Lost data is retried this many times less often, because only an operator can restore it.
@@ -160,7 +160,7 @@ impl Progress {
     /// Whether so many items are unverified that the pass must wait until retries succeed.
     pub(crate) fn is_blocked(&self) -> bool {
         let is_unverified = |finding: &&Finding| finding.condition == Condition::Unverified;
-        self.findings.iter().filter(is_unverified).count() >= UNVERIFIED_MAX
+        self.findings.iter().filter(is_unverified).count() >= UNVERIFIED_ITEMS_MAX
     }
 
     /// The item that is due for a retry next, and the time until then.
@@ -312,7 +312,7 @@ mod tests {
     #[test]
     fn pass_pauses_while_many_items_are_unverified() {
         let mut progress = Progress::default();
-        for first in 0..UNVERIFIED_MAX as u64 {
+        for first in 0..UNVERIFIED_ITEMS_MAX as u64 {
             assert!(!progress.is_blocked());
             progress.record(block(1, first), Verdict::Unverified("".into()), RETRY_MAX);
         }

@@ -8,7 +8,7 @@ use levada_types::limits::{SHARD_READ_BYTES_PER_S, SHARD_READS_PER_S};
 use levada_types::{LogId, Timestamp};
 
 /// Maximum number of tracked shards. At the limit, shards without outstanding usage are evicted.
-const SHARDS_MAX: usize = 16_384;
+const TRACKED_SHARDS_MAX: usize = 16_384;
 
 /// The recent reads of one shard. A response can exceed the byte limit; later reads are then throttled until the excess
 /// is paid off.
@@ -44,12 +44,12 @@ impl ReadBudgets {
     pub(crate) fn admit_call(&self, log: LogId, at: Timestamp) -> bool {
         let second = at.as_millis() / 1_000;
         let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
-        if all.len() >= SHARDS_MAX && !all.contains_key(&log) {
+        if all.len() >= TRACKED_SHARDS_MAX && !all.contains_key(&log) {
             all.retain(|_, spent| {
                 spent.advance_to(second);
                 spent.calls > 0 || spent.bytes > 0
             });
-            if all.len() >= SHARDS_MAX {
+            if all.len() >= TRACKED_SHARDS_MAX {
                 return false;
             }
         }

@@ -59,7 +59,7 @@ struct Entry {
     /// The other members have not all responded yet.
     is_unconfirmed: bool,
     /// Dropping it ends the subscription.
-    ending: watch::Sender<()>,
+    end_signal: watch::Sender<()>,
 }
 
 /// The handle of a registered subscription.
@@ -79,7 +79,7 @@ impl Subscriptions {
         }
         table
             .entries
-            .retain(|_, entry| !entry.ending.is_closed() || entry.is_recent(now));
+            .retain(|_, entry| !entry.end_signal.is_closed() || entry.is_recent(now));
         if table.entries.len() >= SUBSCRIPTIONS_MAX && !table.entries.contains_key(&key) {
             return Err(SubscribeError::TooMany);
         }
@@ -89,7 +89,7 @@ impl Subscriptions {
             number,
             started_at: now,
             is_unconfirmed: true,
-            ending,
+            end_signal: ending,
         };
         table.entries.insert(key, entry);
         Ok(Registration { number, ended })

@@ -12,18 +12,18 @@ use levada_types::memory;
 use crate::model::Topic;
 
 /// Maximum number of cached subscriptions over all topics. A full cache is cleared.
-const CACHED_MAX: usize = 262_144;
+const CACHED_SUBSCRIPTIONS_MAX: usize = 262_144;
 /// A topic counts as at most this many subscriptions towards the cache's limit. Otherwise a very large topic and any
 /// other would evict each other on every publish.
-const WEIGHT_MAX: usize = CACHED_MAX / 16;
+const TOPIC_WEIGHT_MAX: usize = CACHED_SUBSCRIPTIONS_MAX / 16;
 /// This many bytes of attributes, such as filter policies, count as one more subscription towards the cache's
 /// limit.
 const BYTES_PER_WEIGHT: u64 = 1_024;
 /// Maximum number of subscriptions that are read under one catalog lock, so that it is never held for long.
-const READ_MAX: usize = 4_096;
+const PAGE_SUBSCRIPTIONS_MAX: usize = 4_096;
 /// Number of attempts at a paged read, which fails if the topic changes between pages. After that, all subscriptions
 /// are read under one lock.
-const PAGED_TRIES_MAX: usize = 4;
+const PAGED_READ_ATTEMPTS_MAX: usize = 4;
 
 /// One version of a subscription.
 pub struct Subscription {
@@ -82,9 +82,9 @@ impl Subscribers {
         }
     }
 
-    /// The snapshot's share of [`CACHED_MAX`]. A topic without subscriptions counts too.
+    /// The snapshot's share of [`CACHED_SUBSCRIPTIONS_MAX`]. A topic without subscriptions counts too.
     fn weight(&self) -> usize {
-        (self.subscriptions.len() + self.attribute_weight + 1).min(WEIGHT_MAX)
+        (self.subscriptions.len() + self.attribute_weight + 1).min(TOPIC_WEIGHT_MAX)
     }
 
     /// A value that the caller attaches to the topic. Later versions inherit it as long as the topic stays cached.
@@ -122,13 +122,14 @@ impl SubscriberCache {
         // A topic at the maximum weight can use far more memory than it counts for, so evict it once it is deleted or
         // its large attributes are outdated.
         by_topic.retain(|topic, cached| {
-            cached.weight() < WEIGHT_MAX
+            cached.weight() < TOPIC_WEIGHT_MAX
                 || version_of(*topic).is_some_and(|version| {
-                    cached.attribute_weight < WEIGHT_MAX || version == cached.topic.row.version
+                    cached.attribute_weight < TOPIC_WEIGHT_MAX
+                        || version == cached.topic.row.version
                 })
         });
         let others = by_topic.values().map(|cached| cached.weight());
-        if others.sum::<usize>() + subscribers.weight() > CACHED_MAX {
+        if others.sum::<usize>() + subscribers.weight() > CACHED_SUBSCRIPTIONS_MAX {
             by_topic.clear();
         }
         let topic = subscribers.topic.row.topic;
@@ -168,9 +169,9 @@ fn read_subscriptions(
     local_catalog: &LocalCatalog,
     topic: u64,
 ) -> Option<(TopicRow, Vec<Arc<Row>>)> {
-    for attempt in 0..=PAGED_TRIES_MAX {
-        let max = if attempt < PAGED_TRIES_MAX {
-            READ_MAX
+    for attempt in 0..=PAGED_READ_ATTEMPTS_MAX {
+        let max = if attempt < PAGED_READ_ATTEMPTS_MAX {
+            PAGE_SUBSCRIPTIONS_MAX
         } else {
             usize::MAX
         };

@@ -30,7 +30,7 @@ const RETRY_DELAY_MS: std::ops::Range<u64> = 50..500;
 pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationError> {
     let mut reason = String::new();
     for pause_ms in PAUSE_MS_MAX {
-        match attempt(cluster, id, pause_ms).await {
+        match try_take_cut(cluster, id, pause_ms).await {
             Ok(()) => return Ok(true),
             Err(Failure::Unsupported) => return Ok(false),
             Err(Failure::Retryable(cause)) => reason = cause,
@@ -42,7 +42,7 @@ pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationEr
     )))
 }
 
-async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failure> {
+async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failure> {
     let router = &cluster.router;
     let mut by_leader = BTreeMap::<NodeId, Vec<u32>>::new();
     // If this node has a replica, that replica preserves the partition's state for the cut, so that the data need not

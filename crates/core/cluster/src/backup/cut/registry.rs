@@ -16,9 +16,9 @@ use crate::operations::OperationError;
 /// block the next backup.
 const CUTS_MAX: usize = 4;
 /// The coordinator releases a cut after this time without a request, which allows for a slow upload.
-const IDLE_MAX: Duration = Duration::from_secs(300);
+const CUT_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A node other than the coordinator releases a cut after this time without a renewal.
-const UNRENEWED_MAX: Duration = Duration::from_secs(30);
+const CUT_RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct Cuts {
@@ -27,7 +27,7 @@ pub(crate) struct Cuts {
 }
 
 struct Cut {
-    used: Instant,
+    last_used: Instant,
     /// The states that this node retains, of partitions that the backup has not opened yet.
     points: BTreeMap<PartitionId, Arc<CutPoint>>,
     /// On the coordinator: the node that retains the state of each partition that the backup has not opened yet.
@@ -39,8 +39,8 @@ impl Cuts {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Cut>> {
         let mut cuts = self.by_id.lock().unwrap_or_else(PoisonError::into_inner);
         cuts.retain(|_, cut| match cut.holders.is_empty() {
-            true => !cut.points.is_empty() && cut.used.elapsed() < UNRENEWED_MAX,
-            false => cut.used.elapsed() < IDLE_MAX,
+            true => !cut.points.is_empty() && cut.last_used.elapsed() < CUT_RENEWAL_TIMEOUT,
+            false => cut.last_used.elapsed() < CUT_IDLE_TIMEOUT,
         });
         cuts
     }
@@ -51,7 +51,7 @@ impl Cuts {
 
     pub(in crate::backup) fn renew(&self, id: u64) {
         if let Some(cut) = self.lock().get_mut(&id) {
-            cut.used = Instant::now();
+            cut.last_used = Instant::now();
         }
     }
 
@@ -69,7 +69,7 @@ impl Cuts {
         self.lock()
             .get_mut(&id)
             .and_then(|cut| cut.holders.remove(&partition))
-            .ok_or_else(expired)
+            .ok_or_else(session_expired_error)
     }
 
     pub(in crate::backup) fn take_point(
@@ -80,7 +80,7 @@ impl Cuts {
         self.lock()
             .get_mut(&id)
             .and_then(|cut| Some((cut.points.remove(&partition)?, cut.outage.clone())))
-            .ok_or_else(expired)
+            .ok_or_else(session_expired_error)
     }
 
     /// Registers or replaces a cut. Returns whether it is new.
@@ -92,14 +92,14 @@ impl Cuts {
     ) -> bool {
         let mut cuts = self.lock();
         let cut = Cut {
-            used: Instant::now(),
+            last_used: Instant::now(),
             points,
             holders,
             outage: StoreOutage::default(),
         };
         let is_new = cuts.insert(id, cut).is_none();
         if cuts.len() > CUTS_MAX
-            && let Some((&oldest, _)) = cuts.iter().min_by_key(|(_, cut)| cut.used)
+            && let Some((&oldest, _)) = cuts.iter().min_by_key(|(_, cut)| cut.last_used)
         {
             cuts.remove(&oldest);
         }
@@ -111,7 +111,7 @@ impl Cuts {
     }
 }
 
-fn expired() -> OperationError {
+fn session_expired_error() -> OperationError {
     OperationError::Rejected(format!(
         "the backup session expired because it was idle, a node restarted, or more than {CUTS_MAX} backups were running; start the backup again"
     ))

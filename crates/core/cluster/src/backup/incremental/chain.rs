@@ -12,7 +12,7 @@ use crate::backup::BackupError;
 use crate::backup::payloads::PayloadId;
 
 /// When a chain has this many links (deltas), its newest links are merged into one.
-const LINKS_MAX: usize = 16;
+const CHAIN_LINKS_MAX: usize = 16;
 /// A delta is split into blobs of this size.
 const BLOB_BYTES: usize = 4 << 20;
 
@@ -75,7 +75,7 @@ pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes,
             .and_then(|delta| delta.apply(&state));
         let pack = link.blobs.first().map_or(0, |blob| blob.pack);
         state = applied.ok_or_else(|| {
-            packs.damage(set, pack, "the backup object contains an invalid delta")
+            packs.mark_damaged(set, pack, "the backup object contains an invalid delta")
         })?;
     }
     Ok(state)
@@ -112,7 +112,7 @@ fn links_to_retain(sizes: &[usize], state_bytes: usize) -> usize {
     if rest > 2 * state_bytes {
         return 0;
     }
-    if sizes.len() < LINKS_MAX {
+    if sizes.len() < CHAIN_LINKS_MAX {
         return sizes.len();
     }
     let outweighs_rest = |size: &&usize| {
@@ -121,7 +121,7 @@ fn links_to_retain(sizes: &[usize], state_bytes: usize) -> usize {
     };
     sizes
         .iter()
-        .take(LINKS_MAX / 2)
+        .take(CHAIN_LINKS_MAX / 2)
         .take_while(outweighs_rest)
         .count()
 }
@@ -142,7 +142,7 @@ mod tests {
             state.insert(iteration * 1_500, 0xff);
             links = extend(set, &mut packs, &links, previous, &state).unwrap();
             packs.flush(set).unwrap();
-            assert!(links.len() <= LINKS_MAX);
+            assert!(links.len() <= CHAIN_LINKS_MAX);
         }
         assert_eq!(load(set, &packs, &links).unwrap(), state);
         assert!(packs.uploaded_bytes < 105_000, "{}", packs.uploaded_bytes);

@@ -12,7 +12,7 @@ use super::protocol::{Fetch, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
 use crate::backup::BackupError;
 
 /// Maximum number of ranges or payloads in one request.
-const BATCH_MAX: usize = 1_024;
+const ITEMS_PER_REQUEST_MAX: usize = 1_024;
 
 /// A node's admin API.
 pub trait Node {
@@ -96,22 +96,26 @@ impl<'a> Snapshot<'a> {
                 continue;
             }
             let length = chunk_length(id);
-            if missing.len() == BATCH_MAX || missing_bytes + length > READ_BYTES_MAX {
-                self.fill(&mut image, &std::mem::take(&mut missing))?;
+            if missing.len() == ITEMS_PER_REQUEST_MAX || missing_bytes + length > READ_BYTES_MAX {
+                self.fetch_ranges_into(&mut image, &std::mem::take(&mut missing))?;
                 missing_bytes = 0;
             }
             missing.push((image.len(), length));
             missing_bytes += length;
             image.resize(image.len() + length, 0);
         }
-        self.fill(&mut image, &missing)?;
+        self.fetch_ranges_into(&mut image, &missing)?;
         if (image.len(), crc32c::crc32c(&image)) != (info.bytes, info.crc32c) {
             return Err(invalid_response("the snapshot's checksum does not match"));
         }
         Ok(image.into())
     }
 
-    fn fill(&self, image: &mut [u8], ranges: &[(usize, usize)]) -> Result<(), BackupError> {
+    fn fetch_ranges_into(
+        &self,
+        image: &mut [u8],
+        ranges: &[(usize, usize)],
+    ) -> Result<(), BackupError> {
         let response = self.fetch(Step::Ranges(ranges.to_vec()))?;
         let mut rest = &response[..];
         for &(offset, length) in ranges {
@@ -125,7 +129,7 @@ impl<'a> Snapshot<'a> {
 
     /// Fetches the payloads at the first few of `indexes`, and at least one.
     pub(super) fn payloads(&self, indexes: &[usize]) -> Result<Vec<Block>, BackupError> {
-        let batch = &indexes[..indexes.len().min(BATCH_MAX)];
+        let batch = &indexes[..indexes.len().min(ITEMS_PER_REQUEST_MAX)];
         let chunk = SnapshotChunk::decode(self.fetch(Step::Payloads(batch.to_vec()))?)
             .map_err(invalid_response)?;
         if !(1..=batch.len()).contains(&chunk.blocks.len()) {

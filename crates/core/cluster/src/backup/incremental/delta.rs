@@ -9,13 +9,13 @@
 use bytes::Bytes;
 
 /// The base (the old version) is hashed in windows of this length, to find matches.
-const WINDOW: usize = 32;
+const WINDOW_BYTES: usize = 32;
 /// The shortest match that is encoded as a copy from the base. A shorter one saves too little.
 const COPY_BYTES_MIN: usize = 16;
-/// After this many bytes without a match, the search advances by [`FAST_STEP`].
-const FAST_AFTER_BYTES: usize = 1024;
-/// Coprime with [`WINDOW`], so the search still visits every alignment.
-const FAST_STEP: usize = 13;
+/// After this many bytes without a match, the search advances by [`FAST_SEARCH_STEP_BYTES`].
+const FAST_SEARCH_AFTER_BYTES: usize = 1024;
+/// Coprime with [`WINDOW_BYTES`], so the search still visits every alignment.
+const FAST_SEARCH_STEP_BYTES: usize = 13;
 
 #[derive(prost::Message)]
 pub(super) struct Delta {
@@ -34,7 +34,7 @@ pub(super) struct Delta {
 impl Delta {
     /// Computes the delta that turns `base` into `target`, in time that is linear in both lengths.
     pub(super) fn between(base: &[u8], target: &[u8]) -> Self {
-        let windows = base.as_chunks::<WINDOW>().0;
+        let windows = base.as_chunks::<WINDOW_BYTES>().0;
         let mut index = vec![0_u32; windows.len() * 2];
         // Of equal windows, the first one is indexed, because it has the longest match within a run of equal bytes.
         for (number, window) in windows.iter().enumerate().rev() {
@@ -48,8 +48,8 @@ impl Delta {
         {
             let number = index[hash(window) % index.len()] as usize;
             if windows[number] == *window {
-                let from = number * WINDOW;
-                let end = at + common_prefix(&base[from..], &target[at..]);
+                let from = number * WINDOW_BYTES;
+                let end = at + common_prefix_length(&base[from..], &target[at..]);
                 if end >= done + COPY_BYTES_MIN {
                     let before = target[done.min(at)..at]
                         .iter()
@@ -66,11 +66,11 @@ impl Delta {
                     }
                     // Resume one window before the mismatch: among similar items, only a window that includes the
                     // differing bytes finds the right item in the base.
-                    at = end - WINDOW;
+                    at = end - WINDOW_BYTES;
                 }
             }
-            at += if at > done + FAST_AFTER_BYTES {
-                FAST_STEP
+            at += if at > done + FAST_SEARCH_AFTER_BYTES {
+                FAST_SEARCH_STEP_BYTES
             } else {
                 1
             };
@@ -108,11 +108,11 @@ impl Delta {
     }
 }
 
-fn hash(window: &[u8; WINDOW]) -> usize {
+fn hash(window: &[u8; WINDOW_BYTES]) -> usize {
     crc32c::crc32c(window) as usize
 }
 
-fn common_prefix(a: &[u8], b: &[u8]) -> usize {
+fn common_prefix_length(a: &[u8], b: &[u8]) -> usize {
     const STRIDE: usize = 128;
     let strides = a.chunks_exact(STRIDE).zip(b.chunks_exact(STRIDE));
     let equal = strides.take_while(|(a, b)| a == b).count() * STRIDE;

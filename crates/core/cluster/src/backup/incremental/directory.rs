@@ -11,7 +11,7 @@ use bytes::Bytes;
 use levada_storage::disk::sync_dir;
 use levada_storage::private;
 
-use super::set::{Store, TEMPORARY};
+use super::set::{Store, TEMPORARY_SUFFIX};
 
 impl Store for PathBuf {
     fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
@@ -53,7 +53,10 @@ impl Store for PathBuf {
                 .create(folder)?;
             sync_dir(&folder.join(".."))?;
         }
-        let temporary = self.join(format!("{name}.{:016x}{TEMPORARY}", rand::random::<u64>()));
+        let temporary = self.join(format!(
+            "{name}.{:016x}{TEMPORARY_SUFFIX}",
+            rand::random::<u64>()
+        ));
         let mut file = private::new_file(&temporary)
             .create_new(true)
             .open(&temporary)?;

@@ -26,12 +26,12 @@ use crate::backup::{cut, remote};
 use crate::operations::{OperationError, Operator};
 
 /// Maximum number of backup runs that a node tracks. The least recently used one is evicted.
-const RUNS_MAX: usize = 1_024;
+const BACKUP_RUNS_MAX: usize = 1_024;
 /// Maximum number of snapshots on a node. The oldest is evicted, so that a killed backup command cannot block the next
 /// backup.
 const SNAPSHOTS_MAX: usize = 4;
 /// The snapshot of an idle run is released after this time, which allows for a slow upload.
-const IDLE_MAX: Duration = Duration::from_secs(300);
+const RUN_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The incremental backup runs that use this node, by ID.
@@ -40,7 +40,7 @@ pub(crate) struct Runs(Mutex<BTreeMap<u64, Run>>);
 
 #[derive(Clone)]
 struct Run {
-    used: Instant,
+    last_used: Instant,
     /// Whether the run has a consistent cut. The cut is taken only when the first partition is opened, so that a run
     /// that fails earlier pauses no writes.
     has_cut: Arc<OnceCell<bool>>,
@@ -62,7 +62,7 @@ impl Runs {
     /// Creates a run, or replaces its snapshot. Returns whether the run is new.
     fn set(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
         let mut runs = self.lock();
-        let used = Instant::now();
+        let last_used = Instant::now();
         let has_cut = runs
             .get(&id)
             .map(|run| run.has_cut.clone())
@@ -71,7 +71,7 @@ impl Runs {
             .insert(
                 id,
                 Run {
-                    used,
+                    last_used,
                     has_cut,
                     snapshot,
                 },
@@ -79,11 +79,11 @@ impl Runs {
             .is_none();
         let too_many_snapshots =
             runs.values().filter(|run| run.snapshot.is_some()).count() > SNAPSHOTS_MAX;
-        if too_many_snapshots || runs.len() > RUNS_MAX {
+        if too_many_snapshots || runs.len() > BACKUP_RUNS_MAX {
             let candidates = runs
                 .iter()
                 .filter(|(_, run)| run.snapshot.is_some() == too_many_snapshots);
-            if let Some((&oldest, _)) = candidates.min_by_key(|(_, run)| run.used) {
+            if let Some((&oldest, _)) = candidates.min_by_key(|(_, run)| run.last_used) {
                 runs.remove(&oldest);
             }
         }
@@ -92,15 +92,15 @@ impl Runs {
 
     fn touch(&self, id: u64) -> Result<Run, OperationError> {
         let mut runs = self.lock();
-        let run = runs.get_mut(&id).ok_or_else(expired)?;
-        run.used = Instant::now();
+        let run = runs.get_mut(&id).ok_or_else(session_expired_error)?;
+        run.last_used = Instant::now();
         Ok(run.clone())
     }
 
     /// Removes the run if it is idle; otherwise returns when to check again.
-    fn expire(&self, id: u64) -> Option<Instant> {
+    fn remove_if_idle(&self, id: u64) -> Option<Instant> {
         let mut runs = self.lock();
-        let deadline = runs.get(&id)?.used + IDLE_MAX;
+        let deadline = runs.get(&id)?.last_used + RUN_IDLE_TIMEOUT;
         if deadline > Instant::now() {
             return Some(deadline);
         }
@@ -109,11 +109,11 @@ impl Runs {
     }
 }
 
-fn set_run(cluster: &Cluster, id: u64, snapshot: Option<Snapshot>) {
+fn set_run_snapshot(cluster: &Cluster, id: u64, snapshot: Option<Snapshot>) {
     if cluster.state.backup_runs.set(id, snapshot.map(Arc::new)) {
         let state = cluster.state.clone();
         cluster.router.spawn(async move {
-            while let Some(deadline) = state.backup_runs.expire(id) {
+            while let Some(deadline) = state.backup_runs.remove_if_idle(id) {
                 tokio::time::sleep_until(deadline).await;
             }
         });
@@ -124,7 +124,7 @@ fn rejected(error: impl std::fmt::Display) -> OperationError {
     OperationError::Rejected(error.to_string())
 }
 
-fn expired() -> OperationError {
+fn session_expired_error() -> OperationError {
     rejected("the backup session expired, or was started on another node; start the backup again")
 }
 
@@ -134,7 +134,7 @@ impl Operator {
     pub async fn backup_start(&self) -> Result<Started, OperationError> {
         let partitions = self.backup_watermarks().await?;
         let run = rand::random();
-        set_run(&self.cluster, run, None);
+        set_run_snapshot(&self.cluster, run, None);
         Ok(Started {
             cluster: self.cluster.router.members().cluster(),
             run,
@@ -221,7 +221,7 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
         let snapshot = cluster.state.backup_runs.touch(fetch.run)?.snapshot;
         snapshot
             .filter(|snapshot| snapshot.partition == partition)
-            .ok_or_else(expired)
+            .ok_or_else(session_expired_error)
     };
     let invalid = || rejected("the requested range is too large or outside the snapshot");
     let mut response = Vec::new();
@@ -258,7 +258,7 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
         Step::Abort => {
             cluster.state.cuts.release(fetch.run);
         }
-        Step::Close => set_run(cluster, fetch.run, None),
+        Step::Close => set_run_snapshot(cluster, fetch.run, None),
     }
     Ok(response.into())
 }
@@ -279,7 +279,7 @@ async fn open(
             .blocking
             .run(move || encode(partition, &frozen, payloads));
         let (snapshot, info) = encoded.await.map_err(rejected)?;
-        set_run(cluster, fetch.run, Some(snapshot));
+        set_run_snapshot(cluster, fetch.run, Some(snapshot));
         image = Some(info);
     }
     Ok(Opened {

@@ -8,13 +8,13 @@ use bytes::Bytes;
 use levada_storage::Cipher;
 
 use super::manifest::{Blob, Pack};
-use super::set::{Set, concurrently, pack_name};
+use super::set::{Set, map_concurrently, pack_name};
 use crate::backup::BackupError;
 
 /// A pack is closed once it has this size.
 pub(super) const PACK_BYTES: usize = 16 << 20;
 /// Maximum number of closed packs that are uploaded together.
-const UPLOADS_MAX: usize = 2;
+const PACKS_PER_UPLOAD_MAX: usize = 2;
 /// Packs with fewer referenced bytes are merged, once there are more than [`SMALL_PACKS_MAX`].
 const SMALL_PACK_BYTES: u64 = 4 << 20;
 const SMALL_PACKS_MAX: usize = 64;
@@ -62,10 +62,10 @@ impl Packs {
     }
 
     pub(super) fn contains(&self, pack: u64) -> bool {
-        self.stored.contains_key(&pack) || self.buffered(pack).is_some()
+        self.stored.contains_key(&pack) || self.buffered_pack(pack).is_some()
     }
 
-    fn buffered(&self, pack: u64) -> Option<&[u8]> {
+    fn buffered_pack(&self, pack: u64) -> Option<&[u8]> {
         let open = self.open.iter().map(|(id, bytes)| (*id, &bytes[..]));
         let unsent = self.unsent.iter().map(|(id, bytes)| (*id, &bytes[..]));
         open.chain(unsent)
@@ -74,7 +74,7 @@ impl Packs {
 
     /// Adds a blob. It is durable after [`Self::flush`].
     pub(super) fn append(&mut self, set: Set<'_>, bytes: &[u8]) -> Result<Blob, BackupError> {
-        if self.unsent.len() >= UPLOADS_MAX {
+        if self.unsent.len() >= PACKS_PER_UPLOAD_MAX {
             self.flush(set)?;
         }
         let (pack, buffer) = self
@@ -107,7 +107,7 @@ impl Packs {
     /// Uploads all buffered blobs.
     pub(super) fn flush(&mut self, set: Set<'_>) -> Result<(), BackupError> {
         self.close();
-        let uploaded = concurrently(&self.unsent, |(id, bytes)| {
+        let uploaded = map_concurrently(&self.unsent, |(id, bytes)| {
             let pack = Pack {
                 backup: self.backup,
                 bytes: bytes.len() as u64,
@@ -129,19 +129,19 @@ impl Packs {
         let runs: Vec<_> = blobs
             .chunk_by(|a, b| a.pack == b.pack && end(a) == u64::from(b.offset))
             .collect();
-        let read = concurrently(&runs, |run| {
+        let read = map_concurrently(&runs, |run| {
             let range = u64::from(run[0].offset)..end(&run[run.len() - 1]);
             let mut bytes = self.read_range(set, run[0].pack, range)?;
-            let opened = run
-                .iter()
-                .map(|blob| self.open_blob(set, blob, bytes.split_to(blob.length as usize)));
+            let opened = run.iter().map(|blob| {
+                self.verify_and_decrypt_blob(set, blob, bytes.split_to(blob.length as usize))
+            });
             opened.collect::<Result<Vec<_>, _>>()
         })?;
         Ok(read.concat())
     }
 
     fn read_range(&self, set: Set<'_>, pack: u64, range: Range<u64>) -> Result<Bytes, BackupError> {
-        if let Some(bytes) = self.buffered(pack) {
+        if let Some(bytes) = self.buffered_pack(pack) {
             return Ok(Bytes::copy_from_slice(
                 &bytes[range.start as usize..range.end as usize],
             ));
@@ -149,15 +149,20 @@ impl Packs {
         let name = self.name(pack);
         match set.0.read_range(&name, range.clone()) {
             Ok(bytes) if bytes.len() as u64 == range.end - range.start => Ok(bytes),
-            Ok(_) => Err(self.damage(set, pack, "the backup object is truncated")),
+            Ok(_) => Err(self.mark_damaged(set, pack, "the backup object is truncated")),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Err(self.damage(set, pack, "the backup object is missing"))
+                Err(self.mark_damaged(set, pack, "the backup object is missing"))
             }
             Err(error) => Err(set.read_error(&name, error)),
         }
     }
 
-    fn open_blob(&self, set: Set<'_>, blob: &Blob, bytes: Bytes) -> Result<Bytes, BackupError> {
+    fn verify_and_decrypt_blob(
+        &self,
+        set: Set<'_>,
+        blob: &Blob,
+        bytes: Bytes,
+    ) -> Result<Bytes, BackupError> {
         let intact = Some(bytes).filter(|bytes| crc32c::crc32c(bytes) == blob.crc32c);
         let opened = intact.and_then(|bytes| match &self.cipher {
             Some(cipher) => cipher
@@ -165,7 +170,7 @@ impl Packs {
                 .ok(),
             None => Some(bytes),
         });
-        opened.ok_or_else(|| self.damage(set, blob.pack, "the backup object is corrupt"))
+        opened.ok_or_else(|| self.mark_damaged(set, blob.pack, "the backup object is corrupt"))
     }
 
     /// Downloads a stored pack and checks its checksum.
@@ -173,7 +178,7 @@ impl Packs {
         if crc32c::crc32c(&self.read_range(set, id, 0..pack.bytes)?) == pack.crc32c {
             return Ok(());
         }
-        Err(self.damage(set, id, "the backup object is corrupt"))
+        Err(self.mark_damaged(set, id, "the backup object is corrupt"))
     }
 
     /// Returns one error for each pack that is missing from the store's `listing`, or has another size there.
@@ -183,12 +188,12 @@ impl Packs {
         listing: &BTreeMap<String, u64>,
     ) -> Vec<BackupError> {
         let check = |(id, pack): (&u64, &Pack)| match listing.get(&pack_name(*id, pack)) {
-            None => Some(self.damage(set, *id, "the backup object is missing")),
+            None => Some(self.mark_damaged(set, *id, "the backup object is missing")),
             Some(bytes) if *bytes < pack.bytes => {
-                Some(self.damage(set, *id, "the backup object is truncated"))
+                Some(self.mark_damaged(set, *id, "the backup object is truncated"))
             }
             Some(bytes) if *bytes > pack.bytes => {
-                Some(self.damage(set, *id, "the backup object is corrupt"))
+                Some(self.mark_damaged(set, *id, "the backup object is corrupt"))
             }
             Some(_) => None,
         };
@@ -200,7 +205,7 @@ impl Packs {
     }
 
     /// Marks a pack as damaged, and returns the error that names it.
-    pub(super) fn damage(&self, set: Set<'_>, pack: u64, reason: &str) -> BackupError {
+    pub(super) fn mark_damaged(&self, set: Set<'_>, pack: u64, reason: &str) -> BackupError {
         self.damaged
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -239,7 +244,7 @@ impl Packs {
 
     /// The packs to rewrite, emptiest first: small ones if there are too many, and mostly unreferenced ones if most
     /// stored bytes are unreferenced.
-    pub(super) fn to_compact(&self, usage: &Usage) -> BTreeSet<u64> {
+    pub(super) fn packs_to_compact(&self, usage: &Usage) -> BTreeSet<u64> {
         let mut packs: Vec<_> = usage
             .iter()
             .filter_map(|(id, used)| Some((*used, self.stored.get(id)?.bytes, *id)))
@@ -282,7 +287,7 @@ mod tests {
             let (mut packs, mut usage, mut uploaded) = (Packs::default(), Usage::new(), 0);
             for id in 0..BACKUPS {
                 let moved = packs
-                    .to_compact(&usage)
+                    .packs_to_compact(&usage)
                     .into_iter()
                     .filter_map(|id| usage.remove(&id));
                 let bytes = added + moved.sum::<u64>();

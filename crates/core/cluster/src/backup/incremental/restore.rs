@@ -9,12 +9,12 @@ use serde::Serialize;
 use super::chain::{self, State};
 use super::manifest::Manifest;
 use super::packs::{PACK_BYTES, Packs};
-use super::set::{Set, Store, backup_of, concurrently, manifest_name};
+use super::set::{Set, Store, backup_id_from_name, manifest_name, map_concurrently};
 use crate::backup::partition_restore::PartitionRestore;
 use crate::backup::{BackupError, Restored, Target};
 
 /// A restore downloads payloads in batches of about this size.
-const BATCH_BYTES: usize = 2 * PACK_BYTES;
+const DOWNLOAD_BATCH_BYTES: usize = 2 * PACK_BYTES;
 /// Only this many of the newest backup IDs are checked for a missing manifest.
 const MISSING_MANIFESTS_MAX: u64 = 1_000;
 
@@ -35,7 +35,7 @@ pub struct Listed {
 }
 
 /// The IDs of the backups that have not expired, oldest first, including those whose manifest is missing.
-fn retained(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
+fn retained_backup_ids(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
     let mut ids = set.backups()?;
     let oldest = match ids.last().map(|newest| set.manifest(*newest)) {
         None | Some(Err(BackupError::Damaged { .. })) => 0,
@@ -49,16 +49,16 @@ fn retained(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
 }
 
 /// The ID below which backups have expired. A writer may delete their objects while they are being read.
-fn oldest_retained(set: Set<'_>) -> Result<u64, BackupError> {
-    Ok(retained(set)?.first().copied().unwrap_or(0))
+fn oldest_retained_id(set: Set<'_>) -> Result<u64, BackupError> {
+    Ok(retained_backup_ids(set)?.first().copied().unwrap_or(0))
 }
 
 /// The backups of a set, oldest first.
 pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
     let set = Set(store);
-    let ids = retained(set)?;
+    let ids = retained_backup_ids(set)?;
     let listing = set.packs()?;
-    let mut backups = concurrently(&ids, |id| {
+    let mut backups = map_concurrently(&ids, |id| {
         let mut listed = Listed {
             id: id.to_string(),
             ..Listed::default()
@@ -79,7 +79,7 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
         Ok(listed)
     })?;
     if backups.iter().any(|backup| backup.error.is_some()) {
-        let oldest = oldest_retained(set)?;
+        let oldest = oldest_retained_id(set)?;
         backups.drain(..ids.partition_point(|id| *id < oldest));
     }
     Ok(backups)
@@ -93,7 +93,7 @@ pub fn restore(
     target: &Target<'_>,
 ) -> Result<(u64, Restored), BackupError> {
     let set = Set(store);
-    let ids = retained(set)?;
+    let ids = retained_backup_ids(set)?;
     let (oldest, newest) = ids
         .first()
         .zip(ids.last())
@@ -115,7 +115,7 @@ pub fn restore(
         && set
             .packs()?
             .keys()
-            .any(|name| backup_of(name) == Some(next))
+            .any(|name| backup_id_from_name(name) == Some(next))
     {
         (target.progress)(&format!(
             "warning: backup {next} uploaded data, but {} does not exist: that backup did not finish, or its manifest was deleted; restoring backup {id}",
@@ -124,7 +124,7 @@ pub fn restore(
     }
     match restore_backup(set, id, target) {
         Err(BackupError::Damaged { path, .. })
-            if oldest_retained(set).is_ok_and(|first| id < first) =>
+            if oldest_retained_id(set).is_ok_and(|first| id < first) =>
         {
             Err(BackupError::Failed(format!(
                 "failed to read {}: backup {id} expired during the restore; stop the backup command or increase its --keep, then restore a newer backup",
@@ -163,8 +163,8 @@ fn restore_backup(set: Set<'_>, id: u64, target: &Target<'_>) -> Result<Restored
             let mut bytes = 0;
             let batches = state.payloads.split_inclusive(|blob| {
                 bytes += blob.length as usize;
-                let is_full = bytes >= BATCH_BYTES;
-                bytes %= BATCH_BYTES;
+                let is_full = bytes >= DOWNLOAD_BATCH_BYTES;
+                bytes %= DOWNLOAD_BATCH_BYTES;
                 is_full
             });
             for batch in batches {

@@ -22,17 +22,17 @@ use super::manifest::{FORMAT, Manifest, Pack};
 use crate::backup::new_cluster::failed;
 use crate::backup::{BackupError, Source};
 
-const MARKER: &str = "backup-set.json";
-const MANIFESTS: &str = "manifests";
-const PACKS: &str = "packs";
+const MARKER_FILE: &str = "backup-set.json";
+const MANIFESTS_FOLDER: &str = "manifests";
+const PACKS_FOLDER: &str = "packs";
 /// The suffix of a file that is still being written to a directory.
-pub(super) const TEMPORARY: &str = ".tmp";
+pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
 /// Maximum size of a manifest, which is enough for two million packs.
 const MANIFEST_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of deletions after one backup, so that a backlog of garbage does not delay the next backup.
-const DELETIONS_MAX: usize = 1_000;
+const DELETIONS_PER_BACKUP_MAX: usize = 1_000;
 /// Maximum number of concurrent requests to the store.
-const REQUESTS_MAX: usize = 8;
+const CONCURRENT_REQUESTS_MAX: usize = 8;
 
 /// A directory or bucket prefix. All methods block the thread.
 pub trait Store: Source {
@@ -47,35 +47,35 @@ pub trait Store: Source {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Marker {
+struct OwnerMarker {
     cluster: String,
 }
 
 /// Whether a store holds a backup set.
 pub fn is_backup_set(store: &dyn Store) -> Result<bool, BackupError> {
     let entries = Set(store).list("")?;
-    Ok(entries.contains_key(MARKER) || entries.contains_key(MANIFESTS))
+    Ok(entries.contains_key(MARKER_FILE) || entries.contains_key(MANIFESTS_FOLDER))
 }
 
 pub(super) fn manifest_name(id: u64) -> String {
-    format!("{MANIFESTS}/{id:012}")
+    format!("{MANIFESTS_FOLDER}/{id:012}")
 }
 
 pub(super) fn pack_name(id: u64, pack: &Pack) -> String {
-    format!("{PACKS}/{:012}-{id:016x}", pack.backup)
+    format!("{PACKS_FOLDER}/{:012}-{id:016x}", pack.backup)
 }
 
 /// The backup that wrote a manifest, a pack or a temporary file.
-pub(super) fn backup_of(name: &str) -> Option<u64> {
+pub(super) fn backup_id_from_name(name: &str) -> Option<u64> {
     name.split_once('/')?.1.get(..12)?.parse().ok()
 }
 
 /// Applies `request` to several items at a time. Stops after the first batch with an error.
-pub(super) fn concurrently<T: Sync, R: Send>(
+pub(super) fn map_concurrently<T: Sync, R: Send>(
     items: &[T],
     request: impl Fn(&T) -> Result<R, BackupError> + Sync,
 ) -> Result<Vec<R>, BackupError> {
-    let batches = items.chunks(REQUESTS_MAX).flat_map(|batch| {
+    let batches = items.chunks(CONCURRENT_REQUESTS_MAX).flat_map(|batch| {
         std::thread::scope(|scope| {
             let threads: Vec<_> = batch
                 .iter()
@@ -139,15 +139,16 @@ impl Set<'_> {
     }
 
     /// Creates the set, or checks that it belongs to `cluster`. Also checks that the store never overwrites.
-    pub(super) fn claim(self, cluster: u64) -> Result<(), BackupError> {
-        let marker = Marker {
+    pub(super) fn create_or_check_owner(self, cluster: u64) -> Result<(), BackupError> {
+        let marker = OwnerMarker {
             cluster: format!("{cluster:016x}"),
         };
         let encoded = Bytes::from(serde_json::to_vec(&marker).map_err(failed)?);
         let entries = self.list("")?;
-        if !entries.contains_key(MARKER) {
+        if !entries.contains_key(MARKER_FILE) {
             let is_known = |name: &str| {
-                [MANIFESTS, PACKS, "lost+found"].contains(&name) || name.ends_with(TEMPORARY)
+                [MANIFESTS_FOLDER, PACKS_FOLDER, "lost+found"].contains(&name)
+                    || name.ends_with(TEMPORARY_SUFFIX)
             };
             if let Some(name) = entries.keys().find(|name| !is_known(name)) {
                 return Err(self.incompatible(&format!(
@@ -158,17 +159,17 @@ impl Set<'_> {
             if let Some(newest) = self.backups()?.last() {
                 self.check_owner(self.manifest(*newest)?.cluster, cluster)?;
             }
-            self.create(MARKER, encoded.clone())?;
+            self.create(MARKER_FILE, encoded.clone())?;
         }
-        let owner = serde_json::from_slice::<Marker>(&self.read(MARKER)?).ok();
+        let owner = serde_json::from_slice::<OwnerMarker>(&self.read(MARKER_FILE)?).ok();
         let owner = owner.and_then(|marker| u64::from_str_radix(&marker.cluster, 16).ok());
         let corrupt = || {
             self.incompatible(&format!(
-                "has a corrupt {MARKER}; delete that object and try again"
+                "has a corrupt {MARKER_FILE}; delete that object and try again"
             ))
         };
         self.check_owner(owner.ok_or_else(corrupt)?, cluster)?;
-        if self.create(MARKER, encoded)? {
+        if self.create(MARKER_FILE, encoded)? {
             return Err(self.incompatible(
                 "is in a store that ignores If-None-Match, which incremental backups need; upgrade the store, or take full backups",
             ));
@@ -195,12 +196,12 @@ impl Set<'_> {
 
     /// The sizes of the packs in the store, by name.
     pub(super) fn packs(self) -> Result<BTreeMap<String, u64>, BackupError> {
-        self.objects(PACKS)
+        self.objects(PACKS_FOLDER)
     }
 
     /// The IDs of all manifests, including expired ones that have not been deleted yet.
     pub(super) fn backups(self) -> Result<BTreeSet<u64>, BackupError> {
-        Ok(manifest_ids(&self.objects(MANIFESTS)?))
+        Ok(manifest_ids(&self.objects(MANIFESTS_FOLDER)?))
     }
 
     pub(super) fn manifest(self, id: u64) -> Result<Manifest, BackupError> {
@@ -242,7 +243,7 @@ impl Set<'_> {
         packs: &mut BTreeMap<String, u64>,
     ) -> Result<bool, BackupError> {
         let oldest = self.manifest(newest.oldest)?;
-        let manifests = self.objects(MANIFESTS)?;
+        let manifests = self.objects(MANIFESTS_FOLDER)?;
         // Stop if a newer backup exists. This is checked after `oldest` is read, because once that backup has expired,
         // a suspended writer can create a different manifest with its ID.
         if manifest_ids(&manifests).last() != Some(&newest.id) {
@@ -256,13 +257,17 @@ impl Set<'_> {
             .collect();
         let expired = manifests
             .keys()
-            .filter(|name| backup_of(name).is_some_and(|id| id < oldest.id));
+            .filter(|name| backup_id_from_name(name).is_some_and(|id| id < oldest.id));
         let unused = packs.keys().filter(|name| {
-            backup_of(name).is_some_and(|id| id <= oldest.id || id == newest.id)
+            backup_id_from_name(name).is_some_and(|id| id <= oldest.id || id == newest.id)
                 && !needed.contains(*name)
         });
-        let garbage: Vec<_> = expired.chain(unused).take(DELETIONS_MAX).cloned().collect();
-        concurrently(&garbage, |name| match self.0.delete_object(name) {
+        let garbage: Vec<_> = expired
+            .chain(unused)
+            .take(DELETIONS_PER_BACKUP_MAX)
+            .cloned()
+            .collect();
+        map_concurrently(&garbage, |name| match self.0.delete_object(name) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(BackupError::io(&self.path(name))(error))
             }
@@ -271,14 +276,14 @@ impl Set<'_> {
         for name in &garbage {
             packs.remove(name);
         }
-        Ok(garbage.len() == DELETIONS_MAX)
+        Ok(garbage.len() == DELETIONS_PER_BACKUP_MAX)
     }
 }
 
 fn manifest_ids(objects: &BTreeMap<String, u64>) -> BTreeSet<u64> {
     objects
         .keys()
-        .filter_map(|name| backup_of(name).filter(|id| manifest_name(*id) == *name))
+        .filter_map(|name| backup_id_from_name(name).filter(|id| manifest_name(*id) == *name))
         .collect()
 }
 
@@ -287,7 +292,7 @@ mod tests {
     use super::*;
 
     /// Returns a manifest whose packs are given as (uploading backup, pack ID), and uploads the packs of backup `id`.
-    fn prepare(set: Set<'_>, id: u64, oldest: u64, packs: &[(u64, u64)]) -> Manifest {
+    fn prepare_backup(set: Set<'_>, id: u64, oldest: u64, packs: &[(u64, u64)]) -> Manifest {
         let mut manifest = Manifest {
             id,
             oldest,
@@ -325,14 +330,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let set = Set(&store);
-        assert!(set.commit(&prepare(set, 1, 1, &[(1, 1), (1, 2)])).unwrap());
-        assert!(set.commit(&prepare(set, 2, 1, &[(1, 2)])).unwrap());
-        assert!(set.commit(&prepare(set, 3, 1, &[(3, 3)])).unwrap());
-        let winner = prepare(set, 4, 2, &[(4, 4)]);
+        assert!(
+            set.commit(&prepare_backup(set, 1, 1, &[(1, 1), (1, 2)]))
+                .unwrap()
+        );
+        assert!(set.commit(&prepare_backup(set, 2, 1, &[(1, 2)])).unwrap());
+        assert!(set.commit(&prepare_backup(set, 3, 1, &[(3, 3)])).unwrap());
+        let winner = prepare_backup(set, 4, 2, &[(4, 4)]);
         assert!(set.commit(&winner).unwrap());
         assert!(set.commit(&winner).unwrap(), "a retry succeeds");
-        assert!(!set.commit(&prepare(set, 4, 2, &[(4, 5)])).unwrap());
-        prepare(set, 5, 3, &[(5, 6)]);
+        assert!(!set.commit(&prepare_backup(set, 4, 2, &[(4, 5)])).unwrap());
+        prepare_backup(set, 5, 3, &[(5, 6)]);
         assert_eq!(collect(set, &winner), "2346");
         assert_eq!(set.backups().unwrap(), BTreeSet::from([2, 3, 4]));
     }
@@ -342,9 +350,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let set = Set(&store);
-        let suspended = prepare(set, 1, 1, &[(1, 9)]);
-        assert!(set.commit(&prepare(set, 1, 1, &[(1, 1)])).unwrap());
-        let newest = prepare(set, 2, 2, &[(1, 1), (2, 2)]);
+        let suspended = prepare_backup(set, 1, 1, &[(1, 9)]);
+        assert!(set.commit(&prepare_backup(set, 1, 1, &[(1, 1)])).unwrap());
+        let newest = prepare_backup(set, 2, 2, &[(1, 1), (2, 2)]);
         assert!(set.commit(&newest).unwrap());
         assert_eq!(collect(set, &newest), "12");
         assert!(!set.commit(&suspended).unwrap());

@@ -24,7 +24,7 @@ use crate::backup::{BackupError, Captures, Gaps, NO_CUT_WARNING};
 /// The default number of backups to retain: one hour's worth at the default interval.
 const RETAINED_BACKUPS_DEFAULT: u32 = 240;
 /// Maximum number of attempts for a backup that restarts because of another writer, damage or a change of the cluster.
-const ATTEMPTS_MAX: usize = 5;
+const BACKUP_ATTEMPTS_MAX: usize = 5;
 
 /// A writer's settings.
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,7 +55,7 @@ impl Context<'_> {
     }
 
     /// Logs a warning if `error` is damage, which the new backup works around. Returns any other error.
-    fn tolerate(&self, error: BackupError) -> Result<(), BackupError> {
+    fn warn_if_damaged(&self, error: BackupError) -> Result<(), BackupError> {
         let BackupError::Damaged { path, reason } = error else {
             return Err(error);
         };
@@ -89,15 +89,15 @@ pub struct Writer {
     /// The backup that the next one builds on. It has no partitions if there is no usable one.
     base: Manifest,
     packs: Packs,
-    partitions: BTreeMap<u32, Tracked>,
+    partitions: BTreeMap<u32, TrackedPartition>,
     /// The packs in the store at the last listing.
-    listing: BTreeMap<String, u64>,
+    pack_listing: BTreeMap<String, u64>,
     /// The packs that this backup rewrites.
-    compacting: BTreeSet<u64>,
+    packs_being_compacted: BTreeSet<u64>,
 }
 
 #[derive(Default)]
-struct Tracked {
+struct TrackedPartition {
     chain: Chain,
     /// Whether the chain lost links to damage, so that it yields an older state than its applied index suggests.
     is_truncated: bool,
@@ -106,7 +106,7 @@ struct Tracked {
     /// The bytes that the partition references in each pack; absent until the chain has been read.
     usage: Option<Usage>,
     /// Payloads that an unfinished attempt has already copied, so that a retry skips them.
-    copied: BTreeMap<PayloadId, Blob>,
+    copied_payloads: BTreeMap<PayloadId, Blob>,
 }
 
 impl Writer {
@@ -121,10 +121,10 @@ impl Writer {
     /// Adds a backup that contains every write acknowledged before the call. `started_ms` is the time of the call.
     pub fn back_up(&mut self, cx: &Context<'_>, started_ms: u64) -> Result<Summary, BackupError> {
         let mut reason = "";
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..BACKUP_ATTEMPTS_MAX {
             reason =
                 "another backup command is writing to the same destination; stop one of the two";
-            match self.attempt(cx, started_ms) {
+            match self.try_back_up(cx, started_ms) {
                 Ok(Some(summary)) => return Ok(summary),
                 Ok(None) => {}
                 Err(error) if !self.packs.drop_damaged() => return Err(error),
@@ -132,7 +132,7 @@ impl Writer {
                 Err(_) if self.is_superseded(cx) => {}
                 Err(error) => {
                     reason = "too many objects are damaged; check the store, then run the backup with --verify";
-                    cx.tolerate(error)?;
+                    cx.warn_if_damaged(error)?;
                 }
             }
         }
@@ -145,7 +145,7 @@ impl Writer {
 
     /// Deletes a batch of expired objects after a backup. Returns whether more remain.
     pub fn collect_garbage(&mut self, store: &dyn Store) -> Result<bool, BackupError> {
-        match Set(store).collect_garbage(&self.base, &mut self.listing) {
+        match Set(store).collect_garbage(&self.base, &mut self.pack_listing) {
             // The oldest manifest is unreadable. Collection resumes when it has expired.
             Err(BackupError::Damaged { .. }) => Ok(false),
             other => other,
@@ -159,21 +159,21 @@ impl Writer {
     }
 
     /// Makes one attempt at a backup. Returns `None` if the backup must start over.
-    fn attempt(
+    fn try_back_up(
         &mut self,
         cx: &Context<'_>,
         started_ms: u64,
     ) -> Result<Option<Summary>, BackupError> {
         let mut started = client::start(cx.node)?;
         self.read_base(cx, &started)?;
-        self.listing = cx.set().packs()?;
-        let damage = self.packs.check_listing(cx.set(), &self.listing);
+        self.pack_listing = cx.set().packs()?;
+        let damage = self.packs.check_listing(cx.set(), &self.pack_listing);
         if !damage.is_empty() && self.is_superseded(cx) {
             return Ok(None);
         }
         damage
             .into_iter()
-            .try_for_each(|error| cx.tolerate(error))?;
+            .try_for_each(|error| cx.warn_if_damaged(error))?;
         self.packs.drop_damaged();
         if self.options.verify {
             // Verification is slow, so the backup starts over afterwards from what is then the newest manifest.
@@ -186,7 +186,7 @@ impl Writer {
             started = client::start(cx.node)?;
             cx.set().check_owner(self.base.cluster, started.cluster)?;
         }
-        self.compacting = self.packs.to_compact(&self.usage());
+        self.packs_being_compacted = self.packs.packs_to_compact(&self.usage());
         let run = started.run;
         let captured = self.capture_all(cx, started);
         let Ok(Some(catalog)) = captured else {
@@ -211,12 +211,12 @@ impl Writer {
                     base = manifest;
                     break;
                 }
-                Err(error) => cx.tolerate(error)?,
+                Err(error) => cx.warn_if_damaged(error)?,
             }
         }
         set.check_owner(base.cluster, started.cluster)?;
         if self.base.cluster != started.cluster || base.id == 0 {
-            set.claim(started.cluster)?;
+            set.create_or_check_owner(started.cluster)?;
         }
         let (key, wrapped) = started.encryption.clone().unzip();
         if wrapped.is_none() && base.key().is_some() {
@@ -249,9 +249,9 @@ impl Writer {
                     .filter(|tracked| tracked.chain == chain);
                 self.partitions.insert(
                     number,
-                    unchanged.unwrap_or(Tracked {
+                    unchanged.unwrap_or(TrackedPartition {
                         chain,
-                        ..Tracked::default()
+                        ..TrackedPartition::default()
                     }),
                 );
             }
@@ -273,7 +273,7 @@ impl Writer {
                 let was_collected = self.is_superseded(cx)
                     && !cx.set().packs()?.contains_key(&pack_name(*id, pack));
                 if !was_collected {
-                    cx.tolerate(error)?;
+                    cx.warn_if_damaged(error)?;
                 }
             }
         }
@@ -310,7 +310,7 @@ impl Writer {
         Ok(!unread.is_empty())
     }
 
-    fn cache(&mut self, partition: u32, state: Bytes) -> &mut Tracked {
+    fn cache(&mut self, partition: u32, state: Bytes) -> &mut TrackedPartition {
         let others = self
             .partitions
             .iter()
@@ -378,7 +378,8 @@ impl Writer {
     ) -> Result<Option<Opened>, BackupError> {
         (cx.progress)(&format!("copying partition {number}"));
         let tracked = self.partitions.entry(number).or_default();
-        let is_usable = |pack: &u64| self.packs.contains(*pack) && !self.compacting.contains(pack);
+        let is_usable =
+            |pack: &u64| self.packs.contains(*pack) && !self.packs_being_compacted.contains(pack);
         let is_reusable = !tracked.is_truncated
             && tracked.chain.gaps == 0
             && !tracked.chain.links.is_empty()
@@ -398,25 +399,27 @@ impl Writer {
             return Ok(None);
         }
         if let Some(info) = opened.image {
-            self.copy(cx, number, snapshot, info)?.chain.applied_index = opened.applied_index;
+            self.copy_partition(cx, number, snapshot, info)?
+                .chain
+                .applied_index = opened.applied_index;
         }
         Ok(Some(opened))
     }
 
-    fn copy(
+    fn copy_partition(
         &mut self,
         cx: &Context<'_>,
         number: u32,
         snapshot: Snapshot<'_>,
         info: ImageInfo,
-    ) -> Result<&mut Tracked, BackupError> {
+    ) -> Result<&mut TrackedPartition, BackupError> {
         let (set, packs) = (cx.set(), &mut self.packs);
         let tracked = self.partitions.entry(number).or_default();
         let previous = match &tracked.cached {
             Some(bytes) => bytes.clone(),
             None => chain::load(set, packs, &tracked.chain.links)?,
         };
-        let known = &mut tracked.copied;
+        let known = &mut tracked.copied_payloads;
         let image = {
             let (state, image) = State::parse(previous.clone())?;
             let stored = image.payloads.into_iter().zip(state.payloads);
@@ -462,16 +465,16 @@ impl Writer {
                 .collect(),
             gaps: unreadable.into_keys().collect(),
         };
-        packs.relocate(set, &mut state.payloads, &self.compacting)?;
+        packs.relocate(set, &mut state.payloads, &self.packs_being_compacted)?;
         let encoded = Bytes::from(state.encode_to_vec());
         state.image = Bytes::new();
         let mut links = chain::extend(set, packs, &tracked.chain.links, previous, &encoded)?;
         for link in &mut links {
-            packs.relocate(set, &mut link.blobs, &self.compacting)?;
+            packs.relocate(set, &mut link.blobs, &self.packs_being_compacted)?;
         }
-        *tracked = Tracked {
+        *tracked = TrackedPartition {
             usage: Some(state.usage(&links)),
-            ..Tracked::default()
+            ..TrackedPartition::default()
         };
         tracked.chain.links = links;
         tracked.chain.gaps = gaps.count;
@@ -513,8 +516,8 @@ impl Writer {
             is_cut,
         };
         // Committing expires older backups, so first check that none of this backup's packs has disappeared meanwhile.
-        self.listing = cx.set().packs()?;
-        if let Some(error) = self.packs.check_listing(cx.set(), &self.listing).pop() {
+        self.pack_listing = cx.set().packs()?;
+        if let Some(error) = self.packs.check_listing(cx.set(), &self.pack_listing).pop() {
             return Err(error);
         }
         if !cx.set().commit(&manifest)? {

@@ -15,12 +15,12 @@ use std::sync::Arc;
 
 use levada_types::{QueueId, Timestamp};
 
-use super::{Catalog, Name, after_name};
+use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError, SubscriptionOutcome, TopicRow};
 
 pub use subscription::Subscription;
-use subscription::{Index, owner_of};
+use subscription::{Index, owner_key};
 
 /// Maximum number of subscriptions that one command drops, which bounds the command's cost.
 pub const SUBSCRIPTIONS_DROPPED_MAX: usize = 1_000;
@@ -86,7 +86,7 @@ impl Catalog {
         after: Option<&str>,
         max: usize,
     ) -> Vec<&TopicRow> {
-        after_name(&self.topics.by_name, account, region, after)
+        ids_after_name(&self.topics.by_name, account, region, after)
             .filter_map(|id| self.topic(id))
             .take(max)
             .collect()
@@ -130,7 +130,10 @@ impl Catalog {
         protocol: &str,
         endpoint: &str,
     ) -> Option<&Arc<Subscription>> {
-        let mut candidates = self.topics.index.candidates(topic, protocol, endpoint);
+        let mut candidates = self
+            .topics
+            .index
+            .ids_by_endpoint_hash(topic, protocol, endpoint);
         candidates.find_map(|number| {
             let found = self.topics.subscriptions.get(&number)?;
             found.matches(topic, protocol, endpoint).then_some(found)
@@ -151,7 +154,7 @@ impl Catalog {
     ) -> Vec<&Arc<Subscription>> {
         let topic = self.topics.rows.get(&topic);
         let numbers = topic.map(|topic| ids_after(&topic.subscriptions, after));
-        self.rows_of(numbers.into_iter().flatten(), max)
+        self.subscriptions_by_ids(numbers.into_iter().flatten(), max)
     }
 
     /// Up to `max` subscriptions that an account owns in a region, to any topic, in ID order, starting after `after`.
@@ -162,9 +165,9 @@ impl Catalog {
         after: u64,
         max: usize,
     ) -> Vec<&Arc<Subscription>> {
-        let owned = self.topics.index.of_owner(&owner_of(account, region));
+        let owned = self.topics.index.ids_by_owner(&owner_key(account, region));
         let numbers = owned.map(|owned| ids_after(owned, after));
-        self.rows_of(numbers.into_iter().flatten(), max)
+        self.subscriptions_by_ids(numbers.into_iter().flatten(), max)
     }
 
     /// Up to `max` unconfirmed subscriptions that were created before `before`, oldest first.
@@ -173,7 +176,7 @@ impl Catalog {
         before: Timestamp,
         max: usize,
     ) -> Vec<&Arc<Subscription>> {
-        self.rows_of(self.topics.index.pending_before(before.as_millis()), max)
+        self.subscriptions_by_ids(self.topics.index.pending_before(before.as_millis()), max)
     }
 
     /// The subscriptions that ever had a replay, in ID order. The topic partition tracks the replay's progress.
@@ -182,7 +185,11 @@ impl Catalog {
         numbers.filter_map(|number| self.subscription(number))
     }
 
-    fn rows_of(&self, numbers: impl Iterator<Item = u64>, max: usize) -> Vec<&Arc<Subscription>> {
+    fn subscriptions_by_ids(
+        &self,
+        numbers: impl Iterator<Item = u64>,
+        max: usize,
+    ) -> Vec<&Arc<Subscription>> {
         numbers
             .filter_map(|number| self.topics.subscriptions.get(&number))
             .take(max)
@@ -392,7 +399,7 @@ impl Catalog {
         }
         let topic = row.topic;
         self.topics.insert(row);
-        self.count_loaded(topic);
+        self.add_loaded_row_to_usage(topic);
     }
 
     /// Inserts a subscription that is read from a snapshot, after its topic.

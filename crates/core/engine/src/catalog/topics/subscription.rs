@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use levada_types::QueueId;
 
 use crate::proto::SubscriptionRow;
-use crate::transfer::spread_of_position;
+use crate::transfer::hash_u64;
 
 /// An immutable snapshot of one subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,7 +140,7 @@ pub(super) struct Index {
 
 impl Index {
     pub(super) fn insert(&mut self, row: &Subscription, region: &str) {
-        let owned = self.by_owner.entry(owner_of(&row.account, region));
+        let owned = self.by_owner.entry(owner_key(&row.account, region));
         owned.or_default().insert(row.number);
         self.by_endpoint.insert((row.hash(), row.number));
         if let Some(token) = row.token() {
@@ -153,7 +153,7 @@ impl Index {
     }
 
     pub(super) fn remove(&mut self, row: &Subscription, region: &str) {
-        let owner = owner_of(&row.account, region);
+        let owner = owner_key(&row.account, region);
         if let Some(owned) = self.by_owner.get_mut(&owner) {
             owned.remove(&row.number);
             if owned.is_empty() {
@@ -168,7 +168,7 @@ impl Index {
         self.replayed.remove(&row.number);
     }
 
-    pub(super) fn of_owner(&self, owner: &str) -> Option<&BTreeSet<u64>> {
+    pub(super) fn ids_by_owner(&self, owner: &str) -> Option<&BTreeSet<u64>> {
         self.by_owner.get(owner)
     }
 
@@ -188,7 +188,7 @@ impl Index {
         old.map(|(_, number)| *number)
     }
 
-    pub(super) fn candidates(
+    pub(super) fn ids_by_endpoint_hash(
         &self,
         topic: u64,
         protocol: &str,
@@ -201,7 +201,7 @@ impl Index {
 }
 
 /// The key under which an account's subscriptions in a region are indexed.
-pub(super) fn owner_of(account: &str, region: &str) -> Box<str> {
+pub(super) fn owner_key(account: &str, region: &str) -> Box<str> {
     [account, "/", region].concat().into()
 }
 
@@ -212,5 +212,5 @@ fn hash(topic: u64, protocol: &str, endpoint: &str) -> u64 {
     let fnv = bytes.fold(0xcbf2_9ce4_8422_2325 ^ topic, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
     });
-    spread_of_position(fnv)
+    hash_u64(fnv)
 }

@@ -8,11 +8,11 @@ use super::{
 };
 
 /// How long deduplication IDs and receive attempt IDs stay valid.
-const WINDOW_MS: u64 = 300_000;
+const DEDUPLICATION_WINDOW_MS: u64 = 300_000;
 
 /// A deduplication id that was used.
 #[derive(Debug)]
-struct Used {
+struct DeduplicationEntry {
     at: u64,
     deduplication: u8,
     group: String,
@@ -35,7 +35,7 @@ pub(crate) struct Fifo {
     settings: Settings,
     messages: Vec<Message>,
     last_position: u64,
-    used: Vec<Used>,
+    used: Vec<DeduplicationEntry>,
     attempts: Vec<Attempt>,
     rank_allocator: RankAllocator,
     /// The delivery rank of each group that was received from and has no in-flight messages now.
@@ -64,8 +64,8 @@ impl Fifo {
         deduplication: u8,
     ) -> (u64, [u8; 16], bool) {
         let by_group = self.settings.deduplicate_by_group;
-        let same = |used: &&Used| {
-            at < used.at + WINDOW_MS
+        let same = |used: &&DeduplicationEntry| {
+            at < used.at + DEDUPLICATION_WINDOW_MS
                 && used.deduplication == deduplication
                 && (!by_group || used.group == group)
         };
@@ -73,7 +73,7 @@ impl Fifo {
             return (used.position, used.id, true);
         }
         let position = self.add(at, id, group);
-        self.used.push(Used {
+        self.used.push(DeduplicationEntry {
             at,
             deduplication,
             group: group.into(),
@@ -237,13 +237,14 @@ impl Fifo {
                 .retain(|attempt| attempt.id != request.attempt);
             self.attempts.push(attempt);
         }
-        self.end_at_once(&got, visibility_ms);
+        self.end_zero_timeout_claims(&got, visibility_ms);
         got
     }
 
     /// Retries an attempt, if it is less than five minutes old and all its claims are unchanged.
     fn repeat(&mut self, at: u64, request: ReceiveRequest) -> Option<ReceiveResult> {
-        let same = |a: &&Attempt| a.id == request.attempt && at < a.first_at + WINDOW_MS;
+        let same =
+            |a: &&Attempt| a.id == request.attempt && at < a.first_at + DEDUPLICATION_WINDOW_MS;
         let attempt = self
             .attempts
             .iter()
@@ -273,12 +274,12 @@ impl Fifo {
             });
             got.claimed.push(m.clone());
         }
-        self.end_at_once(&got, visibility_ms);
+        self.end_zero_timeout_claims(&got, visibility_ms);
         Some(got)
     }
 
     /// Immediately ends claims with a visibility timeout of 0.
-    fn end_at_once(&mut self, got: &ReceiveResult, visibility_ms: u64) {
+    fn end_zero_timeout_claims(&mut self, got: &ReceiveResult, visibility_ms: u64) {
         if visibility_ms == 0 {
             for m in &got.claimed {
                 self.end_claim(m.position, false);

@@ -196,7 +196,7 @@ impl Node {
         for item in self.partition.outbox_after(to, after, max) {
             let record = self.record(item.from_queue.0, item.position);
             assert!(record.is_some(), "an outbox item's record is retained");
-            let record = record.filter(|_| !shipment.has(&item));
+            let record = record.filter(|_| !shipment.has_record(&item));
             shipment.add(item, record);
         }
         shipment

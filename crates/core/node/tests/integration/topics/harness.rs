@@ -154,7 +154,7 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
 }
 
 /// Whether the partition has a current leader whose outboxes are empty.
-fn has_shipped_all(nodes: &[Node], partition: PartitionId) -> bool {
+fn has_empty_outboxes(nodes: &[Node], partition: PartitionId) -> bool {
     let groups = nodes.iter().filter_map(|n| n.replicas().group(partition));
     let leaders = groups.filter(|group| group.is_caught_up_leader());
     leaders.map(|g| g.read(|p| p.outbox_waiting())).max() == Some(0)
@@ -165,7 +165,7 @@ pub(crate) async fn assert_drained(nodes: &[Node], queues: &[Arc<Queue>]) {
     let started = tokio::time::Instant::now();
     // Partition 0 is the catalog.
     for partition in (1..=PARTITIONS).map(PartitionId) {
-        while !has_shipped_all(nodes, partition) {
+        while !has_empty_outboxes(nodes, partition) {
             assert!(started.elapsed() < TIMEOUT, "{partition} is still shipping");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

@@ -21,7 +21,7 @@ use tokio::sync::{oneshot, watch};
 /// Returns the body immediately.
 pub(crate) const ECHO: u32 = 1;
 /// Returns the body after yielding once, so that the server spawns a task.
-pub(crate) const LATER: u32 = 2;
+pub(crate) const ECHO_AFTER_YIELD: u32 = 2;
 /// Never responds.
 pub(crate) const STALL: u32 = 3;
 /// Returns error 7 with the body as its message.
@@ -29,7 +29,7 @@ pub(crate) const FAIL: u32 = 4;
 /// Panics at the first poll.
 pub(crate) const PANIC: u32 = 5;
 /// Returns a body whose size is the `partition` argument.
-pub(crate) const GROW: u32 = 6;
+pub(crate) const SIZED_RESPONSE: u32 = 6;
 /// Returns the [`Caller`] as text.
 pub(crate) const CALLER: u32 = 8;
 /// Panics after the task was spawned.
@@ -37,9 +37,9 @@ pub(crate) const PANIC_LATER: u32 = 9;
 /// Stream method: echoes each item.
 pub(crate) const STREAM_ECHO: u32 = 20;
 /// Stream method: neither receives nor sends.
-pub(crate) const STREAM_HELD: u32 = 21;
+pub(crate) const STREAM_STALL: u32 = 21;
 /// Stream method: echoes one item, dropping its receiver first and its sender afterwards.
-pub(crate) const STREAM_ONE: u32 = 22;
+pub(crate) const STREAM_ECHO_ONCE: u32 = 22;
 /// Stream method: sends items as fast as possible until the peer stops it.
 pub(crate) const STREAM_FLOOD: u32 = 23;
 
@@ -99,7 +99,7 @@ impl PeerHandler for Handler {
     ) -> BoxFuture<'static, Result<Bytes, RemoteError>> {
         match method {
             ECHO => std::future::ready(Ok(body)).boxed(),
-            LATER => async move {
+            ECHO_AFTER_YIELD => async move {
                 tokio::task::yield_now().await;
                 Ok(body)
             }
@@ -126,7 +126,9 @@ impl PeerHandler for Handler {
                 panic!("intentional test panic")
             }
             .boxed(),
-            GROW => std::future::ready(Ok(Bytes::from(vec![7; partition as usize]))).boxed(),
+            SIZED_RESPONSE => {
+                std::future::ready(Ok(Bytes::from(vec![7; partition as usize]))).boxed()
+            }
             CALLER => std::future::ready(Ok(Bytes::from(format!("{from:?}")))).boxed(),
             other => panic!("no method {other}"),
         }
@@ -150,8 +152,8 @@ impl PeerHandler for Handler {
                         }
                     }
                 }
-                STREAM_HELD => std::future::pending().await,
-                STREAM_ONE => {
+                STREAM_STALL => std::future::pending().await,
+                STREAM_ECHO_ONCE => {
                     let item = inbound.next().await;
                     drop(inbound);
                     if let Some(item) = item {
@@ -278,15 +280,19 @@ impl Proxy {
                 };
                 let (near_in, near_out) = near.into_split();
                 let (far_in, far_out) = far.into_split();
-                tokio::spawn(pass(near_in, far_out, watch.subscribe()));
-                tokio::spawn(pass(far_in, near_out, watch.subscribe()));
+                tokio::spawn(forward_bytes(near_in, far_out, watch.subscribe()));
+                tokio::spawn(forward_bytes(far_in, near_out, watch.subscribe()));
             }
         });
         Self { addr, paused }
     }
 }
 
-async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut paused: watch::Receiver<bool>) {
+async fn forward_bytes(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    mut paused: watch::Receiver<bool>,
+) {
     let mut buffer = vec![0; 64 * 1024];
     while let Ok(count) = from.read(&mut buffer).await {
         if count == 0 || paused.wait_for(|paused| !paused).await.is_err() {

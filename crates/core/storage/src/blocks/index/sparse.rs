@@ -31,7 +31,10 @@ impl Index {
     }
 
     /// The segment that is most worth compacting, among those whose next step fits in the free space.
-    pub(in crate::blocks) fn sparse(&mut self, options: &BlockOptions) -> Option<u64> {
+    pub(in crate::blocks) fn next_segment_to_compact(
+        &mut self,
+        options: &BlockOptions,
+    ) -> Option<u64> {
         let now = Instant::now();
         for segment in self.segments.values_mut() {
             if is_sparse(segment) {
@@ -73,8 +76,12 @@ impl Index {
     }
 
     /// Selects the last blocks of a segment for the next compaction step, sorted by key.
-    pub(in crate::blocks) fn next_step(&self, number: u64, options: &BlockOptions) -> Step {
-        let mut step = Step::default();
+    pub(in crate::blocks) fn next_step(
+        &self,
+        number: u64,
+        options: &BlockOptions,
+    ) -> CompactionStep {
+        let mut step = CompactionStep::default();
         let Some(segment) = self.segments.get(&number) else {
             return step;
         };
@@ -121,7 +128,7 @@ impl Index {
 
 /// The blocks that one step of a compaction moves.
 #[derive(Default)]
-pub(in crate::blocks) struct Step {
+pub(in crate::blocks) struct CompactionStep {
     /// The put number and location of each block.
     pub(in crate::blocks) blocks: Vec<(u64, BlockLocation)>,
     /// The offset to which the segment can be truncated after the step.

@@ -47,7 +47,7 @@ impl Writer {
         let Some(path) = self.shared.index().end_step(segment, step.start) else {
             return Ok(());
         };
-        self.shared.index().publish(&self.shared.stats);
+        self.shared.index().publish_stats(&self.shared.stats);
         let file = self.shared.options.disk.open(&path, true);
         // A failed truncation is not fatal: a later step or the next restart frees the space.
         if let Err(error) = file.and_then(|file| file.truncate(step.start)) {

@@ -16,7 +16,7 @@ use crate::log::location::LogFile;
 
 /// How long the writer waits for the Raft log to sync a block's payloads. After that, it copies them instead of linking
 /// to them.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
+const LOG_SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The data that is written for a block: its full records, or a link to the log.
 pub(super) struct StoredForm {
@@ -29,7 +29,7 @@ impl Writer {
     pub(super) fn stored_form(&mut self, block: &PendingWrite) -> io::Result<StoredForm> {
         let options = &self.shared.options;
         let timeout = match options.work {
-            WorkMode::OnThreads => SYNC_TIMEOUT,
+            WorkMode::OnThreads => LOG_SYNC_TIMEOUT,
             WorkMode::Manual => Duration::ZERO,
         };
         if self.can_link

@@ -8,13 +8,13 @@ use super::*;
 use crate::disk::RealDisk;
 
 /// The filler byte that simulates the old contents of a recycled file.
-const STALE: u8 = 0xEE;
+const STALE_BYTE: u8 = 0xEE;
 
 /// A file that rejects unaligned writes, like direct I/O, and records the lengths of the accepted writes.
 struct StrictFile {
     file: Arc<dyn DiskFile>,
     sector: usize,
-    taken: Mutex<Vec<usize>>,
+    write_lengths: Mutex<Vec<usize>>,
 }
 
 impl DiskFile for StrictFile {
@@ -23,7 +23,7 @@ impl DiskFile for StrictFile {
         if !is_aligned || !bytes.as_ptr().addr().is_multiple_of(PAGE_BYTES) {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        self.taken.lock().unwrap().push(bytes.len());
+        self.write_lengths.lock().unwrap().push(bytes.len());
         self.file.write_at(bytes, offset)
     }
 
@@ -59,7 +59,7 @@ struct Harness {
 impl Harness {
     fn new(stale_bytes: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("file"), vec![STALE; stale_bytes]).unwrap();
+        std::fs::write(dir.path().join("file"), vec![STALE_BYTE; stale_bytes]).unwrap();
         Self {
             appender: Self::open(dir.path()),
             dir,
@@ -77,7 +77,7 @@ impl Harness {
         let strict = Arc::new(StrictFile {
             file: self.appender.file.clone(),
             sector,
-            taken: Mutex::default(),
+            write_lengths: Mutex::default(),
         });
         self.appender.direct = Some(strict.clone());
         strict
@@ -85,7 +85,7 @@ impl Harness {
 
     fn append(&mut self, len: usize) {
         let at = self.written.len();
-        // Never zero or `STALE`, and with a period that does not divide the page size.
+        // Never zero or `STALE_BYTE`, and with a period that does not divide the page size.
         self.written
             .extend((at..at + len).map(|n| (n % 199 + 1) as u8));
         let bytes = &self.written[at..];
@@ -107,7 +107,7 @@ impl Harness {
         assert_eq!(found.len(), self.size);
         let (valid, behind) = found.split_at(self.written.len());
         assert!(valid == self.written, "the content differs");
-        assert!(behind.iter().all(|byte| [0, STALE].contains(byte)));
+        assert!(behind.iter().all(|byte| [0, STALE_BYTE].contains(byte)));
     }
 }
 
@@ -165,7 +165,7 @@ fn direct_writes_are_page_aligned_and_bounded() {
         harness.append(len);
     }
     let taken = [PAGE_BYTES, 2 * PAGE_BYTES, WRITE_BYTES_MAX, PAGE_BYTES];
-    assert_eq!(*disk.taken.lock().unwrap(), taken);
+    assert_eq!(*disk.write_lengths.lock().unwrap(), taken);
 }
 
 #[test]
@@ -179,7 +179,10 @@ fn small_writes_zero_ahead_up_to_the_end_of_the_file() {
     }
     let ahead = ZERO_AHEAD_BYTES / PAGE_BYTES;
     let pages = [1 + ahead, 1, ahead, 3, 1];
-    assert_eq!(*disk.taken.lock().unwrap(), pages.map(|n| n * PAGE_BYTES));
+    assert_eq!(
+        *disk.write_lengths.lock().unwrap(),
+        pages.map(|n| n * PAGE_BYTES)
+    );
 }
 
 #[test]
@@ -189,6 +192,6 @@ fn larger_sector_size_falls_back_to_buffered_writes() {
     for len in [4 * PAGE_BYTES - 10, 100, 4 * PAGE_BYTES] {
         harness.append(len);
     }
-    assert_eq!(*disk.taken.lock().unwrap(), [4 * PAGE_BYTES]);
+    assert_eq!(*disk.write_lengths.lock().unwrap(), [4 * PAGE_BYTES]);
     assert!(harness.appender.direct.is_none());
 }

@@ -18,7 +18,7 @@ fn reads_use_the_finest_resolution_of_each_day() {
         run(Level::Minutes, 2 * DAY),
         run(Level::Minutes, 2 * DAY + HOUR),
     ];
-    let found = finest(&runs, &(0..2 * DAY + HOUR));
+    let found = finest_runs(&runs, &(0..2 * DAY + HOUR));
     assert_eq!(found, [runs[0], runs[2], runs[5]]);
 }
 

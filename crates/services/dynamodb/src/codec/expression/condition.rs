@@ -11,7 +11,8 @@ use crate::codec::DynamoDbError;
 type Steps = Vec<ConditionStep>;
 
 /// The ten attribute type names, in the order in which AWS's errors list them.
-const TYPES: [&str; 10] = ["B", "NULL", "SS", "BOOL", "L", "BS", "N", "NS", "S", "M"];
+const ATTRIBUTE_TYPE_NAMES: [&str; 10] =
+    ["B", "NULL", "SS", "BOOL", "L", "BS", "N", "NS", "S", "M"];
 
 impl Parser<'_, '_> {
     /// Parses a complete condition.
@@ -122,12 +123,12 @@ impl Parser<'_, '_> {
             self.check_operand_type("BETWEEN", bound, &["S", "N", "B"])?;
         }
         if let (Operand::Value(low), Operand::Value(high)) = (&low, &high) {
-            self.must_be_in_order(low, high)?;
+            self.check_bounds_order(low, high)?;
         }
         Ok(ConditionStep::Between(operand, low, high))
     }
 
-    fn must_be_in_order(
+    fn check_bounds_order(
         &self,
         low: &AttributeValue,
         high: &AttributeValue,
@@ -224,10 +225,10 @@ impl Parser<'_, '_> {
 
     fn type_name(&mut self) -> Result<String, DynamoDbError> {
         match self.value()? {
-            AttributeValue::S(name) if TYPES.contains(&&*name) => Ok(name),
+            AttributeValue::S(name) if ATTRIBUTE_TYPE_NAMES.contains(&&*name) => Ok(name),
             AttributeValue::S(name) => Err(self.invalid(format_args!(
                 "Invalid attribute type name found; type: {name}, valid types: {{{}}}",
-                TYPES.join(",")
+                ATTRIBUTE_TYPE_NAMES.join(",")
             ))),
             other => Err(self.invalid(format_args!(
                 "Incorrect operand type for operator or function; operator or function: attribute_type, operand type: {}",

@@ -5,15 +5,15 @@ use levada_types::AttributeValue;
 use levada_wire::protocol::tree::{ELEMENT_BYTES, MAP_BYTES};
 
 /// Memory that placeholder substitution may always use, however small the values are.
-const BASE_BYTES: usize = 512 << 10;
+const EXPANSION_BASE_BYTES: usize = 512 << 10;
 /// On top of the base memory, the budget allows this many references to every placeholder.
-const COPIES_MAX: usize = 4;
+const REFERENCES_PER_VARIABLE_MAX: usize = 4;
 /// Maximum memory for all substitutions in a request. It fits one copy of the most memory-intensive 400 KiB item.
 const EXPANDED_BYTES_MAX: usize = 96 << 20;
 
 /// Returns the substitution budget for placeholders whose values total `variable_bytes`.
 pub(super) fn budget(variable_bytes: usize) -> usize {
-    (BASE_BYTES + COPIES_MAX * variable_bytes).min(EXPANDED_BYTES_MAX)
+    (EXPANSION_BASE_BYTES + REFERENCES_PER_VARIABLE_MAX * variable_bytes).min(EXPANDED_BYTES_MAX)
 }
 
 /// The estimated memory of a value, which can be far more than its size as DynamoDB counts it.

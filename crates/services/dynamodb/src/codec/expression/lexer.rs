@@ -41,10 +41,13 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<Token<'_>>, (usize, &str)> {
                 } else {
                     Kind::Value
                 };
-                (kind, 1 + run(&text[at + 1..], is_word))
+                (kind, 1 + matching_prefix_len(&text[at + 1..], is_word_char))
             }
-            c if c.is_ascii_digit() => (Kind::Number, run(&text[at..], |c| c.is_ascii_digit())),
-            c if is_word(c) => (Kind::Word, run(&text[at..], is_word)),
+            c if c.is_ascii_digit() => (
+                Kind::Number,
+                matching_prefix_len(&text[at..], |c| c.is_ascii_digit()),
+            ),
+            c if is_word_char(c) => (Kind::Word, matching_prefix_len(&text[at..], is_word_char)),
             '<' if text[at..].starts_with("<>") || text[at..].starts_with("<=") => (Kind::Sign, 2),
             '>' if text[at..].starts_with(">=") => (Kind::Sign, 2),
             '(' | ')' | '[' | ']' | ',' | '.' | '=' | '<' | '>' | '+' | '-' => (Kind::Sign, 1),
@@ -69,11 +72,11 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<Token<'_>>, (usize, &str)> {
     Ok(tokens)
 }
 
-fn is_word(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
 }
 
-fn run(text: &str, is_in: impl Fn(char) -> bool) -> usize {
+fn matching_prefix_len(text: &str, is_in: impl Fn(char) -> bool) -> usize {
     text.find(|c| !is_in(c)).unwrap_or(text.len())
 }
 

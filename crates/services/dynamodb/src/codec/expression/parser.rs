@@ -9,7 +9,7 @@ use super::{Path, PathStep, Variables};
 use crate::codec::DynamoDbError;
 
 /// How deep an expression's parentheses and functions may be nested.
-const DEPTH_MAX: usize = 128;
+const NESTING_DEPTH_MAX: usize = 128;
 
 /// Reads one expression.
 pub(super) struct Parser<'v, 'a> {
@@ -133,7 +133,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         read: impl FnOnce(&mut Self) -> Result<T, DynamoDbError>,
     ) -> Result<T, DynamoDbError> {
         self.depth += 1;
-        if self.depth > DEPTH_MAX {
+        if self.depth > NESTING_DEPTH_MAX {
             // This message is not verified against AWS.
             return Err(self.invalid("The expression is nested too deeply"));
         }
@@ -233,7 +233,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         let mut paths: Vec<&Path> = paths.collect();
         // After sorting, a path is directly followed by any path nested in it, so comparing neighbors finds every
         // overlap.
-        paths.sort_by_key(|path| order_of(path));
+        paths.sort_by_key(|path| path_sort_key(path));
         for pair in paths.windows(2) {
             let (one, two) = (pair[0], pair[1]);
             if two.0.starts_with(&one.0) {
@@ -253,7 +253,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 }
 
 /// A sort key that orders list indexes before names.
-fn order_of(path: &Path) -> Vec<(u8, String, u32)> {
+fn path_sort_key(path: &Path) -> Vec<(u8, String, u32)> {
     let steps = path.0.iter().map(|step| match step {
         PathStep::Index(index) => (0, String::new(), *index),
         PathStep::Name(name) => (1, name.clone(), 0),

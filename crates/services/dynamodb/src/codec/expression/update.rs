@@ -40,11 +40,12 @@ impl Parser<'_, '_> {
                     }
                     "REMOVE" => update.remove.push(self.path()?),
                     "ADD" => {
-                        let action = self.with_value(section, &["N", "SS", "NS", "BS"])?;
+                        let action =
+                            self.parse_path_and_value(section, &["N", "SS", "NS", "BS"])?;
                         update.add.push(action);
                     }
                     _ => {
-                        let action = self.with_value(section, &["SS", "NS", "BS"])?;
+                        let action = self.parse_path_and_value(section, &["SS", "NS", "BS"])?;
                         update.delete.push(action);
                     }
                 }
@@ -61,7 +62,7 @@ impl Parser<'_, '_> {
         Ok(update)
     }
 
-    fn with_value(
+    fn parse_path_and_value(
         &mut self,
         operator: &str,
         types: &[&str],

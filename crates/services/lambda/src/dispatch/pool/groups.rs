@@ -8,9 +8,9 @@ use tokio::time::Instant;
 use crate::limits::{EMPTY_GROUP_TTL, HOST_TAKEOVER_DELAY};
 
 /// The group that serves every version without dedicated workers.
-const SHARED: &str = "";
+const SHARED_GROUP: &str = "";
 /// The group of function hosts, which replaces the shared group while that is empty. It is not a valid alias.
-pub(crate) const HOSTED: &str = "#hosted";
+pub(crate) const HOSTED_GROUP: &str = "#hosted";
 
 #[derive(Debug, Default)]
 struct Group {
@@ -70,20 +70,24 @@ impl Groups {
         let dedicated = groups
             .iter()
             .find(|name| self.0.get(*name).is_some_and(Group::exists));
-        let fallback = if self.is_supervised() { SHARED } else { HOSTED };
+        let fallback = if self.is_supervised() {
+            SHARED_GROUP
+        } else {
+            HOSTED_GROUP
+        };
         let group = self.0.get_mut(dedicated.map_or(fallback, String::as_str))?;
         group.idle.pop_front()
     }
 
     fn is_supervised(&self) -> bool {
         self.0
-            .get(SHARED)
+            .get(SHARED_GROUP)
             .is_some_and(|group| group.had_workers_within(HOST_TAKEOVER_DELAY))
     }
 
     /// Whether a host is connected, but a supervisor takes precedence.
     pub(super) fn has_standby_host(&self) -> bool {
-        self.0.contains_key(HOSTED) && self.is_supervised()
+        self.0.contains_key(HOSTED_GROUP) && self.is_supervised()
     }
 
     /// The number of idle workers that can be given a job.
@@ -91,7 +95,7 @@ impl Groups {
         let eligible = self
             .0
             .iter()
-            .filter(|(name, _)| *name != HOSTED || !self.is_supervised());
+            .filter(|(name, _)| *name != HOSTED_GROUP || !self.is_supervised());
         eligible.map(|(_, group)| group.idle.len()).sum()
     }
 
@@ -99,20 +103,22 @@ impl Groups {
     pub(super) fn supervised(&self) -> usize {
         self.0
             .iter()
-            .filter(|(name, _)| *name != HOSTED)
+            .filter(|(name, _)| *name != HOSTED_GROUP)
             .map(|(_, group)| group.workers)
             .sum()
     }
 
     /// Whether all jobs use the same group.
     pub(super) fn is_shared(&self) -> bool {
-        self.0.keys().all(|name| name == SHARED || name == HOSTED)
+        self.0
+            .keys()
+            .all(|name| name == SHARED_GROUP || name == HOSTED_GROUP)
     }
 
     /// Whether a host is connected, or a supervisor was recently.
     pub(super) fn can_run_jobs(&self) -> bool {
         self.0
             .iter()
-            .any(|(name, group)| group.workers > 0 || (name != HOSTED && group.exists()))
+            .any(|(name, group)| group.workers > 0 || (name != HOSTED_GROUP && group.exists()))
     }
 }

@@ -130,7 +130,7 @@ impl Pool {
                 until: deadline,
                 started: now,
                 deadline,
-                silent_intervals: 0,
+                missed_heartbeats: 0,
                 is_adopted: true,
                 completion,
             };

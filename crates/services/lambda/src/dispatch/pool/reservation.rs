@@ -8,8 +8,8 @@ use levada_wire::lambda::COLD_START_MAX;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Assignment, HOSTED, Handoff, Job, Outcome, Pool};
-use crate::limits::{SILENT_INTERVALS_MAX, TIMEOUT_GRACE, WORKER_HEARTBEAT_INTERVAL};
+use super::{Assignment, HOSTED_GROUP, Handoff, Job, Outcome, Pool};
+use crate::limits::{MISSED_HEARTBEATS_MAX, TIMEOUT_GRACE, WORKER_HEARTBEAT_INTERVAL};
 
 /// A reserved worker. If dropped unused, the worker returns to the front of its idle queue.
 #[derive(Debug)]
@@ -61,8 +61,8 @@ impl Pool {
                     .filter(|worker| worker.connection != 0)
                 && let Some(assignment) = &mut worker.assignment
             {
-                assignment.silent_intervals += 1;
-                if assignment.silent_intervals >= SILENT_INTERVALS_MAX {
+                assignment.missed_heartbeats += 1;
+                if assignment.missed_heartbeats >= MISSED_HEARTBEATS_MAX {
                     return Err(Interruption::Lost);
                 }
             }
@@ -98,7 +98,7 @@ impl Reservation {
             return None;
         };
         worker.is_reserved = false;
-        let start_max = if worker.group == HOSTED {
+        let start_max = if worker.group == HOSTED_GROUP {
             COLD_START_MAX
         } else {
             Duration::ZERO
@@ -112,7 +112,7 @@ impl Reservation {
                 until: now + job.timeout,
                 started: now,
                 deadline,
-                silent_intervals: 0,
+                missed_heartbeats: 0,
                 is_adopted: false,
                 completion,
             });

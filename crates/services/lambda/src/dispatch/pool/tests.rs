@@ -240,7 +240,7 @@ async fn function_host_gets_jobs_only_after_the_supervisor_has_left() {
     let (hosted, request) = (
         Arc::clone(&pool),
         Poll {
-            group: HOSTED.to_owned(),
+            group: HOSTED_GROUP.to_owned(),
             ..poll("host", None, Intent::Work)
         },
     );

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::*;
 use crate::codec::{RetryPolicy, SubscriptionProtocol};
 use crate::deliver::schedule::{fixed_policy, schedule};
-use crate::limits::{CLAIM_TIME_MIN, FAILING_DELAY_MAX, REPEAT_WAIT_MIN};
+use crate::limits::{CLAIM_TIME_MIN, FAILING_DELAY_MAX, IN_DOUBT_RESEND_DELAY_MIN};
 
 /// An inbox whose messages are numbers. It records the outcome of each.
 #[derive(Default)]
@@ -249,7 +249,12 @@ async fn all_messages_are_delivered_within_in_flight_limit() {
     let status = running.stop().await;
     let state = inbox.state();
     assert_eq!(state.claimed_max, IN_FLIGHT_MAX);
-    assert!(state.claims.iter().all(|count| *count <= CLAIM_MAX));
+    assert!(
+        state
+            .claims
+            .iter()
+            .all(|count| *count <= CLAIM_MESSAGES_MAX)
+    );
     assert!(state.attempts.values().all(|count| *count == 1));
     assert_eq!(
         (status.delivered, status.failed, status.in_flight),
@@ -299,7 +304,10 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     tokio::time::sleep(dead_for).await;
     let tried = transport.tried();
     let pauses = dead_for.as_secs() as usize / FAILING_DELAY_MAX.as_secs() as usize;
-    assert!(tried < pauses + IN_FLIGHT_MAX + CLAIM_MAX, "{tried}");
+    assert!(
+        tried < pauses + IN_FLIGHT_MAX + CLAIM_MESSAGES_MAX,
+        "{tried}"
+    );
     assert!(tried > pauses / 2, "{tried}");
     {
         let mut state = inbox.state();
@@ -465,7 +473,7 @@ async fn stop_delays_resend_of_in_doubt_messages() {
     running.stop().await;
     let mut back = inbox.state().put_back.clone();
     back.sort();
-    assert_eq!(back, [(0, Duration::ZERO), (1, REPEAT_WAIT_MIN)]);
+    assert_eq!(back, [(0, Duration::ZERO), (1, IN_DOUBT_RESEND_DELAY_MIN)]);
 }
 
 #[tokio::test(start_paused = true)]

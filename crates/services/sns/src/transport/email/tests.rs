@@ -20,7 +20,7 @@ use levada_outbound::in_doubt::InDoubtFlag;
 struct Behaviour {
     tls: Option<TlsAcceptor>,
     /// TLS from the first byte, rather than by STARTTLS.
-    is_wrapped: bool,
+    uses_implicit_tls: bool,
     /// The error reply to RCPT TO, if the recipient is rejected.
     recipient_error: Option<&'static str>,
     /// The required login.
@@ -76,15 +76,15 @@ async fn serve(
     mails: Mails,
 ) -> std::io::Result<()> {
     match &behaviour.tls {
-        Some(tls) if behaviour.is_wrapped => {
+        Some(tls) if behaviour.uses_implicit_tls => {
             let stream = tls.accept(stream).await?;
-            talk(stream, true, false, &behaviour, &mails)
+            serve_session(stream, true, false, &behaviour, &mails)
                 .await
                 .map(drop)
         }
         _ => {
             let Some(stream) =
-                talk(stream, true, behaviour.tls.is_some(), &behaviour, &mails).await?
+                serve_session(stream, true, behaviour.tls.is_some(), &behaviour, &mails).await?
             else {
                 return Ok(());
             };
@@ -92,7 +92,7 @@ async fn serve(
                 return Ok(());
             };
             let stream = tls.accept(stream).await?;
-            talk(stream, false, false, &behaviour, &mails)
+            serve_session(stream, false, false, &behaviour, &mails)
                 .await
                 .map(drop)
         }
@@ -100,7 +100,7 @@ async fn serve(
 }
 
 /// Serves an SMTP session until it ends, or until STARTTLS, in which case it returns the stream.
-async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
+async fn serve_session<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     greets: bool,
     offers_tls: bool,
@@ -240,7 +240,7 @@ async fn email_is_sent_only_over_verified_tls_when_required() {
     for (security, is_wrapped) in [(MailSecurity::StartTls, false), (MailSecurity::Tls, true)] {
         let behaviour = Behaviour {
             tls: Some(ours.acceptor(HttpVersion::Http1, None)),
-            is_wrapped,
+            uses_implicit_tls: is_wrapped,
             required_login: Some("\0ann\0secret"),
             ..Behaviour::default()
         };

@@ -7,7 +7,7 @@ use levada_outbound::{CallError, Endpoint, EndpointHealth, HttpPost, Report};
 /// AWS's user agent, which some firewalls require.
 const USER_AGENT: &str = "Amazon Simple Notification Service Agent";
 /// The content type of confirmation messages.
-const DOCUMENT: &str = "text/plain; charset=UTF-8";
+const CONFIRMATION_CONTENT_TYPE: &str = "text/plain; charset=UTF-8";
 
 /// The value of `x-amz-sns-message-type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Post {
         // The delivery policy applies to notifications, not to confirmations.
         let content_type = match self.kind {
             PostKind::Notification => &*self.content_type,
-            _ => DOCUMENT,
+            _ => CONFIRMATION_CONTENT_TYPE,
         };
         set("content-type", content_type)?;
         set("accept-encoding", "gzip,deflate")?;

@@ -23,7 +23,7 @@ use levada_outbound::{Call, CallResponse, Client, Endpoint, Version};
 #[derive(Debug)]
 struct Token {
     bearer: HeaderValue,
-    until: Instant,
+    renew_at: Instant,
 }
 
 /// The slot of one credential's token, empty until it was fetched.
@@ -33,7 +33,7 @@ pub(super) struct TokenSlot(OnceCell<Token>);
 impl TokenSlot {
     fn is_valid(&self) -> bool {
         let token = self.0.get();
-        token.is_none_or(|token| Instant::now() < token.until)
+        token.is_none_or(|token| Instant::now() < token.renew_at)
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) struct Grant<'a> {
 
 impl Grant<'_> {
     async fn fetch(&self, client: &Client, health: EndpointHealth) -> Result<Token, Report> {
-        let body = encoded((self.form)()?);
+        let body = encode_form((self.form)()?);
         let mut headers = HeaderMap::new();
         headers.insert(
             header::CONTENT_TYPE,
@@ -128,7 +128,7 @@ impl Grant<'_> {
     }
 }
 
-fn encoded(form: Vec<(&'static str, String)>) -> Bytes {
+fn encode_form(form: Vec<(&'static str, String)>) -> Bytes {
     let mut body = Serializer::new(String::new());
     body.extend_pairs(form);
     Bytes::from(body.finish())
@@ -147,6 +147,6 @@ fn token(body: &[u8]) -> Option<Token> {
         });
     Some(Token {
         bearer,
-        until: Instant::now() + age.saturating_sub(ACCESS_TOKEN_MARGIN),
+        renew_at: Instant::now() + age.saturating_sub(ACCESS_TOKEN_MARGIN),
     })
 }

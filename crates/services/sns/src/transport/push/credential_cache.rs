@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use ring::digest::{SHA256, digest};
 
-use crate::limits::CREDENTIALS_MAX;
+use crate::limits::CACHED_CREDENTIALS_MAX;
 
 #[derive(Debug)]
 pub(super) struct CredentialCache<V>(Mutex<HashMap<[u8; 32], Arc<V>>>);
@@ -44,7 +44,7 @@ impl<V> CredentialCache<V> {
             return Ok(Arc::clone(known));
         }
         let value = Arc::new(create()?);
-        if all.len() >= CREDENTIALS_MAX {
+        if all.len() >= CACHED_CREDENTIALS_MAX {
             all.clear();
         }
         all.insert(key, Arc::clone(&value));
@@ -81,9 +81,9 @@ mod tests {
         assert!(Arc::ptr_eq(&renewed, &get("a", true)));
         remembered.invalidate(key(&["a"]), &renewed);
         assert!(!Arc::ptr_eq(&renewed, &get("a", true)));
-        for name in 0..2 * CREDENTIALS_MAX {
+        for name in 0..2 * CACHED_CREDENTIALS_MAX {
             get(&name.to_string(), true);
-            assert!(remembered.0.lock().unwrap().len() <= CREDENTIALS_MAX);
+            assert!(remembered.0.lock().unwrap().len() <= CACHED_CREDENTIALS_MAX);
         }
         assert_ne!(key(&["ab", "c"]), key(&["a", "bc"]));
     }

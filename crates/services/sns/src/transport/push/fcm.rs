@@ -21,7 +21,7 @@ use super::{Inner, PushMessage, credential_cache, plain_data};
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
 /// The lifetime of a JWT assertion. Google accepts at most an hour.
-const CLAIM_SECS: u64 = 3_600;
+const ASSERTION_LIFETIME_SECS: u64 = 3_600;
 
 /// A service account. Its `token_uri` is ignored, as only the operator chooses addresses.
 #[derive(Deserialize)]
@@ -95,7 +95,7 @@ fn grant_form(
         "scope": SCOPE,
         "aud": audience,
         "iat": now_secs,
-        "exp": now_secs + CLAIM_SECS,
+        "exp": now_secs + ASSERTION_LIFETIME_SECS,
     });
     let key = JwtKey::rsa(&account.private_key).map_err(|_| bad())?;
     let assertion = key
@@ -120,7 +120,7 @@ pub(super) fn request_body(
                 "fcmV1Message is not a JSON object",
             ));
         }
-        None => migrated(document),
+        None => convert_legacy_message(document),
     };
     let inner = request
         .entry("message")
@@ -150,7 +150,7 @@ pub(super) fn request_body(
 }
 
 /// Converts a message from the legacy format to the new one. Members without an equivalent are left out.
-fn migrated(mut old: Map<String, Value>) -> Map<String, Value> {
+fn convert_legacy_message(mut old: Map<String, Value>) -> Map<String, Value> {
     let mut message = Map::new();
     let mut android = Map::new();
     let mut request = Map::new();
@@ -264,7 +264,7 @@ mod tests {
         });
         let Value::Object(old) = old else { return };
         assert_eq!(
-            Value::Object(migrated(old)),
+            Value::Object(convert_legacy_message(old)),
             json!({
                 "validate_only": true,
                 "message": {

@@ -35,7 +35,7 @@ fn reserved(pairs: &[(&str, &str)]) -> Arc<MessageAttributeMap> {
     Arc::new(pairs.iter().map(attribute).collect())
 }
 
-fn at(addresses: &PushAddresses, trusted: &[&Identity]) -> Push {
+fn push_client(addresses: &PushAddresses, trusted: &[&Identity]) -> Push {
     Push::new(client(trusted), addresses).unwrap()
 }
 
@@ -113,7 +113,7 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
         google_tokens: tokens.url("/token"),
         ..PushAddresses::default()
     };
-    let push = at(&addresses, &[]);
+    let push = push_client(&addresses, &[]);
     let account = json!({
         "client_email": "a@p.iam", "private_key": &*pem, "private_key_id": "k", "project_id": "my-p",
         "token_uri": "http://169.254.169.254/",
@@ -221,7 +221,7 @@ async fn token_request_is_retried_unless_credential_is_rejected() {
             ..PushAddresses::default()
         };
         let message = message("ADM", PushCredentials::default(), plain("x"));
-        let report = send(&at(&addresses, &[]), &message).await;
+        let report = send(&push_client(&addresses, &[]), &message).await;
         assert_eq!((report.verdict, report.status), (verdict, Some(status)));
         assert!(
             report.detail.contains("failed to get an access token"),
@@ -250,7 +250,7 @@ async fn adm_sends_required_headers_and_updates_device_token() {
         amazon_tokens: tokens.url("/token"),
         ..PushAddresses::default()
     };
-    let push = at(&addresses, &[]);
+    let push = push_client(&addresses, &[]);
     let credentials = PushCredentials {
         principal: "id".to_owned(),
         credential: "secret".to_owned(),
@@ -317,7 +317,7 @@ async fn apns_token_auth_uses_one_connection() {
         apns_sandbox: "http://127.0.0.1:1".to_owned(),
         ..PushAddresses::default()
     };
-    let push = at(&addresses, &[&server_identity]);
+    let push = push_client(&addresses, &[&server_identity]);
     let p8 = Identity::new().key_pem;
     let der = PrivatePkcs8KeyDer::from_pem_slice(p8.as_bytes()).unwrap();
     let key = EcdsaKeyPair::from_pkcs8(
@@ -453,7 +453,7 @@ async fn apns_uses_one_connection_per_team_key_and_app() {
         apns: apns.tls_url(""),
         ..PushAddresses::default()
     };
-    let push = at(&addresses, &[&identity]);
+    let push = push_client(&addresses, &[&identity]);
     let keys = [Identity::new().key_pem, Identity::new().key_pem];
     let apps = [
         ("KEY1", 0, "TEAM1", "app.one"),
@@ -488,7 +488,7 @@ async fn apns_uses_client_certificate_if_configured() {
         apns_sandbox: apns.tls_url(""),
         ..PushAddresses::default()
     };
-    let push = at(&addresses, &[&server_identity]);
+    let push = push_client(&addresses, &[&server_identity]);
     let credentials = PushCredentials {
         principal: app.certificate_pem.clone(),
         credential: app.key_pem.clone(),
@@ -525,7 +525,7 @@ async fn apns_uses_client_certificate_if_configured() {
 
 #[tokio::test]
 async fn unsupported_platform_or_missing_key_fails_permanently() {
-    let push = at(&PushAddresses::default(), &[]);
+    let push = push_client(&PushAddresses::default(), &[]);
     let report = send(
         &push,
         &message("BAIDU", PushCredentials::default(), plain("x")),

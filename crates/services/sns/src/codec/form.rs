@@ -13,6 +13,9 @@ use levada_wire::protocol::xml::XmlWriter;
 
 use super::{SnsError, SnsErrorKind};
 
+/// The attributes of a request that has none.
+pub(super) static NO_ATTRIBUTES: BTreeMap<String, String> = BTreeMap::new();
+
 /// Decoding and validation of a request type.
 pub(super) trait Shape: Sized {
     /// Reads the request from a form.

@@ -72,22 +72,17 @@ pub use topic_attributes::{
 };
 pub use topic_policy::{default_policy, is_shared_action};
 
-use std::collections::BTreeMap;
-
 use levada_wire::api::{Api, ErrorFormat, Query};
 use levada_wire::error::AwsError;
 use levada_wire::protocol::form::Form;
 use levada_wire::protocol::{Encoded, Protocol, encode_query};
 
-use form::{ResponseShape, Shape};
+use form::{NO_ATTRIBUTES, ResponseShape, Shape};
 
 /// The `Version` parameter of SNS requests.
 pub const API_VERSION: &str = "2010-03-31";
 
 pub use levada_wire::sns::sequence_number;
-
-/// The attributes of a request that has none.
-static NO_ATTRIBUTES: BTreeMap<String, String> = BTreeMap::new();
 
 /// The API.
 pub static API: Api = Api {

@@ -41,6 +41,8 @@ struct Module {
     defined: BTreeSet<String>,
     /// The paths in the same crate that it depends on.
     imports: Vec<ItemPath>,
+    /// Whether it declares a generated module. Generated files are not read, so names that it does not define belong to that.
+    has_generated_module: bool,
 }
 
 type Modules = BTreeMap<ItemPath, Module>;
@@ -136,7 +138,10 @@ fn modules(files: &[(ItemPath, &str, &str)]) -> Modules {
 }
 
 fn read(module_path: &ItemPath, code: &str, module_paths: &BTreeSet<&ItemPath>) -> Module {
-    let mut module = Module::default();
+    let mut module = Module {
+        has_generated_module: code.contains("/generated/"),
+        ..Module::default()
+    };
     let mut body = String::new();
     for statement in code.split_inclusive(';') {
         let Some(at) = statement.rfind("use ").filter(|at| {
@@ -292,7 +297,7 @@ fn owner(modules: &Modules, path: &[String], steps: usize) -> Option<ItemPath> {
                 .get(glob)
                 .is_some_and(|module| module.defined.contains(name))
         })
-        .or(here)
+        .or(here.filter(|_| !module.has_generated_module || module.defined.contains(name)))
 }
 
 /// The files of each import cycle.
@@ -416,6 +421,19 @@ mod tests {
             ("x/y", "pub fn call() {}"),
         ];
         assert_eq!(found(&apart).len(), 0);
+    }
+
+    #[test]
+    fn importing_a_generated_name_through_the_parent_is_no_cycle() {
+        let parent = "#[path = \"../generated/a.rs\"]\nmod a;\npub use a::*;\nmod y;\nfn call() { y::call() }\nconst N: u8 = 1;";
+        assert_eq!(
+            found(&[("x/mod", parent), ("x/y", "use super::Shape;")]).len(),
+            0
+        );
+        assert_eq!(
+            found(&[("x/mod", parent), ("x/y", "use super::N;")]).len(),
+            1
+        );
     }
 
     #[test]

@@ -36,6 +36,14 @@ def received(node, url, count):
     return [json.loads(message["Body"]) for message in receive_all(client(node, "sqs"), url, count, timeout_s=120)]
 
 
+def distinct_ids(node, url, count):
+    """Receives until `count` different events have arrived. A crash or a clock jump can deliver one twice."""
+    ids = set()
+    while len(ids) < count:
+        ids |= {event["id"] for event in received(node, url, 1)}
+    return ids
+
+
 def next_bodies(node, url):
     """Waits for messages, and deletes them."""
     sqs = client(node, "sqs")
@@ -69,7 +77,7 @@ def test_rules_and_undelivered_events_survive_a_crash_and_a_restore(nodes, tmp_p
     first.kill()
     rule.events = client(second, "events")
     sent |= {rule.put({}) for _ in range(5)}
-    assert {event["id"] for event in received(third, url, 10)} == sent
+    assert distinct_ids(third, url, 10) == sent
     back_up(second, tmp_path / "backup", environment=KEYS)
     with restored(tmp_path / "backup", environment=ENFORCED | second.clock.environment()) as copy:
         assert client(copy, "ssm").get_parameter(Name="rule")["Parameter"]["Value"] == rule.arn
@@ -77,7 +85,7 @@ def test_rules_and_undelivered_events_survive_a_crash_and_a_restore(nodes, tmp_p
         # Skips the visibility timeout of the retries that the killed node had in flight.
         advance([second, third], 60)
         for node, late in urls.items():
-            assert {event["id"] for event in received(node, late, 10)} == sent
+            assert distinct_ids(node, late, 10) == sent
 
 
 def test_each_occurrence_of_a_schedule_fires_once_across_a_failover(nodes):

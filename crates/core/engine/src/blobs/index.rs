@@ -14,8 +14,8 @@ use prost::Message as _;
 use crate::proto::Blob;
 use crate::snapshot::{Reader, Writer};
 
-/// Maximum size of a page, which is small because each write copies one. A larger page is split unless it has only one
-/// entry.
+/// Maximum size of an index page. It is small because each write copies a page. A larger page is split unless it has
+/// only one entry.
 const PAGE_BYTES_MAX: usize = 4 * 1024;
 /// The due time of a blob that is not a timer.
 const NEVER: u64 = u64::MAX;
@@ -80,7 +80,7 @@ fn entries(bytes: &[u8]) -> impl Iterator<Item = (Range<usize>, Entry<'_>)> {
 
 struct Page {
     bytes: Box<[u8]>,
-    /// The lowest due time of its entries.
+    /// The earliest time at which a timer in this page is due; `NEVER` if the page has no timer.
     first_due_at: u64,
 }
 
@@ -236,7 +236,7 @@ mod tests {
 
     use super::*;
 
-    /// A key, and the blob that replaces its entry. Values of these sizes make pages split often.
+    /// Generates a key and its new blob, or `None` for a deletion. The value sizes cause frequent page splits.
     fn any_change() -> impl Strategy<Value = (String, Option<Blob>)> {
         let length = prop_oneof![4 => Just(0), 4 => Just(700), 1 => Just(2 * PAGE_BYTES_MAX)];
         let blob = (length, 0..5_u64).prop_map(|(length, due_at)| Blob {

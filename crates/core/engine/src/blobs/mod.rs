@@ -21,8 +21,8 @@ use crate::snapshot::{QueueRows, Reader, RestoreError, Writer, decode};
 /// The key prefix of blobs that were replaced or deleted, and are retained for their current readers.
 pub const RETIRED_PREFIX: &str = "~";
 
-/// A chunk of at least this size gets its own block. In a shared block, a small live blob would prevent its deletion
-/// from disk.
+/// A chunk of at least this size gets its own block. In a shared block, a small live blob would prevent the large
+/// chunk's disk space from being freed.
 const DEDICATED_BLOCK_BYTES_MIN: usize = 64 * 1024;
 /// The estimated memory of a blob without its key, value and chunks.
 const BLOB_OVERHEAD_BYTES: usize = 128;
@@ -31,14 +31,14 @@ const CHUNK_OVERHEAD_BYTES: usize = 64;
 /// A list response is truncated once it reaches this size.
 const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// The target size of the index's snapshot rows. They are small because sled's cache can exceed its limit by hundreds
-/// of pages, each of up to 16 rows (ADR 3).
+/// The target size of each snapshot row of the blob index. Small rows bound memory use, because sled's cache can exceed
+/// its limit by hundreds of pages, each of up to 16 rows (ADR 3).
 const INDEX_ROW_BYTES: usize = 2 * 1024;
 
-/// Sections of the blob rows in a snapshot. They follow the table's own rows.
+/// The section tags in the keys of a blob store's snapshot rows. These rows sort after the table's own rows.
 pub(crate) const SECTION_VERSION: u8 = 0x10;
 const SECTION_BLOBS: u8 = 0x11;
-/// Offset added to the section numbers of the log's rows.
+/// Added to the section tags of the chunk log's snapshot rows, so that they do not collide with the table's tags.
 const SECTION_LOG: u8 = 0x20;
 
 /// The key under which a replaced or deleted blob is retained for its current readers. `None` for a blob of at most one
@@ -58,7 +58,7 @@ pub(crate) struct Blobs {
     pub(crate) last_version: u64,
     /// The estimated memory of `index`.
     pub(crate) metadata_bytes: u64,
-    /// The total data size of the blobs that are not retired.
+    /// The total data size of the blobs, excluding deleted or replaced blobs that are retained for readers.
     pub(crate) data_bytes: u64,
 }
 
@@ -252,8 +252,8 @@ impl Blobs {
         self.discard(|position| positions.contains(&position))
     }
 
-    /// Removes the blobs that have a chunk missing from a block, which was compacted against a newer state. Returns
-    /// their number.
+    /// Handles a block that was compacted after this state was captured: removes each blob that has a chunk in the
+    /// block but not in `present`. Returns the number of removed blobs.
     pub(crate) fn adopt_compacted_block(&mut self, first: u64, present: &[u64]) -> u64 {
         let Some(positions) = self.log.span_of(first) else {
             return 0;
@@ -300,7 +300,7 @@ impl Blobs {
         self.log.encode(&mut rows.with_section_offset(SECTION_LOG));
     }
 
-    /// Reads one row of [`Self::encode`].
+    /// Loads one snapshot row that [`Self::encode`] wrote.
     pub(crate) fn load(
         &mut self,
         section: u8,

@@ -160,7 +160,7 @@ fn compaction_retains_the_chunks_of_remaining_and_renamed_blobs() {
 }
 
 #[test]
-fn adopting_a_compacted_block_removes_only_blobs_with_missing_chunks() {
+fn recovery_with_a_compacted_block_removes_only_blobs_with_missing_chunks() {
     let (mut partition, records) = partition_with_a_block();
     let (block, compacted) = (
         partition.blocks()[0],
@@ -193,7 +193,7 @@ fn index_row_with_out_of_order_keys_is_rejected() {
 
 proptest! {
     #[test]
-    fn every_live_position_belongs_to_one_blob(writes in vec(any_write(), 0..40)) {
+    fn every_live_log_record_belongs_to_one_blob(writes in vec(any_write(), 0..40)) {
         let (mut blobs, mut effects) = (Blobs::new(TABLE), Effects::default());
         for write in writes.into_iter().chain([BlobWrite::delete_prefix("")]) {
             blobs.write(write, Timestamp::ZERO, &mut effects);

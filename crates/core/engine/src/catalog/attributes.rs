@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn value_is_compared_with_configured_value_or_default() {
+    fn effective_value_is_the_configured_value_or_else_the_default() {
         let plain = row("a", &[("DelaySeconds", "5")]);
         assert!(has_effective_value(&plain, "DelaySeconds", "5"));
         assert!(!has_effective_value(&plain, "DelaySeconds", "0"));

@@ -13,7 +13,7 @@ use crate::table::FEED_RETENTION_HOURS;
 pub const CHANGE_FEED_REGION: &str = "table-events";
 
 impl Catalog {
-    /// Creates a stream for each new feed of `table`.
+    /// Creates a stream for each change feed of `table` that has none yet.
     pub(super) fn create_feed_streams(
         &mut self,
         at: Timestamp,
@@ -27,7 +27,7 @@ impl Catalog {
                     self.stream_by_name(&table.account, CHANGE_FEED_REGION, name)
                         .is_none()
                 });
-            // `set_stream` assigns these IDs.
+            // `set_stream` below assigns the next two IDs to the stream and to its shard's log.
             (feed.stream, feed.log) = (self.next_queue, self.next_queue + 1);
             let row = StreamRow {
                 account: table.account.clone(),
@@ -83,7 +83,7 @@ impl Catalog {
                 source.is_closed = true;
                 row.set_status(StreamStatus::Updating);
             }
-            // Cannot fail, because the version is current.
+            // The update cannot fail, because `if_version` is the row's current version.
             let _ = self.set_stream(
                 at,
                 SetStream {

@@ -6,12 +6,12 @@
 use crate::proto::{ShardEpoch, ShardRow};
 
 impl ShardRow {
-    /// The epoch of new records.
+    /// The shard's current epoch: the time of its last restore in milliseconds, or 0 if it was never restored.
     pub fn epoch(&self) -> u64 {
         self.epoch_of(u64::MAX)
     }
 
-    /// The epoch in which a position was written.
+    /// The epoch in which the record at `position` was written: the time of the preceding restore, or 0 if none.
     pub fn epoch_of(&self, position: u64) -> u64 {
         self.epochs
             .iter()
@@ -19,8 +19,8 @@ impl ShardRow {
             .map_or(0, |epoch| epoch.at)
     }
 
-    /// The position at which a reader resumes, given its next `position` as of the epoch or time `as_of`. If a later
-    /// restore lost that position, this is the first position of the restore's epoch.
+    /// The position at which a reader resumes, given the `position` that it saved at the epoch or time `as_of`. If a
+    /// later restore lost that position, the reader resumes at the first record written after the restore.
     pub fn resume_position(&self, position: u64, as_of: u64) -> u64 {
         self.epochs
             .iter()

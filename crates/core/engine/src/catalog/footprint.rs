@@ -9,17 +9,17 @@ use levada_types::memory::of_text;
 
 use crate::proto::{CreateQueue, QueueRow, StreamRow, SubscriptionRow, TableRow, TopicRow};
 
-/// Bytes of a row with its index entries.
+/// The estimated fixed memory cost of a catalog row and its index entries.
 const ROW_BYTES: u64 = 1_024;
-/// Bytes of an attribute or tag, excluding its text.
+/// The estimated memory of an attribute or tag, excluding its text.
 const ENTRY_BYTES: u64 = 128;
-/// Bytes of the state of an empty queue, shard or table in one partition.
+/// The estimated memory of an empty queue, shard or table in one partition.
 const PARTITION_STATE_BYTES: u64 = 2_048;
-/// Bytes of one topic partition. With three of them, a topic takes about 3.4 KiB in total.
+/// The estimated memory of one topic partition. A topic with three partitions takes about 3.4 KiB in total.
 const TOPIC_PARTITION_BYTES: u64 = 768;
-/// Bytes of an idle background worker, such as that of a delivery stream or pipe.
+/// The estimated memory of an idle background worker, such as that of a delivery stream or pipe.
 const WORKER_BYTES: u64 = 24 * 1_024;
-/// The kinds of catalog values that each have a background worker.
+/// The kinds of catalog key-value entries for which each entry has its own background worker.
 const WORKER_VALUE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
 /// Appended to a region to form the pseudo-region that holds the streams of its log groups.
 pub const LOG_GROUP_REGION_SUFFIX: &str = "-logs";
@@ -40,7 +40,7 @@ pub(super) const CLUSTER_VALUE_KINDS: [&str; 8] = [
 /// The estimated memory of a row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Footprint {
-    /// `None` for a row of the cluster itself.
+    /// The account that the row counts against; `None` for a cluster-wide row.
     pub(super) owner: Option<AccountId>,
     pub(super) bytes: u64,
 }
@@ -142,7 +142,7 @@ impl Footprint {
         )
     }
 
-    /// A value belongs to the account whose ID is the first component of its name.
+    /// The estimated memory of a catalog key-value entry. It counts against the account whose ID starts its name.
     pub(super) fn for_value(kind: &str, name: &str, value: &[u8]) -> Self {
         if CLUSTER_VALUE_KINDS.contains(&kind) {
             return Self::default();

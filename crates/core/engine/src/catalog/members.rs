@@ -95,7 +95,7 @@ impl Members {
         self.placement.load(row);
     }
 
-    /// The state that a snapshot stores in addition to the rows.
+    /// The membership state that a snapshot stores outside the member and placement rows, such as the versions.
     pub(super) fn head(&self) -> CatalogHead {
         CatalogHead {
             members_version: self.version,
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn placement_based_on_stale_version_is_rejected() {
+    fn replica_placement_based_on_stale_version_is_rejected() {
         let mut members = three_members();
         let place = |members: &mut Members, nodes: Vec<u64>, if_version| {
             let row = proto::PartitionRow {

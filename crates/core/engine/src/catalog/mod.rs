@@ -57,7 +57,7 @@ pub struct Catalog {
     resource_counts: BTreeMap<u32, usize>,
     next_queue: u64,
     move_tasks: BTreeMap<u64, proto::MoveTaskRow>,
-    /// The tasks of each source queue, oldest first; at most [`move_tasks::TASKS_RETAINED_MAX`].
+    /// The move tasks of each source queue, oldest first; at most [`move_tasks::TASKS_RETAINED_MAX`].
     move_tasks_by_source: BTreeMap<u64, Vec<u64>>,
     next_move_task: u64,
     members: members::Members,
@@ -106,7 +106,8 @@ impl Name {
         Self(s.into())
     }
 
-    /// Rejects components with a slash, which could give two queues the same key. Gateways already reject them.
+    /// Rejects an account, region or name with a slash, which could give two queues the same key. Gateways already
+    /// reject such names.
     fn check(components: [&str; 3]) -> Result<(), proto::CatalogError> {
         if components.iter().any(|component| component.contains('/')) {
             return Err(proto::CatalogError::Unspecified);
@@ -216,12 +217,12 @@ impl Catalog {
         QueueId(self.next_queue)
     }
 
-    /// A move task, active or finished, as long as it is retained.
+    /// Looks up an active or finished message move task (SQS redrive). `None` if it is no longer retained.
     pub fn move_task(&self, task: u64) -> Option<&proto::MoveTaskRow> {
         self.move_tasks.get(&task)
     }
 
-    /// The recent tasks of a source queue, newest first.
+    /// The recent message move tasks of a source queue, newest first.
     pub fn move_tasks(&self, source: QueueId) -> Vec<&proto::MoveTaskRow> {
         let tasks = self.move_tasks_by_source.get(&source.0);
         tasks
@@ -232,7 +233,7 @@ impl Catalog {
             .collect()
     }
 
-    /// The active tasks: those that are running or being cancelled.
+    /// The message move tasks that are running or being cancelled.
     pub fn running_move_tasks(&self) -> Vec<&proto::MoveTaskRow> {
         self.move_tasks
             .values()
@@ -314,7 +315,7 @@ impl Catalog {
     }
 }
 
-/// The IDs of an account's entries in a region, in name order, starting after `after`.
+/// The IDs of an account's resources in a region, in name order, starting after the name `after`.
 fn ids_after_name<'a>(
     names: &'a BTreeMap<Name, u64>,
     account: &str,

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn set_rejects_invalid_rows_and_never_clears_started() {
+    fn placement_update_rejects_invalid_rows_and_never_clears_the_started_flag() {
         let mut placement = Placement::default();
         let mut effects = Effects::default();
         let mut set = |placement: &mut Placement, row| {

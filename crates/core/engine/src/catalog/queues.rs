@@ -246,8 +246,8 @@ impl Catalog {
         }
     }
 
-    /// Called when the queue with this name is created, grown or deleted. Partitions refer to a redrive target by ID,
-    /// so each queue whose policy names it gets a new version, and with it a new configuration.
+    /// Increments the version of each queue whose redrive policy names `target`, after `target` was created, deleted or
+    /// given more partitions. Those queues need a new configuration, which holds the target's ID and partitions.
     pub(super) fn redrive_target_changed(&mut self, target: &Name, effects: &mut Effects) {
         let Some(sources) = self.by_redrive_target.get(target) else {
             return;

@@ -25,7 +25,7 @@ use crate::proto;
 use crate::snapshot::{ROW_BYTES, RestoreError, Rows, Table, decode};
 
 impl Catalog {
-    /// Writes rows of `Table::Catalog`.
+    /// Writes the catalog's state as snapshot rows of `Table::Catalog`.
     pub(crate) fn encode(&self, rows: &mut Rows) {
         for (kind, name, row) in self.values.rows() {
             let key = [b"v", kind.as_bytes(), b"\0", name.as_bytes()].concat();
@@ -93,7 +93,7 @@ impl Catalog {
         }
     }
 
-    /// Reads one row. `key` excludes the table prefix.
+    /// Loads one snapshot row into the catalog. `key` excludes the table prefix.
     pub(crate) fn load(&mut self, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
         match key.first() {
             Some(b'd') => {

@@ -19,7 +19,7 @@ pub(super) struct Streams {
     by_name: BTreeMap<Name, u64>,
     /// The stream ID for each shard log.
     logs: BTreeMap<u64, u64>,
-    /// The stream ID for each stream queue.
+    /// Maps the ID of each stream queue (a queue that reads a stream) to the ID of its stream.
     queues: BTreeMap<u64, u64>,
     queues_by_name: BTreeMap<Name, u64>,
 }
@@ -187,7 +187,8 @@ impl Catalog {
         }
     }
 
-    /// Starts an epoch in each open shard, at the position that `ends` has for its log. For `partition::recovery`.
+    /// Records a restore in each open shard by starting a new epoch at the shard's next position. `ends` maps shard
+    /// log IDs to those positions. Used by `partition::recovery`.
     pub(crate) fn start_epoch(&mut self, at: Timestamp, ends: &BTreeMap<u64, u64>) {
         let shards = self
             .streams
@@ -500,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn shard_config_includes_only_started_queues() {
+    fn shard_config_omits_stream_queues_until_their_start_is_resolved() {
         let mut catalog = Catalog::default();
         let mut row = orders(&mut catalog);
         row.queues.push(queue("a"));

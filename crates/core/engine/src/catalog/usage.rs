@@ -59,10 +59,10 @@ impl MetadataUsage {
 /// The effect of a command on an account's metadata usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Growth {
-    /// `None` if the command cannot enlarge an account's rows.
+    /// The account whose usage changes; `None` if the command cannot enlarge any account's rows.
     pub owner: Option<AccountId>,
-    /// The change in bytes. Negative only for `SetValues`: other commands can succeed without freeing the predicted
-    /// bytes, so they count as 0.
+    /// The predicted change in usage. Only `SetValues` reports a decrease. For other commands a decrease counts as 0,
+    /// because they can succeed without freeing the predicted bytes.
     pub bytes: i64,
     /// Whether the command creates a row of the account.
     pub creates: bool,
@@ -190,7 +190,7 @@ impl Catalog {
                     Footprint::for_subscription(row, partition_count),
                 )
             }
-            // Listed one by one, so that a new command cannot be overlooked.
+            // There is no wildcard arm, so that the compiler reports a new command that is not handled here.
             Kind::ChangeMembers(_)
             | Kind::DeleteQueue(_)
             | Kind::DropStream(_)
@@ -207,8 +207,8 @@ impl Catalog {
         }
     }
 
-    /// The ID of the row that a command creates, changes or deletes. Values and deleted subscriptions are counted where
-    /// they change, because one command can affect many.
+    /// The ID of the resource row that a command creates, changes or deletes. `None` for key-value writes and
+    /// subscription deletions, which update the usage themselves because one command can affect many rows.
     pub(super) fn addressed_row(&self, command: &Kind) -> Option<u64> {
         let stored_or_next = |id, if_version| if if_version == 0 { self.next_queue } else { id };
         Some(match command {

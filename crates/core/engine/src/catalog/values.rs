@@ -22,23 +22,23 @@ const VALUE_BYTES_MAX: usize = 256 * 1024;
 const TOTAL_BYTES_MAX: usize = 768 * 1024 * 1024;
 /// Capacity beyond `TOTAL_BYTES_MAX` that only IAM values and cluster settings may use.
 const RESERVE_BYTES: usize = 64 * 1024 * 1024;
-/// The total size limit before format 6, which has no reserve and counts both the old and the new bytes of a replaced
-/// value.
+/// Maximum size of all values before data format 6. Those formats reserve no capacity for IAM, and count both the old
+/// and the new bytes of a replaced value.
 const LEGACY_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// The prefix of the kinds that hold users, roles, policies and access keys.
 pub const IAM_KIND_PREFIX: &str = "iam/";
 /// Maximum number of writes in one command.
 const WRITES_PER_COMMAND_MAX: usize = 256;
 
-/// Kind and name.
+/// The key of a catalog value: its kind (a namespace, such as `iam/key`) and its name.
 type Key = (Box<str>, Box<str>);
 
-/// All values.
+/// The catalog's key-value store.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Values {
     rows: BTreeMap<Key, Value>,
     bytes: usize,
-    /// The last assigned version.
+    /// The version that was assigned to the most recent write of any value.
     pub(super) version: u64,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Values {
 pub struct Value {
     /// The value's contents.
     pub bytes: Bytes,
-    /// Changes with each write.
+    /// The value's version, which increases with each write.
     pub version: u64,
     /// The encoded row, of which `bytes` is a slice. Snapshots share it instead of copying all values.
     row: Bytes,
@@ -68,7 +68,7 @@ impl proto::ValueWrite {
         CLUSTER_VALUE_KINDS.contains(&self.kind.as_str())
     }
 
-    /// The account in the value's name.
+    /// The account whose ID starts the value's name; `None` for a cluster-wide value.
     pub fn owner(&self) -> Option<levada_types::AccountId> {
         Footprint::for_value(&self.kind, &self.name, &[]).owner
     }
@@ -110,7 +110,7 @@ impl Catalog {
         self.values.version
     }
 
-    /// Whether the values are so close to the size limit of formats before 6 that those formats may reject writes.
+    /// Whether the total size of the values is so close to the limit of data formats before 6 that a write may fail.
     pub fn needs_reserve(&self) -> bool {
         self.values.bytes + VALUE_BYTES_MAX > LEGACY_BYTES_MAX
     }

@@ -28,8 +28,8 @@ impl Partition {
             .iter()
             .position(|condition| !table.blobs.satisfies(condition));
         let is_full = (1..=metadata_bytes).contains(&command.metadata_bytes_max);
-        // Only a timer write returns the blob's version. Outcomes are replicated state, so other writes must return 0,
-        // as in earlier formats.
+        // The blob's version is returned only if the last write sets a due time. Other writes must return 0, as in
+        // earlier data formats, because outcomes are replicated state.
         let sets_timer = command.writes.last().is_some_and(|write| write.due_at != 0);
         if failed.is_none() && !is_full {
             for write in command.writes {
@@ -63,7 +63,7 @@ impl Partition {
         }
     }
 
-    /// The size of a table's blobs, including metadata and excluding the data of retired blobs.
+    /// The size of a table's blobs, including metadata. Excludes deleted data that is retained for current readers.
     pub fn blob_bytes(&self, table: QueueId) -> u64 {
         let table = self.tables.get(&table);
         table.map_or(0, |table| {

@@ -63,7 +63,7 @@ impl Partition {
         .unwrap_or_else(outcome::Kind::Misconfigured)
     }
 
-    /// Switches to a later format. Each queue caches the format, so that its commands need no lookup.
+    /// Upgrades the partition to a later data format, and updates the copy of the format that each queue caches.
     fn raise_format(&mut self, number: u32) -> outcome::Kind {
         if let Some(format) =
             Format::from_number(u64::from(number)).filter(|format| *format > self.format)
@@ -76,7 +76,7 @@ impl Partition {
         done()
     }
 
-    /// Runs `f` on a queue that has at least configuration `version`, and reschedules it.
+    /// Runs `f` on a queue whose configuration version is at least `version`, then updates the queue's next deadline.
     fn on_queue<T>(
         &mut self,
         queue: u64,
@@ -136,7 +136,8 @@ impl Partition {
         Ok(outcome::Kind::Send(SendOutcome { sent }))
     }
 
-    /// Stores all messages or none, which preserves their order when the sender retries.
+    /// Sends to a FIFO queue unless the fencing token is stale. Stores all messages or none, which preserves their
+    /// order when the sender retries.
     fn fenced_send(
         &mut self,
         c: proto::FencedSend,
@@ -380,8 +381,8 @@ impl Partition {
         done()
     }
 
-    /// Applies the items of a source partition that were not applied before. Skips items for a dropped queue. Stops at
-    /// an item for an unknown queue: earlier items stay applied, and the source resends the rest.
+    /// Enqueues the messages from another partition's outbox, skipping duplicates and those for a dropped queue. Stops
+    /// at a message for an unknown queue: earlier messages stay enqueued, and the source resends the rest.
     fn deliver(
         &mut self,
         c: Deliver,
@@ -429,8 +430,8 @@ impl Partition {
         done()
     }
 
-    /// Moves messages into outboxes. Skips a message unless it is ready (generation 0) or claimed with the given
-    /// generation.
+    /// Moves messages into outboxes for transfer to other queues. Each move gives the receipt generation of the claim
+    /// that it ends, or 0 for a ready message. A message that is in any other state is skipped.
     fn move_out(
         &mut self,
         c: MoveOut,
@@ -493,8 +494,8 @@ impl Partition {
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
 
-    /// Whether the catalog is full and its format predates the reserve, so that even shrinking a value or changing IAM
-    /// may fail.
+    /// Whether the catalog's key-value store is full in a data format before 6. Those formats reserve no capacity, so
+    /// even shrinking a value or changing IAM may fail.
     pub fn is_catalog_frozen(&self) -> bool {
         !self.format.has_catalog_reserve()
             && self

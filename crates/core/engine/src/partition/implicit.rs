@@ -18,7 +18,7 @@ impl Partition {
         if self.dropped.contains_key(&id) {
             return None;
         }
-        // All replicas must agree on these values, so changing one requires a new format.
+        // All replicas must agree on this configuration, so changing it requires a new data format.
         let config = QueueConfig {
             queue: id.0,
             version: 1,

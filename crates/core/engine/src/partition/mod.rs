@@ -57,9 +57,9 @@ pub struct Partition {
     /// Topic partitions.
     topics: BTreeMap<LogId, Topic>,
     transactions: Transactions,
-    /// For each stream queue, the local shards that it reads. Mirrors `Shard::queues`.
+    /// For each stream queue (a queue that reads a stream), its shards in this partition. Mirrors `Shard::queues`.
     stream_queues: BTreeMap<u64, BTreeSet<LogId>>,
-    /// Logs by the time at which `advance` next has work for them. Mirrors `due` of each queue, shard and topic.
+    /// Queues, shards and topics by their next deadline, such as a visibility timeout. Mirrors the `due` field of each.
     due: BTreeSet<(Timestamp, LogId)>,
     dropped: BTreeMap<QueueId, Timestamp>,
     /// The entries of `dropped`, ordered by time for expiry.
@@ -95,9 +95,9 @@ impl Partition {
         }
     }
 
-    /// Applies one log entry at `at`, or at the previous timestamp if that is later. First ends the claims, delays and
-    /// retentions that are due, then applies each command in order. Returns one outcome per command, or none if the
-    /// proposer has already acknowledged them.
+    /// Applies one log entry at time `at`, or at the previous timestamp if that is later. First processes expired
+    /// visibility timeouts, delays and retention periods, then applies each command in order. Returns one outcome per
+    /// command, or none for a duplicate proposal whose outcomes the proposer has already acknowledged.
     pub fn apply(
         &mut self,
         at: Timestamp,
@@ -154,8 +154,8 @@ impl Partition {
         }
     }
 
-    /// Ends the claims, delays and retentions that are due, and evicts expired proposers, transaction tokens and
-    /// tombstones.
+    /// Processes expired visibility timeouts, delays and retention periods, and evicts expired proposers, transaction
+    /// tokens and tombstones.
     fn advance(&mut self, effects: &mut Effects) {
         self.proposal_dedup.advance(self.at);
         self.transactions.advance(self.at);
@@ -190,7 +190,8 @@ impl Partition {
         }
     }
 
-    /// Updates `due` after a log changed, or removes an implicit queue that has become empty.
+    /// Updates the next deadline of a queue, shard or topic that has changed. Removes an on-demand delivery queue that
+    /// has become empty.
     fn reschedule(&mut self, log: LogId) {
         self.remove_implicit_queue_if_empty(log);
         let (after, before) = if let Some(queue) = self.queues.get_mut(&log) {

@@ -15,7 +15,7 @@ use crate::standard::StandardQueue;
 use crate::trace::ArrivalCause;
 use crate::view::{Counts, MessageView, QueueView, Selection};
 
-/// The two kinds of index; they have the same methods.
+/// Tracks the delivery state of a standard or FIFO queue's messages. Both kinds have the same methods.
 #[expect(clippy::large_enum_variant, reason = "most queues are standard")]
 pub(super) enum Index {
     Standard(StandardQueue),
@@ -25,11 +25,11 @@ pub(super) enum Index {
 /// The share of a queue that is stored in this partition.
 pub(super) struct Queue {
     pub(super) config: QueueConfig,
-    /// A copy of the partition's format.
+    /// A cached copy of the partition's data format, so that commands need no lookup.
     pub(super) format: Format,
     pub(super) log: Log,
     pub(super) index: Index,
-    /// The time of this queue's entry in `Partition::due`, if it has one.
+    /// The queue's next deadline, such as a visibility timeout, as recorded in `Partition::due`.
     pub(super) due: Option<Timestamp>,
 }
 

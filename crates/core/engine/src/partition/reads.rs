@@ -23,7 +23,7 @@ impl Partition {
         self.at
     }
 
-    /// The partition's current format number.
+    /// The partition's current data format version.
     pub fn format(&self) -> u32 {
         self.format.number()
     }
@@ -64,7 +64,7 @@ impl Partition {
         queues.map(|(number, queue)| (QueueId(*number), queue.expired_count()))
     }
 
-    /// The archive of a topic, viewed as a shard's log; `None` if the topic is not stored here.
+    /// The state of a topic's message archive, which is read like a shard; `None` if the topic is not stored here.
     pub fn archive(&self, topic: LogId) -> Option<ShardView> {
         self.topics.get(&topic).map(|topic| topic.view())
     }
@@ -86,9 +86,9 @@ impl Partition {
             .or_else(|| Some(&self.tables.get(&log)?.blobs.log))
     }
 
-    /// Records of a shard or an archive from `position` on, which must not be before its trim horizon. Returns their
-    /// block or object, or up to `max` in-memory records of at most `bytes_max` bytes, unless the first alone is
-    /// larger.
+    /// Finds the records of a shard or topic archive from `position` on. Returns the block or tiered object that stores
+    /// them or, if they are in memory, up to `max` records totaling at most `bytes_max` (a larger first record is still
+    /// returned). `position` must not be before the trim horizon.
     pub fn shard_slice(
         &self,
         log: LogId,
@@ -122,8 +122,8 @@ impl Partition {
         self.queues.keys().copied()
     }
 
-    /// The next time at which a claim, a delay or a retention ends. Any proposal applied at that time, such as a
-    /// `Tick`, triggers the change. The change may have no visible effect.
+    /// The next time at which a visibility timeout, delay or retention period expires. Any proposal applied at that
+    /// time, such as a `Tick`, processes the expiry, which may have no visible effect.
     pub fn next_due(&self) -> Option<Timestamp> {
         self.due.first().map(|(at, _)| *at)
     }
@@ -140,7 +140,7 @@ impl Partition {
             .map_or_else(Vec::new, |q| q.peek_ready(max))
     }
 
-    /// Up to `max` waiting messages of a queue, starting at `from`. They are in position order, which approximates send
+    /// Up to `max` ready messages of a queue, starting at `from`. They are in position order, which approximates send
     /// order and not delivery order. Empty if the queue is not stored here. Reads only the index; see `locate` for
     /// payloads.
     pub fn waiting(&self, queue: QueueId, from: u64, max: usize) -> Vec<MessageView> {
@@ -149,7 +149,7 @@ impl Partition {
             .map_or_else(Vec::new, |queue| queue.waiting(from, max))
     }
 
-    /// Like [`Self::waiting`], for messages in any state.
+    /// Up to `max` messages of a queue whose state matches `selection`, in position order, starting at `from`.
     pub fn select(
         &self,
         queue: QueueId,

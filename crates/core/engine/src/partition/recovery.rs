@@ -10,9 +10,9 @@ use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 use super::Partition;
 use crate::{BlockRef, Catalog, Effects, SealedBlock};
 
-/// After a restore, the positions of queues, topics and lost shards, and resource IDs, resume at the time in
-/// milliseconds multiplied by this. None advances that fast, so the result exceeds every number that the lost cluster
-/// used, even after an earlier restore.
+/// After a restore, resource IDs and the log positions of queues, topics and lost shards restart at the current time in
+/// milliseconds multiplied by this factor. No counter advances that fast, so the result exceeds every value that the
+/// lost cluster used, even after an earlier restore.
 const POSITIONS_PER_MS: u64 = 1_000;
 
 /// An inconsistency in a partition that an operator should know about.
@@ -40,16 +40,16 @@ pub enum Inconsistency {
 }
 
 impl Partition {
-    /// Reconciles all partitions of a cluster with each other and with the catalog. `is_cut` means that they were captured
-    /// at one instant (ADR 16).
+    /// Reconciles all partitions of a cluster with each other and with the catalog. `is_cut` means that they come from
+    /// a point-in-time consistent backup (ADR 16).
     pub fn reconcile(partitions: &mut [Self], is_cut: bool) -> Vec<(PartitionId, Inconsistency)> {
         let mut found = align_transfers(partitions);
         let Some(mut catalog) = partitions.iter_mut().find_map(|p| p.catalog.take()) else {
             return found;
         };
         let now = partitions.iter().map(|p| p.at).max().unwrap_or_default();
-        // In a consistent cut, a missing shard had not been created yet, so it starts at 1. Otherwise it may have been
-        // lost, so it starts beyond any position that a consumer's checkpoint can refer to.
+        // In a consistent backup, a missing shard had not been created yet, so it starts at position 1. Otherwise it
+        // may have been lost, so it starts beyond any position that a consumer's checkpoint can refer to.
         let missing_start = match is_cut {
             true => 1,
             false => now.as_millis().saturating_mul(POSITIONS_PER_MS),
@@ -136,9 +136,9 @@ impl Partition {
         records
     }
 
-    /// Deletes the messages and blobs that are missing from a block because it was compacted against a newer state, as
-    /// on a node with a full disk. Returns the number of deleted blobs. They count as lost, because the newer state may
-    /// have replaced them.
+    /// Deletes the messages and blobs that are missing from a block because it was compacted after this state was
+    /// captured, as on a node with a full disk. Returns the number of deleted blobs. They count as lost, because they
+    /// may have been overwritten rather than deleted.
     pub fn adopt_compacted_block(
         &mut self,
         block: BlockRef,
@@ -242,8 +242,8 @@ impl Partition {
     }
 }
 
-/// Lowers each destination's high-water mark to the last number that its source has assigned. Otherwise the destination
-/// would discard the source's next transfers as duplicates.
+/// Lowers each partition's high-water mark of received outbox items to the last sequence number that the sending
+/// partition has assigned. Otherwise the receiver would discard the sender's next items as duplicates.
 fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsistency)> {
     let mut sent = BTreeMap::new();
     for source in partitions.iter() {
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_shard_skips_positions_unless_backup_is_a_consistent_cut() {
+    fn missing_shard_starts_at_a_high_position_unless_the_backup_is_consistent() {
         assert_eq!(start_of_missing_shard(true), 1);
         assert_eq!(start_of_missing_shard(false), 7 * POSITIONS_PER_MS);
     }

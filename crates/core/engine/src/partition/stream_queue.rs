@@ -65,8 +65,8 @@ impl Partition {
         }
     }
 
-    /// Claims from each shard in sequence. The command's timestamp selects the first shard, so that no shard starves
-    /// the others.
+    /// Receives a stream queue's messages from each of its shards in turn. The command's timestamp selects the first
+    /// shard, so that no shard starves the others.
     pub(super) fn receive_from_stream(
         &mut self,
         queue: StreamQueue,

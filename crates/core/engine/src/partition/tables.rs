@@ -28,8 +28,8 @@ impl Partition {
         if self.is_another_kind(id, Kind::Table) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
-        // Creates each feed's shard now, because the table's first write can arrive before the catalog configures that
-        // shard.
+        // Create each change feed's shard now, because the table's first write can arrive before the catalog configures
+        // that shard.
         for feed in &config.feeds {
             let log = QueueId(feed.log);
             if log != id
@@ -160,7 +160,7 @@ impl Partition {
         }
     }
 
-    /// Items by their keys, all read from the same state.
+    /// Reads items by their keys, as one consistent snapshot.
     pub fn read_items(&self, read: &ReadItems) -> ReadItemsReply {
         let mut reply = ReadItemsReply::default();
         let mut bytes = 0;

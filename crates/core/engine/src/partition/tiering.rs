@@ -72,7 +72,7 @@ impl Partition {
         (object.first <= position).then_some(object)
     }
 
-    /// The size of a shard's objects.
+    /// The total size of a shard's objects in the object store.
     pub fn tiered_bytes(&self, log: LogId) -> u64 {
         self.shards
             .get(&log)
@@ -105,7 +105,7 @@ impl Partition {
         self.deletions.due(at)
     }
 
-    /// The partition's use of the object store, as a member of `cluster`.
+    /// The partition's object store usage. `cluster` is the local cluster's ID; other clusters' objects are inherited.
     pub fn tier_usage(&self, cluster: u64) -> TierUsage {
         let indexes = || self.shards.values().map(|shard| &shard.tier.objects);
         TierUsage {
@@ -119,7 +119,7 @@ impl Partition {
 
 /// Offline changes to a partition that is being restored from a backup, before it runs as a replica.
 impl Partition {
-    /// Makes `cluster` the owner of all objects. The caller copies them to their new keys.
+    /// Makes `cluster` the owner of all tiered objects, which changes their keys. The caller copies the objects.
     pub fn adopt_objects(&mut self, cluster: u64) {
         self.deletions = Deletions::default();
         for shard in self.shards.values_mut() {

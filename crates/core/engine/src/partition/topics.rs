@@ -117,7 +117,7 @@ impl Partition {
         }))
     }
 
-    /// For each topic with unfinished fan-outs: the oldest one, and their number.
+    /// For each topic with unfinished fan-outs: the topic's ID, its oldest unfinished fan-out, and how many it has.
     pub fn fan_outs(&self) -> impl Iterator<Item = (QueueId, FanOut, usize)> + '_ {
         self.topics.iter().filter_map(|(id, topic)| {
             Some((*id, *topic.fan_outs.values().next()?, topic.fan_outs.len()))
@@ -159,7 +159,7 @@ impl Partition {
         self.topics.keys().copied()
     }
 
-    /// The progress of a subscription's latest replay; `None` if there was none, or it was removed.
+    /// The progress of a subscription's latest archive replay; `None` if there was none, or it was removed.
     pub fn replay_of(&self, topic: QueueId, subscription: u64) -> Option<ReplayOutcome> {
         self.topics.get(&topic)?.replay_of(subscription)
     }

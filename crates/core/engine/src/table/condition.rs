@@ -1,4 +1,4 @@
-//! Conditions and filters: decoded once from their steps, then evaluated on any number of items.
+//! Condition and filter expressions: decoded once from postfix form, then evaluated on any number of items.
 //!
 //! Values of different types are neither equal nor ordered. For a missing value, `<>` is true and every other
 //! comparison is false. Source: "Comparison operator and function reference" in the DynamoDB developer guide.
@@ -12,7 +12,7 @@ use levada_types::{AttributeValue, Item, Number};
 use super::path::find;
 use crate::proto::{self, AttributePath, Combine, Comparator, condition_step, operand};
 
-/// The steps do not form a condition.
+/// The error for a condition that is not a valid postfix expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
@@ -37,7 +37,7 @@ enum Step<'a> {
 pub(super) struct Condition<'a>(Vec<Step<'a>>);
 
 impl<'a> Condition<'a> {
-    /// Decodes the steps, which are in postfix order.
+    /// Decodes and validates a condition expression, whose tests and logical operators are in postfix order.
     pub(super) fn read(steps: &'a [proto::ConditionStep]) -> Result<Self, Malformed> {
         let mut height = 0_usize;
         let mut read = Vec::with_capacity(steps.len());

@@ -8,7 +8,7 @@ use super::{Change, Row, Table, key};
 use crate::proto::{ChangeFeed, ItemChange, NewRecord, ShardConfig};
 
 /// The retention of change feeds, as in DynamoDB Streams. Replicas must agree on it, so changing it requires a new
-/// format.
+/// data format.
 pub(crate) const FEED_RETENTION_HOURS: u32 = 24;
 /// The length of the partition key's hash at the start of a row's key.
 const HASH_BYTES: usize = 8;

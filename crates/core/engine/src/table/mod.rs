@@ -92,7 +92,7 @@ impl Change {
         size(&self.after) - size(&self.before)
     }
 
-    /// The result for the caller.
+    /// The result of this write, including the requested return values.
     pub(crate) fn result(&self) -> WriteResult {
         let size = |row: &Option<Row>| row.as_ref().map_or(0, |row| u64::from(row.size));
         WriteResult {
@@ -177,7 +177,7 @@ impl Table {
         self.config.key.clone().unwrap_or_default()
     }
 
-    /// Bytes of all items.
+    /// The total size of the items, as DynamoDB counts it.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -189,7 +189,7 @@ impl Table {
             .filter_map(|(key, row)| Some((key::hash_key(key)?, u64::from(row.size))))
     }
 
-    /// How many items there are.
+    /// The number of items in the table.
     pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }

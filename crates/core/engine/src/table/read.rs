@@ -16,7 +16,7 @@ use crate::proto::{
 
 /// A half-open range of keys. An end of `None` is unbounded.
 type KeyRange = (Vec<u8>, Option<Vec<u8>>);
-/// The remainder of a range that is still to be read.
+/// The lower and upper bounds of the keys that a query has yet to read.
 type Bounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 impl Table {

@@ -6,7 +6,7 @@ use levada_types::attribute::decode_item;
 use super::{Row, Table, index_entry_key, key};
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
-/// Sections of a table's rows, distinct from those of queues and shards.
+/// The section tags in the keys of a table's snapshot rows. They differ from the tags of queues and shards.
 pub(crate) const SECTION_TABLE: u8 = 0x07;
 pub(crate) const SECTION_TABLE_ROWS: u8 = 0x08;
 
@@ -22,7 +22,7 @@ impl Table {
         self.blobs.encode(rows);
     }
 
-    /// Reads a row of items.
+    /// Loads the items in one snapshot row, and adds them to the indexes.
     pub(crate) fn load(&mut self, value: &[u8]) -> Result<(), RestoreError> {
         const WHAT: RestoreError = RestoreError::Row("table");
         let mut reader = Reader::new(value, "table");

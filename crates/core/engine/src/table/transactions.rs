@@ -22,7 +22,7 @@ pub(crate) enum TokenStatus {
     OtherRequest,
 }
 
-/// The tokens of one partition.
+/// The idempotency tokens of a partition's recent transactions.
 #[derive(Default)]
 pub(crate) struct Transactions {
     /// By token: the time of the transaction, and the fingerprint of its request.
@@ -69,7 +69,7 @@ impl Transactions {
         }
     }
 
-    /// Reads one row of `Table::Transaction`.
+    /// Loads one idempotency token from a snapshot row of `Table::Transaction`.
     pub(crate) fn load(&mut self, token: &[u8], value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "transaction");
         let at = r.time()?;
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_expires_after_ten_minutes() {
+    fn idempotency_token_expires_after_ten_minutes() {
         let t = Timestamp::from_millis;
         let (token, one, two) = (Bytes::from("t"), Bytes::from("1"), Bytes::from("2"));
         let mut known = Transactions::default();

@@ -20,7 +20,7 @@ const SET_BYTES_MAX: usize = 2 * ITEM_BYTES_MAX;
 /// The value of a `SET` operand, not yet copied out of the item: a single value, or lists to concatenate.
 type Fragments<'a> = Vec<Cow<'a, AttributeValue>>;
 
-/// The item after the update.
+/// Applies an update expression to a copy of `before`, and returns the updated item.
 pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus> {
     let mut after = before.clone();
     let mut set_bytes = 0;
@@ -94,7 +94,7 @@ fn require_path(path: Option<&AttributePath>) -> Result<&AttributePath, WriteSta
     path.ok_or(WriteStatus::Malformed)
 }
 
-/// A path's steps in a form that can be ordered: names, and indexes in lists.
+/// A sort key for an attribute path: the attribute name or list index of each of its components.
 fn sort_key(path: &AttributePath) -> impl Iterator<Item = (&str, u32)> {
     path.steps.iter().map(|step| match &step.kind {
         Some(path_step::Kind::Name(name)) => (name.as_str(), 0),
@@ -107,7 +107,7 @@ fn decode(value: &[u8]) -> Result<AttributeValue, WriteStatus> {
     AttributeValue::decode(value).map_err(|_| WriteStatus::Malformed)
 }
 
-/// Evaluates the value of a `SET` action, whose steps are in postfix order.
+/// Evaluates the right-hand side of a `SET` action, whose operands and operators are in postfix order.
 fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Fragments<'a>, WriteStatus> {
     let mut stack: Vec<Fragments<'a>> = Vec::new();
     let stored = |path| find(item, path).map(|value| vec![Cow::Borrowed(value)]);
@@ -165,7 +165,7 @@ fn number_error_status(error: NumberError) -> WriteStatus {
     }
 }
 
-/// The map or list that contains the path's target, and the path's last step.
+/// The map or list that contains the path's target, and the path's last component.
 fn parent<'a, 'p>(
     item: &'a mut Item,
     path: &'p AttributePath,
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn add_and_delete_work_on_numbers_and_sets() {
+    fn add_increments_numbers_and_extends_sets_and_delete_removes_set_elements() {
         let add = |at: &str, value: &AttributeValue| {
             let update = Update {
                 add: vec![action(at, value)],

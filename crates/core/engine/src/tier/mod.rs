@@ -14,12 +14,12 @@ use crate::proto::{CompleteDeletion, TieredObject};
 use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_field};
 use pages::{ObjectIndex, Page};
 
-/// Sections of a shard's rows in a snapshot.
+/// The section tags in the keys of a shard's snapshot rows for tiered storage.
 pub(crate) const SECTION_KEY: u8 = 0x30;
 const SECTION_PENDING: u8 = 0x31;
 pub(crate) const SECTION_OBJECTS: u8 = 0x32;
 
-/// Delay of a deletion, so that reads in flight can finish.
+/// The delay before an unused object is deleted from the store, so that reads in flight can finish.
 const DELETE_DELAY_MS: u64 = 5_000;
 /// An abandoned upload is deleted a second time after this delay, because its PUT may have been in flight the first time.
 const DELETE_AGAIN_DELAY_MS: u64 = 3_600_000;
@@ -45,13 +45,13 @@ impl TieredObject {
 /// A partition's use of the object store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TierUsage {
-    /// Objects with unexpired records.
+    /// The number of objects with unexpired records.
     pub objects: u64,
-    /// The total size of those objects, in bytes.
+    /// The total size of the objects with unexpired records.
     pub bytes: u64,
-    /// The number of those objects that another cluster owns.
+    /// The number of objects with unexpired records that another cluster owns.
     pub inherited: u64,
-    /// Entries of the deletion queue.
+    /// The number of object deletions that are queued.
     pub pending_deletes: u64,
 }
 
@@ -94,7 +94,7 @@ impl ShardTier {
         }
     }
 
-    /// Reads one row of `encode`. `end` is the shard's next position.
+    /// Loads one snapshot row that `encode` wrote. `end` is the shard's next position.
     pub(crate) fn load(
         &mut self,
         (partition, log): (PartitionId, LogId),

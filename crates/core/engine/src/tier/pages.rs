@@ -19,7 +19,7 @@ const ENTRY_BYTES: usize = 41;
 /// Maximum number of entries in a page, which is also the largest batch of deletions.
 const PAGE_ENTRIES_MAX: usize = 256;
 
-/// One or more objects of a shard, oldest first.
+/// A page of a shard's object index: the encoded entries of one or more objects, oldest first.
 #[derive(Clone)]
 pub(crate) struct Page {
     partition: PartitionId,

@@ -213,7 +213,7 @@ fn object_is_deleted_after_its_last_record_expires() {
 }
 
 #[test]
-fn expiry_and_lookup_work_across_index_pages() {
+fn objects_are_found_and_expired_across_index_page_boundaries() {
     let mut f = Fixture::new(4, 300);
     (1..=300).for_each(|position| f.upload(position, position));
     f.expire_through(260);
@@ -243,7 +243,7 @@ fn restore_can_take_over_objects_and_convert_them_to_local_blocks() {
 }
 
 #[test]
-fn uncounted_receive_does_not_count_toward_dead_letter_limit() {
+fn receive_reported_as_undelivered_does_not_count_toward_dead_letter_limit() {
     for timeout_ms in [0, 10] {
         let mut f = Fixture::new(4, 2);
         f.apply(Kind::Receive(proto::Receive {

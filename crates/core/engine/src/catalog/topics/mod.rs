@@ -179,7 +179,8 @@ impl Catalog {
         self.subscriptions_by_ids(self.topics.index.pending_before(before.as_millis()), max)
     }
 
-    /// The subscriptions that ever had a replay, in ID order. The topic partition tracks the replay's progress.
+    /// The subscriptions for which an archive replay was ever requested, in ID order. The topic partition tracks each
+    /// replay's progress.
     pub fn subscriptions_replayed(&self) -> impl Iterator<Item = &Arc<Subscription>> {
         let numbers = self.topics.index.replayed();
         numbers.filter_map(|number| self.subscription(number))

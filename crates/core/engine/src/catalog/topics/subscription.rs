@@ -21,11 +21,11 @@ pub struct Subscription {
     pub created_at: u64,
     /// The ID of the delivery queue; 0 if there is none.
     pub queue: u64,
-    /// The topic's version when a replay was last requested or stopped; 0 if never.
+    /// The topic's version when an archive replay was last requested or stopped; 0 if never.
     pub replay: u64,
     /// The owner's account.
     pub account: Box<str>,
-    /// The protocol of its endpoint.
+    /// The SNS delivery protocol, such as `sqs` or `https`.
     pub protocol: Box<str>,
     /// The endpoint that gets the messages.
     pub endpoint: Box<str>,
@@ -126,15 +126,16 @@ impl Subscription {
 /// Indexes of the subscriptions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Index {
-    /// By account and region.
+    /// Subscription IDs by the owner's account and region.
     by_owner: BTreeMap<Box<str>, BTreeSet<u64>>,
-    /// (hash of topic, protocol and endpoint; ID). Hashes may collide, so lookups also compare the rows.
+    /// Pairs of (hash of topic, protocol and endpoint; subscription ID). Hashes may collide, so lookups also compare
+    /// the rows.
     by_endpoint: BTreeSet<(u64, u64)>,
     /// Unconfirmed subscriptions by token.
     by_token: BTreeMap<[u8; 16], u64>,
     /// Unconfirmed subscriptions as (creation time, ID), oldest first.
     by_age: BTreeSet<(u64, u64)>,
-    /// Subscriptions that ever had a replay.
+    /// The IDs of the subscriptions for which an archive replay was ever requested.
     replayed: BTreeSet<u64>,
 }
 
@@ -177,7 +178,7 @@ impl Index {
         self.by_token.get(&token).copied()
     }
 
-    /// Subscriptions that ever had a replay.
+    /// The IDs of the subscriptions for which an archive replay was ever requested.
     pub(super) fn replayed(&self) -> impl Iterator<Item = u64> + '_ {
         self.replayed.iter().copied()
     }
@@ -205,7 +206,8 @@ pub(super) fn owner_key(account: &str, region: &str) -> Box<str> {
     [account, "/", region].concat().into()
 }
 
-/// These hashes are not stored in snapshots, so another version may compute them differently.
+/// Hashes a subscription's topic, protocol and endpoint. The hash is not stored in snapshots, so a release may change
+/// the algorithm.
 fn hash(topic: u64, protocol: &str, endpoint: &str) -> u64 {
     // FNV-1a, as for message groups. The separator 0xff never occurs in UTF-8.
     let bytes = protocol.bytes().chain([0xff]).chain(endpoint.bytes());

@@ -179,7 +179,7 @@ impl Engine {
         };
         let jar = cluster.upload(jar).await?;
         let started = cluster.run(&jar, &request).await;
-        // The job has its own copy, and a leftover upload is harmless.
+        // Delete the uploaded JAR, because the job has its own copy. A failed deletion is harmless.
         if let Err(error) = cluster.delete_jar(&jar).await {
             tracing::debug!(%error, "failed to delete an uploaded JAR");
         }

@@ -234,7 +234,7 @@ impl Application {
                 snapshot.status = SnapshotStatus::Failed;
             }
         }
-        // If a run skipped checkpoints and never started, its restore path is only a guess.
+        // If the job skipped missing checkpoints and never started, its restore path is a guess, so do not retain it.
         let run = self
             .run
             .take()

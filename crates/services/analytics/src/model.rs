@@ -101,7 +101,7 @@ pub(crate) struct Application {
     pub(crate) snapshots: Vec<Snapshot>,
     /// The operation history, oldest first.
     pub(crate) operations: Vec<Operation>,
-    /// The error that blocks the application, or that ended its job.
+    /// The error that prevents the application from making progress, or that ended its job.
     #[serde(rename = "trouble")]
     pub(crate) last_error: Option<LastError>,
 }

@@ -8,7 +8,7 @@ pub(crate) type Dependencies = BTreeMap<String, BTreeSet<String>>;
 /// Releases each item once its dependencies have finished. Dependencies that are not items are ignored.
 pub(crate) struct Schedule<'a> {
     ready: BTreeSet<&'a str>,
-    /// The number of unfinished dependencies of each blocked item.
+    /// The number of unfinished dependencies of each item that is not ready yet.
     blocked: BTreeMap<&'a str, usize>,
     dependents: BTreeMap<&'a str, Vec<&'a str>>,
 }
@@ -40,7 +40,7 @@ impl<'a> Schedule<'a> {
         self.ready.pop_first()
     }
 
-    /// Takes an item regardless of its dependencies.
+    /// Removes an item that still has unfinished dependencies, to break a cycle.
     pub(crate) fn pop_blocked(&mut self) -> Option<&'a str> {
         self.blocked.pop_first().map(|(item, _)| item)
     }

@@ -190,7 +190,7 @@ pub(crate) struct Deployment {
     pub(crate) tags: Tags,
     pub(crate) capabilities: Vec<Capability>,
     pub(crate) notification_arns: Vec<String>,
-    /// Lists the ignored properties.
+    /// A warning that lists the template's ignored properties.
     pub(crate) warning: Option<String>,
     /// The estimated size of the resource rows.
     pub(crate) resource_bytes: usize,
@@ -244,7 +244,7 @@ pub(crate) struct ChangeSet {
     pub(crate) description: Option<String>,
     pub(crate) client_token: Option<String>,
     pub(crate) created_ms: u64,
-    /// `Unavailable` if it contains no changes.
+    /// Whether the change set can be executed. `Unavailable` if it contains no changes.
     pub(crate) status: ExecutionStatus,
     /// The blob that holds the [`ChangeSetDetail`].
     pub(crate) detail: Blob,
@@ -329,7 +329,7 @@ pub(crate) struct Instance {
     pub(crate) token: String,
     pub(crate) logical_id: String,
     pub(crate) type_name: String,
-    /// The number of the operation that created it.
+    /// The sequence number of the stack operation that created this instance.
     pub(crate) operation: u64,
     pub(crate) status: ResourceStatus,
     pub(crate) reason: Option<String>,
@@ -346,13 +346,13 @@ pub(crate) struct Instance {
     /// The resource's actual data retention period before the latest update, which a rollback restores.
     #[serde(default)]
     pub(crate) retention: Option<levada_host::stacks::Retention>,
-    /// The tokens of the instances that must outlive it.
+    /// The tokens of the instances that this instance depends on, which must be deleted after it.
     pub(crate) dependencies: BTreeSet<String>,
     pub(crate) is_replaced: bool,
 }
 
 impl Instance {
-    /// Whether its creation has completed and its deletion has not started.
+    /// Whether the resource's creation has completed and its deletion has not started.
     pub(crate) fn is_usable(&self) -> bool {
         use ResourceStatus::{CreateComplete, UpdateComplete, UpdateFailed, UpdateInProgress};
         matches!(

@@ -113,7 +113,7 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
     let broker = host.broker();
     let ready = async {
         loop {
-            // Read before the check, so that no change is missed.
+            // Read the catalog's change counter before checking the stream, so that no change is missed.
             let generation = broker.catalog_generation();
             match find().await.transpose() {
                 Some(found) => return found,

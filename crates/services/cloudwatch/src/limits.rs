@@ -25,7 +25,7 @@ pub(crate) const LOG_APPEND_BYTES: usize = 4 << 20;
 pub(crate) const SERIES_PER_CHUNK: u32 = 16;
 /// Maximum runs (immutable blocks of points) for one hour before they are merged. Each flush of late points adds a run.
 pub(crate) const RUNS_PER_HOUR_MAX: usize = 3;
-/// Maximum number of cached run directories, which locate the chunks of a stored block.
+/// Maximum number of cached directories. Each locates the chunks of a stored block of points.
 pub(crate) const CACHED_DIRECTORIES_MAX: usize = 512;
 /// Series without a point for more than this many days are not listed.
 pub(crate) const LISTING_IDLE_DAYS_MAX: u64 = 14;
@@ -33,7 +33,7 @@ pub(crate) const LISTING_IDLE_DAYS_MAX: u64 = 14;
 pub(crate) const MINUTES_DAYS: u64 = 15;
 pub(crate) const FIVES_DAYS: u64 = 63;
 pub(crate) const HOURS_DAYS: u64 = 365;
-/// Writes that wait for the journal. Further ones are throttled.
+/// Maximum number of writes queued for the journal. Further writes are throttled.
 pub(crate) const QUEUED_WRITES_MAX: usize = 256;
 /// Memory for the points that one read returns: a million of them without percentile buckets.
 pub(crate) const READ_BYTES_MAX: usize = 64 << 20;

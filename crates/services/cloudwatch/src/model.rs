@@ -32,7 +32,7 @@ pub(crate) struct Alarm {
     /// When the state or its reason last changed.
     pub(crate) state_updated_ms: u64,
     pub(crate) transitioned_ms: u64,
-    /// When it last left the state `ALARM`.
+    /// When the alarm last left the state `ALARM`.
     pub(crate) recovered_ms: u64,
     pub(crate) previous: Option<PreviousState>,
     pub(crate) tags: Tags,
@@ -106,7 +106,7 @@ pub(crate) struct Composite {
 #[serde(default)]
 pub(crate) struct Suppressor {
     pub(crate) name: String,
-    /// The name or ARN, as the request had it.
+    /// The suppressor alarm's name or ARN, as specified in the request.
     pub(crate) reference: String,
     pub(crate) wait_secs: u32,
     pub(crate) extension_secs: u32,

@@ -19,7 +19,7 @@ pub struct Point {
     /// The number of samples.
     #[prost(double, tag = "1")]
     pub count: f64,
-    /// Their sum.
+    /// The sum of the samples.
     #[prost(double, tag = "2")]
     pub sum: f64,
     /// The lowest sample.
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn statistics_of_a_hundred_values_match_expected_results() {
+    fn statistics_of_the_values_1_to_100_approximate_the_exact_results() {
         let point =
             Point::from_weighted_values((1..=100).map(|value| (f64::from(value), 1.0))).unwrap();
         for (text, expected) in [

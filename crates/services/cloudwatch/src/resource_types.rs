@@ -106,7 +106,8 @@ async fn put_alarm(
     cx.call(&API, action, input).await.map(|_| physical)
 }
 
-/// [`StackContext::update_tags`] does not apply, because the signing name differs from the service name in ARNs.
+/// Updates a resource's tags. [`StackContext::update_tags`] cannot be used, because CloudWatch's signing name differs
+/// from its service name in ARNs.
 async fn update_tags(
     cx: &StackContext<'_>,
     physical: &Physical,

@@ -7,7 +7,7 @@ use levada_types::{AccountId, Region};
 use levada_wire::message::Uuid;
 use serde::Serialize;
 
-/// Separates the envelope from the detail. Quotes are escaped inside strings, so the first occurrence is the real one.
+/// Separates the envelope from the detail. It cannot occur in an earlier string, where quotes are escaped.
 const DETAIL_KEY: &str = r#","detail":"#;
 
 /// An accepted event. Retry queues store it, so never reuse a field number.
@@ -33,7 +33,7 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    /// The value of `<aws.events.event>`: the event without its detail. As recorded, AWS spells one key differently here.
+    /// The value of `<aws.events.event>`: the event without its detail. As on AWS, `detail-type` becomes `detailType`.
     pub(crate) fn envelope(&self) -> String {
         let fields = self.json.split(DETAIL_KEY).next().unwrap_or_default();
         fields.replacen("detail-type", "detailType", 1) + "}"

@@ -223,7 +223,7 @@ impl Rule {
         cx.call(&API, "PutTargets", input).await.map(drop)
     }
 
-    /// Removes those of `ids` that the rule has. The others may be invalid, if their creation failed.
+    /// Removes the targets in `ids` that the rule has. Other IDs are skipped, because they may be invalid.
     async fn remove_targets(
         &self,
         cx: &StackContext<'_>,

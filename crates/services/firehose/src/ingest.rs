@@ -16,7 +16,7 @@ use crate::model::{StreamHeader, StreamKey};
 
 const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Buffers are in a pseudo-region, which hides them from Kinesis's API.
+/// The pseudo-region of a delivery stream's buffer, which hides the buffer from Kinesis's API.
 fn buffer_region(key: &StreamKey) -> Region {
     format!("{}-firehose", key.region)
         .parse()
@@ -44,7 +44,7 @@ pub(crate) async fn create_buffer(
         .await?;
     let ready = async {
         loop {
-            // Read the catalog generation before the check, so that no change is missed.
+            // Read the catalog's change counter before the check, so that no change is missed.
             let generation = broker.catalog_generation();
             if find_buffer(broker, key, name).await?.is_some() {
                 return Ok(());

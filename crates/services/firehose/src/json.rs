@@ -19,7 +19,7 @@ pub(crate) type Json<'a> = Value<&'a str, Cow<'a, str>>;
 #[derive(Default)]
 pub(crate) struct Size {
     pub(crate) values: usize,
-    /// The longest run of digits outside strings.
+    /// The largest number of consecutive digits outside strings.
     pub(crate) digits: usize,
 }
 

@@ -22,7 +22,7 @@ pub(crate) struct Record {
     pub(crate) number: usize,
     /// The record's location in its Kinesis source. Set only if a Lambda processor or a format conversion needs it.
     pub(crate) origin: Option<Arc<KinesisOrigin>>,
-    /// Whether its decompression failed.
+    /// Whether the record failed to decompress.
     pub(crate) is_corrupt: bool,
     /// The span context, if the record is traced.
     pub(crate) span: Option<SpanContext>,

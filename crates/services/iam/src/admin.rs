@@ -131,7 +131,7 @@ async fn explain(host: &Host, own: AccountId, request: &Request) -> Result<Value
     }))
 }
 
-/// A resource that does not exist has no policy and no tags.
+/// Looks up a resource's policy and tags. Both are empty if the resource does not exist.
 async fn find_resource(host: &Host, arn: &Arn<'_>) -> Result<Resource, String> {
     let lookup = async {
         host.broker().catch_up_catalog().await?;

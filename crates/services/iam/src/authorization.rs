@@ -173,7 +173,7 @@ fn principal_target(arn: &str) -> Option<Target<'_>> {
     }
 }
 
-/// Policies are found under any partition, so the ARN is rewritten with the caller's.
+/// Rewrites a policy's ARN with the caller's AWS partition, because policy lookups ignore the partition.
 fn canonical_policy_arn(call: &Call, arn: &str) -> String {
     PolicyRef::parse(arn).map_or_else(|_| arn.to_owned(), |policy| policy.arn(call.partition()))
 }

@@ -73,7 +73,7 @@ pub(crate) fn decrypt<'a>(
     Some((plaintext.to_vec(), material))
 }
 
-/// A constant nonce is safe because each derived key encrypts one message.
+/// The AES-GCM nonce. A constant is safe because each derived key encrypts one message.
 fn nonce() -> Nonce {
     Nonce::assume_unique_for_key([0; NONCE_LEN])
 }

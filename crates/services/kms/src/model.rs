@@ -37,7 +37,7 @@ pub(crate) struct Key {
     /// The key's material versions, oldest first. The last one encrypts, and all decrypt.
     pub(crate) materials: Vec<Material>,
     pub(crate) rotation: Option<Rotation>,
-    /// Whether it is a service's default key, which cannot be modified.
+    /// Whether this is a service's default key, which cannot be modified.
     pub(crate) is_managed: bool,
     /// `None` for a symmetric encryption key, as is `usage`.
     #[serde(serialize_with = "name_or_empty", deserialize_with = "lenient")]
@@ -56,7 +56,7 @@ pub(crate) struct Key {
     pub(crate) pending_material: Option<Material>,
     /// The primary region of a multi-Region key.
     pub(crate) primary: Option<String>,
-    /// Its other regions.
+    /// The replica regions of a multi-Region key.
     pub(crate) replicas: BTreeSet<String>,
 }
 
@@ -187,7 +187,7 @@ impl Material {
     }
 }
 
-/// Omits the secret.
+/// Formats key material without its secret.
 impl std::fmt::Debug for Material {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Material({})", self.id)
@@ -249,7 +249,7 @@ pub(crate) struct Grant {
     pub(crate) operations: Vec<GrantOperation>,
     /// Pairs that a request's encryption context must contain.
     pub(crate) context: EncryptionContext,
-    /// Whether it must contain no others.
+    /// Whether the request's encryption context must equal `context`, with no additional pairs.
     #[serde(rename = "is_whole_context")]
     pub(crate) is_exact_context: bool,
     pub(crate) source_arn: Option<String>,
@@ -264,7 +264,7 @@ impl Grant {
         format!("{}/{}/{id}", key.region, key.id)
     }
 
-    /// Whether it allows the operation to one of the principals, ignoring its constraints.
+    /// Whether the grant allows the operation to one of the principals, ignoring its constraints.
     pub(crate) fn allows(&self, principals: &[String], operation: &str) -> bool {
         let mut names = self.operations.iter().map(|operation| operation.name());
         principals.contains(&self.grantee) && names.any(|name| name == operation)
@@ -280,7 +280,7 @@ impl Grant {
             && (self.source_arn.is_none() || other.source_arn == self.source_arn)
     }
 
-    /// Whether both have a name and result from identical requests.
+    /// Whether both grants have a name and result from identical requests.
     pub(crate) fn duplicates(&self, other: &Self) -> bool {
         let parameters = |grant: &Self| Self {
             row_name: String::new(),

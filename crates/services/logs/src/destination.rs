@@ -55,7 +55,7 @@ pub(crate) struct MessageEvent {
 /// Where an event, or a part of a split event, ends in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EventEnd {
-    /// The position of its record.
+    /// The position of the record that contains the event.
     pub(crate) position: u64,
     /// The event's index in the record.
     pub(crate) index: usize,
@@ -75,7 +75,7 @@ impl Message<'_> {
 pub(crate) enum Kind<'a> {
     Stream,
     DeliveryStream,
-    /// With the function's unqualified name.
+    /// A Lambda function, with its unqualified name.
     Function(&'a str),
 }
 

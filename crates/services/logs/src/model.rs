@@ -62,7 +62,7 @@ pub(crate) struct MetricFilter {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Filter {
-    /// The name of its checkpoint. An update does not change it.
+    /// The name of the filter's checkpoint. Updating the filter does not change it.
     pub(crate) id: String,
     /// The end of the group's events when the filter was created.
     pub(crate) start: u64,

@@ -43,7 +43,7 @@ pub(crate) const SHARED_TRANSFERS_MAX: usize = 96;
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
 /// The data of an upload is deleted if no chunk was added for this long.
 pub(crate) const STAGED_RETENTION: Duration = Duration::from_secs(300);
-/// The data of a deleted object is retained for this long after a reader last renewed it.
+/// How long a deleted object's data is retained. Downloads in progress restart this period.
 pub(crate) const RETIRED_RETENTION: Duration = Duration::from_secs(30);
 /// How long a notification is retried.
 pub(crate) const NOTIFICATION_RETENTION: Duration = Duration::from_secs(24 * 3_600);

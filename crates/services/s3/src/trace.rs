@@ -79,7 +79,7 @@ impl<'a> ChangeTrace<'a> {
                     .filter(|rule| !is_matched || rule.matches(event))
                     .map(|rule| (rule, rule.mismatches(event))),
             );
-            // The closest ones come first.
+            // Sort the rules that come closest to matching first.
             results.sort_by_key(|(_, mismatches)| {
                 mismatches
                     .iter()

@@ -38,7 +38,7 @@ impl Page {
     }
 }
 
-/// Reads up to `count` keys of each store, and returns those before the first key that may be missing.
+/// Merges up to `count` keys from each store. The result ends with the earliest truncated page, so it has no gaps.
 async fn read_range(
     timers: Timers<'_>,
     prefix: &str,

@@ -131,7 +131,7 @@ pub(crate) struct Group {
     pub(crate) created_ms: u64,
     pub(crate) client_token: Option<String>,
     pub(crate) tags: Tags,
-    /// Set until all its schedules have been deleted.
+    /// Whether the group is being deleted. It stays set until all of the group's schedules are gone.
     pub(crate) is_deleting: bool,
 }
 
@@ -224,7 +224,7 @@ pub(crate) struct Progress {
     /// The entries of a batch request that were delivered.
     #[prost(uint32, tag = "5")]
     pub(crate) delivered: u32,
-    /// The trace header of the request that scheduled it, if it continues that request's chain.
+    /// The trace header of the request that scheduled this invocation, if the invocation inherits it.
     #[prost(string, tag = "6")]
     pub(crate) trace: String,
     /// The most recent attempt, which can belong to an earlier invocation.

@@ -79,7 +79,7 @@ impl Progress {
         true
     }
 
-    /// Call before each attempt. The first attempt moves the cursor to the current occurrence.
+    /// Prepares an invocation attempt. The first attempt moves the cursor to the current occurrence.
     pub(crate) fn start(&mut self, timetable: &Timetable) {
         if self.failures == 0 {
             self.cursor = timetable.cursor(self.scheduled_ms(), true);

@@ -27,7 +27,7 @@ enum Expression {
         start_ms: u64,
         interval_ms: u64,
     },
-    /// An expression for every hour also fires in a repeated one.
+    /// A cron expression. If it matches every hour, it also fires in an hour that a clock change repeats.
     Cron {
         cron: Cron,
         is_hourly: bool,
@@ -217,7 +217,7 @@ impl Timetable {
         }
         match resolve(&legacy, local_ms) {
             LocalTime::Unique(at_ms) | LocalTime::Overlap(at_ms, _) => instant(at_ms),
-            // The instant itself can belong to another occurrence.
+            // Subtract 1 ms, because the instant of the clock change can belong to another occurrence.
             LocalTime::Gap(at_ms) => instant(at_ms - 1),
         }
     }
@@ -231,7 +231,8 @@ impl Timetable {
         )
     }
 
-    /// A cursor from which Levada 0.3.0 computes `pending_ms`. An early one reveals the times that only current rules have.
+    /// A cursor from which Levada 0.3.0 computes `pending_ms`. An early cursor is preferred, so that occurrences that
+    /// exist only under the current time zone rules are not skipped.
     pub(crate) fn legacy_cursor_before(&self, pending_ms: u64, now_ms: u64) -> Option<Cursor> {
         let (legacy, latest_ms) = (
             self.legacy_zone().unwrap_or_else(|| self.zone.clone()),
@@ -267,7 +268,7 @@ fn resolve(zone: &Zone, local_ms: u64) -> LocalTime {
     zone.resolve(local_ms.cast_signed())
 }
 
-/// Time 0 means that a schedule has completed.
+/// Clamps a time to at least 1 ms, because 0 marks a completed schedule.
 fn instant(at_ms: i64) -> u64 {
     at_ms.max(1).cast_unsigned()
 }

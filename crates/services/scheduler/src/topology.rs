@@ -143,7 +143,7 @@ impl<'a> GroupGraph<'a> {
             self.key.name,
             self.key.region,
         ));
-        // The delivery status has the failing targets of the others.
+        // Take the failing targets of the schedules that are not shown by name from the node's delivery status.
         let (arn, status) = (&self.node.id, &self.host.deliveries);
         for (source, target) in status.failing_routes(self.key.account) {
             if source == *arn && target != RECURSION {

@@ -13,7 +13,7 @@ use crate::shapes::{DescribeStreamOutput, Status, StreamInfo};
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Stream>()];
 
-/// Below the limit of Kinesis Video Streams.
+/// Maximum length of a generated stream name. It is below the limit of Kinesis Video Streams.
 const GENERATED_NAME_LEN_MAX: usize = 128;
 
 #[derive(Deserialize)]

@@ -214,7 +214,7 @@ impl Call<'_> {
             .await;
         let unused = match changed {
             Ok(_) => new_code.and(previous.code),
-            // The row may refer to either version.
+            // The write's outcome is unknown, so retain both the old and the new code.
             Err(Failure::Route(_)) => None,
             Err(_) => new_code,
         };

@@ -47,7 +47,7 @@ pub(super) fn apply(
     if let Some(flink) = &update.flink_application_configuration_update {
         let mut custom = std::mem::replace(&mut row.flink, flink_defaults());
         flink.merge_into(&mut custom);
-        // As at AWS, a group whose type is DEFAULT ignores its other members.
+        // As at AWS, a configuration section whose type is DEFAULT ignores its other members.
         custom
             .checkpoint_configuration_description
             .take_if(|group| group.configuration_type == DEFAULT);

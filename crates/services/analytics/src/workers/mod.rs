@@ -46,7 +46,8 @@ impl Routes for Applications {
 
     async fn run(&self, name: String, _: u64, versions: RouteWatch<u64>) {
         let broker = self.host.broker();
-        // A step must finish even after it has made its application idle, so only the loss of leadership cancels it.
+        // A reconciliation must finish even after it has made its application idle, so only the loss of leadership
+        // cancels it.
         let deposed = async {
             versions.cancel_on_stop(std::future::pending()).await;
             if broker.is_leader_of(PartitionId::CATALOG) {

@@ -38,7 +38,7 @@ impl Step<'_> {
         Duration::from_millis(self.now_ms().saturating_sub(since_ms)) > duration
     }
 
-    /// Runs the step, and returns the delay before the next one.
+    /// Reconciles the application once, and returns the delay before the next reconciliation.
     pub(crate) async fn execute(&self) -> Duration {
         let Some(cluster) = &self.engine.cluster else {
             return self.without_flink().await;
@@ -78,7 +78,7 @@ impl Step<'_> {
             Ok((Some(row), ()))
         });
         if let Err(DocumentError::Route(error)) = changed.await {
-            // The next step retries.
+            // The next reconciliation retries the update.
             warn!(application = %self.key, %error, "failed to update the application state");
         }
     }
@@ -170,7 +170,7 @@ impl Step<'_> {
     async fn submit(&self, cluster: &Cluster, run: &Run) -> Duration {
         // Record the submission time first, so that a concurrent stop waits for the submission's outcome.
         self.edit(|row| {
-            // Do not update it on every attempt, because each change of the row triggers another step.
+            // Do not update the time on every attempt, because each row change triggers another reconciliation.
             if let Some(run) = &mut row.run
                 && run
                     .submitted_ms
@@ -233,7 +233,7 @@ impl Step<'_> {
                 _ => "the job failed, and Flink reported no reason".to_owned(),
             },
         };
-        // It may have completed a checkpoint since the last poll.
+        // The job may have completed a checkpoint since the last poll.
         if let Ok(Some(point)) = cluster.resume_point(&job.id).await {
             self.edit(|row| {
                 if let Some(run) = &mut row.run {

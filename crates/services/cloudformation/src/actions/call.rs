@@ -58,7 +58,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Runs a step that parses or evaluates a template.
+    /// Runs a closure that parses or evaluates a template.
     pub(super) async fn evaluate<T: Send>(
         &self,
         step: impl FnOnce(&Budget) -> Result<T, Failure> + Send,

@@ -139,7 +139,7 @@ fn target_stack(
     }
 }
 
-/// An executed change set is not listed, and its name can be reused.
+/// Whether a change set was executed. If so, it is not listed, and its name can be reused.
 fn is_executed(set: &ChangeSet) -> bool {
     matches!(
         set.status,

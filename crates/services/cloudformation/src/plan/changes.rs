@@ -241,7 +241,7 @@ impl Comparison<'_> {
     }
 }
 
-/// As on AWS, every update includes the nested stacks.
+/// The change set entry for an unmodified nested stack. As on AWS, every update includes the nested stacks.
 fn automatic_change(instance: &Instance) -> ResourceChange {
     let target = ResourceTargetDefinition {
         attribute: Some(ResourceAttribute::Properties),

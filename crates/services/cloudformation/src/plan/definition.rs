@@ -50,7 +50,7 @@ pub(crate) fn scope(
     Scope::new(template, variables, deployment.imports.clone())
 }
 
-/// Applies the transforms of `original` to its tree.
+/// Applies the transforms that the template `original` declares to its JSON tree, `root`.
 pub(crate) fn transform(
     root: &mut Value,
     original: &Template,

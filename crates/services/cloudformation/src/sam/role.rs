@@ -61,7 +61,7 @@ impl Role {
         role
     }
 
-    /// Makes this the function's role wherever the function specifies none. Returns whether the role is used.
+    /// Assigns the generated role to the function wherever it specifies none. Returns whether the role is used.
     pub(super) fn assign(&mut self, out: &mut Expansion<'_>, function: &mut Fields) -> bool {
         let mut role = function.get("Role");
         let choice = role.get_mut("Fn::If").and_then(Value::as_array_mut);

@@ -50,7 +50,7 @@ fn links(stack: &Stack) -> BTreeMap<&str, Link<'_>> {
     links
 }
 
-/// The export's row after a stack has changed its link to `link`.
+/// Returns an export's new row after a stack starts or stops exporting or importing it, as `link` specifies.
 fn relink(
     name: &str,
     row: Option<Export>,

@@ -15,7 +15,7 @@ pub(crate) struct StackStore(pub(crate) Broker);
 pub(crate) struct StackWrite {
     /// The group of values that can be listed together.
     pub(crate) kind: String,
-    /// The key within that group.
+    /// The value's key within its `kind`.
     pub(crate) name: String,
     /// `None` deletes the value.
     pub(crate) value: Option<Bytes>,

@@ -30,7 +30,7 @@ pub(crate) struct Lease {
     pub(crate) stack: StackId,
     pub(crate) operation: u64,
     pub(crate) node: u64,
-    /// Increases with every write of the owner.
+    /// The lease's version, which increases with every write by its holder.
     pub(crate) version: u64,
     /// The stack's nesting depth.
     #[serde(default)]

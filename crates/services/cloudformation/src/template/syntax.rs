@@ -9,7 +9,7 @@ use super::scalar::{self, Dialect};
 use super::tree;
 use crate::limits::{DEPTH_MAX, EXPANSION_BYTES_MAX, TEMPLATE_BYTES_MAX};
 
-/// Bytes that may be parsed again after correcting indentation.
+/// Maximum total bytes of YAML that are parsed while retrying with corrected indentation.
 const REPARSED_BYTES_MAX: usize = 4 * 1024 * 1024;
 const EXTRA_INDENT: usize = 32;
 

@@ -1,4 +1,4 @@
-//! The state that the steps of one phase share.
+//! The state that is shared while one phase of a stack operation, such as an update or a rollback, changes resources.
 
 use std::sync::OnceLock;
 
@@ -17,7 +17,7 @@ use crate::template::evaluate::Scope;
 use crate::template::sections::Template;
 use crate::template::syntax;
 
-/// Resources of one stack that are changed at the same time.
+/// Maximum number of resources of one stack that are changed concurrently.
 pub(super) const CONCURRENT_STEPS_MAX: usize = 32;
 
 pub(super) struct Phase<'a> {

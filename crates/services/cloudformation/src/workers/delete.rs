@@ -139,7 +139,7 @@ fn is_retained(phase: &Phase<'_>, instance: &Instance) -> bool {
     }
 }
 
-/// Two instances share a resource if, for example, a user deleted it and another logical ID created it again.
+/// Whether two instances refer to one physical resource, as when a user deleted it and another logical ID recreated it.
 fn is_same_resource(phase: &Phase<'_>, a: &Instance, b: &Instance) -> bool {
     let (Some(first), Some(second)) = (&a.physical, &b.physical) else {
         return false;

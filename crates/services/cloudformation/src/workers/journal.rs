@@ -41,7 +41,7 @@ struct Entry {
 struct Expiry {
     /// When the lease expires, which suspends the operation.
     lease: Instant,
-    /// The cluster time at which its writes in flight expire.
+    /// The cluster time at which the operation's in-flight writes expire.
     writes_ms: u64,
 }
 

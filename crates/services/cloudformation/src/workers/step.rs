@@ -32,9 +32,9 @@ pub(super) struct Step<'a> {
     pub(super) session: StackSession<'a>,
     /// The properties to include in events.
     pub(super) event_properties: Option<String>,
-    /// Further writes for the next save.
+    /// Additional writes to commit with the instance's row.
     pub(super) writes: Vec<StackWrite>,
-    /// The release of the name lock, while the lock is held.
+    /// The write that releases the lock on the resource's name. `None` unless the lock is held.
     pub(super) unlock: Option<StackWrite>,
     events: Vec<Event>,
 }
@@ -85,7 +85,7 @@ impl<'a> Step<'a> {
         self.instance.type_name == STACK_TYPE
     }
 
-    /// Sets the status. The next save stores it with its event.
+    /// Sets the resource's status in memory. [`Self::save`] stores the status and its event.
     pub(super) fn enter(&mut self, status: ResourceStatus, reason: Option<&str>) {
         self.instance.updated_ms = self.phase.host.now_ms();
         let event = self.instance.enter(status, reason);
@@ -136,7 +136,7 @@ impl<'a> Step<'a> {
         Ok(found.filter(|physical| Some(&physical.id) != self.instance.baseline.as_ref()))
     }
 
-    /// Records the resource's actual retention for a rollback. The next save stores it.
+    /// Records the resource's actual data retention period for a rollback. [`Self::save`] stores it.
     #[boxed]
     pub(super) async fn record_retention(&mut self) -> Result<(), Failure> {
         let (phase, handler) = (
@@ -194,7 +194,7 @@ impl<'a> Step<'a> {
         Err(RouteError::Overloaded.into())
     }
 
-    /// Releases the name lock with the next save.
+    /// Adds the release of the resource name's lock to the next transaction.
     pub(super) fn release_name(&mut self) {
         self.writes.extend(self.unlock.take());
     }

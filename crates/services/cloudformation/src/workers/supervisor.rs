@@ -38,7 +38,7 @@ const ACCOUNT_OPERATIONS_MAX: usize = 16;
 pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallible {
     let store = Store::new(host);
     let mut operations = Supervisor::new(host.broker(), "stack-operation");
-    // When each version of a lease was first read. Expiry thus depends on no other node's clock.
+    // The local time at which each lease version was first read, so that expiry needs no other node's clock.
     let mut first_seen: BTreeMap<Bytes, Instant> = BTreeMap::new();
     loop {
         operations.reap();

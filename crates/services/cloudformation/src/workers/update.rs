@@ -96,7 +96,7 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
     Ok(())
 }
 
-/// Returns to earlier properties, with the retention that the resource actually had.
+/// Restores a resource's earlier properties, with the data retention period that it actually had.
 async fn revert(step: &Step<'_>, current: &Value, earlier: &Value) -> Result<Physical, Failure> {
     let mut earlier = earlier.clone();
     if let Some((name, value)) = &step.instance.retention

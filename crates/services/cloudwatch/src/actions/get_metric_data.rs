@@ -20,7 +20,7 @@ struct Cursor {
     requested_ms: u64,
     /// The index of the first incomplete result.
     result: usize,
-    /// The last timestamp of that result that has been returned.
+    /// The last timestamp that was returned for the first incomplete result.
     last_ms: Option<u64>,
 }
 

@@ -62,7 +62,7 @@ pub(super) async fn remove(
     Ok(UntagResourceOutput {})
 }
 
-/// A resource that does not exist has no tags, as on AWS.
+/// Lists a resource's tags. As on AWS, a resource that does not exist has none.
 pub(super) fn list(
     call: &Call<'_>,
     input: &ListTagsForResourceInput,

@@ -201,7 +201,7 @@ impl<'a> Alarms<'a> {
             if after == before {
                 return Ok(after);
             }
-            // Writing both kinds keeps a name unique across the types.
+            // Write the metric and the composite alarm's row together, so that only one of them can have this name.
             let writes = TYPES
                 .into_iter()
                 .zip(rows)

@@ -151,7 +151,7 @@ impl Expression {
         }
     }
 
-    /// Collects the ids of the queries that it references.
+    /// Collects the ids of the queries that this expression references.
     pub(super) fn ids<'a>(&'a self, ids: &mut Vec<&'a str>) {
         match self {
             Self::Id(id) => ids.push(id),

@@ -256,7 +256,7 @@ impl Scope {
                 let no = rest.get(1).map(|no| self.value(no)).transpose()?;
                 self.choose(value, yes, no)
             }
-            // Handled above.
+            // Unreachable: `METRICS` is handled at the start of this function.
             Function::Metrics => self.metrics(None),
         }
     }

@@ -18,7 +18,7 @@ pub(crate) async fn read_by_unit(
 ) -> Result<Vec<Vec<(String, Periods)>>, QueryError> {
     let mut all_units = StandardUnit::NAMES.to_vec();
     all_units.sort_unstable();
-    // One read is enough if the unit is known or there is no data.
+    // Read without separating units first. No second read is needed if the unit is known or there is no data.
     let first = metrics.read(ranges.clone()).await?;
     let mut unit_ranges = Vec::new();
     let resolved: Vec<Option<(String, Periods)>> = ranges

@@ -62,7 +62,7 @@ pub(crate) enum PutError {
 /// Why a query failed.
 #[derive(Debug, Error)]
 pub enum QueryError {
-    /// It is invalid or exceeds a limit.
+    /// The query is invalid or exceeds a limit.
     #[error("{0}")]
     Invalid(String),
     /// The owner is unavailable.

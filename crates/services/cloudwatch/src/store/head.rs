@@ -14,7 +14,7 @@ use crate::store::points::Points;
 use crate::store::records::{Entry, StoredPoint};
 use crate::store::seconds::Seconds;
 
-/// The resolution of a run.
+/// The time resolution of a block of flushed points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Level {
     Minutes,
@@ -26,10 +26,10 @@ pub(crate) enum Level {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Run {
     pub(crate) level: Level,
-    /// Its first minute.
+    /// The first minute that the block covers, counted from the epoch.
     #[serde(rename = "begin")]
     pub(crate) start: u64,
-    /// The log position of its directory.
+    /// The log position of the directory that locates the block's chunks.
     pub(crate) directory: u64,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct Index {
     pub(crate) late: u64,
     /// The position of the latest full snapshot in the names log.
     pub(crate) names: u64,
-    /// The day of that snapshot.
+    /// The day of the latest snapshot in the names log.
     pub(crate) names_day: u64,
     /// The next series id. Ids are never reused, even after their series is evicted.
     pub(crate) next_id: u32,
@@ -57,7 +57,7 @@ pub(crate) type Put = (Series, u64, Point);
 
 #[derive(Clone, Debug)]
 pub(crate) struct FrozenHour {
-    /// Its first minute.
+    /// The first minute of the hour, counted from the epoch.
     pub(crate) start: u64,
     pub(crate) points: Arc<Points>,
     /// One bit per minute in which built-in metrics were sampled.
@@ -180,7 +180,7 @@ impl Head {
                 points: Arc::new(self.open.take_hour(start)),
             });
         }
-        // From now on, points for these hours are late.
+        // From now on, points for the frozen hours count as late, and need another flush.
         self.index.open_from = end;
         self.flushing.clone()
     }

@@ -52,7 +52,7 @@ impl Log {
         let broker = broker.with_admission(Admission::Always);
         let ready = async {
             loop {
-                // Read before the lookup, so that no change is missed.
+                // Read the catalog's change counter before looking up the stream, so that no change is missed.
                 let generation = broker.catalog_generation();
                 let found = broker
                     .find_stream(AccountId::DEFAULT, &region(), self.name)
@@ -62,7 +62,7 @@ impl Log {
                         return Ok(stream.row.stream);
                     }
                     Some(_) => broker.catalog_changed(generation).await,
-                    // A conflict means that another node has created it.
+                    // A conflict means that another node has created the stream.
                     None => drop(broker.create_stream(row.clone(), 1).await?),
                 }
             }

@@ -15,7 +15,7 @@ use crate::store::records::{self, SeriesBatch, SeriesEntry};
 use crate::store::rpc::SeriesName;
 use crate::store::shares::{SeriesQuotas, Usage};
 
-/// An account's idle series are evicted until its usage can grow by this fraction.
+/// An account's idle series are evicted until it has capacity for its current usage divided by this number.
 const GROWTH_DIVISOR: usize = 3;
 /// The target size of a record in the names log.
 const RECORD_BYTES: usize = 256 << 10;

@@ -65,7 +65,7 @@ pub(crate) struct Owner {
     pub(crate) logs: Logs,
     pub(crate) directories: DirectoryCache,
     pub(crate) waiting: WriteQueue,
-    /// One permit: journal entries contain their position, so writes are serialized.
+    /// Serializes journal writes with a single permit, because each entry contains its own position.
     write_lock: Semaphore,
     state: Mutex<Option<Arc<State>>>,
 }

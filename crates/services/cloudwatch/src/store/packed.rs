@@ -25,7 +25,7 @@ pub(crate) struct PackedSeries(Vec<Segment>);
 
 #[derive(Clone, Debug)]
 struct Segment {
-    /// Its first tick.
+    /// The first minute or second that the segment covers.
     start: u64,
     packed: Vec<u8>,
 }

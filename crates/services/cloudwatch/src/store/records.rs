@@ -47,7 +47,7 @@ pub(crate) struct Entry {
     /// Minutes before this one were already flushed when the entry was written.
     #[prost(uint64, tag = "4")]
     pub(crate) open_from: u64,
-    /// The expected journal position. At any other, the entry is ignored.
+    /// The journal position that the writer expected. The entry is ignored if it was stored at another position.
     #[prost(uint64, optional, tag = "5")]
     pub(crate) position: Option<u64>,
     /// A minute that a node claimed for sampling.
@@ -100,7 +100,7 @@ impl Directory {
         self.positions.get(index).copied()
     }
 
-    /// Its chunk numbers, converted to the current chunk size.
+    /// The directory's chunk numbers, converted to the current chunk size.
     pub(crate) fn numbers(&self) -> impl Iterator<Item = u32> {
         let metrics = self.metrics();
         let ids = self.chunks.iter().map(move |chunk| chunk * metrics);

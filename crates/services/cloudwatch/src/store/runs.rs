@@ -46,7 +46,7 @@ impl ChunkCache {
 pub(crate) struct DirectoryCache(Mutex<BTreeMap<(Level, u64), Arc<Directory>>>);
 
 impl Level {
-    /// Minutes per run.
+    /// The minutes that one block of points covers at this resolution.
     const fn span(self) -> u64 {
         match self {
             Self::Minutes => HOUR,
@@ -72,7 +72,7 @@ impl Level {
     }
 }
 
-/// The runs that overlap a range, at the finest resolution available for each day.
+/// The blocks of points that overlap a time range, at the finest resolution available for each day.
 fn finest_runs(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
     let overlaps =
         |run: &&Run| run.start < minutes.end && run.start + run.level.span() > minutes.start;
@@ -89,7 +89,7 @@ fn finest_runs(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
         .collect()
 }
 
-/// The minutes of a run in which built-in metrics were sampled.
+/// The minutes of a block in which built-in metrics were sampled.
 fn sampled(run: Run, directory: &Directory) -> impl Iterator<Item = u64> {
     let hours = directory.sampled.iter().zip(0_u64..);
     let minutes = hours.flat_map(move |(bits, hour)| {
@@ -122,7 +122,7 @@ impl Owner {
         let record = self.log(run.level).get(&self.broker, run.directory).await?;
         let directory = match record {
             Some(record) => Arc::new(records::unpack(&record)?),
-            // The directory has expired, so the run reads as empty.
+            // The directory has expired, so the block of points reads as empty.
             None => Arc::default(),
         };
         let mut cache = self
@@ -185,7 +185,7 @@ impl Owner {
         Ok(())
     }
 
-    /// Flushes finished hours, rolls up finished days and expires old runs.
+    /// Flushes finished hours, rolls up finished days and expires old blocks of points.
     pub(crate) async fn compact(&self, now_ms: u64) -> Result<(), RouteError> {
         let result = self.try_compact(minute_of(now_ms)).await;
         if result.is_err() {
@@ -266,7 +266,7 @@ impl Owner {
         writer.end(hour.start, vec![hour.sampled]).await
     }
 
-    /// Merges the runs of an hour, if there are too many.
+    /// Merges an hour's blocks of points into one, if there are too many.
     async fn merge_hour(&self, runs: &mut Vec<Run>, start: u64) -> Result<(), RouteError> {
         let is_of_hour = |run: &Run| run.level == Level::Minutes && run.start == start;
         let parts: Vec<Run> = runs.iter().copied().filter(is_of_hour).collect();
@@ -290,7 +290,7 @@ impl Owner {
         Ok(())
     }
 
-    /// Downsamples the hourly runs of a day.
+    /// Downsamples a day's hourly blocks to five-minute and one-hour resolution.
     async fn roll_up(&self, state: &State, runs: &[Run], day: u64) -> Result<[Run; 2], RouteError> {
         let is_of_day = |run: &Run| run.level == Level::Minutes && run.start / DAY * DAY == day;
         let reader = Reader::open(self, runs.iter().copied().filter(is_of_day).collect()).await?;
@@ -339,7 +339,7 @@ impl Owner {
             .set_checkpoint(INDEX_CHECKPOINT_KEY, INDEX, value.clone(), stored_index)
             .await?
         {
-            // Another node is the owner.
+            // The conditional write failed, so another node has become the store's owner.
             return Err(RouteError::Unavailable);
         }
         *state
@@ -374,7 +374,7 @@ fn pending_rollups(runs: &[Run], today: u64) -> Vec<u64> {
     pending_rollups.into_iter().filter(is_due).collect()
 }
 
-/// Reads several runs chunk by chunk, because a day of all series does not fit in memory.
+/// Reads several blocks of points chunk by chunk, because a day of all series does not fit in memory.
 struct Reader<'a> {
     owner: &'a Owner,
     runs: Vec<(Run, Arc<Directory>)>,
@@ -429,7 +429,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Appends the chunks of one run to its log in batches.
+/// Appends the chunks of one block of points to its log in batches.
 struct Writer<'a> {
     owner: &'a Owner,
     level: Level,

@@ -61,7 +61,7 @@ impl Seconds {
             .filter(move |(second, _)| seconds.contains(second))
     }
 
-    /// Splits minutes into shorter periods. A minute without high-resolution points stays at its first second.
+    /// Splits minutes into shorter periods. A minute without high-resolution points is reported at its first second.
     pub(crate) fn divide(
         &self,
         mut periods: BTreeMap<u64, Point>,
@@ -70,7 +70,7 @@ impl Seconds {
     ) -> BTreeMap<u64, Point> {
         let length_ms = u64::from(query.period_secs.max(1)) * 1_000;
         let from_ms = query.from_ms - query.from_ms % length_ms;
-        // Whole minutes, so that a minute whose seconds are all outside the range is removed too.
+        // Widen the range to whole minutes, so that a minute whose seconds are all outside it is removed too.
         let whole = from_ms / MINUTE_MS * 60..query.to_ms.div_ceil(MINUTE_MS) * 60;
         let found: Vec<(u64, Point)> = ids
             .iter()

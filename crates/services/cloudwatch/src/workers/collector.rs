@@ -126,7 +126,7 @@ async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -
             continue;
         };
         let bytes = ends.iter().map(|end| end.bytes_written).sum::<u64>();
-        // The first position is 1.
+        // Positions start at 1, so a shard's record count is its next position minus 1.
         let records = ends
             .iter()
             .map(|end| end.next.saturating_sub(1))

@@ -23,15 +23,15 @@ pub(crate) fn without_uuid(arn: &str) -> &str {
         .map_or(arn, |(at, _)| &arn[..at])
 }
 
-/// The settings of either resource.
+/// The settings of a connection or an API destination.
 pub(crate) trait Settings:
     Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync
 {
-    /// The kind of its catalog rows.
+    /// The kind of the resource's catalog rows.
     const KIND: &'static str;
-    /// Its type in ARNs.
+    /// The resource type in ARNs.
     const TYPE: &'static str;
-    /// How AWS's errors refer to it.
+    /// The name of the resource type in AWS's error messages.
     const SUBJECT: &'static str;
 
     fn name(&self) -> &String;
@@ -92,7 +92,7 @@ impl<T: Settings> Row<T> {
 }
 
 impl CreateConnectionRequest {
-    /// Whether it has complete credentials of its type. `DeauthorizeConnection` removes them.
+    /// Whether the connection has all credentials for its authorization type. `DeauthorizeConnection` removes them.
     pub(crate) fn is_authorized(&self) -> bool {
         let parameters = &self.auth_parameters;
         let credentials = match self.authorization_type {

@@ -135,7 +135,7 @@ async fn fetch(write: Write<'_>, parameters: &Parameters) -> Result<TokenRespons
                 .await
         }
     };
-    // Section 2.3.1 requires form encoding, but many servers do not decode the credentials.
+    // RFC 6749, section 2.3.1 requires form encoding, but many servers do not decode the credentials.
     let plain = [client.client_id.clone(), client.client_secret.clone()];
     let encoded = plain
         .each_ref()

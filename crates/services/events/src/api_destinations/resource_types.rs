@@ -99,7 +99,7 @@ impl ApiDestination {
     }
 }
 
-/// Both types have the same life cycle.
+/// Implements `ResourceType` for a connection or an API destination, which have the same life cycle.
 macro_rules! resource_type {
     ($name:ident, $attributes:expr, has_secrets: $has_secrets:expr) => {
         impl ResourceType for $name {

@@ -83,7 +83,7 @@ impl Dispatcher {
         }
         for (bus, count) in forwards.into_values() {
             let rules = match self.rules_for(host, bus, event).await {
-                // The forward will fail with the same error.
+                // Reserve nothing: forwarding the event to this bus will fail with the same error.
                 Err(error) if error.kind == ErrorKind::Invalid => None,
                 rules => rules?,
             };

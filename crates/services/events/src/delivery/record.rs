@@ -68,7 +68,7 @@ pub(super) fn record(
             let mut id = event.id.clone();
             if bus.region != target.rule.bus.region {
                 id = derived_id(event, target);
-                // The first occurrence is the envelope's `id`.
+                // Replace only the first occurrence of the ID, which is the envelope's `id` field.
                 record.body = event.json.replacen(&event.id, &id, 1).into();
             }
             record.event = Some(BusEvent::Forwarded {

@@ -53,7 +53,7 @@ impl Rows {
 #[derive(Clone)]
 struct CachedBus {
     bus: Arc<CompiledBus>,
-    /// The catalog generation in which the rows were last compared.
+    /// The catalog's change counter when the cached bus was last compared with its stored rows.
     generation: u64,
 }
 

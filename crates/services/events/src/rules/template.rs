@@ -29,7 +29,7 @@ pub struct Template {
 /// A placeholder in a template. The struct is small, because a placeholder can be as short as three characters.
 #[derive(Debug)]
 struct Placeholder {
-    /// Its bytes in the text, including the angle brackets.
+    /// The placeholder's byte range in the template, including the angle brackets.
     start: u16,
     end: u16,
     /// An index into the template's variables.
@@ -132,8 +132,8 @@ impl Template {
         })
     }
 
-    /// In a template that is a JSON object, AWS does not remove the quotes of an object or array inside a string, so the output
-    /// is invalid. This makes rendering fail in the same case.
+    /// Makes rendering fail if the template is a JSON object and inserts an object or array into a string. AWS does not
+    /// remove the value's quotes in that case, so its output is invalid.
     pub(crate) fn strict(mut self) -> Self {
         self.is_strict = self.text.trim_start().starts_with('{');
         self

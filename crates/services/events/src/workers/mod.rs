@@ -92,7 +92,7 @@ impl Routes for RetryQueues {
             rows.leads(*queue.partitions.first()?).then_some(())?;
             let key = RuleKey::from_arn(queue.attributes.get(RULE_ARN_ATTRIBUTE)?)?;
             rows.track(RowKey::value(RuleRow::KIND, &key.row_name()));
-            // The cache logs a rule that it cannot compile.
+            // Skip a rule that fails to compile. The cache has logged the error.
             let rule = self.1.rules.rule(rows.broker, &key)?;
             let mut targets = rule.targets(&self.0).iter();
             targets

@@ -236,7 +236,7 @@ fn retries_max(target: &Target) -> u32 {
         .unwrap_or(RETRIES_MAX)
 }
 
-/// A target's policy after an error. A failure of the cluster does not exhaust the retries.
+/// The retry policy for a target after an error. A failure of the cluster does not exhaust the retries.
 fn policy(target: &Target, code: ErrorCode) -> RetryPolicy {
     let age_secs = target
         .retry_policy

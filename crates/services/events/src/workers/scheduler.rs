@@ -64,7 +64,7 @@ impl TimerHandler for RuleTimers {
 
 /// Makes the rule's timer due. Until an upgraded cluster supports timers, it fires the rule itself.
 pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
-    // The rule was already admitted, so it must fire even if its account is over its quota.
+    // The rule is already stored, so its timer must be written even if its account is over its quota.
     let broker = &host.broker().with_admission(Admission::Always);
     let timers = Timers {
         broker,
@@ -181,7 +181,7 @@ fn report_paused(host: &Host, rule: &CompiledRule, reason: &str) {
     }
 }
 
-/// An occurrence is new data, so the storage quota applies as it does to `PutEvents`.
+/// Reserves storage quota for a scheduled event, which is new data like an entry of `PutEvents`.
 async fn admit(
     host: &Host,
     dispatcher: &Dispatcher,

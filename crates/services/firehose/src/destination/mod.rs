@@ -22,7 +22,7 @@ pub(crate) const SIZE_MIB_DEFAULT: u32 = 5;
 pub(crate) const INTERVAL_SECS_DEFAULT: u32 = 300;
 /// The default of a channel's `OutputKeyTemplate`.
 pub const CHANNEL_KEY_TEMPLATE: &str = "kinesis-channel/!{channel-name}/!{channel-id}/!{yyyy}/!{MM}/!{dd}/!{HH}/!{channel-name}-!{channel-id}-!{yyyy}-!{MM}-!{dd}-!{HH}-!{mm}!{extension}";
-/// The largest `SizeInMBs` of a delivery stream.
+/// Maximum size of a channel's batch. It equals the largest `SizeInMBs` of a delivery stream.
 const CHANNEL_BATCH_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Default)]

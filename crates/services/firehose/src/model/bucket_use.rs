@@ -31,7 +31,7 @@ impl DestinationSettings {
             .or(self.role_arn.as_deref())
     }
 
-    /// Includes the buckets of disabled features.
+    /// All buckets in the settings, including those of disabled features.
     pub(crate) fn buckets(&self) -> Vec<BucketUse<'_>> {
         let own = [
             &self.bucket_arn,

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn joda_patterns_are_parsed() {
+    fn joda_patterns_convert_valid_times_and_reject_invalid_ones() {
         for (pattern, text, expected) in [
             (
                 "yyyyMMddHHmmssSSS",

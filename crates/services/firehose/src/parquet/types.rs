@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hive_types_are_parsed() {
+    fn nested_hive_types_are_accepted_and_invalid_ones_rejected() {
         for (text, expected) in [
             ("STRING", Some(Type::Text)),
             ("varchar(10)", Some(Type::Text)),

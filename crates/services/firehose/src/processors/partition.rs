@@ -19,12 +19,12 @@ pub(crate) const FROM_QUERY: &str = "partitionKeyFromQuery";
 pub(crate) const FROM_FUNCTION: &str = "partitionKeyFromLambda";
 /// Maximum number of dynamic partitions in a batch. AWS has the same quota for active partitions.
 const PARTITIONS_MAX: usize = 500;
-/// A step ends after this many rejected records, so that their errors can be written.
+/// One call of [`Partitioner::step`] returns after this many rejected records, so that their errors can be written.
 const STEP_REJECTED_RECORDS_MAX: usize = 5_000;
-/// A step ends after this time, so that a slow query does not hold up other delivery streams.
+/// Time limit for one call of [`Partitioner::step`], so that a slow query does not delay other delivery streams.
 const STEP_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// Groups records by the key of their object, in steps.
+/// Groups records by the key of their object, incrementally.
 pub(crate) struct Partitioner {
     pub(crate) objects: BTreeMap<String, Vec<Record>>,
     remaining: std::vec::IntoIter<Record>,

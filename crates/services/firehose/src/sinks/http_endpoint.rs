@@ -136,7 +136,7 @@ struct Response {
     request_id: String,
 }
 
-/// A 200 without the request's id is not an acknowledgement.
+/// Whether a response acknowledges the request, which requires status 200 and the request's id.
 fn is_acknowledged(status: StatusCode, body: &[u8], id: &str) -> bool {
     status == StatusCode::OK
         && serde_json::from_slice::<Response>(body).is_ok_and(|response| response.request_id == id)

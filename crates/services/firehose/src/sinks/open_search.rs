@@ -20,7 +20,7 @@ use crate::shapes::{
 };
 use crate::workers::context::WorkerContext;
 
-/// The filter limits the response to each document's result.
+/// The path of the bulk API. `filter_path` limits the response to each document's result.
 const BULK_PATH: &str =
     "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason";
 /// Limits of one bulk request. AWS's smallest instances accept 10 MiB.

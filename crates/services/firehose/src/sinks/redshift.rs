@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copy_statement_is_built_from_configuration() {
+    fn copy_statement_escapes_the_object_key_and_invalid_jdbc_urls_are_rejected() {
         let parse = |url: &str| {
             let settings = serde_json::json!({
                 "ClusterJDBCURL": url, "RoleARN": "arn:role", "Username": "u", "Password": "p",

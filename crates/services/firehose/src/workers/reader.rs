@@ -50,7 +50,7 @@ impl Contents {
         if checkpoint.counts.is_empty() {
             checkpoint.counts.clone_from(&self.counts);
         }
-        // A replica that lags can still hold records that had expired at the first count. Those get new numbers.
+        // A lagging replica can hold records that had expired when the batch was first numbered. They get new numbers.
         let mut unused = checkpoint.counts.values().sum::<usize>();
         let known = unused;
         let mut done = (0..known)

@@ -108,7 +108,7 @@ struct Worker<'a> {
     rejections: Rejections,
 }
 
-/// A worker's next step.
+/// The next action of a delivery stream's worker.
 enum Step {
     Idle,
     /// Store this progress, if the row still has this version.

@@ -79,7 +79,7 @@ impl Cipher {
         let (key, spec, algorithm) = (&self.key, self.key.spec(), self.algorithm);
         let blob = if let Primitive::Pair(Kind::Rsa(bits)) = spec.primitive() {
             let uses_sha1 = algorithm == RsaesOaepSha1;
-            // RFC 8017, section 7.1.1.
+            // Compute the maximum plaintext size for RSA-OAEP (RFC 8017, section 7.1.1).
             let digest_bytes = if uses_sha1 { 20 } else { 32 };
             let max = bits / 8 - 2 * digest_bytes - 2;
             if plaintext.len() > max {

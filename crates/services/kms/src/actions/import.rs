@@ -47,7 +47,7 @@ impl ImportToken {
     /// Decrypts key material, and checks that it fits the key's spec.
     fn unwrap_material(&self, wrapped: &[u8], primitive: Primitive) -> Option<Vec<u8>> {
         let private = BASE64_STANDARD.decode(&self.private).ok()?;
-        // The size matters only for generating a pair.
+        // Pass 0 as the RSA key size, which is used only for generating a key pair.
         let pair = Pair::new(Kind::Rsa(0), &private);
         let secret = match self.algorithm {
             AlgorithmSpec::RsaesOaepSha1 => pair.decrypt(true, wrapped),

@@ -8,9 +8,9 @@ use super::scanner::Scanner;
 
 /// Nested parentheses. Limits the recursion of parsing and matching.
 const DEPTH_MAX: usize = 64;
-/// The work of testing a value, without its bytes.
+/// The fixed cost that testing one value charges to the work budget, excluding the cost per byte.
 pub(super) const TEST_COST: usize = 32;
-/// The work of splitting a text into values, for each byte.
+/// The cost per byte that splitting a message into values charges to the work budget.
 pub(super) const PARSE_BYTE_COST: usize = 16;
 
 /// A Boolean combination of tests. `&&` has a higher precedence than `||`.

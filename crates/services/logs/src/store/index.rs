@@ -32,7 +32,7 @@ pub(crate) struct Summary {
     pub(crate) first: u64,
     #[prost(uint64, tag = "2")]
     pub(crate) end: u64,
-    /// By log stream. Excludes events that precede a deletion in this segment.
+    /// The time span of each log stream. Excludes events that precede a deletion in this segment.
     #[prost(btree_map = "string, message", tag = "3")]
     pub(crate) spans: BTreeMap<String, Span>,
     /// The position of each log stream's last deletion.

@@ -60,7 +60,7 @@ impl EventId {
     }
 }
 
-/// Has 56 digits, as on AWS.
+/// Formats an event ID with 56 digits, as on AWS.
 impl std::fmt::Display for EventId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:056}", self.0)

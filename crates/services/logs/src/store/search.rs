@@ -71,7 +71,7 @@ impl FoundEvent {
 }
 
 pub(crate) struct Page {
-    /// In the direction of the query.
+    /// The page's events, sorted in the direction of the query.
     pub(crate) events: Vec<FoundEvent>,
     /// If there may be more results: the start of the remaining range, or its end for a backward query.
     pub(crate) resume_at: Option<EventId>,

@@ -32,7 +32,7 @@ pub(super) struct Payload {
     pub(super) partition_key: String,
     pub(super) data: Bytes,
     pub(super) events: usize,
-    /// The end of its last event.
+    /// Where the payload's last event ends in the log group.
     pub(super) end: EventEnd,
 }
 

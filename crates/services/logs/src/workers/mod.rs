@@ -65,7 +65,7 @@ impl Routes for Subscriptions {
         let (broker, mut keys) = (self.0.broker(), Vec::new());
         if broker.is_leader_of(PartitionId::CATALOG) {
             for id in broker.changed_streams(changes, &|row| log_subscriptions_max(row) > 0) {
-                // An unreadable group has been logged.
+                // Skip a log group that fails to decode. The error has been logged.
                 let groups = self.group(id).into_iter().flatten();
                 let filters = groups.flat_map(|group| group.settings.filters);
                 keys.extend(filters.map(|filter| (id, filter.id)));
@@ -91,7 +91,7 @@ impl Routes for Subscriptions {
             .cancel_on_stop(subscription::run(&self.0, config, watch.clone()))
             .await;
         if matches!(self.find(&key), Ok(None)) {
-            // After a failure, the periodic cleanup removes it.
+            // If this fails, the periodic cleanup removes the checkpoint.
             let _ = progress::remove(self.0.broker(), key.1).await;
         }
     }

@@ -66,7 +66,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
     };
     let mut response = response::page(StatusCode::OK, content_type, document.to_owned());
     if action == Action::GetBucketLifecycleConfiguration {
-        // Terraform waits until it reads this default.
+        // Terraform polls until the response has this header with its default value.
         xml::set_header(
             &mut response,
             "x-amz-transition-default-minimum-object-size",

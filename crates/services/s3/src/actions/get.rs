@@ -165,7 +165,7 @@ fn set_object_headers(
     set_header(response, "content-type", "binary/octet-stream");
     for (name, value) in &metadata.headers {
         if name.starts_with(USER_METADATA_PREFIX) && !value.is_ascii() {
-            // RFC 2047.
+            // Encode non-ASCII metadata as an RFC 2047 encoded word.
             set_header(
                 response,
                 name,

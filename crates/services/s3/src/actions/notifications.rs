@@ -70,8 +70,8 @@ async fn check(call: &Call<'_>, route: &Route<'_>, is_tested: bool) -> Result<()
         }
         host.check_access(route, &target).map_err(|_| denied())?;
     }
-    // Without a test event, a queue or function may deny the caller, because each delivery to it needs a grant to S3.
-    // A topic may not, because its default policy would admit those deliveries.
+    // Without a test event, the caller needs no access to a queue or function, because each delivery to it needs a
+    // grant to S3. A topic always requires access, because its default policy would allow the deliveries.
     match host.authorize_route(call.cx.caller, route).await {
         Err(Failure::Aws(_)) if noun != "topic" && !is_tested => Ok(()),
         Err(Failure::Aws(_)) => Err(denied()),

@@ -107,7 +107,7 @@ impl<'a> Payload<'a> {
                 Code::InvalidDigest.error("The Content-MD5 you specified was invalid.")
             })?);
         }
-        // This action's checksum is that of the whole object.
+        // The checksum of `CompleteMultipartUpload` covers the whole object, not the request body.
         if request.action == Action::CompleteMultipartUpload {
             return Ok(());
         }

@@ -33,7 +33,7 @@ impl ResourceType for BucketPolicy {
         ..Schema::new("AWS::S3::BucketPolicy")
     };
 
-    /// An existing policy is a conflict. Otherwise a rollback would delete it.
+    /// Finds the bucket's existing policy, so that creation reports a conflict. Otherwise a rollback would delete it.
     async fn find(&self, cx: &StackContext<'_>) -> Result<Option<Physical>, Failure> {
         send(cx, "GET", &self.bucket, "?policy", Bytes::new()).await?;
         Ok(Some(Physical::new(&self.bucket)))

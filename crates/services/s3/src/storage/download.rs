@@ -99,8 +99,8 @@ impl Reader {
     }
 }
 
-/// Renews the data of an object that was deleted or replaced during the download, so that the collector does not delete
-/// it.
+/// Periodically extends the retention of an object that was deleted or replaced during the download, so that garbage
+/// collection does not delete its data.
 async fn renew(bucket: Bucket, retired_key: String) {
     loop {
         tokio::time::sleep(RETIRED_RETENTION / 4).await;

@@ -67,7 +67,7 @@ impl<'a> Transaction<'a> {
         self.writes.push(write);
     }
 
-    /// Creates or replaces the event's object with the `sources` and the `data` of `content`.
+    /// Creates or replaces the object that `event` names, and adds its notifications. `content` supplies the data.
     pub(crate) fn put_object(
         &mut self,
         mut event: Event,

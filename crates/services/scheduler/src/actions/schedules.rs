@@ -67,7 +67,7 @@ async fn check_target(
         )));
     }
     let mut destinations = invocation.destinations(call.host).map_err(invalid)?;
-    // Only these destinations are authorized.
+    // Reject destinations that vary between invocations, because only the first invocation's are authorized.
     if Invocation::new(group, schedule, 1_000, 2)
         .destinations(call.host)
         .as_ref()

@@ -274,7 +274,7 @@ impl Producer {
                 let owner = self.recording.key.account;
                 if !self.quotas.try_store(owner, 0).await {
                     self.quotas.reject_write(owner);
-                    // The producer reconnects, and the next response gives the reason.
+                    // This code makes the producer reconnect, and the response to that request reports the quota error.
                     return Err((5001, "ARCHIVAL_ERROR"));
                 }
                 if self.is_first {

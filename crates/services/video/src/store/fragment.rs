@@ -54,7 +54,7 @@ pub(crate) struct Fragment {
     pub(crate) starts_with_key_frame: bool,
     /// Identifies the producer's connection: the position of the first copy of its header.
     pub(crate) session: u64,
-    /// The positions of its first and last part in the media shard. Parts of other fragments may lie between.
+    /// The media shard positions of the fragment's first and last part. Parts of other fragments may lie between.
     pub(crate) first: u64,
     pub(crate) last: u64,
     /// The position since which producer timestamps have not decreased.

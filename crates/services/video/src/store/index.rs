@@ -130,7 +130,7 @@ impl Index<'_> {
         Ok(first)
     }
 
-    /// Splits the index into runs, within which producer timestamps never decrease.
+    /// Splits the index into ranges within which producer timestamps never decrease.
     pub(crate) async fn runs(&mut self) -> Result<Vec<Range<u64>>, RouteError> {
         let mut runs = Vec::new();
         let mut end = self.positions.end;

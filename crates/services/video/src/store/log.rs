@@ -98,14 +98,14 @@ impl VideoStream {
             record_kib_max: MAX_RECORD_SIZE_KIB_MIN,
             ..StreamRow::default()
         };
-        // A rejection means that an earlier attempt created it.
+        // Ignore a rejection, which means that an earlier attempt created the stream.
         let _ = broker
             .with_admission(Admission::Reserve)
             .create_stream(row, 2)
             .await?;
         let ready = async {
             loop {
-                // Read before the check, so that no change is missed.
+                // Read the catalog's change counter before checking the stream, so that no change is missed.
                 let generation = broker.catalog_generation();
                 if self.find_log(broker, key).await?.is_some() {
                     return Ok(());
@@ -172,7 +172,7 @@ impl VideoStream {
         key: &StreamKey,
     ) -> Result<(), RouteError> {
         if let Some(log) = self.find_log(broker, key).await? {
-            // A rejection means that it is already deleted.
+            // Ignore a rejection, which means that the stream is already deleted.
             let _ = broker.delete_stream(&log.stream).await?;
         }
         Ok(())

@@ -324,7 +324,7 @@ impl Parts {
                 Ok(Some(part))
             }
             None if self.bytes_left == 0 => Ok(None),
-            // The first parts have expired.
+            // Bytes are missing, so the fragment's first parts have expired.
             None => Err(ReadError::Expired),
         }
     }

@@ -1,4 +1,4 @@
-//! Tests of run selection and daily rollups.
+//! Tests of daily rollups, and of which blocks of points a read selects.
 
 use super::*;
 

@@ -14,8 +14,8 @@ use rustix::process::{Resource, getrlimit};
 
 /// Maximum number of data files that a node keeps open for reading. Each holds up to 64 MiB.
 pub const CACHED_FILES_MAX: usize = 512;
-/// Maximum number of descriptors withheld from clients. It covers storage, peers, deliveries and health checks, each at
-/// its own limit.
+/// Maximum number of file descriptors that client connections may not use. It is enough for storage, peer connections,
+/// outbound deliveries and health checks, even if all of them reach their own limits.
 pub const RESERVED_DESCRIPTORS_MAX: usize = 3_072;
 /// Descriptors for the Raft log, the checkpoints, the listeners and the runtime.
 const FIXED_FILES: usize = 64;
@@ -59,7 +59,7 @@ impl Budget {
         }
     }
 
-    /// Descriptor numbers at or above this value are reserved for storage.
+    /// The lowest descriptor number that sockets may not use. It and all higher numbers are reserved for storage.
     fn socket_ceiling(self) -> usize {
         self.limit - (self.cached_files + FIXED_FILES).min(self.limit / 6)
     }

@@ -35,7 +35,7 @@ pub enum PeerState {
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentConnection {
     pub(crate) links: [Arc<Link>; 3],
-    /// The node ID and process run at the other end. `None` if the peer's version is too old to send them.
+    /// Identifies the peer's process. `None` if the peer's version is too old to send its identity.
     pub(crate) remote: Option<Remote>,
     pub(crate) relayed_since: Option<Instant>,
 }
@@ -79,7 +79,7 @@ impl PeerStatus {
         *self.state.borrow() == state
     }
 
-    /// Publishes the result of a dial, or a later change.
+    /// Sets the peer's state, marks the first dial as finished, and notifies subscribers if the state changed.
     pub(crate) fn publish(&self, state: PeerState) {
         self.dialled.store(true, Ordering::Release);
         let changed = self
@@ -96,7 +96,7 @@ impl PeerStatus {
 struct LastReceived {
     since: Instant,
     at_us: AtomicU64,
-    /// Whether the peer is published as silent, in which case the next frame must publish it as up.
+    /// Whether the peer's state is `Silent`. If so, the next frame that arrives must change the state to `Up`.
     silent: AtomicBool,
 }
 
@@ -130,7 +130,7 @@ pub(crate) struct ActiveConnection {
 pub(crate) type Readers = JoinSet<String>;
 
 impl ActiveConnection {
-    /// Makes the connection the current one, and starts to read from it.
+    /// Directs new calls to this connection, and spawns a reader task for each of its links.
     pub(crate) fn start(
         status: &Arc<PeerStatus>,
         links: [(Arc<Link>, Streaming<Frames>); 3],
@@ -167,7 +167,7 @@ impl ActiveConnection {
     /// Pings the peer whenever the connection is idle. Returns when the peer has been silent for too long.
     pub(crate) async fn watch(&self, ping_interval: Duration, silence: Duration) {
         let mut pinged: Option<Instant> = None;
-        // Silence before this instant does not count, because this process was itself paused.
+        // The peer's idle time is measured from here at the earliest. It is reset if this process was itself paused.
         let mut counted_from = self.last_received.last();
         loop {
             let last_received = self.last_received.last().max(counted_from);
@@ -178,7 +178,7 @@ impl ActiveConnection {
             let due = match pinged {
                 None => last_received + ping_interval,
                 Some(_) if !silent => last_received + silence,
-                // Polls for new frames, so that a second period of silence is not missed.
+                // The peer is already marked silent. Keep polling, to notice if it recovers and goes silent again.
                 Some(_) => started + ping_interval,
             };
             let due = due.max(started);
@@ -208,7 +208,7 @@ impl ActiveConnection {
     fn publish_silent(&self, last_received: Instant) {
         self.last_received.silent.store(true, Ordering::SeqCst);
         self.status.publish(PeerState::Silent);
-        // A frame may have arrived just before the flag was set, in which case its reader did not end the silence.
+        // If a frame arrived just before `silent` was set, its reader task did not mark the peer as up, so do it here.
         if self.last_received.last() > last_received {
             end_silence(&self.status, &self.last_received);
         }

@@ -24,7 +24,7 @@ pub(crate) struct ConnectionManager {
     pub(crate) status: Arc<PeerStatus>,
     pub(crate) options: PeerOptions,
     pub(crate) peers: WeakPeers,
-    /// Notified when a process with the peer's ID has called this node.
+    /// Cuts the dial backoff short. Notified when a process with the peer's node ID tries to connect to this node.
     pub(crate) redial: Arc<Notify>,
 }
 
@@ -58,7 +58,7 @@ impl ConnectionManager {
                 backoff = Duration::ZERO;
             }
             tracing::info!(peer = %self.status.address, why = reason, "lost the connection to a peer");
-            // A silent peer stays silent until something arrives from it.
+            // Only `Up` changes to `Connecting`. A `Silent` peer retains that state until it responds.
             self.status.state.send_if_modified(|state| {
                 let up = *state == PeerState::Up;
                 if up {
@@ -144,7 +144,7 @@ impl ConnectionManager {
         opened
     }
 
-    /// Connects through one member, which `attempt` selects. Returns `None` if there is none.
+    /// Connects through a relay member, chosen round-robin by `attempt`. Returns `None` if no member can relay.
     async fn dial_relay(&self, attempt: usize) -> Option<Result<OpenedConnection, DialError>> {
         let address = &self.status.address;
         let mut relays = self.peers.upgrade()?.relays_to(address);
@@ -189,7 +189,7 @@ impl ConnectionManager {
         }
     }
 
-    /// Resolves with a direct connection, after `delay` at the earliest.
+    /// Waits for `delay`, then dials the peer without a relay until a connection succeeds.
     async fn retry_directly(&self, delay: Duration) -> OpenedConnection {
         sleep(delay).await;
         loop {
@@ -212,7 +212,7 @@ impl ConnectionManager {
         }
     }
 
-    /// Uses the connection, and any that replace it, until one breaks. Returns the reason.
+    /// Runs the connection, switching between direct and relayed paths as needed. Returns why it was finally lost.
     async fn stay_connected(
         &self,
         mut opened: OpenedConnection,

@@ -20,7 +20,7 @@ use tonic::transport::server::Connected;
 
 use crate::limits::{CONNECTIONS_MAX, FIRST_LINK_TIMEOUT};
 
-/// The connections of one port.
+/// Enforces the connection limit of the peer port.
 pub(crate) struct Connections {
     permits: Arc<Semaphore>,
     /// How long a connection may take to open its first link.
@@ -55,7 +55,7 @@ impl Connections {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Admits a connection as soon as a permit is available.
+    /// Registers an accepted connection. At the connection limit, waits until another connection closes.
     pub(crate) async fn admit<C>(self: Arc<Self>, io: C) -> io::Result<Admitted<C>> {
         let permit = match Arc::clone(&self.permits).try_acquire_owned() {
             Ok(permit) => permit,
@@ -102,7 +102,7 @@ impl Drop for Entry {
     }
 }
 
-/// A handle to a connection's admission state, available to its requests.
+/// Lets a gRPC request record that its connection has opened a link.
 #[derive(Clone)]
 pub(crate) struct Admission(Arc<Entry>);
 
@@ -115,7 +115,7 @@ impl Admission {
     }
 }
 
-/// An accepted connection with its permit.
+/// An accepted connection that counts toward the connection limit until it is dropped.
 pub(crate) struct Admitted<C> {
     io: C,
     /// Completes when the connection must be closed; `None` once it has opened a link.

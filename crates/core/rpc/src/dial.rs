@@ -52,12 +52,12 @@ pub(crate) enum DialError {
 pub(crate) struct OpenedConnection {
     /// The links and the frames that arrive on each, in the order of [`Class::ALL`].
     pub(crate) links: [(Arc<Link>, Streaming<Frames>); 3],
-    /// The node ID and process run at the other end. `None` if the peer's version is too old to send them.
+    /// Identifies the peer's process. `None` if the peer's version is too old to send its identity.
     pub(crate) remote: Option<Remote>,
     pub(crate) is_relayed: bool,
 }
 
-/// Connects within the dial timeout. [`open`] then opens the links and has no timeout.
+/// Establishes the gRPC channel within `timeout`. The timeout does not cover [`open`], which opens the links.
 pub(crate) async fn connect(
     address: &str,
     transport: Option<Arc<dyn Transport>>,

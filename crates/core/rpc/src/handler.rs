@@ -16,7 +16,7 @@ pub struct Caller {
     pub node: NodeId,
     /// The cluster ID that the caller claims, or 0 for none. The handler must check it.
     pub cluster: u64,
-    /// The link's class.
+    /// The traffic class of the link.
     pub class: Class,
 }
 

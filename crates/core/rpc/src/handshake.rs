@@ -1,4 +1,4 @@
-//! The greetings that both ends exchange when a link is opened, and the admission of callers.
+//! The handshake that opens a link: each node sends a greeting with its identity, and accepts or rejects the other.
 
 use levada_types::NodeId;
 use prost::Message as _;
@@ -76,7 +76,7 @@ pub(crate) fn admit(
     Ok((remote, response))
 }
 
-/// Describes a verdict, for the log of the node that it applies to.
+/// Describes the result of a handshake. The text is sent to the caller, which logs it.
 fn explain(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Accepted => "the peer accepted this node",

@@ -20,7 +20,7 @@ pub const MESSAGE_BYTES_MAX: usize = BODY_BYTES_MAX + 2 * BATCH_BYTES;
 /// Capacity of a link's queue of outgoing frames. A frame takes one unit, and one more for each
 /// [`OUTBOX_UNIT_BYTES`] of its body: 8,192 small frames or 32 MiB, a few times what is sent in a millisecond.
 pub const OUTBOX_UNITS: usize = 8_192;
-/// Body bytes per additional unit of queue capacity.
+/// A frame uses one more unit of the outgoing queue's capacity for each multiple of this many bytes in its body.
 pub const OUTBOX_UNIT_BYTES: usize = 4 * 1024;
 /// Maximum number of frames in a link's outgoing queue, including those that take no units (cancellations, credits,
 /// stream ends). A healthy peer never causes this many, so exceeding it closes the link.
@@ -41,10 +41,10 @@ pub const FIRST_LINK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The flow control window of one direction of a stream, in units of [`STREAM_UNIT_BYTES`]. Each item takes at least
 /// one unit, so the window holds 256 small items or 4 MiB.
 pub const STREAM_WINDOW_UNITS: u32 = 256;
-/// Bytes of an item that count as one unit.
+/// Number of bytes of a stream item that consume one unit of the flow control window.
 pub const STREAM_UNIT_BYTES: usize = 16 * 1024;
-/// Maximum number of window units charged for one stream item. At most two of the largest items are in flight, and one
-/// still fits in the window while the receiver has not yet returned [`STREAM_CREDIT_UNITS`].
+/// Maximum number of flow control units charged for one stream item. At half the window, two large items can be in
+/// flight, and a sender cannot deadlock while the receiver withholds less than [`STREAM_CREDIT_UNITS`] of credit.
 pub const STREAM_ITEM_UNITS_MAX: u32 = STREAM_WINDOW_UNITS / 2;
 /// A receiver returns credit to the sender once it has consumed this many units.
 pub const STREAM_CREDIT_UNITS: u32 = STREAM_WINDOW_UNITS / 4;
@@ -78,13 +78,13 @@ pub const SERVER_KEEPALIVE: Duration = Duration::from_secs(10);
 /// The delay after a failed `accept`. Without it, a process that is out of file descriptors would spin.
 pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Maximum number of process runs recorded in a timeline. A peer that has missed more restarts than this compares only
-/// the write counts.
+/// Maximum number of process starts that a data directory's timeline records. If a node restarts more often than this
+/// while a peer is disconnected, that peer checks for lost writes by comparing only the counts of synced writes.
 pub const TIMELINE_RUNS_MAX: usize = 16;
 /// Maximum number of peers whose timelines are retained: all members, and some former ones.
 pub const TIMELINES_MAX: usize = 48;
-/// How long a member with a diverged history must report the support of a majority before this node fences itself. It
-/// exceeds the time that the member needs to notice lost connections.
+/// This node fences itself after a member with a conflicting write history has been connected to a majority for this
+/// long. The delay exceeds the time that the member needs to notice lost connections, so its report is not stale.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_millis(1_500);
 /// The minimum interval between two warnings about a duplicate process.
 pub const DUPLICATE_WARNING_INTERVAL: Duration = Duration::from_secs(60);

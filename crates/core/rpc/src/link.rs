@@ -200,7 +200,7 @@ impl Link {
         ))
     }
 
-    /// Called when the local sender is dropped.
+    /// Tells the peer that no more items will be sent. Called when the local `StreamSender` is dropped.
     pub(crate) fn close_stream(&self, call: u64) {
         let mut was_open = false;
         self.update_stream(call, |open| was_open = open.credit.take().is_some());
@@ -211,7 +211,7 @@ impl Link {
         }
     }
 
-    /// Called when the local receiver is dropped.
+    /// Tells the peer to stop sending items. Called when the local `StreamReceiver` is dropped.
     pub(crate) fn stop_stream(&self, call: u64) {
         let mut was_open = false;
         self.update_stream(call, |open| was_open = open.inbound.take().is_some());
@@ -342,7 +342,7 @@ mod tests {
         assert_eq!(frames.expect("frames").frames.len(), 1);
         let (stayed, _stayed) = link.register_call(2).expect("registered");
         send(&link, 2);
-        // The connection drops the source when it breaks.
+        // Simulates a broken connection, which drops the source of its outgoing frames.
         drop(source);
         link.end();
         let unreachable = |sent| Ok(Err(CallError::Unreachable { sent }));

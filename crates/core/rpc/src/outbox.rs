@@ -202,7 +202,7 @@ impl<T: AsRef<Outbox>> Source<T> {
 
 impl<T: AsRef<Outbox>> Drop for Source<T> {
     fn drop(&mut self) {
-        // The frames stay in the queue: `end` returns them as not sent.
+        // Leave the frames in the queue, so that `Outbox::end` can report them as unsent.
         let outbox = self.0.as_ref().as_ref();
         outbox.close(State::Ended);
     }
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queued_frames_are_sent_after_finish_but_returned_by_end() {
+    async fn graceful_close_sends_queued_frames_and_abort_returns_them() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         add(&outbox, 1, 1);

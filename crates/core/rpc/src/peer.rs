@@ -60,7 +60,7 @@ struct Pool {
     relays: Arc<Semaphore>,
     duplicate_warned_at: Mutex<Option<Instant>>,
     options: PeerOptions,
-    /// By address. Bounded by the number of addresses in the cluster's membership.
+    /// The peers by address. The map is bounded by the number of addresses in the cluster's membership.
     peers: Mutex<HashMap<String, Peer>>,
 }
 
@@ -75,7 +75,7 @@ impl WeakPeers {
 }
 
 impl Peers {
-    /// Creates a pool that identifies itself as `me` and verifies no timelines. Nothing is dialled yet.
+    /// Creates a pool that identifies itself as `me` and does not check peers for lost writes. Nothing is dialled yet.
     pub fn new(me: Identity, options: PeerOptions) -> Self {
         Self::with_roster(Roster::unchecked(me), options)
     }
@@ -123,12 +123,12 @@ impl Peers {
         }
     }
 
-    /// The members and their timelines.
+    /// The cluster's members, and the write history of each one's data directory.
     pub fn roster(&self) -> &Arc<Roster> {
         &self.pool.roster
     }
 
-    /// The other members.
+    /// The ID and peer handle of every cluster member except this node.
     pub fn members(&self) -> Vec<(NodeId, Peer)> {
         let mut members = self.roster().members();
         members.remove(&self.roster().me.node);
@@ -241,7 +241,7 @@ impl Peer {
         remote.filter(|_| status.is(PeerState::Up))
     }
 
-    /// Dials without the usual delay, unless the connection works.
+    /// Skips the current dial backoff. Has no effect on a working connection.
     pub(crate) fn redial(&self) {
         self.start_manager();
         self.inner.redial.notify_one();
@@ -343,7 +343,7 @@ impl Peer {
         });
     }
 
-    /// Returns the link of a class. Waits only for the first dial.
+    /// Returns the link for a traffic class. If there is none, fails immediately unless the first dial is in progress.
     async fn link(&self, class: Class, deadline: Instant) -> Result<Arc<Link>, CallError> {
         let status = &self.inner.status;
         let link = || status.current(|current| Arc::clone(&current.links[class.index()]));

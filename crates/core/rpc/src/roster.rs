@@ -22,7 +22,7 @@ use crate::timeline::start_run;
 /// Why a node must not take part in its cluster with the data that it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fence {
-    /// The peer knows of writes that this node has lost.
+    /// This node has lost writes that it had confirmed to the given peer.
     #[error(
         "this node's data directory has lost writes that it had confirmed to {0}; it was restored from an older snapshot, or its disk dropped synced data"
     )]
@@ -35,7 +35,7 @@ pub enum Fence {
     Overwritten(PartitionId),
 }
 
-/// Identifies the process at the other end of a connection: its node ID, and the random ID of this run of the process.
+/// Identifies the process at the other end of a connection: its node ID, and a random ID that it chose at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Remote {
     pub(crate) node: NodeId,
@@ -62,14 +62,14 @@ pub struct Roster {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The recent runs of this node's process, oldest first. Empty for a roster that is [`Roster::unchecked`].
+    /// One record for each recent start of this node's process, oldest first. Empty after [`Roster::unchecked`].
     own_runs: Vec<Run>,
     members: BTreeMap<NodeId, String>,
     /// The last accepted timeline of each peer. Former members are retained, because their old volumes may return.
     known: BTreeMap<u64, Timeline>,
     /// The peers that have reported that this node lost writes.
     rejected_by: BTreeSet<NodeId>,
-    /// The members whose history has diverged and that report the support of a majority, and since when.
+    /// For each member whose write history conflicts with the known one: when it first reported a connected majority.
     superseding: BTreeMap<NodeId, Instant>,
 }
 
@@ -114,9 +114,9 @@ impl Roster {
         }
     }
 
-    /// Creates the roster for a new run of this process, with the random ID `run`. `stored` is the last stored result
-    /// of [`Self::encode`], and `writes` is the log's count of synced writes. The caller must store the roster before
-    /// it uses the network.
+    /// Creates the roster at startup. `run` is a random ID for this process, `stored` is the last stored result of
+    /// [`Self::encode`], and `writes` is the log's count of synced writes. The caller must store the roster before it
+    /// uses the network.
     pub fn start(
         me: Identity,
         stored: Bytes,
@@ -141,7 +141,7 @@ impl Roster {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The timelines, to be stored in the log.
+    /// Serializes the timelines of this node and its peers, for storage in the Raft log.
     pub fn encode(&self) -> Bytes {
         let state = self.lock();
         let mut stored = StoredTimelines {
@@ -217,7 +217,7 @@ impl Roster {
         self.writes.load(Ordering::Acquire)
     }
 
-    /// This node's greeting, without a verdict; `None` if it has no timeline.
+    /// Builds this node's handshake message, with no verdict on the receiver yet. `None` if this node has no timeline.
     pub(crate) fn greeting(&self) -> Option<Greeting> {
         let runs = self.lock().own_runs.clone();
         (!runs.is_empty()).then(|| Greeting {
@@ -245,7 +245,8 @@ impl Roster {
         known.map(|(node, known)| (*node, known.writes)).collect()
     }
 
-    /// Checks the process that responded at `address`. `known_write_counts` must have been read before the request was sent.
+    /// Checks whether the peer that responded at `address` has lost writes. `known_write_counts` must have been read
+    /// before the request was sent.
     pub(crate) fn check_server(
         &self,
         address: &str,
@@ -296,7 +297,7 @@ impl Roster {
         }
     }
 
-    /// Handles a peer's verdict on this process, and fences this node if the verdict shows that its data is invalid.
+    /// Handles a peer's acceptance or rejection of this process. Fences this node if rejections prove its data invalid.
     pub(crate) fn receive_verdict(&self, greeting: &Greeting) {
         let mut state = self.lock();
         let peer = NodeId(greeting.node);

@@ -32,7 +32,7 @@ pub(crate) type Replies = Map<Outgoing, fn(Frames) -> Result<Frames, Status>>;
 
 pub(crate) struct ServedLink {
     from: Caller,
-    /// The caller's node ID and process run. `None` if its version is too old to send them.
+    /// Identifies the caller's process. `None` if the caller's version is too old to send its identity.
     remote: Option<Remote>,
     peers: Option<Peers>,
     handler: Arc<dyn PeerHandler>,

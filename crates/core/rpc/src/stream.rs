@@ -70,7 +70,7 @@ pub struct StreamReceiver {
     link: Arc<Link>,
     call: u64,
     items: mpsc::Receiver<Bytes>,
-    /// Units consumed but not yet returned to the sender as credit.
+    /// Flow control units of received items that have not yet been returned to the sender as credit.
     consumed: u32,
 }
 
@@ -120,7 +120,7 @@ impl Drop for StreamReceiver {
     }
 }
 
-/// Units of the window that an item takes.
+/// The number of flow control units that an item of this size consumes.
 fn units(bytes: usize) -> u32 {
     let units = u32::try_from(bytes.div_ceil(STREAM_UNIT_BYTES)).unwrap_or(u32::MAX);
     units.clamp(1, STREAM_ITEM_UNITS_MAX)

@@ -1,15 +1,17 @@
 //! Compares two histories of a data directory, to detect that it has lost synced writes (ADR 83).
+//!
+//! A timeline lists the recent *runs* of the node's process. A run lasts from one start of the process to its exit.
 
 use crate::limits::TIMELINE_RUNS_MAX;
 use crate::proto::{Run, Timeline, Verdict};
 
 impl Timeline {
-    /// The ID of the latest run of the node's process; 0 if there is none.
+    /// The random ID that the node's process chose at its latest start; 0 if the timeline is empty.
     pub(crate) fn run(&self) -> u64 {
         self.runs.last().map_or(0, |run| run.id)
     }
 
-    /// The write count at the end of a run, or the current count for the last run.
+    /// The count of synced writes when the process with this ID exited, or the current count if it is still running.
     fn writes_at_end_of_run(&self, id: u64) -> Option<u64> {
         let position = self.runs.iter().position(|run| run.id == id)?;
         let next = self.runs.get(position + 1);
@@ -31,12 +33,12 @@ impl Timeline {
             return Verdict::Accepted;
         }
         if known.run() == self.run() {
-            // The write count decreased within one run, so a virtual machine was restored together with its memory.
+            // The write count decreased without a restart, so a virtual machine was restored together with its memory.
             return Verdict::Reverted;
         }
         let mut later = self.runs.iter().rev().take_while(|run| run.id != common.id);
-        // If the last common run is this timeline's current run, `known` may be the history of a clone of the data
-        // directory.
+        // If `known` records restarts after the start of this timeline's current process, it may be the history of a
+        // clone of the data directory.
         if end > known_end || common.id == self.run() || later.any(|run| run.has_replicated) {
             Verdict::Diverged
         } else {
@@ -44,8 +46,8 @@ impl Timeline {
         }
     }
 
-    /// Compares timelines that share no run. Either the data directory is very old, or the node has restarted so often
-    /// that the common runs were dropped.
+    /// Compares timelines that have no process start in common. Either the data directory is a very old copy, or the
+    /// node has restarted so often that the common records were dropped.
     fn compare_without_common_run(&self, known: &Self) -> Verdict {
         match &self.runs[..] {
             [first, ..]
@@ -59,8 +61,7 @@ impl Timeline {
     }
 }
 
-/// Records a new run of the process that starts at the write count `writes`, and drops the oldest runs beyond the
-/// limit.
+/// Records that the process started at the write count `writes`, and drops the oldest records beyond the limit.
 pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
     runs.push(Run {
         id,
@@ -74,14 +75,14 @@ pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
 mod tests {
     use super::*;
 
-    /// Extends a timeline with a run that appends a leader's entries and ends at the write count `writes`.
+    /// Simulates a process that starts, appends a leader's entries, and exits at the write count `writes`.
     fn run(mut timeline: Timeline, id: u64, writes: u64) -> Timeline {
         start_run(&mut timeline.runs, id, timeline.writes);
         timeline.runs.last_mut().unwrap().has_replicated = true;
         Timeline { writes, ..timeline }
     }
 
-    /// Extends a timeline with a run that writes nothing except the record of its own start.
+    /// Simulates a process that writes nothing except the record of its own start.
     fn start(mut timeline: Timeline, id: u64) -> Timeline {
         start_run(&mut timeline.runs, id, timeline.writes);
         timeline.writes += 1;
@@ -134,7 +135,7 @@ mod tests {
         let served = run(first(50), 2, 500);
         assert_eq!(served.compare(&known), Verdict::Diverged);
         assert_eq!(start(served.clone(), 3).compare(&known), Verdict::Diverged);
-        // The original directory, as seen by a node that knows the clone.
+        // A node that has seen the clone's timeline also reports the original directory as diverged.
         assert_eq!(start(first(100), 4).compare(&served), Verdict::Diverged);
         assert_eq!(first(50).compare(&served), Verdict::Diverged);
     }

@@ -82,7 +82,7 @@ impl Cipher {
         self.decrypt_raw(*nonce, aad, ciphertext)
     }
 
-    /// Encrypts a row of a partition deterministically, so that a save can detect which rows have changed.
+    /// Encrypts a checkpoint row deterministically, so that unchanged rows can be detected and need not be rewritten.
     pub(crate) fn encrypt_row(
         &self,
         partition: u32,

@@ -300,7 +300,7 @@ impl State {
         file.truncate(len)
     }
 
-    /// Counts a call against the armed fault, and returns the fault if it is now due.
+    /// Counts one disk operation toward the scheduled fault, and returns the fault if it must be injected now.
     fn take_due_fault(&mut self, call: Call) -> Option<Fault> {
         let (fault, calls) = self.armed?;
         if !fault.applies_to(call) {

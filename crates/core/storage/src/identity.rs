@@ -144,7 +144,7 @@ pub struct DataDir {
     path: PathBuf,
     node: NodeFile,
     cipher: Option<Arc<Cipher>>,
-    /// Held, not used: closing the file releases the lock.
+    /// The open lock file. It is never read; closing it releases the lock on the directory.
     _lock: File,
 }
 
@@ -394,7 +394,7 @@ const TLS_DIR: &str = "tls";
 /// Operator credentials, which outlive the node: the cluster's root key and the operator token.
 const KEY_FILES: [&str; 2] = ["root-key", "operator-token"];
 
-/// Whether an entry belongs to no node: the lock, the certificate, operator credentials, or `lost+found`.
+/// Whether a directory entry outlives the node: the lock file, the certificate, operator credentials, or `lost+found`.
 fn is_unowned(name: &OsStr) -> bool {
     name == LOCK_FILE
         || name == TLS_DIR
@@ -402,8 +402,8 @@ fn is_unowned(name: &OsStr) -> bool {
         || KEY_FILES.iter().any(|file| name == *file)
 }
 
-/// Whether the directory contains anything except unowned entries, leftovers of an interrupted first start, and
-/// quarantined data.
+/// Whether the directory contains anything except entries that outlive the node, leftovers of an interrupted first
+/// start, and quarantined data.
 fn has_unexpected_entries(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let name = entry?.file_name();
@@ -414,7 +414,7 @@ fn has_unexpected_entries(path: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-/// The node that the directory belongs to; `None` if the directory is missing or empty.
+/// Reads the directory's `node.json`. Returns `None` if the directory is missing or empty.
 fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
     let io = |path: &Path, source| DataDirError::Io {
         path: path.to_owned(),

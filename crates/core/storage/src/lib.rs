@@ -9,7 +9,7 @@
 //! - [`log`]: one group-committed log for all partitions;
 //! - [`blocks`]: immutable sequences of records in segment files, written in the background;
 //! - [`object`]: the layout of objects in tiered storage;
-//! - [`checkpoint`]: two generations of metadata rows for each partition;
+//! - [`checkpoint`]: the last two sets of metadata rows of each partition;
 //! - [`cipher`] and [`master`]: optional encryption at rest, with a data key wrapped by a master key;
 //! - [`offline`]: read-only access to the directory of a stopped node;
 //! - [`space`]: free disk space;

@@ -53,7 +53,7 @@ impl Pressure {
     }
 }
 
-/// The free disk space, as input to compaction.
+/// How much disk space compaction may use, and how urgently it must free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Headroom {
     /// How urgent compaction is.

@@ -18,8 +18,8 @@ const DIR_ENV_VAR: &str = "LEVADA_KILL_DIR";
 const CYCLES_ENV_VAR: &str = "LEVADA_KILL_CYCLES";
 const CYCLES_DEFAULT: u64 = 15;
 
-/// The rows of a save, about a tenth of which differ from the previous save. Every third save needs several batches,
-/// and the two after it remove many rows.
+/// The rows of checkpoint number `save`. About a tenth differ from the previous checkpoint. Every third checkpoint
+/// needs several sled batches, and the two after it remove many rows.
 fn rows(save: u64) -> Vec<(Bytes, Bytes)> {
     let many = if save.is_multiple_of(3) { 2_600 } else { 200 };
     (0..many + save % 50)
@@ -68,7 +68,7 @@ fn child_process_saves_checkpoints_until_killed() {
 }
 
 #[test]
-fn kill_during_save_loses_no_acknowledged_checkpoint() {
+fn kill_during_write_loses_no_acknowledged_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let cycles = std::env::var(CYCLES_ENV_VAR)
         .ok()
@@ -88,13 +88,13 @@ fn kill_during_save_loses_no_acknowledged_checkpoint() {
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
         let saves = 1 + (random >> 40) % 12;
-        // A fraction of a save's duration, so that the kill hits a random point of the next save.
+        // Wait a random time, so that the kill hits a random point of the next checkpoint write.
         let pause = Duration::from_micros((random >> 50) % 8_000);
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut seen = 0;
         for line in lines {
             let line = line.unwrap();
-            // The test harness writes lines of its own before the first.
+            // Skip the lines that the test harness prints before the child's first "saved" line.
             let Some((_, saved)) = line.split_once("saved ") else {
                 continue;
             };

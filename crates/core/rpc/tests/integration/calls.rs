@@ -88,7 +88,7 @@ async fn body_size_limit_rejects_only_larger_bodies() {
 async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
-    // One call dials; the others find the link up.
+    // Connect with a first call, so that the concurrent calls do not wait for the dial.
     let first = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(first.await, Ok(Bytes::new()));
     for class in Class::ALL {

@@ -1,4 +1,4 @@
-//! Tests of member admission by timeline, and of relays.
+//! Tests of rejecting members that have lost writes or are duplicates, and of relayed connections.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -70,14 +70,14 @@ impl Transport for CutLink {
     }
 }
 
-/// A process of a member.
+/// A simulated process of a cluster member.
 struct Process {
     peers: Peers,
     writes: Arc<AtomicU64>,
 }
 
 impl Process {
-    /// Starts a process with the run ID `run`. `disk` holds its stored roster and write count.
+    /// Starts a process whose unique ID is `run`. `disk` holds its stored roster and write count.
     fn start(
         node: u64,
         run: u64,
@@ -131,8 +131,8 @@ async fn echo(peer: &Peer, body: Bytes) {
     assert!(reply.await.expect("a response") == body);
 }
 
-/// Returns two connected members, and the second one's disk as it was before a write that it has since reported to the
-/// first.
+/// Returns two connected members, and an outdated copy of the second one's stored state. The copy lacks a write that
+/// the first member knows about.
 async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
     let (servers, members) = bind(2).await;
     let start = |node| {
@@ -169,7 +169,7 @@ async fn node_that_lost_one_reported_write_is_fenced() {
 
 /// A paused peer can respond late, to a greeting that the node sent before it replicated new entries.
 #[tokio::test]
-async fn one_rejection_does_not_fence_node_that_replicated_since_its_greeting() {
+async fn one_stale_rejection_does_not_fence_node_that_has_since_replicated() {
     let (first, second, old_disk, mut members) = connected_pair().await;
     second.peers.roster().fence(Fence::Superseded(NodeId(1)));
     // A listener that is not served yet simulates the paused peer.

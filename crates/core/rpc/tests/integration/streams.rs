@@ -77,7 +77,7 @@ async fn large_stream_items_are_delivered_despite_flow_control_window() {
     let (sender, mut receiver) = opened.expect("opened");
     let send = async move {
         for number in 0..24_u8 {
-            // Odd sizes make the receiver withhold some credit.
+            // Uneven item sizes leave the receiver with flow control credit that it has not returned yet.
             let size = usize::from(number % 3) * 1_500_000 + 1;
             sender
                 .send(Bytes::from(vec![number; size]))

@@ -126,7 +126,7 @@ impl Harness {
         harness
     }
 
-    /// Writes and syncs a block of a quarter segment. Returns true if the store left it in the page cache.
+    /// Writes and syncs a block that fills a quarter of a segment. Returns true if it stayed in the page cache.
     fn write(&mut self) -> bool {
         let (first, before) = (100 * self.blocks, self.watch.uncached.load(SeqCst));
         self.blocks += 1;
@@ -142,7 +142,7 @@ impl Harness {
 }
 
 #[test]
-fn page_cache_is_used_for_eight_segments_after_a_disk_read() {
+fn disk_read_keeps_next_eight_written_segments_in_page_cache() {
     let mut harness = Harness::new();
     for _ in 0..2 {
         assert!(!harness.write());
@@ -220,8 +220,8 @@ fn sync_includes_a_block_replaced_during_the_sync() {
 #[test]
 fn writer_syncs_less_often_when_it_is_behind() {
     const MIB: usize = 1 << 20;
-    // With the small budget, the writer is behind until four blocks remain: it syncs after 8, 16 and 20 blocks, and
-    // then after each.
+    // With the 4 MiB limit on unwritten bytes, the writer lags until four blocks remain. It syncs after 8, 16 and 20
+    // blocks, and then after each block.
     for (budget, syncs) in [(64 * MIB, 24), (4 * MIB, 3 + 4)] {
         let dir = tempfile::tempdir().unwrap();
         let options = BlockOptions {
@@ -249,7 +249,7 @@ fn open_with_low_backlog_threshold(dir: &Path) -> BlockStore {
     BlockStore::open(dir, options).unwrap()
 }
 
-/// Puts a block of a quarter segment and runs the writer. Returns the number of blocks written.
+/// Puts a block that fills a quarter of a segment, and runs the writer. Returns the number of blocks written.
 fn put_and_count_writes(store: &BlockStore, id: BlockId) -> u64 {
     let before = store.stats().written_blocks.load(SeqCst);
     store.put(id, records(id.first, 1_600));
@@ -288,7 +288,7 @@ fn dropped_or_replaced_backlog_block_does_not_stall_the_writer() {
 }
 
 #[test]
-fn backlog_blocks_are_cached_for_eight_segments_after_a_read() {
+fn read_enables_caching_of_next_eight_segments_of_backlog_blocks() {
     let dir = tempfile::tempdir().unwrap();
     let store = open_with_low_backlog_threshold(dir.path());
     let mut ids = (0..100).map(|n| id(PARTITION, 100 * n));

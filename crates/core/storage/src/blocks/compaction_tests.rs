@@ -76,7 +76,7 @@ fn higher_disk_pressure_compacts_segments_with_less_garbage() {
 }
 
 #[test]
-fn compaction_step_is_skipped_without_enough_headroom() {
+fn compaction_is_skipped_without_enough_free_disk_space() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
     fill(&store, 2);

@@ -73,7 +73,7 @@ impl Header {
         self.payload_len + self.link.map_or(0, |link| link.bytes.into())
     }
 
-    /// Bytes of the payload without its table of records.
+    /// The size of the block's records in bytes, excluding the table of their positions and lengths.
     pub(super) fn record_bytes(&self) -> u64 {
         self.content_bytes()
             .saturating_sub(u64::from(self.count) * TABLE_ROW_LEN as u64)

@@ -32,7 +32,7 @@ struct Block {
     /// block with the same ID.
     put: u64,
     memory_bytes: usize,
-    /// The block's share of `Index::log_bytes`; 0 once the block is dropped.
+    /// The bytes that this block adds to its record log's total in `Index::log_bytes`; 0 once the block is dropped.
     payload_bytes: u64,
     records: Option<BlockRecords>,
     /// The locations of the block's payloads in the Raft log. Cleared once the block is written.
@@ -40,7 +40,7 @@ struct Block {
     location: Option<BlockLocation>,
     /// The locations of earlier versions of the block, retained until this one is durable.
     older: Vec<BlockLocation>,
-    /// The value of `Index::lru_clock` at its last use, if it is cached.
+    /// The value of `Index::lru_clock` when the block was last used. Only meaningful while the block is cached.
     last_use: u64,
     /// Serializes disk reads of the block. It exists only while there are readers.
     read_lock: Weak<Mutex<()>>,
@@ -71,7 +71,7 @@ pub(super) struct PendingWrite {
 /// A request to make blocks durable.
 pub(super) struct SyncRequest {
     pub(super) partition: Option<PartitionId>,
-    /// The put number of the first `put` after the request.
+    /// The value of `Index::next_put` when the sync was requested. Blocks with lower numbers must be written.
     requested_at: u64,
     pub(super) done: SyncSender<io::Result<()>>,
 }
@@ -83,10 +83,10 @@ pub(super) struct Index {
     /// The total size of the blocks of each record log.
     log_bytes: BTreeMap<(PartitionId, u64), u64>,
     pub(super) segments: BTreeMap<u64, Segment>,
-    /// Blocks that are not on disk yet, by put number.
+    /// Blocks that are not on disk yet, in insertion order (keyed by `Block::put`).
     unwritten: BTreeMap<u64, BlockId>,
     unwritten_bytes: usize,
-    /// The put numbers of the unwritten blocks whose record log has a backlog.
+    /// The keys in `unwritten` of the blocks whose queue or shard has a backlog. They are written immediately.
     backlog: BTreeSet<u64>,
     /// Written blocks in memory by their last use, the least recently used first.
     cached: BTreeMap<u64, BlockId>,
@@ -98,7 +98,7 @@ pub(super) struct Index {
     /// Whether a segment may have become empty or sparse since the last check.
     needs_compaction_check: bool,
     next_put: u64,
-    /// An upper bound (exclusive) on the put numbers of all puts that replaced a block.
+    /// One more than the `Block::put` number of the last block that replaced an existing one.
     replaced_before: u64,
     /// Counts cache accesses, as the clock for LRU eviction.
     lru_clock: u64,
@@ -444,15 +444,15 @@ impl Index {
         self.closed = true;
     }
 
-    /// The first put number that a sync request does not wait for, because waiting for all puts would never finish
-    /// under continuous load. It is raised past the last put that replaced a block, since the request may cover that
-    /// block.
+    /// A sync request waits only for blocks whose `Block::put` number is below this limit, so that it finishes under
+    /// continuous load. The limit includes later blocks that replaced existing ones, because the request may have
+    /// covered the replaced versions.
     pub(super) fn sync_put_limit(&self, request: &SyncRequest) -> u64 {
         request.requested_at.max(self.replaced_before)
     }
 
-    /// Returns the unwritten blocks among `puts`, oldest first, optionally of one partition only. Stops at `max_bytes`,
-    /// but returns at least one block.
+    /// Returns the unwritten blocks whose `Block::put` number is in `puts`, oldest first, optionally of one partition
+    /// only. Stops at `max_bytes`, but returns at least one block.
     pub(super) fn unwritten_blocks(
         &self,
         puts: impl RangeBounds<u64>,

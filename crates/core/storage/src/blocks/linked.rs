@@ -26,8 +26,8 @@ use crate::cipher::Cipher;
 use crate::log::location::{Location, LogFile};
 use crate::log::{LogEntry, Origin, decrypt_entry};
 
-/// Maximum number of spans in a linked block. Each span costs a disk read, so the payloads of a more fragmented block
-/// are copied instead.
+/// Maximum number of byte ranges (spans) of the Raft log that one block may refer to. Each costs a disk read, so the
+/// payloads of a more fragmented block are copied instead.
 const SPANS_MAX: usize = 32;
 /// Maximum size of an encrypted log entry that a block links to. Such an entry must be read and decrypted as a whole,
 /// so the payloads of a larger one are copied instead.
@@ -35,7 +35,7 @@ const ENCRYPTED_ENTRY_BYTES_MAX: u32 = 2 << 20;
 /// Capacity of the cache of decrypted entries. Consecutive blocks usually share an entry.
 const DECRYPTED_ENTRIES_MAX: usize = 8;
 
-/// The stored form of a linked block.
+/// A block as written to disk when it refers to its payloads in a Raft log file instead of containing them.
 pub(super) struct LinkedBlock {
     pub(super) file: Arc<LogFile>,
     /// The offset in `file` at which the last linked log entry ends.
@@ -84,7 +84,7 @@ impl LinkedBlock {
             table.put_u32(start);
             table.put_u32(run.last()?.range.end);
             for origin in run {
-                // An origin has no record if the record expired before its block was sealed.
+                // The record may be missing, because it expired before its block was sealed.
                 if let Ok(slot) =
                     records.binary_search_by_key(&origin.position, |(position, _)| *position)
                 {
@@ -147,7 +147,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Rebuilds a block's records from its stored form. Damage is reported as `InvalidData`.
+    /// Rebuilds a block's records by reading their payloads from the Raft log file. Damage returns `InvalidData`.
     pub(super) fn read(&self, stored: &[(u64, Bytes)], link: Link) -> io::Result<BlockRecords> {
         let ((_, table), starts) = stored.split_last().ok_or_else(out_of_range)?;
         let table = &mut &table[..];

@@ -74,9 +74,9 @@ pub enum BlockError {
     /// The block has no record at this position.
     #[error("block {id:?} has no record at position {position}")]
     NoRecord {
-        /// The block.
+        /// The ID of the block that was searched.
         id: BlockId,
-        /// The position.
+        /// The requested record position.
         position: u64,
     },
     /// The data read from disk differs from what was written.
@@ -148,7 +148,7 @@ impl Default for BlockOptions {
     fn default() -> Self {
         Self {
             unwritten_bytes: 64 << 20,
-            // About 8 MiB, which is more than is in flight for consumers that keep up.
+            // 32 blocks hold about 8 MiB. A queue or shard whose consumers keep up stores less than that.
             backlog_threshold_blocks: 32,
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
@@ -166,7 +166,7 @@ impl Default for BlockOptions {
 pub struct BlockStore {
     shared: Arc<Shared>,
     writer: Option<JoinHandle<()>>,
-    /// The writer, in manual mode.
+    /// With [`WorkMode::Manual`]: the writer, which callers run instead of a background thread.
     manual_writer: Option<Mutex<Writer>>,
 }
 
@@ -269,7 +269,8 @@ impl BlockStore {
         self.shared.publish_and_unlock(index);
     }
 
-    /// Describes a block that [`Self::shrink`] would accept: one that is on disk and not pinned. No I/O.
+    /// Returns a block's segment and record count, if it is on disk and not pinned, as [`Self::shrink`] requires.
+    /// No I/O.
     pub fn stored(&self, id: BlockId) -> Option<StoredBlock> {
         self.shared.index().stored(id)
     }
@@ -450,7 +451,7 @@ impl BlockStore {
         self.shared.index().unwritten_bytes()
     }
 
-    /// The value last passed to [`Self::set_headroom`].
+    /// The free disk space that was last reported with [`Self::set_headroom`].
     pub fn headroom(&self) -> Headroom {
         self.shared.index().headroom
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use crate::disk::{Disk, DiskFile};
 
-/// Read-only handles. The least recently used one is closed first, and never while it is being read.
+/// An LRU cache of read-only file handles. A handle is never closed while it is being read.
 pub(super) struct OpenFiles {
     disk: Arc<dyn Disk>,
     capacity: usize,

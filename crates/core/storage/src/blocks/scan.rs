@@ -258,8 +258,7 @@ pub(super) fn read_block(
     })
 }
 
-/// Like [`read_block`], but returns a linked block in its stored form, without reading its payloads from the Raft log
-/// file.
+/// Like [`read_block`], but reads only the segment file. Payloads that are stored in a Raft log file are not fetched.
 pub(super) fn read_stored(
     id: BlockId,
     location: &BlockLocation,

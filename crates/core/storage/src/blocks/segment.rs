@@ -20,12 +20,12 @@ pub(super) struct BlockLocation {
     pub(super) file: Arc<SegmentFile>,
     pub(super) offset: u64,
     pub(super) header: Header,
-    /// The segment number and the file of a linked block's payloads.
+    /// If the block's payloads are in a hard-linked Raft log file: that file's segment number, and the file.
     pub(super) linked: Option<(u64, Arc<SegmentFile>)>,
 }
 
 impl BlockLocation {
-    /// The segments that the block occupies, each with the block's key in [`Segment::live`] and its size there.
+    /// Yields (segment number, key in [`Segment::live`], bytes) for each segment that holds data of the block.
     pub(super) fn extents(&self) -> impl Iterator<Item = (u64, u64, u64)> {
         let linked = self.linked.as_ref().zip(self.header.link);
         let linked =
@@ -83,11 +83,12 @@ pub(super) struct Segment {
     pub(super) live: BTreeMap<u64, BlockId>,
     /// Whether the segment is closed to appends.
     pub(super) sealed: bool,
-    /// The key in `live` of a block that could not be moved. Compaction continues when that block is replaced or dropped.
+    /// The key in `live` of a block that compaction failed to move. The segment is not compacted again until that block
+    /// is replaced or dropped.
     pub(super) blocked_by: Option<u64>,
     /// Whether the Raft log may still have this file, so that deleting it would free nothing.
     pub(super) is_shared: bool,
-    /// When the segment was first found to be sparse.
+    /// When the segment's share of live bytes was first seen below the compaction threshold.
     pub(super) sparse_since: Option<Instant>,
 }
 

@@ -26,9 +26,9 @@ const WRITE_BYTES: usize = 1 << 20;
 /// The writer syncs after this many bytes. The value is small, because the Raft log shares the disk, and its next sync
 /// waits for these bytes to be written (ADR 55).
 const SYNC_BYTES: u64 = 1 << 20;
-/// The sync threshold while the writer is behind. Fewer, larger syncs give more throughput on a disk with slow syncs.
+/// Bytes between syncs while the writer lags behind new blocks. Fewer syncs give more throughput on a slow disk.
 const SYNC_BYTES_BEHIND: u64 = 8 << 20;
-/// The writer counts as behind when unwritten blocks exceed their memory limit by more than `limit / this`.
+/// The writer counts as lagging when unwritten blocks exceed their memory limit by more than `limit / this`.
 const BEHIND_THRESHOLD_DIVISOR: usize = 4;
 /// Once unwritten blocks exceed their memory limit, they are written until only `limit / this` bytes remain.
 const LOW_WATERMARK_DIVISOR: usize = 2;
@@ -45,9 +45,9 @@ pub(super) struct Writer {
     /// Segments with bytes that are not synced.
     dirty: BTreeMap<u64, Arc<dyn DiskFile>>,
     unsynced_bytes: u64,
-    /// Tracks all reads of blocks.
+    /// Tracks all block reads, to decide whether newly written backlog blocks stay in the store's cache.
     readers: ReadActivity,
-    /// Tracks the reads that missed the cache.
+    /// Tracks the reads that missed the store's cache, to decide whether synced data stays in the page cache.
     disk_read_activity: ReadActivity,
     next_segment: u64,
     /// False if the file system has rejected a hard link.
@@ -74,7 +74,7 @@ enum Job {
     Stop,
 }
 
-/// The next job, if there is any.
+/// Returns the writer's highest-priority pending job, if there is one.
 fn next_job(index: &mut MutexGuard<'_, Index>, shared: &Shared) -> Option<Job> {
     if !index.syncs.is_empty() {
         return Some(Job::Sync(std::mem::take(&mut index.syncs)));

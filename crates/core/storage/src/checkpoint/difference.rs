@@ -1,4 +1,4 @@
-//! Computes the rows that a save must change in a generation, and writes them in bounded batches.
+//! Computes how a new checkpoint differs from the generation that it overwrites, and writes that in bounded batches.
 //!
 //! sled needs many times a batch's size in memory: a million rows in one batch took ten gigabytes, and longer than a
 //! thousand batches of a thousand. But only a single batch is atomic. A save that needs several therefore first removes
@@ -31,7 +31,7 @@ pub(super) fn sort_rows(rows: &[Row]) -> Cow<'_, [Row]> {
     Cow::Owned(by_key.into_iter().collect())
 }
 
-/// The changes that make a tree hold exactly the rows of a save.
+/// The changes that make a sled tree hold exactly the rows of a new checkpoint.
 #[derive(Debug, Default)]
 pub(super) struct Difference {
     /// Positions of the rows that are new or have changed.

@@ -1,6 +1,7 @@
 //! Checkpoints: the last two consistent sets of metadata rows of each partition, in sled.
 //!
-//! A save overwrites the older of a partition's two generations, writes a manifest last, and flushes before it returns.
+//! Each of the two is called a *generation*, and has its own sled tree. Saving a checkpoint overwrites the older
+//! generation, writes a manifest last, and flushes before it returns.
 //! The changed rows are written as one atomic batch, unless there are too many. A load uses the newest generation if
 //! all its checksums match, and otherwise the previous one. A crash during a save, or one corrupt row, therefore costs
 //! only a longer log replay. The newest generation is the one with the highest applied index, not the one saved last,
@@ -80,14 +81,14 @@ pub struct CheckpointMeta {
     pub opaque: Bytes,
 }
 
-/// Which of the two generations a checkpoint was loaded from.
+/// Which of a partition's two stored checkpoints was loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Generation {
-    /// The newest generation.
+    /// The newer checkpoint was loaded.
     Newest,
-    /// The previous generation, because the newest is damaged.
+    /// The older checkpoint was loaded, because the newer one is damaged.
     Previous {
-        /// Why the newest generation was rejected.
+        /// Why the newer checkpoint was rejected.
         reason: String,
     },
 }
@@ -99,14 +100,14 @@ pub struct Checkpoint {
     pub meta: CheckpointMeta,
     /// The checkpoint's rows, sorted by key.
     pub rows: Vec<(Bytes, Bytes)>,
-    /// The generation that the checkpoint was loaded from.
+    /// Whether this is the partition's newest checkpoint, or the previous one as a fallback.
     pub generation: Generation,
 }
 
-/// The row counts of one save.
+/// The numbers of rows that [`CheckpointStore::save`] wrote, left unchanged and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SaveReport {
-    /// Rows that were new or had changed since this generation was last written.
+    /// Rows that were missing from, or different in, the checkpoint that was overwritten.
     pub written: usize,
     /// Rows that were unchanged.
     pub unchanged: usize,
@@ -154,7 +155,7 @@ pub enum CheckpointError {
     Damaged {
         /// The partition.
         partition: PartitionId,
-        /// Why each generation was rejected.
+        /// Why each of the partition's stored checkpoints was rejected.
         reason: String,
     },
 }
@@ -180,7 +181,7 @@ pub struct CheckpointStore {
     /// `None` after sled has failed, because its results can no longer be trusted.
     db: RwLock<Option<Db>>,
     failure: Mutex<String>,
-    /// Serializes saves, which share one disk and one database.
+    /// Serializes checkpoint writes, which share one disk and one database.
     save_lock: Mutex<()>,
     /// Held while the directory for a temporary copy is in use.
     scratch: Mutex<()>,
@@ -188,14 +189,14 @@ pub struct CheckpointStore {
     /// The cipher for rows, if encryption is enabled. Manifests are not encrypted: they hold only numbers and member
     /// addresses.
     cipher: Option<Arc<Cipher>>,
-    /// Tree names of the generations found to be damaged. A save overwrites these before an intact one.
+    /// The sled tree names of checkpoints that were found damaged. [`Self::save`] overwrites these before intact ones.
     damaged: Mutex<BTreeSet<IVec>>,
-    /// The newest generation that was loaded or saved for each partition. [`Self::verify`] reports damage if the disk
+    /// The newest checkpoint that was loaded or saved for each partition. [`Self::verify`] reports damage if the disk
     /// has only an older one.
     newest: Mutex<BTreeMap<PartitionId, Recency>>,
 }
 
-/// Orders generations. The newer one compares greater.
+/// Orders a partition's checkpoints by applied index, then by write order. The newer one compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Recency {
     applied_index: u64,
@@ -401,7 +402,7 @@ impl CheckpointStore {
         Ok(found)
     }
 
-    /// Removes both generations of a partition.
+    /// Removes both stored checkpoints of a partition.
     pub fn remove(&self, partition: PartitionId) -> Result<(), CheckpointError> {
         let _saving = self
             .save_lock
@@ -447,7 +448,7 @@ impl CheckpointStore {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How recent a generation is. A damaged one counts as empty, so it is overwritten first.
+    /// The version of the checkpoint in `tree`. `None` if it is missing or damaged, so that it is overwritten first.
     fn recency(&self, tree: &Tree) -> sled::Result<Option<Recency>> {
         if self.damaged().contains(&tree.name()) {
             return Ok(None);
@@ -522,7 +523,7 @@ fn open_trees(db: &Db, partition: PartitionId) -> sled::Result<[Tree; 2]> {
     Ok([open(GENERATIONS[0])?, open(GENERATIONS[1])?])
 }
 
-/// Reads all rows of a generation. The inner error describes any corruption.
+/// Reads all rows of the checkpoint in `tree`. The inner error describes any corruption.
 fn read_rows(tree: &Tree, manifest: &Manifest) -> sled::Result<Result<Vec<Row>, String>> {
     let mut rows = Vec::new();
     let checked = visit_rows(tree, manifest, &mut |row| {
@@ -532,7 +533,7 @@ fn read_rows(tree: &Tree, manifest: &Manifest) -> sled::Result<Result<Vec<Row>, 
     Ok(checked.map(|()| rows))
 }
 
-/// Passes each row of a generation to `visit`, and checks the rows against the manifest.
+/// Passes each row of the checkpoint in `tree` to `visit`, and checks the rows against the manifest.
 fn visit_rows(
     tree: &Tree,
     manifest: &Manifest,

@@ -1,4 +1,4 @@
-//! Removes corrupt generations and sled's unused space, by copying the other rows to a new database.
+//! Removes corrupt checkpoints and sled's unused space, by copying the intact rows to a new database.
 //!
 //! sled never shrinks its main file, and leaks the blob files (one per large page) whose removal was pending when the
 //! process ended.
@@ -17,7 +17,7 @@ use super::{CheckpointError, CheckpointStore, cache, wait_until_closed};
 use crate::Space;
 use crate::disk::{remove_dir, sync_dir};
 
-/// Sizes of the blobs and of the main file below which a rewrite is not worthwhile.
+/// Sizes of sled's blob files and of its main file below which rewriting the database is not worthwhile.
 const BLOB_BYTES_MIN: u64 = 4 << 20;
 const FILE_BYTES_MIN: u64 = 64 << 20;
 /// Minimum size of a database that is rewritten while it is in use.
@@ -29,7 +29,7 @@ const SPACE_AMPLIFICATION_MAX: u64 = 8;
 const COPIED_BYTES_MAX: u64 = 256 << 20;
 
 impl CheckpointStore {
-    /// Like [`Self::open`], but first rewrites a database that has a corrupt generation or is mostly unused space. A
+    /// Like [`Self::open`], but first rewrites a database that has a corrupt checkpoint or is mostly unused space. A
     /// failed rewrite is only logged.
     pub fn open_and_reclaim(dir: &Path) -> Result<Self, CheckpointError> {
         let (store, copy) = (Self::open(dir)?, scratch_dir(dir));
@@ -45,7 +45,8 @@ impl CheckpointStore {
         Self::open(dir)
     }
 
-    /// Rewrites an open database that is large and mostly unused space. Saves wait for it. Does nothing during a scrub.
+    /// Rewrites the open database if it is large and mostly unused space. [`Self::save`] blocks meanwhile. Does nothing
+    /// during a scrub.
     pub fn reclaim(&self) -> io::Result<()> {
         let Ok(_scratch) = self.scratch.try_lock() else {
             return Ok(());

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Numbers are little endian. sled has its own checksums; these verify in addition that it returns exactly the rows of
-//! one save, and all of them.
+//! one checkpoint, and all of them.
 
 use bytes::Bytes;
 
@@ -19,10 +19,10 @@ const VERSION: u32 = 1;
 const CRC_LEN: usize = 4;
 const MANIFEST_LEN: usize = CRC_LEN + 4 + 8 + 8 + 8 + 4;
 
-/// Describes the rows of one generation, and the save that wrote them.
+/// The metadata, row count and checksum of one stored checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Manifest {
-    /// Increases with every save of the partition.
+    /// A sequence number that increases with each checkpoint written for the partition.
     pub(super) save: u64,
     pub(super) meta: CheckpointMeta,
     pub(super) count: u64,

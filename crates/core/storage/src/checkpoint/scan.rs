@@ -1,7 +1,7 @@
-//! Finds corrupt generations at startup.
+//! Finds corrupt checkpoints at startup.
 //!
-//! A load reads only the newest generation. Without this scan, a corrupt page in the older generation would fail the
-//! next save, which overwrites that generation, and would do so again after every restart.
+//! Loading reads only the newer of a partition's two checkpoints. Without this scan, a corrupt page in the older one
+//! would fail the next checkpoint write, which overwrites it, and would do so again after every restart.
 
 use std::collections::BTreeSet;
 
@@ -45,8 +45,8 @@ fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
     Ok(true)
 }
 
-/// The tree name of the same partition's other generation. Returns `None` for sled's default tree, which is always
-/// empty.
+/// Given the tree name of one of a partition's two checkpoints, returns that of the other. Returns `None` for sled's
+/// default tree, which is always empty.
 fn other_generation(name: &[u8]) -> Option<IVec> {
     let (generation, partition @ [TREE_PREFIX, ..]) = name.split_last()? else {
         return None;

@@ -50,7 +50,7 @@ impl CheckpointStore {
                 if_exists(uncache(&self.path.join(name)))?;
                 update_copy(&self.path.join(name), &copy.join(name), throttle)?;
             }
-            // Copy again under the save lock, for a consistent result. This delays saves only briefly, because the
+            // Copy again with checkpoint writes blocked, for a consistent result. This is brief, because the
             // files are in the page cache and only changed chunks are written.
             let expected = {
                 let _saving = self
@@ -69,8 +69,8 @@ impl CheckpointStore {
         })
     }
 
-    /// Replaces the database with a new one, in which both generations of each partition come from `capture`. Saves
-    /// block until it finishes.
+    /// Replaces the database with a new one, in which both checkpoints of each partition come from `capture`.
+    /// [`Self::save`] blocks until it finishes.
     ///
     /// The whole database is replaced, because sled cannot overwrite a corrupt page. If the new database cannot be
     /// written, the old one stays in use.

@@ -62,7 +62,7 @@ impl DirectorySync {
 
 /// Makes writes to new blobs synchronous, like `chattr +S`, if the file system supports it.
 ///
-/// sled can delete a page's old blob in the middle of a save, so the new blob must already be durable by then.
+/// sled can delete a page's old blob while a checkpoint is being written, so the new blob must be durable by then.
 #[cfg(target_os = "linux")]
 pub(super) fn write_blobs_synchronously(dir: &Path) {
     use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};

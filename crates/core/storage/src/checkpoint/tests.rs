@@ -38,7 +38,7 @@ fn saved_checkpoint_loads_after_reopening() {
 }
 
 #[test]
-fn save_writes_only_changed_rows() {
+fn saving_a_checkpoint_writes_only_changed_rows() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     let report = |written, unchanged, removed| SaveReport {
@@ -78,7 +78,7 @@ fn removing_a_partition_does_not_affect_others() {
     assert_eq!(store.load(other).unwrap().unwrap().rows, []);
 }
 
-/// Modifies a generation directly, to simulate a fault in sled.
+/// Modifies the sled tree of a stored checkpoint directly, to simulate a fault in sled.
 fn tamper(store: &CheckpointStore, generation: u8, change: impl Fn(&Tree)) {
     let db = store.db.read().unwrap();
     change(
@@ -90,7 +90,7 @@ fn tamper(store: &CheckpointStore, generation: u8, change: impl Fn(&Tree)) {
 }
 
 #[test]
-fn load_falls_back_to_previous_generation_if_newest_is_damaged() {
+fn load_falls_back_to_previous_checkpoint_if_newest_is_damaged() {
     type Damage = fn(&Tree);
     let damages: [Damage; 5] = [
         |tree| drop(tree.remove(row::encode_key(b"key 000003")).unwrap()),
@@ -207,7 +207,7 @@ fn corrupt_sled_files_never_yield_wrong_rows() {
                 reverted += usize::from(save < 7);
             }
         }
-        // The log was purged up to the sixth save, so an older checkpoint is rejected.
+        // The log was purged up to the sixth checkpoint, so an older checkpoint is rejected.
         if let Ok(found) = store.load_for_log(P, 7) {
             assert!(found.is_some_and(|found| found.meta.applied_index >= 6));
         }
@@ -236,7 +236,7 @@ fn gap_between_checkpoint_and_log_is_an_error() {
 }
 
 #[test]
-fn interrupted_multi_batch_save_leaves_other_generation_intact() {
+fn interrupted_multi_batch_write_leaves_previous_checkpoint_intact() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(1), &rows(0..2_500, 1)).unwrap();
@@ -258,7 +258,7 @@ fn interrupted_multi_batch_save_leaves_other_generation_intact() {
     let store = CheckpointStore::open(dir.path()).unwrap();
     let loaded = store.load(P).unwrap().unwrap();
     assert_eq!((loaded.meta, loaded.rows), (meta(2), rows(0..2_500, 2)));
-    // The next save resumes in the partially written generation.
+    // The next checkpoint is written to the same, partially written tree.
     let report = store.save(P, meta(3), &rows_of_third).unwrap();
     assert!(report.unchanged >= 1_000, "{report:?}");
     drop(store);
@@ -298,16 +298,16 @@ fn saving_an_older_checkpoint_after_a_newer_one_is_ignored() {
     assert_eq!(report, SaveReport::default());
     let loaded = store.load_for_log(P, 102).unwrap().unwrap();
     assert_eq!((loaded.meta, loaded.rows), (meta(101), rows(0..9, 2)));
-    // The ignored save has not overwritten the previous generation either.
+    // The ignored checkpoint has not overwritten the older of the two stored checkpoints either.
     tamper(&store, b'B', |tree| {
         drop(tree.remove(MANIFEST_KEY).unwrap())
     });
     assert_eq!(store.load(P).unwrap().unwrap().meta, meta(40));
 }
 
-/// Earlier releases could save an older checkpoint after a newer one, so the order of saves cannot be trusted.
+/// Earlier releases could save an older checkpoint after a newer one, so the write order cannot be trusted.
 #[test]
-fn applied_index_determines_the_newest_generation() {
+fn checkpoint_with_highest_applied_index_counts_as_newest() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(51), &rows(0..9, 1)).unwrap();
@@ -318,7 +318,7 @@ fn applied_index_determines_the_newest_generation() {
         tree.insert(MANIFEST_KEY, manifest.encode()).unwrap();
     });
     assert_eq!(store.load_for_log(P, 102).unwrap().unwrap().meta, meta(101));
-    // The next save overwrites the older checkpoint.
+    // A new checkpoint overwrites the one with the lower applied index.
     store.save(P, meta(120), &rows(0..9, 4)).unwrap();
     tamper(&store, b'A', |tree| {
         drop(tree.remove(MANIFEST_KEY).unwrap())
@@ -326,9 +326,9 @@ fn applied_index_determines_the_newest_generation() {
     assert_eq!(store.load(P).unwrap().unwrap().meta, meta(101));
 }
 
-/// If a save overwrote the intact generation instead, a crash during the save would leave no intact generation.
+/// If the intact checkpoint were overwritten instead, a crash during the write would leave no intact checkpoint.
 #[test]
-fn save_overwrites_the_damaged_generation_first() {
+fn new_checkpoint_overwrites_the_damaged_one_first() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(1), &rows(0..10, 1)).unwrap();

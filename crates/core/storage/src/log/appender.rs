@@ -17,10 +17,10 @@ use crate::disk::{Disk, DiskFile};
 const PAGE_BYTES: usize = 4_096;
 /// Maximum size of one disk write, which also bounds the appender's buffer.
 const WRITE_BYTES_MAX: usize = 2 << 20;
-/// Bytes that a small write to unwritten pages zeroes ahead of itself.
+/// Bytes of zeros added after a small write to preallocated space, so that the next writes change no file metadata.
 const ZERO_AHEAD_BYTES: usize = 512 << 10;
-/// Maximum size of a write that also zeroes the pages ahead. For a larger one, the saving would not offset writing each
-/// page twice.
+/// Only writes up to this size also zero the following pages. For larger writes, the avoided file system metadata
+/// updates would not offset the cost of writing each page twice.
 const SMALL_WRITE_BYTES_MAX: usize = ZERO_AHEAD_BYTES / 8;
 
 /// The writer of one file.

@@ -43,7 +43,7 @@ pub(super) struct EngineFile {
     written: AtomicU64,
     /// The error of the first read that failed.
     read_error: OnceLock<String>,
-    /// For a file of the rewrite queue: its number, and where its syncs are recorded.
+    /// For a file of raft-engine's rewrite queue: its file number, and the record of the queue's synced length.
     rewrite: Option<(u64, Arc<SyncedLength>)>,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Cursor {
 pub(super) struct WriteCursor {
     at: Cursor,
     appender: Appender,
-    /// The file's record for locating large entries. Set only for a file of raft-engine's append queue.
+    /// Identifies this file in the recorded locations of large entries. Set only for raft-engine's append queue.
     tracked: Option<Arc<LogFile>>,
     files: Arc<LogFiles>,
 }
@@ -88,7 +88,7 @@ impl FileSystem for EngineDisk {
         if files::file_number(path, files::APPEND_SUFFIX).is_some() {
             return self.files.remove(&*self.disk, path);
         }
-        // Do not delete spare files. At startup raft-engine mistakes them for its own, and tries to.
+        // At startup, raft-engine mistakes Levada's spare files for its own and tries to delete them. Ignore that.
         if files::file_number(path, files::SPARE_SUFFIX).is_some() {
             return Ok(());
         }

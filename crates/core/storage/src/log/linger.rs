@@ -25,7 +25,7 @@ const SMALL_BATCH_BYTES_MAX: usize = 128 * 1024;
 const LINGER_BATCH_BYTES_MAX: usize = 512 * 1024;
 /// The maximum linger time, however slow the disk is, because votes and heartbeats may be queued behind it.
 const LINGER_MAX: Duration = Duration::from_millis(20);
-/// A partition's write pattern is evicted after it has been idle for this many sync durations.
+/// A partition's write timing is discarded after it has been idle for this multiple of the average sync latency.
 const EVICT_AFTER_SYNCS: u32 = 8;
 
 /// A shared flag that says whether a log's disk is currently slow. Clones do not keep the log open.
@@ -96,7 +96,7 @@ impl Linger {
                 completed_at: now,
                 pause: pause_max,
             });
-            // Sample the pause only for a partition's first operation in the batch.
+            // Measure the time since the partition's last write only for its first operation in the batch.
             if pattern.completed_at < now {
                 let pause = queued_at.saturating_duration_since(pattern.completed_at);
                 pattern.pause = (3 * pattern.pause + pause.min(pause_max)) / 4;
@@ -127,7 +127,7 @@ impl Linger {
 
 #[cfg(test)]
 impl Linger {
-    /// Creates a state that waits for `partition` until `until`.
+    /// Creates a `Linger` that delays the next batch until `partition` writes, or until the deadline `until`.
     pub(super) fn expecting(partition: PartitionId, until: Instant) -> Self {
         Self {
             expected: [partition].into(),
@@ -180,8 +180,7 @@ mod tests {
         (now, waited.iter().sum::<Duration>() / waited.len() as u32)
     }
 
-    /// Returns a state that has just completed writes of partitions 0 and 1 and expects both, and the time at that
-    /// point.
+    /// Returns a `Linger` that is waiting for partitions 0 and 1 to write again, and the simulated current time.
     fn expecting_two(now: Instant) -> (Linger, Instant) {
         let mut linger = Linger::default();
         let (now, _) = run(&mut linger, SYNC_LATENCY, &[MS; 2], now);

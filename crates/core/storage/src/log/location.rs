@@ -25,11 +25,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The files of the append queue.
+/// Tracks the files of raft-engine's append queue, and the spare files that are retained for reuse.
 pub(super) struct LogFiles {
     file_bytes: u64,
     pub(super) spares: Spares,
-    /// The number of files, without the spares.
+    /// The number of log files in use, excluding spare files.
     pub(super) count: AtomicU64,
     /// Serializes hard-linking a file with recycling it, so that a linked file is never overwritten.
     names: Arc<Mutex<()>>,
@@ -103,7 +103,7 @@ pub(crate) struct LogFile {
     pub(crate) target_bytes: u64,
     path: PathBuf,
     names: Arc<Mutex<()>>,
-    /// Total size of the payloads for which an [`Origin`] was created.
+    /// Total size of the record payloads in this file that blocks can refer to (those with an [`Origin`]).
     payload_bytes: AtomicU64,
 }
 
@@ -195,8 +195,8 @@ pub struct CachedEntry {
 }
 
 impl CachedEntry {
-    /// The origin of the record at `position`, which must end with `payload`. `None` unless `payload` is a slice of this
-    /// entry's own memory.
+    /// Locates `payload`, which must be the last field of the record at `position`, within this entry. Returns `None`
+    /// unless `payload` is a slice of this entry's own buffer.
     pub fn origin(&self, position: u64, payload: &[u8]) -> Option<Origin> {
         let start = payload
             .as_ptr()

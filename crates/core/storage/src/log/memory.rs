@@ -20,7 +20,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 64;
 /// the queue, which would then grow indefinitely.
 const EVICTION_QUEUE_LEN_MAX: usize = 65_536;
 
-/// One partition's bounds, state and newest entries.
+/// One partition's first and last index, state values such as its vote, and cached newest entries.
 #[derive(Debug)]
 pub(super) struct PartitionLog {
     /// Index of the first entry. The log is empty if `first > last`.
@@ -86,11 +86,11 @@ pub(super) struct Memory {
     written_seq: u64,
 }
 
-/// Where the entries of a read are.
+/// A read request, split into entries that must be read from disk and entries found in the cache.
 pub(super) struct ReadPlan {
     /// The indexes that must be read from disk.
     pub(super) disk: Range<u64>,
-    /// The cached entries that follow them.
+    /// The cached entries that follow the range in `disk`.
     pub(super) cached: Vec<LogEntry>,
 }
 

@@ -62,9 +62,9 @@ use threads::Threads;
 const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// State keys from this value up are reserved for the log itself.
 const STATE_KEY_RESERVED_MIN: u8 = 0xF0;
-/// The key of the last valid index after a truncation.
+/// The state key that stores a partition's last valid log index after a truncation.
 const KEY_END: u8 = 0xF0;
-/// The key of the first valid index after a purge.
+/// The state key that stores a partition's first valid log index after a purge.
 const KEY_FLOOR: u8 = 0xF1;
 /// The value of [`KEY_END`] when no truncation is in effect. The key is never deleted, because raft-engine may lose a
 /// deletion when it rewrites old values.
@@ -194,7 +194,7 @@ struct Shared {
     slow_disk: SlowDiskFlag,
     fatal: FatalHook,
     cipher: Option<Arc<Cipher>>,
-    /// The number of the last synced batch. Set only once [`LogStore::count_writes`] is called.
+    /// The count of synced write batches. Set only once [`LogStore::count_writes`] is called.
     writes: OnceLock<Arc<AtomicU64>>,
     /// Set after the fatal hook was called: every later request fails.
     dead: AtomicBool,
@@ -324,7 +324,7 @@ impl LogStore {
     /// durable: some of them may reappear after a crash.
     pub fn purge_through(&self, partition: PartitionId, index: u64) {
         self.submit(partition, 0, None, |memory, _| {
-            // A delayed purge must not lower the floor set by an earlier one.
+            // A purge that arrives late must not lower the first valid index that an earlier purge has set.
             let purged = memory.purge_through(partition, index);
             Ok(purged.map_or(OperationKind::Nothing, OperationKind::Purge))
         });
@@ -336,7 +336,7 @@ impl LogStore {
         files.count.load(Ordering::Relaxed) + files.spares.count()
     }
 
-    /// Deletes the spare files. Blocks the thread.
+    /// Deletes the unused log files that are retained for reuse. Blocks the thread.
     pub fn delete_spares(&self) {
         self.shared.files.spares.clear();
     }
@@ -366,16 +366,16 @@ impl LogStore {
         });
     }
 
-    /// Like [`Self::put_state`], but causes no sync: the value is written with the next batch, if there is one. Never blocks.
+    /// Like [`Self::put_state`], but causes no sync: the value is written with the next batch, if there is one. Never
+    /// blocks.
     pub fn defer_state(&self, partition: PartitionId, key: StateKey, value: Bytes) {
         let mut front = self.shared.front();
         front.memory.put_state(partition, key.0, value.clone());
         front.deferred.insert((partition, key), value);
     }
 
-    /// Starts numbering the batches, and returns a counter that holds the number of the last synced one. The number is
-    /// stored in its batch, and the counter is updated before the batch's callbacks run. It decreases only if the disk
-    /// loses a synced write.
+    /// Starts counting synced write batches, and returns the counter. Each batch stores the count, and the counter is
+    /// updated before the batch's callbacks run. The count decreases only if the disk loses a synced write.
     pub fn count_writes(&self) -> Arc<AtomicU64> {
         let stored = || {
             let value = self.state(NODE_STATE, StateKey::WRITES);

@@ -47,7 +47,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         // entries (`location`).
         batch_compression_threshold: ReadableSize(0),
         target_file_size: ReadableSize(options.file_bytes),
-        // The configured threshold is applied in `threads` instead, so that `LogStore::shrink` can bypass it.
+        // The `threads` module enforces the configured purge threshold instead, so `LogStore::shrink` can bypass it.
         purge_threshold: ReadableSize(options.file_bytes),
         purge_rewrite_threshold: Some(ReadableSize(options.file_bytes)),
         // The `spares` module recycles files instead.

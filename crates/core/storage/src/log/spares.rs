@@ -16,7 +16,7 @@ use crate::space::{LOW_SPACE_BYTES, Space};
 /// The size of one write of zeros.
 const PREFILL_CHUNK_BYTES: u64 = 1 << 20;
 
-/// A stack of spare files.
+/// A stack of unused log files that are retained for reuse.
 pub(super) struct Spares {
     dir: PathBuf,
     disk: Arc<dyn Disk>,
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn purged_files_are_reused_as_spares_until_shrink() {
+    fn purged_files_are_reused_until_shrink_deletes_them() {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
             work: WorkMode::Manual,

@@ -25,9 +25,9 @@ const BATCH_HEADER_LEN: usize = 16;
 const CRC_LEN: usize = 4;
 /// The compression type of every batch, because compression is never enabled.
 const UNCOMPRESSED: u8 = 0;
-/// The version of a file whose checksums include its number.
+/// The raft-engine file format version in which each batch's checksum includes the file number.
 pub(super) const VERSION_SIGNED: u64 = 2;
-/// The version that raft-engine falls back to when it replaces a torn header.
+/// The file format version without file numbers in its checksums. raft-engine uses it when it replaces a torn header.
 const VERSION_UNSIGNED: u64 = 1;
 const ZEROS: [u8; 4_096] = [0; 4_096];
 

@@ -38,7 +38,7 @@ struct ReadRequest {
 pub(super) struct Threads {
     reads: Option<SyncSender<ReadRequest>>,
     purge_requests: Arc<Mutex<BTreeSet<PartitionId>>>,
-    /// The writer, in manual mode.
+    /// With [`WorkMode::Manual`]: the writer, which callers run instead of a background thread.
     manual_writer: Option<Mutex<ManualWriter>>,
     handles: Vec<JoinHandle<()>>,
 }

@@ -30,7 +30,7 @@ pub(super) const SYNC: bool = true;
 /// raft-engine writes a header of this size, and then the batch's entries in order.
 const BATCH_HEADER_BYTES: u64 = 16;
 
-/// Where the large entries of a batch are.
+/// The offsets of the large entries within one write batch.
 #[derive(Default)]
 struct BatchLayout {
     /// The size of all entries so far.
@@ -125,8 +125,8 @@ impl Writer {
     }
 }
 
-/// Waits for an operation, and for the others that `linger` expects. Returns false if the store is closed and the queue
-/// is empty.
+/// Waits until an operation is queued, then lingers for the partitions that are expected to write soon. Returns false
+/// if the store is closed and the queue is empty.
 fn wait(shared: &Shared, linger: &mut Linger) -> bool {
     let mut front = shared.front();
     while front.queue.is_empty() {
@@ -213,7 +213,7 @@ fn write(
     Ok(Some(took))
 }
 
-/// Adds the deferred values, and the number of the batch if batches are counted.
+/// Adds the values from `LogStore::defer_state` to the batch, and the new count of write batches if it is enabled.
 fn add_deferred(
     shared: &Shared,
     batch: &mut LogBatch,

@@ -72,7 +72,7 @@ fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
 }
 
 #[test]
-fn corrupt_older_generation_does_not_fail_next_save() {
+fn corrupt_older_checkpoint_does_not_fail_next_checkpoint_write() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("checkpoints");
     create_corrupt_store(&dir, &[1]);
@@ -89,7 +89,7 @@ fn corrupt_older_generation_does_not_fail_next_save() {
 }
 
 #[test]
-fn older_generation_is_loaded_if_the_newer_one_is_corrupt() {
+fn older_checkpoint_is_loaded_if_the_newer_one_is_corrupt() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("checkpoints");
     create_corrupt_store(&dir, &[2]);
@@ -99,7 +99,7 @@ fn older_generation_is_loaded_if_the_newer_one_is_corrupt() {
 }
 
 #[test]
-fn partition_without_intact_generation_fails_to_load() {
+fn partition_without_intact_checkpoint_fails_to_load() {
     for (id, corrupt) in [(PARTITION, &[1, 2][..]), (OTHER_PARTITION, &[3])] {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("checkpoints");

@@ -11,7 +11,7 @@ use levada_types::PartitionId;
 
 const ROWS: u64 = 1_100_000;
 const VALUE_BYTES: usize = 250;
-/// One in this many rows changes between two saves.
+/// One in this many rows changes between two checkpoints.
 const CHANGED_ONE_IN: u64 = 10;
 
 fn resident_mib() -> usize {

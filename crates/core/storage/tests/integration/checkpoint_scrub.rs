@@ -66,7 +66,7 @@ fn corrupt(dir: &Path, pattern: &[u8]) {
 }
 
 #[test]
-fn replace_repairs_damage_in_either_generation() {
+fn replacing_the_database_repairs_damage_in_either_checkpoint() {
     for pattern in [marker(1).into_bytes(), marker(2).into(), vec![2; 100_000]] {
         let parent = tempfile::tempdir().unwrap();
         let (store, dir) = open_with_two_generations(parent.path());
@@ -84,7 +84,7 @@ fn replace_repairs_damage_in_either_generation() {
 }
 
 #[test]
-fn saves_during_verification_are_not_reported_as_damage() {
+fn checkpoints_written_during_verification_are_not_reported_as_damage() {
     let parent = tempfile::tempdir().unwrap();
     let (store, _) = open_with_two_generations(parent.path());
     let index = Cell::new(2);

@@ -15,9 +15,9 @@ const LOG_LIVE_PERCENT_MIN: u64 = 60;
 /// Maximum number of small segments. Beyond it, they are merged even if they are not sparse. They accumulate because
 /// each restart creates a new segment.
 const SMALL_SEGMENTS_MAX: usize = 32;
-/// The open segment can count as sparse only once it has reached this size.
+/// Minimum size of the segment that is being written before it can be compacted for having few live bytes.
 const OPEN_SEGMENT_BYTES_MIN: u64 = 1 << 20;
-/// A full segment is compacted in this many steps, of 4 MiB each.
+/// A full segment is compacted incrementally in this many steps. With the default segment size, each copies 4 MiB.
 const STEPS_PER_SEGMENT: u64 = 16;
 
 impl Index {
@@ -30,7 +30,7 @@ impl Index {
         })
     }
 
-    /// The segment that is most worth compacting, among those whose next step fits in the free space.
+    /// Selects the best segment to compact. Skips segments whose next blocks to copy would not fit in the free space.
     pub(in crate::blocks) fn next_segment_to_compact(
         &mut self,
         options: &BlockOptions,
@@ -129,9 +129,9 @@ impl Index {
 /// The blocks that one step of a compaction moves.
 #[derive(Default)]
 pub(in crate::blocks) struct CompactionStep {
-    /// The put number and location of each block.
+    /// The `Block::put` number and the disk location of each block to move.
     pub(in crate::blocks) blocks: Vec<(u64, BlockLocation)>,
-    /// The offset to which the segment can be truncated after the step.
+    /// The offset to which the segment file can be truncated once the blocks have been moved.
     pub(in crate::blocks) start: u64,
 }
 

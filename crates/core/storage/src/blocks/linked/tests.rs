@@ -114,7 +114,7 @@ impl Stores {
         let entry = self.log.cached_entry(PARTITION, index)?;
         assert!(entry.origin(0, &records[0].1).is_none());
         let origins = records.iter().zip(bytes.chunks(PAYLOAD_BYTES + 1));
-        // The first record gets no origin, so its payload is stored in the block itself.
+        // Omit the first record's location in the Raft log, so that its payload is stored in the block itself.
         let origins = origins
             .skip(1)
             .map(|((position, _), chunk)| entry.origin(*position, &chunk[1..]).unwrap())
@@ -204,7 +204,7 @@ fn sparse_linked_log_files_are_deleted_by_compaction() {
 }
 
 #[test]
-fn full_disk_compacts_linked_files_after_log_releases_them() {
+fn full_disk_compacts_hard_linked_files_after_raft_log_deletes_them() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
     let stores = Stores::open(dir.path(), &disk, false, NEVER);
     // Three log files, which is below the purge threshold.

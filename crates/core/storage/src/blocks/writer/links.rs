@@ -1,4 +1,4 @@
-//! Chooses the stored form of a block, and links the log files that blocks refer to.
+//! Decides whether a block copies its payloads or refers to them in a Raft log file, and hard-links such files.
 
 use std::io;
 use std::sync::Arc;

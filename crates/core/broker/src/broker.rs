@@ -44,7 +44,7 @@ impl Broker {
         self.router.supervisor()
     }
 
-    /// Coordinates this node's workers when it stops.
+    /// The coordinator that lets this node's workers finish their work when the node stops.
     pub fn shutdown(&self) -> &Shutdown {
         &self.state.shutdown
     }
@@ -73,7 +73,7 @@ impl Broker {
         self.count_each(kind, id, [value]);
     }
 
-    /// Like [`Self::count`], for several samples.
+    /// Records several metric samples for the queue, topic or stream with this ID.
     pub fn count_each(&self, kind: SampleKind, id: u64, values: impl IntoIterator<Item = usize>) {
         let values = values.into_iter().map(|value| value as u64);
         let counts = &self.state.counts;

@@ -16,14 +16,14 @@ use crate::broker::Broker;
 
 /// Minimum interval between full rescans, which limits the work that a series of elections causes.
 const RESCAN_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Maximum number of keys in a batch. A larger batch becomes [`Changes::All`].
+/// Maximum number of changed row keys in a batch. A larger batch becomes [`Changes::All`].
 const CHANGED_KEYS_MAX: usize = 4_096;
 
-/// What has changed since a feed's previous batch.
+/// The catalog rows that have changed since a subscriber took its previous batch of changes.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Changes {
-    /// Any row or owner may have changed: the feed is new or has overflowed, a snapshot was installed, or this node's
-    /// leaderships or the placement of partitions have changed.
+    /// Any row or owner node may have changed: the subscriber is new or has missed changes, a snapshot was installed,
+    /// or this node's leaderships or the placement of partitions have changed.
     All,
     /// The rows that were created, updated or deleted.
     Rows(BTreeSet<RowKey>),
@@ -65,8 +65,8 @@ impl CatalogFeed {
         std::mem::replace(&mut self.pending, Changes::Rows(BTreeSet::new()))
     }
 
-    /// Waits for changes. Returns [`Changes::All`] if the last such batch is older than `rescan_interval`. It is cancel
-    /// safe.
+    /// Waits for the next batch of changes. Returns [`Changes::All`] when `rescan_interval` has passed since the last
+    /// full rescan. This method is cancel safe.
     #[boxed]
     pub async fn next(&mut self, rescan_interval: Duration) -> Changes {
         if let Some(rescanned_at) = self.rescanned_at {
@@ -134,7 +134,7 @@ impl Broker {
         })
     }
 
-    /// The names of the changed values of a kind. [`Changes::All`] omits the deleted ones.
+    /// The names of the changed catalog values of one kind. For [`Changes::All`], deleted values are omitted.
     pub fn changed_values(&self, changes: &Changes, kind: &str) -> Vec<String> {
         match changes {
             Changes::All => self.router.catalog().read(|catalog| {

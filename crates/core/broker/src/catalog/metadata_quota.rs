@@ -10,12 +10,12 @@ use crate::broker::Broker;
 use crate::state::metadata_quota::ledger::{Charge, Reserve};
 use crate::state::metadata_quota::{Admission, ConfiguredQuota, State};
 
-/// When all accounts together use this much, the built-in quota drops to [`REDUCED_QUOTA_BYTES`]. Each account counts
-/// only up to the default quota.
+/// When the metadata of all accounts reaches this size, the built-in quota drops to [`REDUCED_QUOTA_BYTES`]. An
+/// account's usage beyond the default quota is not counted in the total.
 const ALL_ACCOUNTS_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
 const REDUCED_QUOTA_BYTES: u64 = 16 * 1024 * 1024;
-/// An update that adds at most this much may use a reserve beyond the quota, because disabling or stopping a resource
-/// can enlarge its row.
+/// An update that adds at most this many bytes may exceed the quota, because disabling or stopping a resource can
+/// enlarge its row. The excess is taken from the account's reserve for small updates.
 const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
 
 /// An account's metadata usage.
@@ -23,7 +23,7 @@ const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
 pub struct MetadataStatus {
     /// The estimated memory use on each node.
     pub bytes: u64,
-    /// The number of changes that this node has rejected.
+    /// The number of the account's catalog changes that this node has rejected because of the quota.
     pub rejected: u64,
 }
 
@@ -42,7 +42,7 @@ impl Drop for Reservation<'_> {
 }
 
 impl Broker {
-    /// Returns a handle that applies `admission` to its catalog changes.
+    /// Returns a broker handle whose catalog changes are checked against the metadata quota in the given mode.
     #[must_use]
     pub fn with_admission(&self, admission: Admission) -> Self {
         Self {
@@ -51,7 +51,8 @@ impl Broker {
         }
     }
 
-    /// Sets the source of configured quotas, which must not own the broker. Only the first call has an effect.
+    /// Sets the callback that returns an account's configured quota. The callback must not own the broker. Only the
+    /// first call has an effect.
     pub fn set_metadata_quotas(&self, configured: ConfiguredQuota) {
         let _ = self.state.metadata.configured.set(configured);
     }
@@ -75,7 +76,7 @@ impl Broker {
             .read(|catalog| catalog.usage().accounts().collect())
     }
 
-    /// An account's usage, according to the local catalog.
+    /// An account's metadata usage, according to the local catalog.
     pub fn metadata_status(&self, account: AccountId) -> MetadataStatus {
         MetadataStatus {
             bytes: self.metadata_bytes(account),

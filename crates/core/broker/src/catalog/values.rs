@@ -42,7 +42,7 @@ impl Broker {
         self.router.catalog_leader_loop()
     }
 
-    /// A counter that increases with every change of a value.
+    /// A counter that increases whenever a catalog value is written or deleted.
     pub fn values_version(&self) -> u64 {
         self.router
             .catalog()
@@ -61,8 +61,8 @@ impl Broker {
         }
     }
 
-    /// Whether every member supports catalog values. It becomes true an hour after an upgrade from a version without
-    /// them.
+    /// Whether every member supports catalog values. After an upgrade from a version without them, this takes an hour
+    /// to become true.
     pub fn has_values(&self) -> bool {
         self.format() >= levada_engine::VALUES_FORMAT
     }
@@ -148,7 +148,7 @@ impl Broker {
         if !self.has_values() {
             return Err(RouteError::Unavailable);
         }
-        // Without an owner, a value would escape the metadata quota.
+        // A value that belongs to no account would not count against any metadata quota.
         let lacks_owner = |write: &&ValueWrite| {
             write.value.is_some() && write.owner().is_none() && !write.is_cluster_value()
         };

@@ -13,7 +13,7 @@ const TABLE_NAME: &str = "checkpoints";
 const PAGE_SIZE: usize = 100;
 
 impl Broker {
-    /// Reads a reader's checkpoint in a shard.
+    /// Returns the checkpoint that a reader has stored for a shard.
     #[boxed]
     pub async fn checkpoint(&self, reader: &str, shard: &str) -> Result<Option<Bytes>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {
@@ -22,7 +22,7 @@ impl Broker {
         }
     }
 
-    /// Stores a reader's checkpoint in a shard if the stored value still equals `known`. Returns false if it does not.
+    /// Stores a reader's checkpoint for a shard if the stored checkpoint still equals `known`. Returns false otherwise.
     #[boxed]
     pub async fn set_checkpoint(
         &self,

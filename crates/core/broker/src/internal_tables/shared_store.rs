@@ -12,7 +12,7 @@ use crate::broker::Broker;
 const TABLE_NAME: &str = "shelf";
 
 impl Broker {
-    /// Reads a value.
+    /// Reads a value from the shared store.
     #[boxed]
     pub async fn get_shared(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {

@@ -109,7 +109,7 @@ impl<'a> InternalTable<'a> {
         Err(RouteError::Unavailable)
     }
 
-    /// Whether the local catalog has the table. It sends no request.
+    /// Whether the local catalog has the table. No other node is contacted.
     pub fn exists(broker: &Broker, table_name: &str) -> bool {
         catalog_key(table_name).is_ok_and(|(account, region, name)| {
             broker.known_table(account, &region, &name).is_some()
@@ -153,7 +153,7 @@ impl<'a> InternalTable<'a> {
         self.query(kind, range, false, max).await
     }
 
-    /// Reads the value of a kind whose name sorts last.
+    /// Returns the name and value of the last entry of `kind`, in name order.
     #[boxed]
     pub async fn last(&self, kind: &str) -> Result<Option<(String, Bytes)>, RouteError> {
         Ok(self.query(kind, None, true, 1).await?.into_iter().next())
@@ -165,7 +165,7 @@ impl<'a> InternalTable<'a> {
         self.broker.table_size(&self.table).await
     }
 
-    /// Applies all writes or none. If none, the result describes the first write that was rejected.
+    /// Applies the writes atomically. If the transaction fails, the result describes the first rejected write.
     #[boxed]
     pub async fn write(&self, writes: Vec<InternalWrite<'a>>) -> Result<PutResult, RouteError> {
         let (broker, table) = (self.broker, &self.table);

@@ -8,7 +8,7 @@ use levada_types::{
     AccountId, PartitionId, QueueArn, QueueId, QueueName, Receipt, Region, Timestamp,
 };
 
-/// An immutable version of a queue.
+/// An immutable snapshot of a queue's definition.
 #[derive(Clone, Debug)]
 pub struct Queue {
     /// The ID, which is never reused.
@@ -27,7 +27,7 @@ pub struct Queue {
     pub attributes: BTreeMap<String, String>,
     /// The tags.
     pub tags: BTreeMap<String, String>,
-    /// The partitions that store its messages.
+    /// The partitions that store the queue's messages.
     pub partitions: Vec<PartitionId>,
     /// The creation time.
     pub created_at: Timestamp,
@@ -35,13 +35,13 @@ pub struct Queue {
     pub modified_at: Timestamp,
     /// The time of the last purge, or zero.
     pub purged_at: Timestamp,
-    /// The parsed attributes that requests need.
+    /// The parsed attributes that sends and receives use.
     pub settings: QueueSettings,
     /// For a delivery queue (the hidden queue of messages to push to an SNS subscriber), the ID of its subscription.
     pub subscription: Option<u64>,
 }
 
-/// The parsed attributes that requests need, with AWS's defaults.
+/// The parsed queue attributes that sends and receives use. Unset attributes have AWS's defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueSettings {
     /// Whether this is a FIFO queue.
@@ -168,7 +168,7 @@ pub struct ReceiveOptions {
     pub messages_max: u32,
     /// Overrides the queue's visibility timeout.
     pub visibility_timeout_ms: Option<u64>,
-    /// FIFO: 16 bytes of the hash of the `ReceiveRequestAttemptId`.
+    /// For a FIFO queue, a 16-byte hash of the `ReceiveRequestAttemptId`.
     pub attempt: Option<[u8; 16]>,
     /// How long to wait for the first message.
     pub wait_ms: u64,
@@ -179,7 +179,7 @@ pub struct ReceiveOptions {
 pub struct Received {
     /// The messages, each claimed for the caller.
     pub messages: Vec<ReceivedMessage>,
-    /// Nothing was received, because too many messages of a standard queue are in flight.
+    /// Whether nothing was received because a standard queue has reached its limit of in-flight messages.
     pub over_limit: bool,
 }
 

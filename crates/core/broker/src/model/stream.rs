@@ -3,7 +3,7 @@
 use levada_engine::proto::{ShardRow, StreamRow};
 use levada_types::{AccountId, QueueId, Region, Timestamp};
 
-/// An immutable version of a stream.
+/// An immutable snapshot of a stream's definition.
 #[derive(Clone, Debug)]
 pub struct Stream {
     /// The catalog row.
@@ -12,7 +12,7 @@ pub struct Stream {
     pub account: AccountId,
     /// The region.
     pub region: Region,
-    /// Open shards, sorted: the first hash key of each, and its index in the row.
+    /// The first hash key of each open shard and the shard's index in `row.shards`, sorted by hash key.
     open: Vec<(u128, usize)>,
 }
 
@@ -52,7 +52,7 @@ impl Stream {
         self.shards().find(|shard| shard.number == number)
     }
 
-    /// The shards that are not pending, ordered by number.
+    /// The stream's shards, ordered by number, except the children of an unfinished split or merge.
     pub fn shards(&self) -> impl DoubleEndedIterator<Item = &ShardRow> {
         self.row.shards.iter().filter(|shard| !shard.pending)
     }
@@ -62,7 +62,7 @@ impl Stream {
         self.open.iter().map(|(_, index)| &self.row.shards[*index])
     }
 
-    /// The child shards of a shard that are not pending, ordered by number.
+    /// The children of a shard, ordered by number, except those of an unfinished split or merge.
     pub fn children(&self, number: u32) -> impl Iterator<Item = &ShardRow> {
         let number = Some(number);
         self.shards()
@@ -70,12 +70,12 @@ impl Stream {
     }
 }
 
-/// Whether a shard accepts records. A parent counts as open until its children take over.
+/// Whether a shard accepts records. A parent shard counts as open until its split or merge has finished.
 pub(crate) fn is_open(shard: &ShardRow) -> bool {
     !shard.pending && shard.end == 0
 }
 
-/// Decodes a hash key from a row's bytes.
+/// Decodes a big-endian hash key from a shard's row. Returns 0 unless `bytes` has 16 bytes.
 pub fn hash_of(bytes: &[u8]) -> u128 {
     bytes.try_into().map_or(0, u128::from_be_bytes)
 }

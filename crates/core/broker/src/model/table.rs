@@ -6,7 +6,7 @@ use levada_types::{AccountId, PartitionId, Region};
 /// First character of the name of an internal table.
 pub(crate) const INTERNAL_PREFIX: char = ':';
 
-/// An immutable version of a table.
+/// An immutable snapshot of a table's definition.
 #[derive(Clone, Debug)]
 pub struct Table {
     /// The catalog row.
@@ -27,7 +27,7 @@ impl Table {
         })
     }
 
-    /// The partition that holds its items.
+    /// The partition that stores the table's items.
     pub fn partition(&self) -> PartitionId {
         PartitionId(self.row.partition)
     }

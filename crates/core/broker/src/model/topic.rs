@@ -3,7 +3,7 @@
 use levada_engine::proto::TopicRow;
 use levada_types::{AccountId, PartitionId, Region};
 
-/// An immutable version of a topic.
+/// An immutable snapshot of a topic's definition.
 #[derive(Clone, Debug)]
 pub struct Topic {
     /// The catalog row.
@@ -38,7 +38,7 @@ impl Topic {
         self.row.name.ends_with(".fifo")
     }
 
-    /// The partitions that store its messages.
+    /// The partitions that store the topic's messages.
     pub fn partitions(&self) -> &[PartitionId] {
         &self.partitions
     }

@@ -13,7 +13,7 @@ use crate::state::peer_handlers::{Channel, Listener, Listeners};
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
-    /// Sends a message to the reachable peers without waiting. It can be lost.
+    /// Sends a message to the reachable peers without waiting. Delivery is not guaranteed.
     pub fn broadcast(&self, channel: Channel, message: &Bytes) {
         send(&self.router, channel, message);
     }

@@ -18,7 +18,7 @@ use crate::state::peer_handlers::{OwnerHandler, OwnerHandlers, OwnerKind};
 
 /// How long a call waits for the partition to have a leader.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
-/// Delay before a retry if the last known leader is unreachable or no longer leads.
+/// Delay before a retry if the last known leader is unreachable or has lost its leadership.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl Broker {

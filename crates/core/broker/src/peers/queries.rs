@@ -13,7 +13,8 @@ use crate::state::State;
 use crate::state::peer_handlers::{QueryHandler, QueryKind};
 
 impl Broker {
-    /// Sets this node's handler for a kind of query. It must not own the broker. Only the first call has an effect.
+    /// Sets this node's handler for a kind of query. The handler must not own the broker. Only the first call has an
+    /// effect.
     pub fn set_query_handler(&self, kind: QueryKind, handler: QueryHandler) {
         self.state.query_handlers.set(kind, handler);
     }

@@ -18,8 +18,8 @@ pub struct GuardedReceive {
 }
 
 impl GuardedReceive {
-    /// Converts the outcome of one partition. Unreadable messages are omitted, and stay hidden so that they do not
-    /// block others.
+    /// Builds the result from one partition's receive outcome. Unreadable messages are omitted, and stay invisible so
+    /// that other messages can be received.
     pub(super) fn new(
         partition: PartitionId,
         (outcome, mut claims): (ReceiveOutcome, ClaimGuard),

@@ -133,7 +133,7 @@ impl Broker {
         .await
     }
 
-    /// Sets tags.
+    /// Adds tags to a queue, or replaces their values.
     #[boxed]
     pub async fn tag_queue(&self, queue: &Queue, tags: BTreeMap<String, String>) -> Change<()> {
         self.update_catalog(catalog::Kind::TagQueue(TagQueue {
@@ -143,7 +143,7 @@ impl Broker {
         .await
     }
 
-    /// Removes tags.
+    /// Removes tags from a queue.
     #[boxed]
     pub async fn untag_queue(&self, queue: &Queue, keys: Vec<String>) -> Change<()> {
         self.update_catalog(catalog::Kind::UntagQueue(UntagQueue {
@@ -153,7 +153,7 @@ impl Broker {
         .await
     }
 
-    /// Deletes all messages. It is rejected within 60 s of the previous purge.
+    /// Deletes all messages of a queue. A purge within 60 seconds of the previous one is rejected.
     #[boxed]
     pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
         // Purge the partitions in the returned row, because the queue may have gained some since the caller looked it

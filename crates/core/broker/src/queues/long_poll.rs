@@ -16,8 +16,8 @@ use super::messages::{Source, claim_command, next_late_claim};
 use crate::broker::Broker;
 use crate::model::ReceiveOptions;
 
-/// A poll on several partitions first relies on the local replicas. These may lag, so after this time it queries the
-/// leaders.
+/// How long a long poll on several partitions trusts local replicas that appear empty. Replicas may lag, so the poll
+/// then queries the leaders.
 const QUERY_LEADERS_AFTER: Duration = Duration::from_millis(250);
 
 /// The reason why a poll stopped waiting.
@@ -48,7 +48,7 @@ impl Broker {
         loop {
             let partition_set = &source.partition_set();
             self.watch_remote_partitions(partition_set)?;
-            // Enabled before the claim, so that a wake-up in between is not missed.
+            // Register for wake-ups before claiming, so that none is missed between the claim and the wait.
             let mut notified = pin!(parked.notify.notified());
             notified.as_mut().enable();
             parked.is_claiming = true;
@@ -61,8 +61,8 @@ impl Broker {
 
             let woken = timeout_at(query_at.unwrap_or(deadline), notified);
 
-            // No pending receive is registered while a late claim is in flight, because a poll can return the messages
-            // of only one claim. Nor is one registered with a receive attempt ID, whose result must be repeatable.
+            // Register a pending receive, with two exceptions. A claim in `late` may still return messages, and a poll
+            // can return those of only one claim. The result of a receive with an attempt ID must be repeatable.
             let mut pending = (late.is_empty() && options.attempt.is_none()).then(|| {
                 let command = claim_command(id, partition_set.version, options);
                 claims.offer(
@@ -100,8 +100,8 @@ impl Broker {
                 // The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
                 return Ok(GuardedReceive::default());
             }
-            // While a late claim was in flight, the poll ignored wake-ups for its partition, so the next pass must skip
-            // no partition.
+            // The poll ignores wake-ups for a partition that has a claim in `late`. After that claim completes, or
+            // after a timeout, the next pass must therefore try every partition.
             skip_empty = !matches!(event, Event::LateClaim | Event::TimedOut);
         }
     }

@@ -25,7 +25,7 @@ const RECEIVE_FAILOVER_DELAY: Duration = Duration::from_millis(120);
 
 /// A source of messages for a receive: a queue, a single queue partition, or a queue on a stream.
 pub(crate) trait Source: Sync {
-    /// The source's ID and the partitions that may have messages. A long poll calls it again for each pass.
+    /// The source's ID and the partitions that may have messages. A long poll calls this method in every iteration.
     fn partition_set(&self) -> PartitionSet;
 
     /// Configures the source in a partition that lacks it or has an older version of it.
@@ -121,8 +121,8 @@ impl Broker {
         route.leader() == Some(self.router.node())
     }
 
-    /// Receives messages and counts them as received. If a step before their delivery can fail or be cancelled, use
-    /// [`Self::receive_guarded`].
+    /// Receives messages and counts them as received. If the caller can fail or be cancelled before it delivers them,
+    /// use [`Self::receive_guarded`].
     #[boxed]
     pub async fn receive(
         &self,
@@ -163,8 +163,9 @@ impl Broker {
         self.long_poll(source, &options).await
     }
 
-    /// Makes one pass over the queue's partitions, except those with a late claim. With `skip_empty`, a partition is
-    /// skipped if its local replica has nothing to claim. That replica wakes the poll when it applies a message.
+    /// Tries to claim messages from the queue's partitions in order, until one has some. Skips the partitions that
+    /// still have a claim in flight in `late`. With `skip_empty`, also skips those whose local replica has nothing to
+    /// claim: such a replica wakes the long poll when it applies a message.
     pub(super) async fn claim<'a>(
         &'a self,
         source: &'a dyn Source,
@@ -260,7 +261,7 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// Whether a partition may have a claimable message of the queue. It is true if there is no local replica to check.
+    /// Whether a partition may have a claimable message of the queue. Returns true if there is no local replica.
     pub(super) fn may_have_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
         let Some(route) = self.router.route(partition) else {
             return false;
@@ -357,8 +358,8 @@ impl Broker {
         self.resolve(queue, receipts, Resolution::Release);
     }
 
-    /// Undoes the receive count like [`Self::release`], but the messages stay hidden until their visibility timeout
-    /// ends.
+    /// Reverts the increase of the messages' receive counts. Unlike with [`Self::release`], the messages stay invisible
+    /// until their visibility timeout expires.
     pub fn uncount(&self, queue: QueueId, receipts: &[Receipt]) {
         self.resolve(queue, receipts, Resolution::Uncount);
     }
@@ -431,7 +432,7 @@ pub(super) fn claim_command(
     command::Kind::Receive(receive).into()
 }
 
-/// Waits for the next late claim to complete. It never resolves if there is none.
+/// Waits until a claim in `late` completes, and removes it. Never resolves if `late` is empty.
 pub(super) async fn next_late_claim(
     late: &mut Vec<LateClaim<'_>>,
 ) -> (PartitionId, Result<PartitionClaims, RouteError>) {

@@ -16,11 +16,11 @@ use crate::broker::Broker;
 
 /// Maximum number of messages that one command moves.
 const STEP_MESSAGES_MAX: usize = 64;
-/// The task pauses while the partition's outbox has this many items.
+/// A move task pauses while the partition's outbox has this many items.
 const OUTBOX_ITEMS_MAX: usize = 1_000;
 /// Interval between progress reports to the catalog.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Delay before the task list is read again, and before a step is retried.
+/// Delay before the task list is read again, and before a batch or a progress report is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Runs the move tasks of a partition whenever this node leads it, for as long as the node has a replica.
@@ -197,7 +197,7 @@ async fn report_progress(
     broker.change_catalog(change).await.is_ok()
 }
 
-/// Limits a task to its rate, of which each partition gets an equal share.
+/// Limits the messages per second that one partition moves to an equal share of the task's maximum rate.
 struct RateLimiter {
     per_second: Option<f64>,
     start: Instant,

@@ -26,7 +26,7 @@ const SCAN_MESSAGES_MAX: usize = 4_096;
 /// Maximum total size of the messages in one peek, unless a single message is larger.
 const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The share of a queue that one partition stores.
+/// The status of the portion of a queue that one partition stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueuePartition {
     /// The partition.
@@ -69,26 +69,26 @@ pub struct Peek {
     pub after: BTreeMap<PartitionId, u64>,
     /// Whether more messages follow.
     pub more: bool,
-    /// The partitions whose leaders did not respond. Their messages are missing from the page.
+    /// The partitions whose leaders did not respond, and whose messages are therefore missing from the page.
     pub unavailable: Vec<PartitionId>,
 }
 
 /// Whether a stored message can be received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageState {
-    /// It can be received.
+    /// The message can be received.
     Available,
-    /// It waits for the in-flight message of its FIFO group at this position.
+    /// The message waits behind an in-flight message of the same FIFO group, which has this position.
     BlockedBy(u64),
-    /// Its delay ends at this time.
+    /// The message is delayed until this time.
     Delayed(Timestamp),
-    /// It was received, and its visibility timeout has not ended.
+    /// The message was received, and its visibility timeout has not expired.
     InFlight {
-        /// The end of its visibility timeout.
+        /// When the message's visibility timeout expires.
         until: Timestamp,
-        /// The generation of its receipt.
+        /// The number in the message's receipt handle that identifies the latest receive.
         generation: u32,
-        /// The number of messages of its FIFO group that wait for it.
+        /// The number of messages that wait behind this one in the same FIFO group.
         blocked_messages: u64,
     },
 }
@@ -96,22 +96,22 @@ pub enum MessageState {
 /// One stored message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeekedMessage {
-    /// The partition that stores it.
+    /// The partition that stores the message.
     pub partition: PartitionId,
-    /// Its position in that partition.
+    /// The message's position in its queue partition.
     pub position: u64,
-    /// The number of receives, including those before it became a dead letter.
+    /// The number of receives, including those before the message became a dead letter.
     pub receive_count: u32,
-    /// When it was first received from this queue.
+    /// When the message was first received from this queue.
     pub first_received_at: Option<Timestamp>,
     /// The stored message; `None` if no replica can read it now.
     pub record: Option<Record>,
-    /// Whether the message is available, blocked, delayed or in flight.
+    /// Whether the message is available, delayed, in flight, or waiting behind another message of its FIFO group.
     pub state: MessageState,
 }
 
 impl PeekedMessage {
-    /// The send time. It is 0 for an unreadable message, which therefore sorts first.
+    /// The send time in milliseconds since the epoch, or 0 for an unreadable message, which therefore sorts first.
     fn sent_at(&self) -> u64 {
         self.record.as_ref().map_or(0, |record| record.sent_at)
     }
@@ -307,7 +307,7 @@ impl PartitionStats {
     }
 }
 
-/// The response of one partition.
+/// One partition's response to a peek request.
 struct Page {
     partition: PartitionId,
     /// The position of the next message.
@@ -356,8 +356,8 @@ impl Page {
     }
 }
 
-/// Merges the partitions' messages, oldest first, preserving the order within each partition. Stops when a page is used
-/// up and its partition has more messages, because the next of those may be the oldest.
+/// Merges the partitions' messages, oldest first, preserving the order within each partition. Stops when a page is
+/// exhausted but its partition has more messages, because that partition's next message may be the oldest.
 fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
     let mut messages: Vec<PeekedMessage> = Vec::new();
     let mut bytes = 0;
@@ -553,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn byte_limit_ends_page_but_allows_one_message() {
+    fn page_ends_at_byte_limit_but_has_at_least_one_message() {
         let pages = || vec![page(1, false, &[(1, 10), (2, 11), (3, 12)])];
         assert_eq!(message_positions(&merge(pages(), 10, 1)), [(1, 1)]);
         let peek = merge(pages(), 10, 250);

@@ -38,7 +38,7 @@ impl Source for SinglePartition<'_> {
 
 impl Broker {
     /// Waits until a delivery queue has claimable messages in partitions that this node leads, and returns those
-    /// partitions. Each is reported once, so the caller must drain it. Only one task may call this.
+    /// partitions. Each partition is reported once, so the caller must drain it. Only one task may call this method.
     #[boxed]
     pub async fn next_deliveries(&self) -> Vec<(Arc<Queue>, PartitionId)> {
         let ready_partitions = &self.state.queues.ready;

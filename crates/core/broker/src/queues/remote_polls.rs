@@ -18,7 +18,8 @@ use crate::model::PartitionSet;
 
 /// Maximum number of queue partitions that are watched on other nodes. Further polls are rejected.
 const WATCHED_PARTITIONS_MAX: usize = 8_192;
-/// The leader responds after this time even without a message. This also bounds the cost of abandoned polls.
+/// How long the leader waits for a message before it responds that there is none. It bounds the cost of abandoned
+/// polls.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Timeout of a request to the leader. It must exceed [`LEADER_WAIT_MAX`].
 const PEER_TIMEOUT: Duration = Duration::from_secs(7);
@@ -73,10 +74,10 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
     }
 }
 
-/// Whether polls are still parked and the partition still has no local replica. If not, this ends the watch, and the
-/// next poll starts a new one.
+/// Whether long polls are still waiting and the partition still has no local replica. If not, marks the partition as
+/// unwatched, so that the next poll starts a new watch.
 fn is_needed(broker: &Broker, route: &Route, queue: QueueId) -> bool {
-    // The lock ensures that a concurrently parked poll is either seen here or finds the partition unwatched.
+    // Under the lock, a poll that starts waiting concurrently is either seen here or finds the partition unwatched.
     let mut watched = broker.state.queues.remote.lock();
     let is_needed = broker.router.waiters().any(queue) && route.serving_group().is_none();
     if !is_needed {
@@ -118,7 +119,7 @@ pub(super) async fn handle_request(
     let listener = router.waiters().listen(queue);
     let deadline = Instant::now() + LEADER_WAIT_MAX;
     loop {
-        // Enabled before the check, so that a wake-up in between is not missed.
+        // Register for wake-ups before checking for messages, so that none is missed between the check and the wait.
         let mut notified = std::pin::pin!(listener.wake_ups.notified());
         notified.as_mut().enable();
         if !group.is_leader() {

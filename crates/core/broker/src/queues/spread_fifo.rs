@@ -20,7 +20,7 @@ use super::messages::{PartitionClaims, by_partition};
 use crate::broker::Broker;
 use crate::model::{Queue, ReceiveOptions};
 
-/// The first partition format whose nodes all route sends by group.
+/// The first data format in which every node routes a FIFO send to the partition of its message group.
 const SPREAD_FIFO_FORMAT: u32 = 5;
 /// Limits of the random backoff between sends that compete for a deduplication ID.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
@@ -31,7 +31,7 @@ const ATTEMPT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 enum StoreOutcome {
     All(Vec<Sent>),
-    /// Nothing was stored, because the send's fencing token did not exceed this value, which a competing send has set.
+    /// Nothing was stored, because the send's fencing token did not exceed the contained token of a competing send.
     Fenced(u64),
 }
 
@@ -43,8 +43,8 @@ impl Broker {
             && self.format() >= SPREAD_FIFO_FORMAT
     }
 
-    /// Like [`Self::send`] for a queue that [is spread](Queue::is_spread_fifo), with one result per message. If a
-    /// message fails, so do the later messages of its group.
+    /// Sends messages to a FIFO queue with several partitions, and returns one result per message. If a message fails,
+    /// so do the later messages of its group.
     #[boxed]
     pub async fn send_by_group(
         &self,
@@ -220,7 +220,7 @@ impl Broker {
         queue: &Queue,
         options: &ReceiveOptions,
     ) -> Option<(PartitionId, PartitionClaims)> {
-        // A receive of zero messages repeats a known attempt, and otherwise claims nothing.
+        // With a limit of zero, a partition returns the messages of an attempt ID that it knows, and claims no others.
         let options = &ReceiveOptions {
             messages_max: 0,
             ..options.clone()

@@ -41,7 +41,7 @@ impl Broker {
         loop {
             let partition_set = LatestQueue(self, queue).partition_set();
             self.watch_remote_partitions(&partition_set)?;
-            // Enabled before the check, so that a wake-up in between is not missed.
+            // Register for wake-ups before checking for messages, so that none is missed before the wait.
             let mut notified = std::pin::pin!(parked.notify.notified());
             notified.as_mut().enable();
             let is_claimable = |partition| {

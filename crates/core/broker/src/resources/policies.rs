@@ -11,7 +11,7 @@ const POLICY_ATTRIBUTE: &str = "Policy";
 
 /// An edit to apply to all matching policies.
 pub struct PolicyEdit<'a> {
-    /// Selects the policies to edit. It runs while the catalog is locked, and must be quick.
+    /// Selects the policies to edit. The function runs while the catalog is locked, and must be quick.
     pub is_candidate: &'a (dyn Fn(&str) -> bool + Sync),
     /// Changes a policy in place, and returns whether it did.
     pub apply: &'a (dyn Fn(&mut String) -> bool + Sync),

@@ -17,11 +17,11 @@ use crate::broker::Broker;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 /// A queue or topic is busy if it stores this many messages in one partition within [`MEASURE_INTERVAL`].
 const BUSY_MESSAGES_MIN: u64 = 500;
-/// Lower bound of a message's size in the log. It lets a leader skip a partition that is too quiet to have a busy
-/// resource.
+/// Lower bound of a message's size in the log. A leader uses it to skip a partition that has applied too few bytes to
+/// contain a busy queue or topic.
 const MESSAGE_BYTES_MIN: u64 = 16;
-/// Maximum number of partitions of a resource per node. Leadership moves, so one node can come to lead several of them,
-/// and without a limit more would be added each time.
+/// A queue or topic has at most this many partitions for each node in the cluster. Without the limit, more partitions
+/// would be added whenever a leadership change leaves a node leading none of them.
 const PARTITIONS_PER_NODE_MAX: usize = 2;
 /// Maximum number of partitions of a resource, because a receive from an empty queue queries each of them.
 const PARTITIONS_MAX: usize = 64;
@@ -55,8 +55,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
     }
 }
 
-/// Adds partitions to a resource. After a failure, it is called again if the resource is still busy at the next
-/// measurement.
+/// Adds partitions to a queue or topic. A failure is retried if the resource is still busy at the next measurement.
 async fn grow(broker: &Broker, id: QueueId) {
     let router = &broker.router;
     let Some(current) = router

@@ -33,9 +33,9 @@ pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {
 struct Disk<'a> {
     router: &'a Router,
     schedule: ScrubSchedule,
-    /// The partition that the pass has reached.
+    /// The partition whose blocks are being scrubbed.
     listed: Option<PartitionId>,
-    /// That partition's remaining blocks. Blocks created since it was listed are left to the next pass.
+    /// The unchecked blocks of the current partition. Blocks created after they were listed are left to the next pass.
     blocks: VecDeque<BlockId>,
     reader: ScrubReader,
 }

@@ -7,19 +7,19 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// When one scrubber runs, and how fast.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubSchedule {
-    /// The time between the starts of two passes. Zero starts passes only on request.
+    /// The time between the starts of two scrub passes. If it is zero, a pass starts only on request.
     pub interval: Duration,
     /// The maximum read rate.
     pub mib_per_sec: u32,
 }
 
 impl ScrubSchedule {
-    /// The default for a node's disk, which covers 4.6 TiB in an interval.
+    /// The default schedule for a node's disk. Its rate allows reading 4.6 TiB per interval.
     pub const DISK: Self = Self {
         interval: DAY.saturating_mul(7),
         mib_per_sec: 8,
     };
-    /// The default for the cluster's tiered objects, which covers 9.9 TiB in an interval.
+    /// The default schedule for the cluster's tiered objects. Its rate allows reading 9.9 TiB per interval.
     pub const TIERED: Self = Self {
         interval: DAY.saturating_mul(30),
         mib_per_sec: 4,

@@ -31,7 +31,7 @@ pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
 }
 
 impl Broker {
-    /// The state of this node's scrubbers. With `start`, each first starts a pass, unless it is running one.
+    /// Returns the status of this node's scrubbers. If `start` is set, idle scrubbers first start a pass.
     pub fn scrub(&self, start: Option<StartScrub>) -> NodeScrub {
         let state = &self.state.scrub;
         if let Some(start) = start {

@@ -15,10 +15,10 @@ use crate::state::scrub::{RunningScrubber, Shared};
 const CHECK_BYTES_MIN: u64 = 64 << 10;
 /// Delay after a failure to list items.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
-/// An idle scrubber reads the clock this often, in case it has jumped.
+/// The longest sleep of an idle scrubber, so that it notices jumps of the clock.
 const IDLE_SLEEP_MAX: Duration = Duration::from_secs(3_600);
 
-/// What a scrubber verifies.
+/// The data that a scrubber verifies: a node's disk, or the cluster's tiered objects.
 pub(crate) trait Target {
     /// The longest delay before a damaged or unverified item is checked again.
     const RETRY_MAX: Duration;
@@ -31,7 +31,7 @@ pub(crate) trait Target {
     async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String>;
     /// Verifies and repairs an item, and returns its size.
     async fn check(&mut self, item: Item, is_retry: bool) -> (Verdict, u64);
-    /// Stores the progress.
+    /// Stores the scrubber's encoded progress, so that the pass can resume after a restart.
     async fn save(&self, progress: Bytes) -> Result<(), String>;
 }
 
@@ -73,7 +73,7 @@ struct Worker<'a, T> {
     target: T,
     /// The progress as it was last stored.
     stored: Bytes,
-    /// The time of the last attempt to store it, and whether a pass was running then.
+    /// The time of the last attempt to store the progress, and whether a pass was running then.
     saved_at: Option<(Instant, bool)>,
 }
 
@@ -88,7 +88,7 @@ impl<T: Target> Worker<'_, T> {
         self.shared.lock().as_mut().map(update).unwrap_or_default()
     }
 
-    /// Retries at most one finding and checks at most one item, so that neither starves the other.
+    /// Rechecks at most one failed item and checks at most one new item, so that neither kind starves the other.
     async fn step(&mut self) {
         let now_ms = now_ms(self.broker);
         let (next_pass, retry, is_running, is_blocked) = self.update(|active| {
@@ -113,7 +113,7 @@ impl<T: Target> Worker<'_, T> {
                 .into_iter()
                 .flatten()
                 .fold(IDLE_SLEEP_MAX, Duration::min);
-            // Both a timeout and a request lead to the next step.
+            // The result does not matter: the loop continues after a timeout and after a request for a pass.
             let _ = timeout(wait, self.shared.requested.notified()).await;
         }
     }

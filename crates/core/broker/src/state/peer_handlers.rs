@@ -44,7 +44,7 @@ impl OwnerHandlers {
 /// The subject of a broadcast.
 #[derive(Clone, Copy, Debug)]
 pub enum Channel {
-    /// Recent requests by account.
+    /// Each account's recent request traffic on the sending node, for quotas.
     Traffic,
     /// Reports that deliveries to a destination are failing or have recovered.
     DeliveryStatus,
@@ -61,7 +61,7 @@ impl Channel {
     }
 }
 
-/// Receives a peer's message.
+/// A callback that receives a peer's broadcast message.
 pub type Listener = Box<dyn Fn(NodeId, &[u8]) + Send + Sync>;
 
 #[derive(Default)]

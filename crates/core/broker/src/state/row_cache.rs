@@ -18,7 +18,7 @@ pub(crate) type ScopedName = (AccountId, Region, Box<str>);
 pub(crate) struct RowCache<K, T>(RwLock<Inner<K, T>>);
 
 struct Inner<K, T> {
-    /// The catalog's generation that the rows were read from.
+    /// The value of the catalog's change counter when the rows were read.
     generation: u64,
     rows: HashMap<K, Arc<T>>,
 }
@@ -43,7 +43,7 @@ impl<K: Eq + Hash, T> RowCache<K, T> {
     where
         K: Clone,
     {
-        // Loaded before the read, so that a concurrent change invalidates the cache at the next call.
+        // Load the change counter before the row, so that a concurrent change invalidates the cache at the next call.
         let generation = catalog.generation();
         {
             let inner = self.0.read().unwrap_or_else(|e| e.into_inner());

@@ -13,7 +13,7 @@ const FINISH_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long running invocations may continue after a shutdown starts. The whole shutdown fits in Kubernetes' default
 /// grace period of 30 s.
 const LONG_WORK_MAX: Duration = Duration::from_secs(20);
-/// How long workers may then take to release unfinished work and store their last results.
+/// How long workers may take after the grace period to release unfinished work and store their last results.
 const RELEASE_WORK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The shutdown of one node's workers.
@@ -41,18 +41,18 @@ impl Shutdown {
         self.expired.cancelled().await;
     }
 
-    /// Briefly delays the shutdown, for a delivery that the next owner can repeat from a checkpoint.
+    /// Returns a guard that briefly delays the shutdown, for a delivery that another node can repeat from a checkpoint.
     pub fn track_delivery(&self) -> WorkGuard {
         self.deliveries.token()
     }
 
-    /// Delays the shutdown for up to the whole grace period, for a running invocation or for received messages.
+    /// Returns a guard that delays the shutdown for up to the grace period, for an invocation or received messages.
     pub fn track_long_work(&self) -> WorkGuard {
         self.long_work.token()
     }
 
-    /// Stops new work and waits for work in flight. If that takes long, it awaits `step_down`, which lets other nodes
-    /// take new work meanwhile.
+    /// Stops new work and waits for work in flight. If long-running work remains after `FINISH_WORK_TIMEOUT`, awaits
+    /// `step_down`, which lets other nodes take new work meanwhile.
     pub async fn run(&self, step_down: impl Future<Output = ()>) {
         let deadline = Instant::now() + LONG_WORK_MAX;
         self.started.cancel();

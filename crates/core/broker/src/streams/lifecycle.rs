@@ -96,7 +96,7 @@ impl Broker {
         self.set_stream(row, 0).await
     }
 
-    /// Replaces a stream's row if its version is still the one that was read.
+    /// Replaces a stream's row if the stored version still equals `row.version`.
     #[boxed]
     pub async fn change_stream(&self, row: StreamRow) -> Change<Arc<Stream>> {
         let version = row.version;
@@ -120,7 +120,7 @@ impl Broker {
         self.change_stream(row).await
     }
 
-    /// Starts to delete the stream. It is `DELETING` when this returns.
+    /// Starts to delete a stream. Its status is `DELETING` when this method returns.
     #[boxed]
     pub async fn delete_stream(&self, stream: &Stream) -> Change<Arc<Stream>> {
         let mut row = stream.row.clone();

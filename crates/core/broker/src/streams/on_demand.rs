@@ -23,7 +23,7 @@ use crate::model::{hash_of, is_open};
 const DAY_MS: u64 = 86_400_000;
 /// Capacity is provisioned for this multiple of the load.
 const HEADROOM_FACTOR: u64 = 2;
-/// A day's peak is written to the catalog only when it has grown by more than the stored value divided by this.
+/// A day's peak rate is written to the catalog only if it exceeds the stored peak by more than `stored / divisor`.
 const PEAK_GROWTH_DIVISOR: u64 = 8;
 
 /// A shard's write rate per second, averaged over one measurement window.
@@ -70,7 +70,7 @@ impl Autoscaler {
         }
     }
 
-    /// Drops all samples. It is called while this node does not lead the catalog.
+    /// Drops all samples. The reconciler calls this method while this node does not lead the catalog.
     pub(super) fn clear(&mut self) {
         self.measured_at = None;
         self.samples.clear();
@@ -83,8 +83,8 @@ impl Autoscaler {
         })
     }
 
-    /// Measures every stream in on-demand mode if the window is over, and otherwise checks only the changed ones.
-    /// Returns the rows that have to be written.
+    /// Returns the updated rows of the on-demand streams that need resharding or have a new peak. If the measurement
+    /// window has ended, measures all on-demand streams; otherwise checks only the changed ones.
     pub(super) async fn evaluate(&mut self, broker: &Broker, changes: &Changes) -> Vec<StreamRow> {
         let is_window_over = self.due_in().is_zero();
         let changes = if is_window_over {
@@ -174,7 +174,7 @@ fn rate(before: &Sample, after: &Sample) -> ShardLoad {
     }
 }
 
-/// The row with the day's new peak, if that has grown enough to be written.
+/// Returns the stream's row with today's peak write rate updated, or `None` if the peak has not grown enough.
 fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -> Option<StreamRow> {
     let of_open = row.shards.iter().filter_map(|shard| rates.get(&shard.log));
     let (bytes, records) = of_open.fold((0, 0), |(b, r), rate| (b + rate.bytes, r + rate.records));
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn shard_count_covers_twice_the_peak_and_the_warm_throughput() {
+    fn shards_are_split_to_handle_twice_the_peak_rate_or_the_warm_throughput() {
         let mut row = with_peak(&stream(4), 7, &bytes(&[MIB, MIB, MIB / 2, MIB / 4])).unwrap();
         assert_eq!(required_shards(&row), 6);
         assert_eq!(splits(&plan_resharding(&row, 7, &HashMap::new())), [0, 1]);
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn peak_is_stored_only_after_significant_growth() {
+    fn daily_peak_rate_is_updated_only_when_it_grows_by_more_than_an_eighth() {
         let row = with_peak(&stream(4), 7, &bytes(&[1_000, 0, 0, 0])).unwrap();
         assert!(with_peak(&row, 7, &bytes(&[1_100, 0, 0, 0])).is_none());
         let row = with_peak(&row, 7, &bytes(&[1_200, 0, 0, 0])).unwrap();

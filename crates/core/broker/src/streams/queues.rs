@@ -19,7 +19,7 @@ use crate::queues::{GuardedReceive, Source, by_partition, restore_request_order}
 /// A queue and the stream that it consumes.
 #[derive(Clone, Debug)]
 pub struct StreamQueue {
-    /// The stream.
+    /// The stream that the queue consumes.
     pub stream: Arc<Stream>,
     /// The index of the queue in the stream's row.
     index: usize,
@@ -57,7 +57,7 @@ impl StreamQueue {
         &self.stream.row.queues[self.index]
     }
 
-    /// The queue ID that claims and long polls use for this record set.
+    /// The queue ID under which the live records or the dead letters are claimed and polled.
     fn id(&self, record_set: RecordSet) -> QueueId {
         QueueId(match record_set {
             RecordSet::Live => self.row().queue,
@@ -71,7 +71,7 @@ fn is_in_use(row: &StreamQueueRow) -> bool {
     matches!(row.status(), StreamStatus::Active | StreamStatus::Updating)
 }
 
-/// A queue on a stream as a message source. Its partitions are resolved for each pass, because resharding changes them.
+/// A queue on a stream as a message source. Its partitions are looked up each time, because resharding changes them.
 struct StreamQueueSource<'a> {
     broker: &'a Broker,
     queue: &'a StreamQueue,
@@ -163,7 +163,7 @@ impl Broker {
         };
         let mut guarded = self.receive_from(&source, options).await?;
         let messages = &mut guarded.received.messages;
-        // The leader's response omits tiered records, and those beyond its size limit.
+        // The leader omits tiered records from its response, and records that exceed the response's size limit.
         let is_omitted = |message: &ReceivedMessage| message.record.position == 0;
         let omitted = messages.iter_mut().filter(|message| is_omitted(message));
         let reads = omitted.map(|message| async move {

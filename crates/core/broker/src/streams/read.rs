@@ -24,16 +24,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Minimum size that a record counts towards the byte limit of a response.
 const RECORD_BYTES_MIN: usize = 32;
 /// How long a read waits for the object store. It is below the timeout of a request to the leader, so that the caller
-/// receives the cause.
+/// receives the store's error instead of a generic timeout.
 const TIER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Maximum number of shards whose ends are queried concurrently. Each query may need a disk read.
+/// Maximum number of shards whose first and last positions are queried concurrently. Each query may need a disk read.
 const CONCURRENT_QUERIES_MAX: usize = 64;
 
-/// The result of a read.
+/// The result of reading records from a shard.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShardRead {
-    /// Records in order: `group` is the partition key, `payload` the data, `sent_at` when it arrived.
+    /// The records, in order. In each, `group` is the partition key, `payload` the data and `sent_at` the arrival time.
     pub records: Vec<Record>,
     /// The position at which the next read starts.
     pub next: u64,
@@ -104,7 +104,7 @@ impl Broker {
         bytes_max: usize,
     ) -> Result<ShardRead, RouteError> {
         let read = self.read_shard(shard, from, records_max, bytes_max).await?;
-        // Positions count from 1.
+        // The first position of a shard is 1, so a `from` of 0 is treated as 1.
         if read.next > from || self.shard_ends(shard, None).await?.next <= from.max(1) {
             return Ok(read);
         }
@@ -190,7 +190,7 @@ impl Broker {
         }
     }
 
-    /// Queries the leader for the shard's ends, and for the position of the first record at or after `at`.
+    /// Queries the leader for the shard's first and last positions, and for that of the first record at or after `at`.
     #[boxed]
     pub async fn shard_ends(
         &self,
@@ -205,7 +205,7 @@ impl Broker {
         self.query_ends(shard, &request).await
     }
 
-    /// The shard's ends, and when its last record arrived.
+    /// The shard's first and last positions, and the arrival time of its last record.
     async fn inspect_shard(&self, shard: &ShardRow) -> Result<ShardEnds, RouteError> {
         let request = peer::ShardEndsRequest {
             log: shard.log,
@@ -215,8 +215,8 @@ impl Broker {
         self.query_ends(shard, &request).await
     }
 
-    /// The ends and last arrival time of every shard that is not pending, ordered by number. They are `None` if the
-    /// shard's leader does not respond.
+    /// Returns each of the stream's shards, ordered by number, with its first and last positions and its last arrival
+    /// time. A shard has `None` if its leader does not respond.
     #[boxed]
     pub async fn inspect_shards(&self, stream: &Stream) -> Vec<(ShardRow, Option<ShardEnds>)> {
         let shards: Vec<ShardRow> = stream.shards().cloned().collect();
@@ -315,7 +315,7 @@ pub(super) async fn handle_read(
     Ok(reply.encode_to_vec().into())
 }
 
-/// Handles a request for the ends of a shard that this node leads.
+/// Handles a request for the first and last positions of a shard that this node leads.
 pub(super) async fn handle_ends(
     router: &Router,
     peer_request: PeerRequest,
@@ -353,8 +353,8 @@ pub(super) async fn handle_ends(
     Ok(reply.encode_to_vec().into())
 }
 
-/// Returns the group if this node leads it and has applied the entries of earlier terms. Leadership is confirmed with a
-/// quorum only if that is not already the case.
+/// Returns the partition's Raft group if this node leads it and has applied the entries of earlier terms. A quorum is
+/// contacted only if the local replica does not show both conditions yet.
 async fn readable_leader_group(
     router: &Router,
     partition: PartitionId,
@@ -480,7 +480,7 @@ async fn read_object(
             Ok(None)
         }
         Err(error) => {
-            // Only the leader counts the error, because a follower repeats the failed read there.
+            // Only the leader counts the error, because a follower retries the failed read at the leader.
             if group.is_leader() {
                 records.tier.count_error(&error);
             }

@@ -98,7 +98,7 @@ async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), Rou
     row.shards
         .retain(|shard| !has_expired(retention_hours, shard, now_ms));
     if init_queue_starts(broker, &mut row, now_ms).await? {
-        // The next step configures the shards from the stored row.
+        // The next iteration configures the shards from the stored row.
         return broker.change_stream(row).await.map(|_| ());
     }
     apply_queue_changes(broker, &mut row).await?;
@@ -196,7 +196,7 @@ async fn apply_queue_changes(broker: &Broker, row: &mut StreamRow) -> Result<(),
     Ok(())
 }
 
-/// Closes parents and opens their children. If the desired shard count needs more steps, adds the next children.
+/// Closes parent shards and opens their children. If the desired shard count needs more splits or merges, starts them.
 async fn advance_resharding(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
     let parents: BTreeSet<u32> = replaced_shards(&row).collect();
     let indexes = (0..row.shards.len())

@@ -4,7 +4,7 @@ use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 
 use crate::model::{hash_of, is_open};
 
-/// One step that replaces shards by new ones.
+/// A split or a merge of shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resharding {
     /// Splits the shard with this number. The second child starts at the given hash key.
@@ -50,9 +50,9 @@ fn encode_hash_key(hash: u128) -> bytes::Bytes {
     hash.to_be_bytes().to_vec().into()
 }
 
-/// The row with the children of these steps added, and the status `UPDATING`. A child is put into its parent's
-/// partition, the second child of a split into the next of `partitions`, if there is one. Steps that name no open shard
-/// are skipped; the caller has checked them.
+/// Returns the stream's row with the status `UPDATING` and the child shards of these splits and merges. A child is put
+/// into its parent's partition, except that the second child of a split takes the next of `partitions`, if any is left.
+/// A split or merge that names no open shard is skipped; the caller has validated them.
 pub(super) fn with_children(
     row: &StreamRow,
     steps: &[Resharding],
@@ -104,9 +104,9 @@ pub(super) fn with_children(
     row
 }
 
-/// The next steps towards `desired` open shards with equal ranges. First, every shard that crosses a target boundary is
-/// split once. When none does, adjacent shards within a target range are merged in pairs. The result is empty when the
-/// target is reached.
+/// The next splits or merges towards `desired` open shards with equal hash key ranges. First, every shard that crosses
+/// a target boundary is split once. When none does, adjacent shards within a target range are merged in pairs. The
+/// result is empty when the target is reached.
 pub(super) fn steps_towards(row: &StreamRow, desired: u32) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     open.sort_by_key(|shard| hash_of(&shard.first_hash));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn adjacent_shards_share_a_partition() {
+    fn adjacent_shards_of_new_stream_are_placed_in_the_same_partition() {
         let partitions = |shards: u32, partitions: &[u32]| -> Vec<u32> {
             let shards = evenly_split_shards(shards, partitions);
             shards.iter().map(|shard| shard.partition).collect()
@@ -171,7 +171,7 @@ mod tests {
         );
     }
 
-    /// Completes the steps as the reconciler and the catalog do.
+    /// Completes the pending splits and merges, as the reconciler and the catalog do.
     fn finish_resharding(mut row: StreamRow) -> StreamRow {
         let parents: Vec<u32> = levada_engine::replaced_shards(&row).collect();
         for shard in &mut row.shards {

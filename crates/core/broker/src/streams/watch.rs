@@ -27,7 +27,7 @@ const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(20);
 pub struct StreamWatch(watch::Receiver<StreamView>);
 
 impl StreamWatch {
-    /// Passes the current view to `read`, which must not block.
+    /// Passes the current stream and its shards' end positions to `read`, which must not block.
     pub fn read<T>(&mut self, read: impl FnOnce(&StreamView) -> T) -> T {
         read(&self.0.borrow_and_update())
     }

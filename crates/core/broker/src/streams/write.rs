@@ -28,7 +28,7 @@ pub struct StreamRecord {
 /// A record with its index in the request.
 type IndexedRecord = (usize, StreamRecord);
 
-/// The result for one record.
+/// The result of writing one record to a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Put {
     /// The record was stored.
@@ -44,12 +44,12 @@ pub enum Put {
     },
     /// The record exceeded the shard's limits, and was not stored.
     Throttled,
-    /// The outcome is unknown.
+    /// The write failed, but the record may have been stored.
     Failed,
 }
 
 impl Broker {
-    /// Puts records. Returns a result for each, in order. Records of one shard keep their order.
+    /// Writes records to a stream. Returns a result for each, in order. Records of one shard keep their order.
     ///
     /// # Errors
     /// The write failed for every record, though some may have been stored.
@@ -133,7 +133,7 @@ impl Broker {
             if now.row.version > stream.row.version {
                 return Ok(now);
             }
-            // Can't fail while the node runs: its router holds the sender.
+            // The channel stays open while the node runs, because the router holds the sender.
             changes
                 .changed()
                 .await
@@ -149,7 +149,7 @@ impl Broker {
     ) -> Result<PutRecordsOutcome, RouteError> {
         self.router.check_capacity(PartitionId(shard.partition))?;
         for _ in 0..3 {
-            // Copied, as the caller needs the records again if the shard is closed.
+            // Clone the records, because the caller resends them if the shard is closed.
             let records = records.iter().map(|(_, record)| NewRecord {
                 partition_key: record.partition_key.clone(),
                 data: record.data.clone(),

@@ -37,7 +37,7 @@ const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
 const DISK_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const DISK_POLLS_MAX: usize = 500;
 
-/// One version of a store's catalog row.
+/// An immutable snapshot of a blob store's definition.
 #[derive(Clone, Debug)]
 pub struct BlobStore(Arc<Table>);
 
@@ -78,7 +78,8 @@ impl BlobStore {
 }
 
 impl Broker {
-    /// Whether every member supports blob stores. It becomes true an hour after an upgrade from a version without them.
+    /// Whether every member supports blob stores. After an upgrade from a version without them, this takes an hour to
+    /// become true.
     pub fn has_blob_stores(&self) -> bool {
         self.format() >= BLOB_STORE_FORMAT
     }
@@ -134,7 +135,7 @@ impl Broker {
         Ok(self.create_table(row).await?.map(BlobStore))
     }
 
-    /// Replaces a store's attributes, unless its row has changed.
+    /// Replaces a blob store's attributes, unless its catalog row has changed since `store` was read.
     #[boxed]
     pub async fn update_blob_store(
         &self,
@@ -289,7 +290,8 @@ impl Broker {
         Ok((!data.is_empty()).then_some(data))
     }
 
-    /// The total size of the stores with these ids in one partition, excluding retired blobs.
+    /// The total size of the blob stores with these IDs in one partition. Retired blobs, which are the retained
+    /// previous data of a key, are not counted.
     #[boxed]
     pub async fn blob_bytes(
         &self,

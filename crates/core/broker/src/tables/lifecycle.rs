@@ -94,7 +94,7 @@ impl Broker {
         })
     }
 
-    /// Creates a table. It can be used as soon as this returns.
+    /// Creates a table, which can be used as soon as this method returns.
     #[boxed]
     pub async fn create_table(&self, mut row: TableRow) -> Change<Arc<Table>> {
         row.partition = self
@@ -106,7 +106,7 @@ impl Broker {
         self.set_table(row, 0).await
     }
 
-    /// Replaces a table's row if its version is still the one that was read.
+    /// Replaces a table's row if the stored version still equals `row.version`.
     #[boxed]
     pub async fn change_table(&self, row: TableRow) -> Change<Arc<Table>> {
         let version = row.version;
@@ -136,7 +136,7 @@ impl Broker {
         Ok(Ok(table))
     }
 
-    /// Removes a table with its items, if its version is still the one that was read.
+    /// Removes a table with its items, if the stored version still equals `table.row.version`.
     #[boxed]
     pub async fn drop_table(&self, table: &Table) -> Change<()> {
         let drop = DropTable {

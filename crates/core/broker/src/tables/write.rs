@@ -25,8 +25,8 @@ impl Broker {
         let puts = |action: &Option<item_write::Action>| {
             matches!(action, Some(item_write::Action::Put(_)))
         };
-        // On a nearly full disk, only puts are rejected, because clients renew leases with updates. With a change feed,
-        // every write stores a record, so all are checked.
+        // On a nearly full disk, puts are rejected but updates are not, because clients renew leases with updates. If a
+        // table has a change feed, every write stores a stream record, so every write needs free space.
         let has_feeds = tables.iter().any(|table| !table.row.feeds.is_empty());
         if has_feeds || writes.writes.iter().any(|write| puts(&write.action)) {
             self.router.check_capacity(partition)?;

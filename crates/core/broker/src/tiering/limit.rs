@@ -23,14 +23,14 @@ use super::timing::POLL_INTERVAL;
 use crate::broker::Broker;
 use crate::state::tiering::State;
 
-/// How long a requested size applies unless the request is repeated.
+/// How long a replica's requested limit on a shard's local bytes applies, unless the request is repeated.
 const LIMIT_TTL: Duration = Duration::from_secs(3);
 
 /// A local replica of a shard that tiering applies to.
 pub(super) struct LocalShard {
     pub(super) group: Arc<Group>,
     pub(super) log: LogId,
-    /// The size of its blocks.
+    /// The total size of the shard's local blocks.
     pub(super) bytes: u64,
 }
 
@@ -96,7 +96,7 @@ pub(super) fn handle(state: &State, request: PeerRequest) -> Result<Bytes, Remot
     Ok(Bytes::new())
 }
 
-/// The smallest size that a replica currently requests for the shards of a partition.
+/// The lowest limit on a shard's local bytes that any replica of the partition currently requests.
 pub(super) fn requested_shard_limit(state: &State, partition: PartitionId) -> Option<u64> {
     let limits = state.limits();
     let current = limits

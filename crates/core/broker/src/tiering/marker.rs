@@ -1,4 +1,4 @@
-//! Checks that this node's store is the one that the cluster uses.
+//! Checks that this node is configured with the same object store as the rest of the cluster.
 //!
 //! The first node with data to upload writes a marker object and records its key in the catalog. A node that cannot read
 //! the marker neither uploads nor deletes, so different settings cannot scatter a stream over several buckets.
@@ -108,8 +108,8 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
     Ok(())
 }
 
-/// A restored or recovered cluster has objects before it has a marker. The store must have one of them, or else a marker
-/// that the operator created.
+/// Checks that the store has one of the cluster's existing objects, or else a marker that the operator created. A
+/// restored or recovered cluster has objects before it has a marker.
 async fn check_existing_objects(
     broker: &Broker,
     store: &dyn TierStore,
@@ -135,7 +135,7 @@ async fn check_existing_objects(
     check(store, marker).await
 }
 
-/// Tests the settings and permissions before there is any data.
+/// Writes, reads and deletes a probe object, to test the store's settings and permissions before there is data to tier.
 async fn test_store_access(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
     write(store, key).await?;
     read(store, key).await?;

@@ -2,7 +2,7 @@
 //! objects (ADR 65).
 //!
 //! Its loops are independent, so a request that hangs in one does not delay the others. Correctness does not depend on
-//! leadership: the partition accepts or rejects each step.
+//! leadership: the partition's state machine accepts or rejects each command.
 
 mod delete;
 mod limit;

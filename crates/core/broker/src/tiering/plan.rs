@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-/// The target size of an object. The block that reaches it is the object's last.
+/// The target size of a tiered object. Blocks are added to an object until it reaches this size.
 pub(super) const OBJECT_BYTES: u64 = 16 << 20;
 /// Maximum number of blocks in one object. Blocks have about 256 KiB or more, so this many always reach
 /// [`OBJECT_BYTES`].
 pub(super) const OBJECT_BLOCKS_MAX: usize = 128;
-/// How long old blocks of a slow shard wait for enough others to fill an object.
+/// How long blocks that are old enough to upload wait for more blocks to fill an object.
 const FILL_WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 /// A local block.

@@ -26,7 +26,8 @@ impl Schedule {
         self.active.insert(log);
     }
 
-    /// Records an upload's size or error. Only a shard with a backlog continues immediately, which avoids tiny objects.
+    /// Records an upload's size or error. The shard's next upload is delayed unless this one was at least half the
+    /// target size, which avoids tiny objects.
     pub(super) fn finish(&mut self, log: LogId, result: Result<u64, String>, now: Instant) {
         self.active.remove(&log);
         self.errors.remove(&log);
@@ -41,7 +42,7 @@ impl Schedule {
         self.paused_until.insert(log, now + delay);
     }
 
-    /// Removes the shards that are ready but were not started, such as deleted ones.
+    /// Removes the entries of shards that have neither an active upload nor a running delay, such as deleted shards.
     pub(super) fn remove_idle(&mut self, now: Instant) {
         self.paused_until.retain(|_, at| *at > now);
         self.errors
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delay_before_next_upload_depends_on_result_of_previous_one() {
+    fn next_upload_is_delayed_after_a_small_or_failed_upload() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         let logs = [0, 1, 2, 3].map(QueueId);
         for log in logs {

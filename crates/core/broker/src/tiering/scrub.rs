@@ -38,7 +38,7 @@ struct FindRequest {
 struct FindResponse {
     #[prost(message, optional, tag = "1")]
     object: Option<TieredObject>,
-    /// The position after the newest object of the same shard.
+    /// The position that follows the newest tiered object of the shard that `object` belongs to.
     #[prost(uint64, tag = "2")]
     tiered_end: u64,
 }
@@ -134,7 +134,7 @@ impl Objects<'_> {
         is_verified.then_some(()).ok_or(STORE_UNVERIFIED.to_owned())
     }
 
-    /// Downloads an object, and returns its damage, if any.
+    /// Downloads an object. Returns `Some` with the error if the object is missing or corrupt.
     async fn download(&self, object: &TieredObject) -> Result<Option<TierError>, String> {
         self.check_store()?;
         match self.broker.router.records().tier.download(object).await {

@@ -40,7 +40,7 @@ pub struct TieringStatus {
     pub objects: u64,
     /// The total size of `objects`.
     pub object_bytes: u64,
-    /// The objects that belong to the cluster that this one was recovered from.
+    /// The number of objects that belong to the cluster that this one was recovered from.
     pub inherited_objects: u64,
     /// The number of objects that are queued for deletion.
     pub pending_deletes: u64,
@@ -52,11 +52,11 @@ pub struct TieringStatus {
     pub downloaded_bytes: u64,
     /// The number of failed checks of the store.
     pub check_errors: u64,
-    /// Failed uploads.
+    /// The number of failed uploads.
     pub upload_errors: u64,
-    /// Failed batches of deletions.
+    /// The number of failed batches of deletions.
     pub delete_errors: u64,
-    /// Failed reads.
+    /// The number of failed reads from the object store.
     pub read_errors: u64,
     /// Reads that found an object missing, truncated or corrupt.
     pub damaged_reads: u64,

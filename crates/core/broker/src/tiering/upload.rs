@@ -27,7 +27,7 @@ use crate::broker::Broker;
 
 /// Maximum number of concurrent uploads on a node. Each holds an object in memory.
 const CONCURRENT_UPLOADS_MAX: usize = 3;
-/// Maximum number of uploads that are planned at a time. The next plan starts with the largest shards again.
+/// Maximum number of queued uploads. When the queue is empty, it is refilled starting with the largest shards.
 const QUEUED_UPLOADS_MAX: usize = 24;
 
 /// Starts an upload whenever a slot is free, so a request that hangs occupies only its own slot.
@@ -62,8 +62,8 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     }
 }
 
-/// Adapts the number of concurrent uploads: one after a timeout, and one more after a fast upload. Uploads share the
-/// bandwidth, so on a slow link they would all time out.
+/// The new limit of concurrent uploads: it drops to 1 after a timeout, and grows by 1 after a fast upload. Uploads
+/// share the bandwidth, so on a slow link concurrent ones would all time out.
 fn next_concurrency_limit(slots: usize, elapsed: Duration, has_uploaded: bool) -> usize {
     if elapsed >= tier::TRANSFER_TIMEOUT {
         1
@@ -117,7 +117,7 @@ struct Upload<'a> {
     broker: &'a Broker,
     options: &'a TierOptions,
     shard: LocalShard,
-    /// The blocks to upload. It is never empty.
+    /// The blocks to upload; at least one.
     blocks: Vec<Block>,
     pending: Option<TieredObject>,
     key: Option<ObjectKey>,

@@ -24,7 +24,7 @@ pub struct ReplayWatch {
 }
 
 impl ReplayWatch {
-    /// Marks all changes up to now as seen. To be called before [`Broker::replays_due`].
+    /// Marks all changes up to now as seen. Call this method before [`Broker::replays_due`].
     pub fn mark_seen(&mut self) {
         self.catalog.mark_unchanged();
         self.leadership.mark_unchanged();
@@ -42,7 +42,7 @@ impl ReplayWatch {
 
 impl Broker {
     /// Reads a topic's archive from position `from`, up to `messages_max` messages and `bytes_max` bytes, but at least
-    /// one message. Only the first variant of each message is returned.
+    /// one message. Only the first encoding of each message is returned.
     #[boxed]
     pub async fn read_archive(
         &self,
@@ -53,13 +53,13 @@ impl Broker {
     ) -> Result<ShardRead, RouteError> {
         let log = as_shard(topic)?;
         let mut read = self.read_shard(&log, from, messages_max, bytes_max).await?;
-        // Skip the other variants (encodings) of a message, which are stored only until they are delivered.
+        // Skip the other encodings of a message, which are stored only until they are delivered.
         read.records.retain(|record| record.variant == 0);
         Ok(read)
     }
 
-    /// The ends of a topic's archive, and the position of the first message published at `at` or later. That position
-    /// may be slightly early, because only the messages have exact times.
+    /// The first and last positions of a topic's archive, and the position of the first message published at `at` or
+    /// later. That position may be slightly early, because only the messages have exact times.
     #[boxed]
     pub async fn archive_ends(
         &self,
@@ -74,8 +74,8 @@ impl Broker {
         self.archive_leader_group(topic).is_some()
     }
 
-    /// The group of the archive's partition, if this node leads it according to the leadership watch. The replica's own
-    /// state can lag behind the watch, so a task that the watch has woken would skip the topic.
+    /// The Raft group of the archive's partition, if the router's leadership watch says that this node leads it. The
+    /// replica's own state is not used: it can lag, and a task that the watch has woken would then skip the topic.
     fn archive_leader_group(&self, topic: &Topic) -> Option<Arc<Group>> {
         self.router
             .leader_group_by_watch(*topic.partitions().first()?)
@@ -87,8 +87,8 @@ impl Broker {
         group.read(|p| p.replay_of(QueueId(topic.row.topic), subscription))
     }
 
-    /// The progress of the replay with this number. If it is not known locally, an empty replay step fetches it from
-    /// the leader.
+    /// The progress of the replay with this number. If it is not known locally, an empty `Replay` command fetches it
+    /// from the leader.
     #[boxed]
     pub async fn replay_progress(
         &self,
@@ -152,8 +152,8 @@ impl Broker {
         rows.into_iter().filter(is_due).collect()
     }
 
-    /// Applies a replay step, which starts the replay, delivers matching messages, or drops it. The step's `topic` is
-    /// overwritten; its destinations come from [`Broker::replay_destination`].
+    /// Proposes a `Replay` command, which starts a replay, delivers matching messages, or drops the replay. The
+    /// command's `topic` is overwritten; its destinations come from [`Broker::replay_destination`].
     #[boxed]
     pub async fn replay(&self, topic: &Topic, step: Replay) -> Result<ReplayOutcome, RouteError> {
         let partition = *topic.partitions().first().ok_or(RouteError::Unavailable)?;

@@ -23,7 +23,7 @@ const PAGE_ATTRIBUTE_BYTES_MAX: usize = 4 << 20;
 pub struct PendingFanOut {
     /// The topic's ID.
     pub topic: u64,
-    /// The partition.
+    /// The partition that stores the message.
     pub partition: PartitionId,
     /// The number of unfinished fan-outs in this topic partition, including this one.
     pub backlog: usize,
@@ -42,7 +42,7 @@ impl PendingFanOut {
     }
 }
 
-/// The next subscriptions of a fan-out.
+/// The next page of subscriptions that a fan-out sends its message to.
 pub struct FanOutPage {
     /// The confirmed subscriptions in the page.
     pub subscribers: Subscribers,
@@ -63,8 +63,8 @@ impl Broker {
             .read(|catalog| catalog.unfiltered_subscriptions(topic))
     }
 
-    /// Atomically stores each message's first variant, for all subscriptions that exist now. With `is_once`, a single message
-    /// is deduplicated as in [`Self::publish_once`].
+    /// Atomically stores each message's first encoding, for all subscriptions that exist now. With `is_once`, a single
+    /// message is deduplicated as in [`Self::publish_once`].
     #[boxed]
     pub async fn start_fan_out(
         &self,

@@ -17,7 +17,7 @@ use levada_types::{PartitionId, boxed};
 use crate::broker::Broker;
 use crate::model::Topic;
 
-/// The result of a Subscribe.
+/// The result of creating or updating a subscription.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Subscribed {
     /// The subscription.
@@ -45,7 +45,7 @@ impl Broker {
         Ok(Ok(topic))
     }
 
-    /// Replaces a topic's attributes and tags if its version is still the one that was read.
+    /// Replaces a topic's attributes and tags if the stored version still equals `row.version`.
     #[boxed]
     pub async fn set_topic(&self, row: TopicRow) -> Change<Arc<Topic>> {
         let version = row.version;
@@ -113,8 +113,8 @@ impl Broker {
         self.set_subscription(row, delivery).await
     }
 
-    /// Replaces a subscription's attributes, token and confirmation if its version is still the one that was read. With
-    /// `delivery` it gets a delivery queue, as with `subscribe`, unless it has one.
+    /// Replaces a subscription's attributes, token and confirmation if the stored version still equals `row.version`.
+    /// With `delivery`, a subscription that has no delivery queue gets one with these attributes.
     ///
     /// # Errors
     /// See [`Self::subscribe`]. The change is stored in the catalog nevertheless.

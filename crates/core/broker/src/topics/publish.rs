@@ -36,9 +36,9 @@ pub struct Outgoing {
     pub message_id: [u8; 16],
     /// The message group, which a FIFO topic requires.
     pub group: String,
-    /// FIFO: the first 16 bytes of the deduplication id's SHA-256.
+    /// For a FIFO topic, the first 16 bytes of the SHA-256 of the deduplication ID.
     pub deduplication: Option<[u8; 16]>,
-    /// The encodings of the message. An archive stores the first; a variant that no destination uses is not stored.
+    /// The encodings of the message. An archive stores the first; an encoding that no destination uses is not stored.
     pub variants: Vec<Bytes>,
     /// The queues that receive the message.
     pub destinations: Vec<Destination>,
@@ -51,13 +51,13 @@ pub struct Outgoing {
 pub struct Destination {
     /// The ID of the subscription, or 0 if there is none.
     pub subscription: u64,
-    /// The number of that subscription's latest replay, or 0 if there was none.
+    /// The number that identifies the subscription's latest archive replay, or 0 if there was none.
     pub replay: u64,
-    /// The queue.
+    /// The queue that receives the message.
     pub queue: Arc<Queue>,
-    /// The index of the variant that the queue receives.
+    /// The index in [`Outgoing::variants`] of the message encoding that the queue receives.
     pub variant: u32,
-    /// Bytes that are appended to the variant in this queue.
+    /// Bytes that are appended to the encoded message in this queue.
     pub suffix: Bytes,
     /// Whether the suffix is followed by the message's position in the topic, in 8 bytes, little endian.
     pub numbered: bool,
@@ -327,7 +327,8 @@ impl Broker {
         )
     }
 
-    /// Ranks partitions as destinations of `source`: itself, those with the same leader, other available ones, and the rest.
+    /// Returns a function that ranks partitions by their distance from `source`: 0 for `source` itself, 1 for those
+    /// with the same leader, 2 for other available ones, and 3 for unavailable ones.
     fn distance_from(&self, source: PartitionId) -> impl FnMut(PartitionId) -> u8 {
         let leader_of = |partition| {
             self.router
@@ -373,7 +374,8 @@ fn resolve_destination(
     })
 }
 
-/// A FIFO topic deduplicates, orders and archives whole commands, so its publishes are never split.
+/// Whether a publish has too many destinations for one command. A publish to a FIFO topic is never split, because the
+/// topic deduplicates, orders and archives whole commands.
 fn needs_chunks(topic: &Topic, messages: &[Outgoing]) -> bool {
     let destinations = messages.iter().map(|message| message.destinations.len());
     !topic.is_fifo() && destinations.sum::<usize>() > CHUNK_DESTINATIONS_MAX

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use levada_types::AccountId;
 
-/// The size of each reserve: the bytes that a node still admits for an account that has reached its quota. Only growth
-/// after that point counts, so an account that is far above its quota has reserves too.
+/// The size of each [`Reserve`]: the bytes that a node lets an account add after it has reached its quota. Only growth
+/// after that point counts, so an account that is far above its quota can still use its reserves.
 const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
 /// Maximum number of accounts whose rejections are counted.
 const REJECTION_COUNTERS_MAX: usize = 50_000;
@@ -25,7 +25,7 @@ pub(crate) struct Charge {
     pub(crate) account: AccountId,
     /// The bytes that the change adds; negative if it frees memory.
     pub(crate) bytes: i64,
-    /// The reserve that the change may use; after its admission, the one that it uses or refills.
+    /// The allowance beyond the quota that the change may use or refill. It is cleared if the change fits the quota.
     pub(crate) reserve: Option<Reserve>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Returns the charge to [settle](Self::settle), or `None` if the change is rejected.
+    /// Reserves quota for a change. Returns the charge to pass to [`Self::settle`], or `None` if it does not fit.
     pub(crate) fn admit(&mut self, mut charge: Charge, usage: u64, quota: u64) -> Option<Charge> {
         let added = charge.added_bytes();
         self.update(charge.account, |balance| {
@@ -64,8 +64,8 @@ impl Ledger {
         })
     }
 
-    /// Records that a change is no longer in flight. The reserve is refilled if growth was rejected or shrinking was
-    /// applied, but not if the result is unknown.
+    /// Records that a change is no longer in flight. Its bytes are returned to the reserve if a change that adds bytes
+    /// was rejected or one that frees bytes was applied, but not if the result is unknown.
     pub(crate) fn settle(&mut self, charge: Charge, is_applied: Option<bool>) {
         let is_refunded = is_applied == Some(charge.bytes < 0);
         self.update(charge.account, |balance| {
@@ -115,7 +115,7 @@ mod tests {
         }
     }
 
-    /// Makes a change in an account that is far above its quota. Returns whether it was admitted.
+    /// Makes a change in an account that is far above its quota. Returns whether it was allowed.
     fn change(ledger: &mut Ledger, bytes: i64, reserve: Reserve, is_applied: Option<bool>) -> bool {
         let admitted = ledger.admit(charge(bytes, Some(reserve)), 1 << 40, 100);
         admitted
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn exhausted_reserve_blocks_neither_other_reserves_nor_shrinking() {
+    fn exhausted_reserve_still_allows_changes_that_use_another_reserve_or_free_bytes() {
         let ledger = &mut Ledger::default();
         assert!(change(
             ledger,
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn reserve_is_refilled_only_by_rejected_growth_or_applied_shrinking() {
+    fn quota_reserve_is_refunded_only_when_an_increase_is_rejected_or_a_decrease_is_applied() {
         let ledger = &mut Ledger::default();
         assert!(change(ledger, WHOLE_RESERVE, Reserve::Workers, Some(false)));
         assert!(change(ledger, WHOLE_RESERVE, Reserve::Workers, None));

@@ -16,9 +16,9 @@ pub(crate) type ConfiguredQuota = Box<dyn Fn(AccountId) -> Option<u64> + Send + 
 pub enum Admission {
     /// Changes are rejected at the quota. This is the default, for clients' requests.
     Quota,
-    /// Changes may exceed the quota by a limited amount. This is for the internal state of existing resources.
+    /// Changes may exceed the quota by a limited amount. Use this mode for the internal state of existing resources.
     Reserve,
-    /// The quota is ignored. This is for changes that must never fail, and whose size another limit bounds.
+    /// The quota is ignored. Use this mode for changes that must never fail, and whose size another limit bounds.
     Always,
 }
 

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use levada_router::proto;
 use levada_types::{PartitionId, QueueId, Timestamp};
 
-/// Maximum number of entries, each a few hundred bytes. Beyond it, the oldest failure is evicted.
+/// Maximum number of recorded failures, each a few hundred bytes. At the limit, the oldest failure is evicted.
 const FAILURES_MAX: usize = 4_096;
 
 /// A failed attempt to deliver a message.
@@ -57,7 +57,7 @@ pub(crate) struct Failures(Mutex<Inner>);
 struct Inner {
     /// The failure of each queue partition, with its sequence number.
     by_partition: BTreeMap<Key, (u64, DeliveryFailure)>,
-    /// The same keys by sequence number, to find the oldest.
+    /// The keys of `by_partition`, ordered by sequence number, to find the oldest failure.
     by_number: BTreeMap<u64, Key>,
     next: u64,
 }

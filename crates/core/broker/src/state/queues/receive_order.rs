@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 /// How long one partition has priority: long enough for a few commits.
 const TIME_SLICE: Duration = Duration::from_millis(50);
-/// One in this many time slices prioritizes a partition. The others prefer the partitions that this node leads.
+/// In one of this many time slices, a rotating partition is tried first. In the others, the partitions that this node
+/// leads are tried first.
 const ROTATION_DIVISOR: u64 = 4;
 /// 2^32 divided by the golden ratio. Its multiples spread evenly, even when a consumer samples them at a fixed poll
 /// rate.

@@ -13,16 +13,16 @@ use tokio::time::Instant;
 /// Maximum number of findings in the list. With [`DETAIL_BYTES_MAX`], the state fits in a catalog value.
 const FINDINGS_MAX: usize = 200;
 const DETAIL_BYTES_MAX: usize = 600;
-/// With this many unverified items, the cause is probably common to all, and the pass waits instead of skipping more.
+/// A scrub pass pauses when this many items could not be verified, because they probably share one cause.
 const UNVERIFIED_ITEMS_MAX: usize = 50;
 /// The first delay of a retry, which then doubles.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
-/// Lost data is retried this many times less often, because only an operator can restore it.
+/// Multiplies the maximum retry delay for lost data, which only an operator can restore.
 const LOST_RETRY_FACTOR: u32 = 20;
-/// A stored time that is further in the future than this came from a wrong clock.
+/// A stored start time that is more than this far in the future is assumed to come from a wrong clock.
 const CLOCK_ERROR_MS_MAX: u64 = 3_600_000;
 
-/// A unit of verification.
+/// One thing that a scrubber verifies: the checkpoint database, a block or a tiered object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Item {
@@ -86,7 +86,7 @@ pub(crate) struct Progress {
     pub(crate) ended_ms: u64,
     pub(crate) passes: u64,
     pub(crate) is_running: bool,
-    /// The last item of the running pass that was checked.
+    /// The last item that the running pass has checked.
     pub(crate) cursor: Option<Item>,
     pub(crate) scanned_bytes: u64,
     pub(crate) total_bytes: u64,
@@ -95,7 +95,7 @@ pub(crate) struct Progress {
     pub(crate) findings: Vec<Finding>,
     /// The number of findings of the latest pass that did not fit in the list.
     unlisted: u64,
-    /// The unlisted findings of the previous pass, while a pass is running.
+    /// The number of findings of the previous pass that did not fit in the list. It is 0 unless a pass is running.
     previously_unlisted: u64,
 }
 
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn overflowing_findings_are_counted_until_next_pass_finds_them_again() {
+    fn findings_beyond_list_capacity_are_counted_until_next_pass_finds_them_again() {
         let mut progress = Progress::load(None, 0);
         progress.start(0);
         for first in 0..300 {

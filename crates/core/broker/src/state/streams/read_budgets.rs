@@ -10,8 +10,8 @@ use levada_types::{LogId, Timestamp};
 /// Maximum number of tracked shards. At the limit, shards without outstanding usage are evicted.
 const TRACKED_SHARDS_MAX: usize = 16_384;
 
-/// The recent reads of one shard. A response can exceed the byte limit; later reads are then throttled until the excess
-/// is paid off.
+/// The recent reads of one shard. A response can exceed the byte limit. The excess then counts against the following
+/// seconds, in which reads are throttled.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadUsage {
     second: u64,
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(five, [true, true, true, true, true, false, false]);
         assert!(admits(2, 1_000), "each shard has a separate budget");
         assert!(admits(1, 2_000));
-        // As at AWS, a 10 MiB response blocks reads for five seconds.
+        // As in Kinesis, reads are throttled for five seconds after a 10 MiB response.
         budgets.count_bytes(QueueId(1), 5 * SHARD_READ_BYTES_PER_S);
         assert!(!admits(1, 2_100));
         assert!(!admits(1, 6_999));

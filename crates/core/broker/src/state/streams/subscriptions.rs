@@ -56,9 +56,9 @@ struct Table {
 struct Entry {
     number: u64,
     started_at: Instant,
-    /// The other members have not all responded yet.
+    /// Whether this node is still waiting for other members to report a conflicting subscription.
     is_unconfirmed: bool,
-    /// Dropping it ends the subscription.
+    /// Dropping this sender ends the subscription.
     end_signal: watch::Sender<()>,
 }
 
@@ -95,8 +95,8 @@ impl Subscriptions {
         Ok(Registration { number, ended })
     }
 
-    /// Called when all members have responded. Returns false if the entry has since been replaced or has yielded to
-    /// another node's.
+    /// Confirms a subscription after all members have responded. Returns false if a later subscription, on this node or
+    /// another, has replaced it.
     pub(crate) fn confirm(&self, key: &SubscriptionKey, number: u64) -> bool {
         let mut table = self.lock();
         let entry = table.entries.get_mut(key);
@@ -112,8 +112,8 @@ impl Subscriptions {
         }
     }
 
-    /// Handles a new subscription on the node `from`. Returns true if this node, `local`, has a recent one. An older
-    /// one is ended.
+    /// Whether this node, `local`, rejects a new subscription on the node `from` because it has a recent one with the
+    /// same key. Otherwise the local subscription, if any, is ended.
     pub(crate) fn rejects(&self, key: &SubscriptionKey, local: NodeId, from: NodeId) -> bool {
         let mut table = self.lock();
         let Some(entry) = table.entries.get(key) else {

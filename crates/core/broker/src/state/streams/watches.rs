@@ -1,4 +1,4 @@
-//! The shard ends that all readers of a stream on this node share.
+//! The end positions of a stream's shards, which all of the stream's readers on this node share.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,16 +7,16 @@ use tokio::sync::watch;
 
 use crate::model::Stream;
 
-/// The end of a shard. It is zero until it is known.
+/// The end position and size of a shard. Both are zero until they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardEnd {
     /// The position of the next record.
     pub next: u64,
-    /// The size of all records so far.
+    /// The total size of all records ever written to the shard.
     pub bytes: u64,
 }
 
-/// A stream with the ends of its shards.
+/// A stream with the end positions of its shards.
 #[derive(Default)]
 pub struct StreamView {
     /// `None` if the stream does not exist.

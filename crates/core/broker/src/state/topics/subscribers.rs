@@ -52,8 +52,8 @@ impl Subscription {
         }
     }
 
-    /// A value that the caller derives from the row, computed once for each version of it; `None` if it was first
-    /// derived as another type.
+    /// Returns the cached result of `derive`, which runs once for each version of the subscription's row. Returns
+    /// `None` if the cached value has another type.
     pub fn derived<T: Send + Sync + 'static>(&self, derive: impl FnOnce(&Row) -> T) -> Option<&T> {
         let derived = self.derived.get_or_init(|| Box::new(derive(&self.row)));
         derived.downcast_ref()
@@ -63,9 +63,9 @@ impl Subscription {
 /// The confirmed subscriptions of one version of a topic, ordered by ID.
 #[derive(Debug)]
 pub struct Subscribers {
-    /// The topic, in that version.
+    /// The version of the topic that the subscriptions belong to.
     pub topic: Arc<Topic>,
-    /// Its confirmed subscriptions.
+    /// The topic's confirmed subscriptions.
     pub subscriptions: Vec<Arc<Subscription>>,
     attribute_weight: usize,
     extension: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
@@ -82,13 +82,13 @@ impl Subscribers {
         }
     }
 
-    /// The snapshot's share of [`CACHED_SUBSCRIPTIONS_MAX`]. A topic without subscriptions counts too.
+    /// The number of subscriptions that this entry counts as towards [`CACHED_SUBSCRIPTIONS_MAX`]; at least 1.
     fn weight(&self) -> usize {
         (self.subscriptions.len() + self.attribute_weight + 1).min(TOPIC_WEIGHT_MAX)
     }
 
-    /// A value that the caller attaches to the topic. Later versions inherit it as long as the topic stays cached.
-    /// Returns `None` if it was created with another type.
+    /// Returns the caller's per-topic state, and creates it on first use. Later versions of the topic share the state
+    /// as long as the topic stays cached. Returns `None` if the state has another type.
     pub fn extension<T: Clone + Default + Send + Sync + 'static>(&self) -> Option<T> {
         let extension = self.extension.get_or_init(|| Box::new(T::default()));
         extension.downcast_ref().cloned()

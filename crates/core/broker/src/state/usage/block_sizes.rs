@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn total_size_tracks_appended_deleted_and_initially_missing_blocks() {
         let mut sizes = BlockSizes::default();
-        // A block's size equals its position.
+        // In this test, a block's size in bytes equals its first position.
         let mut measure = |blocks: &[u64], missing: u64| {
             let newest = sizes.newest();
             let appended = blocks.iter().copied().filter(|first| *first > newest);

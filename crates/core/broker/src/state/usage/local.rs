@@ -1,4 +1,4 @@
-//! Measures the partitions that this node leads.
+//! Measures the bytes that each account stores in the partitions that this node leads.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +27,7 @@ type ByAccount = BTreeMap<u64, u64>;
 /// Measurements by partition number. Nodes exchange this map as JSON.
 pub(crate) type ByPartition = BTreeMap<u32, Measurement>;
 
-/// One partition's share of [`StoredBytes`].
+/// The bytes that each account stores in one partition.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Measurement {
     accounts: ByAccount,
@@ -47,7 +47,7 @@ pub(crate) struct LocalUsage {
 #[derive(Default)]
 struct Cache {
     blocks: BTreeMap<LogId, BlockSizes>,
-    /// For each shared table, its size when it was last scanned, and the result.
+    /// For each table that accounts share, its total size at the last scan and the bytes of each account.
     shared_tables: BTreeMap<QueueId, (u64, ByAccount)>,
 }
 

@@ -30,8 +30,8 @@ const UNCHECKPOINTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// Interval at which to check whether checkpoints are due.
 const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log fills
-/// one file per interval, and after nine files it would have to rewrite those entries.
+/// Interval between checks for partitions whose old entries prevent the deletion of log files. It is short because, at
+/// full load, the log fills one file per interval, and must rewrite the old entries once it has nine files.
 const LOG_RELEASE_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum delay between two attempts to catch up with a partition's leader after startup.
 const CATCH_UP_DELAY_MAX: Duration = Duration::from_millis(100);
@@ -39,7 +39,7 @@ const CATCH_UP_DELAY_MAX: Duration = Duration::from_millis(100);
 const CATCH_UP_DELAY_MIN: Duration = Duration::from_millis(2);
 /// The interval at which the node checks its own readiness.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which the node checks whether quarantined data that the cluster lacks still exists.
+/// Interval between checks for diverged data: a quarantined directory with writes that the cluster lacks.
 const DIVERGED_DATA_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts all background tasks of a node.
@@ -136,8 +136,8 @@ async fn check_readiness((cluster, readiness): (Cluster, Readiness)) {
     }
 }
 
-/// Rescans the quarantined data that the cluster lacks, until none is left. Such data appears only at startup, so the
-/// task can then end.
+/// Periodically checks for diverged data (a quarantined directory with writes that the cluster lacks), and returns once
+/// there is none. Data is quarantined only at startup, so none can appear later.
 async fn watch_diverged_data((cluster, blocking): (Cluster, Blocking)) {
     loop {
         let cluster = cluster.clone();
@@ -158,7 +158,7 @@ async fn send_heartbeats(router: Router) {
 async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOptions) {
     let mut delay = CATCH_UP_DELAY_MIN;
     // Partitions catch up sequentially, because each request costs the leader a round trip to members that may be busy.
-    // A node first waits until the group lists it as a voter or learner.
+    // For each partition, first wait until its Raft group lists this node as a voter or learner.
     for route in router.routes() {
         while let Some(group) = route.group() {
             let status = group.status();

@@ -77,7 +77,8 @@ pub struct Environment {
     pub tier: Option<TierOptions>,
     /// Called when startup enters a phase or makes progress in it.
     pub on_start_phase: Arc<dyn Fn(StartPhase) + Send + Sync>,
-    /// Cleared only by the simulator, for a node that speaks the peer protocol of version 0.3.0.
+    /// Whether the node exchanges timelines with its peers to detect lost writes. False only in the simulator, to
+    /// emulate a node of version 0.3.0.
     pub checks_timelines: bool,
 }
 

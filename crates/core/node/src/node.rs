@@ -57,7 +57,7 @@ impl Node {
         self.router.replicas()
     }
 
-    /// Whether this process helped to create its cluster, so that no earlier process can have run as this node.
+    /// Whether the cluster was created during this startup, so that no earlier process can have run as this node.
     pub const fn is_first_run(&self) -> bool {
         self.is_first_run
     }
@@ -122,7 +122,7 @@ impl Node {
         result
     }
 
-    /// Whether this node can serve the partitions that are available, even if others are not.
+    /// Checks that this node can serve requests for the available partitions, even if other partitions are unavailable.
     pub fn serving(&self) -> Result<(), String> {
         self.readiness.serving()
     }

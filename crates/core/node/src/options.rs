@@ -30,7 +30,7 @@ pub struct NodeOptions {
     pub on_demand_window: Duration,
     /// The settings of automatic replica repair.
     pub repair: RepairOptions,
-    /// The background verification of stored data.
+    /// The settings of scrubbing, which verifies stored data in the background.
     pub scrub: ScrubOptions,
 }
 

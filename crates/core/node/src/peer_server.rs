@@ -27,8 +27,8 @@ impl Handler {
             .get()
             .ok_or_else(|| RemoteError::new(NOT_A_MEMBER, "this node is starting"))?;
         let cluster = router.members().cluster();
-        // Cluster ID 0 means that the caller connected before it became a member. It is accepted here, and Raft checks
-        // its node ID.
+        // Cluster ID 0 means that the caller connected before it became a member. Such a caller is accepted here, and
+        // Raft checks its node ID.
         if from.cluster != 0 && from.cluster != cluster {
             let message = format!(
                 "this node belongs to cluster {cluster:016x}, not {:016x}",

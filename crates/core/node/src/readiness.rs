@@ -77,7 +77,7 @@ impl Readiness {
         if !self.router.replicas().clock().is_known() {
             return Err("waiting for a majority of members whose clocks agree; check NTP, and start the members that are down".into());
         }
-        // A replica that moves here later does not make the node unready: it is a learner, and serves no request.
+        // Only the catch-up at startup matters. A replica that moves here later is a learner, and serves no request.
         if !self.caught_up.load(Ordering::Relaxed) {
             return Err(match missing_replica_count(&self.router) {
                 0 => "this node is still catching up with the cluster after starting".into(),
@@ -120,7 +120,7 @@ impl Readiness {
         Ok(())
     }
 
-    /// Whether this node can serve the partitions that are available, even if others are not.
+    /// Checks that this node can serve requests for the available partitions, even if other partitions are unavailable.
     pub(crate) fn serving(&self) -> Result<(), String> {
         self.check_local_faults()?;
         let members = self.router.members().all().into_keys().collect();

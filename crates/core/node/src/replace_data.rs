@@ -1,6 +1,6 @@
 //! Quarantines the data of a member that is damaged or fenced, so that it can rejoin as a new member.
 //!
-//! This happens only if the others have a majority without it, because otherwise its data may be needed.
+//! Data is quarantined only if the other members form a majority without this node. Otherwise the data may be needed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -140,7 +140,7 @@ async fn has_majority_without_self(environment: &Environment, options: &NodeOpti
     false
 }
 
-/// Opens a directory after a failed start, whose last tasks may hold the lock for a moment.
+/// Reopens the data directory after a failed start. Retries, because tasks of that start may still hold the lock.
 async fn reopen_data_dir(path: &Path) -> Option<DataDir> {
     for _ in 0..LOCK_ATTEMPTS_MAX {
         match DataDir::open(path) {

@@ -30,8 +30,8 @@ use crate::readiness::Readiness;
 use crate::replace_data::{FencedNode, anonymous_peers, replace_damaged, replace_fenced};
 use crate::start_phase::StartPhase;
 
-/// A leader that has been silent for this long is replaced. This is shorter than the leader lease, so that an election
-/// can start as soon as the lease ends; a member that is only slow retains its leases.
+/// A leader that sends nothing for this long is suspected to have failed. The timeout is shorter than the leader lease,
+/// so that an election can start as soon as the lease ends. A leader that is only slow retains its leases.
 const LEADER_SILENCE_TIMEOUT: Duration = Duration::from_millis(450);
 
 /// Why one attempt to start has failed.
@@ -94,7 +94,7 @@ async fn start_once(
         Err(error) => return Err(close(early, error).await),
     };
     let (broker, cluster, router) = &opened;
-    // Can't fail: it is set only here.
+    // Cannot fail: the router is set only here.
     let _ = early.handler.router.set(router.clone());
     let Stores { log, blocks, .. } = early.stores;
     let node = Node {
@@ -160,7 +160,7 @@ async fn become_member(
     Ok((cluster, membership))
 }
 
-/// Releases the port and the directory, and returns the error.
+/// Cleans up after a failed start: releases the peer port and the data directory, and returns `error` unchanged.
 async fn close(early: EarlyComponents, error: StartFailure) -> StartFailure {
     early.stop.cancel();
     if early.server.await.is_err() {
@@ -177,7 +177,7 @@ async fn open_directory(
     let on_phase = environment.on_start_phase.clone();
     let open = move || {
         let mut dir = DataDir::open(&path)?;
-        // This is slow if there is a lot of data to encrypt.
+        // Report progress, because unlocking is slow if it has to encrypt a lot of existing data.
         let progress = |percent: usize| on_phase(StartPhase::Encrypting { percent });
         dir.unlock_with_progress(keys.as_ref(), &progress)?;
         Ok::<_, DataDirError>(dir)

@@ -21,7 +21,7 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// All partitions, as this node's replicas see them.
     pub partitions: Vec<PartitionStatus>,
-    /// Increases with each membership change.
+    /// The version of the member list, which increases with each membership change.
     pub members_version: u64,
     /// The membership change in progress, if any.
     pub change: Option<ChangeStatus>,
@@ -36,7 +36,7 @@ pub struct ChangeStatus {
     pub kind: &'static str,
     /// The peer address of the affected member.
     pub address: String,
-    /// The member that leaves; for `add` the new member, once it has joined.
+    /// The member that is being removed or replaced. For `add`, the new member once it has joined.
     pub node: Option<NodeId>,
     /// When the change started, in milliseconds since the epoch.
     pub since_ms: u64,
@@ -51,17 +51,17 @@ pub struct MemberStatus {
     pub peer_address: String,
     /// The address for clients.
     pub http_address: String,
-    /// The state of the connection to it: `up`, `connecting`, `refused`, `silent`, `unreachable`, or `self`.
+    /// The connection state: `up`, `connecting`, `refused`, `silent`, `unreachable`, or `self`.
     pub state: &'static str,
-    /// The number of partitions that it leads.
+    /// The number of partitions that the member leads.
     pub leads: u32,
-    /// Its zone (failure domain); empty if it has not reported one.
+    /// The member's zone (failure domain); empty if it has not reported one.
     pub zone: String,
-    /// The number of replicas that are assigned to it.
+    /// The number of replicas that are assigned to the member.
     pub replica_count: u32,
-    /// Whether it is drained, and should lead no partition.
+    /// Whether the member is drained, and should lead no partition.
     pub draining: bool,
-    /// Whether it is being removed.
+    /// Whether the member is being removed from the cluster.
     pub leaving: bool,
 }
 
@@ -70,7 +70,7 @@ pub struct MemberStatus {
 pub struct PartitionStatus {
     /// The partition's ID.
     pub partition: PartitionId,
-    /// Its leader, if known.
+    /// The partition's leader, if known.
     pub leader: Option<NodeId>,
     /// Whether this node can reach the leader and a majority of the voters.
     pub is_available: bool,
@@ -80,11 +80,11 @@ pub struct PartitionStatus {
     pub default_leader: Option<NodeId>,
     /// The members that should have a replica.
     pub replica_set: Vec<NodeId>,
-    /// Whether the partition has a placement row. Otherwise every member has a replica.
+    /// Whether the catalog assigns the partition to specific nodes. Otherwise every member has a replica.
     pub placed: bool,
     /// The local replica, if there is one.
     pub replica: Option<ReplicaStatus>,
-    /// At the leader: by how many entries each member lags.
+    /// The replication lag of each member, in log entries. Empty unless this node leads the partition.
     pub lag: BTreeMap<NodeId, u64>,
 }
 
@@ -93,7 +93,7 @@ pub struct PartitionStatus {
 pub struct ReplicaStatus {
     /// The current Raft term.
     pub term: u64,
-    /// The index of the last entry in its log.
+    /// The index of the last entry in the replica's log.
     pub last_log_index: u64,
     /// The index of the last applied entry.
     pub applied_index: u64,
@@ -142,7 +142,7 @@ impl Node {
                 },
                 leads: leader_counts.get(&node).copied().unwrap_or(0),
                 zone: self.router.catalog().zone_of(node),
-                // Plus the catalog, of which every member has a replica.
+                // Add one for the catalog, of which every member has a replica.
                 replica_count: replica_counts.get(&node).copied().unwrap_or(0) + 1,
                 draining: has_flag(node, |m| m.draining),
                 leaving: has_flag(node, |m| m.leaving),

@@ -26,7 +26,7 @@ pub struct FrozenState {
     pub rows: Vec<(Bytes, Bytes)>,
     /// The blocks that the rows refer to.
     pub blocks: Vec<BlockId>,
-    /// The tiered objects that the rows refer to. They are not pinned.
+    /// The objects in tiered storage that the rows refer to. Unlike the blocks, they are not protected from deletion.
     pub objects: Vec<TieredObject>,
     pub(crate) _pin: PinGuard,
 }
@@ -35,7 +35,7 @@ pub struct FrozenState {
 ///
 /// The state is serialized on demand, or else just before the next entry is applied, so an idle partition costs nothing.
 pub struct CutPoint {
-    /// The last entry that the state includes.
+    /// Index of the last log entry that the preserved state includes.
     pub index: u64,
     pub(crate) frozen: OnceLock<Arc<FrozenState>>,
 }

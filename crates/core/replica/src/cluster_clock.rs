@@ -10,15 +10,15 @@ use levada_types::{Timestamp, boxed};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// The wall clock has jumped if it differs by more than this from the value predicted by the monotonic clock.
+/// Threshold for detecting a wall clock jump: the difference from the time that the monotonic clock predicts.
 const CLOCK_JUMP_MS_MIN: u64 = 100;
-/// This node's wall clock is used as cluster time if the clocks of a majority differ by at most this much, and it lies
-/// between them.
+/// Maximum spread of a majority's clocks at which this node uses its own wall clock as cluster time, provided that its
+/// clock lies within their range.
 const TRUSTED_SPREAD_MS_MAX: u64 = 100;
-/// A cluster starts only if the clocks of a majority are this close together.
+/// Maximum spread of a majority's clocks at which a starting cluster can establish cluster time.
 const START_SPREAD_MS_MAX: u64 = 10_000;
-/// A wall clock counts as skewed once it differs from cluster time by more than this, and until the difference is at
-/// most half of this.
+/// Maximum offset from cluster time before a wall clock counts as skewed. For hysteresis, the clock then remains skewed
+/// until the offset is at most half of this limit.
 const SKEW_MS_MAX: u64 = 2_000;
 
 /// One reading of another member's clocks.
@@ -26,7 +26,7 @@ const SKEW_MS_MAX: u64 = 2_000;
 pub struct ClockSample {
     /// The member's wall clock.
     pub wall: Timestamp,
-    /// The member's cluster time, if it is verified.
+    /// The member's cluster time; `None` if it is unknown, or unverified after a jump of the member's wall clock.
     pub cluster_time: Option<Timestamp>,
     /// When the request was sent.
     pub sent: Instant,
@@ -68,7 +68,8 @@ pub struct ClusterClock {
 }
 
 impl ClusterClock {
-    /// The clock of a node in a cluster of `members`. With more than one, it has no time until it is adjusted.
+    /// Creates the clock for a cluster of `members` nodes. With several nodes, cluster time is unknown until
+    /// [`Self::adjust`] sets it.
     pub fn new(wall: Arc<dyn Fn() -> Timestamp + Send + Sync>, members: usize) -> Self {
         let is_single_node = members <= 1;
         Self {
@@ -166,7 +167,7 @@ impl ClusterClock {
         let mut state = self.lock();
         let (wall, mut monotonic) = (self.wall(), Instant::now());
         if let Some(anchor) = state.anchor {
-            // Timestamps are whole milliseconds. The remainder carries over, or each adjustment would lose it.
+            // Timestamps are whole milliseconds. Carry the fraction over, so that rounding errors do not accumulate.
             let remainder = (monotonic - anchor.monotonic).subsec_nanos() % 1_000_000;
             monotonic -= Duration::from_nanos(remainder.into());
         }

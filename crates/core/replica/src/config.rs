@@ -63,7 +63,7 @@ pub struct ReplicaOptions {
     /// Maximum number of entries in one AppendEntries request. A read from the log also stops at 1 MiB, but always
     /// returns at least one entry: a stream record can be up to 10 MiB.
     pub entries_per_append_max: u64,
-    /// The machine that the groups run on.
+    /// The wall clock, the executor of blocking work, and the function that aborts the process.
     pub host: Host,
     /// How many members the cluster has when the node starts.
     pub members: usize,

@@ -48,7 +48,7 @@ fn membership() -> proto::Membership {
     }
 }
 
-/// The first entry holds the group's members, the others are blank.
+/// Builds a log entry: a membership entry at index 0, and a blank entry at any other index.
 fn entry(id: LogId) -> Entry {
     if id.index > 0 {
         return Entry::new_blank(id);
@@ -366,7 +366,7 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     const TIMEOUT_MS: u64 = 450;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let follower = Follower::start_with(&dir.path().join("data"), TIMEOUT_MS).await;
-    // Otherwise the timer could expire before the first tick on a slow machine.
+    // Stop the election timer first. On a slow machine, it could otherwise expire before the first tick.
     follower.group.record_heartbeat();
     follower.group.update_election_timer();
     let voters = tokio::net::TcpListener::bind("127.0.0.1:0")

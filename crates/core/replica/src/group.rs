@@ -81,8 +81,8 @@ pub struct GroupStatus {
     pub addresses: BTreeMap<NodeId, String>,
     /// Whether the group is in joint consensus.
     pub changing: bool,
-    /// Whether the group is not in joint consensus and this replica has applied the latest membership, which is thus
-    /// committed.
+    /// Whether no membership change is in progress: the group is not in joint consensus, and this replica has applied
+    /// the latest membership entry, which is therefore committed.
     pub settled: bool,
     /// Non-voting members.
     pub learners: BTreeSet<NodeId>,
@@ -128,7 +128,7 @@ pub struct Group {
     /// Number of snapshot chunks that this replica has delivered. Used to detect a stalled learner.
     snapshot_chunks_sent: Arc<AtomicU64>,
     batches: Batches,
-    /// Shared by the writes in flight, and held exclusively by a [`WriteBarrier`].
+    /// Each write in flight holds this lock in shared mode. A [`WriteBarrier`] holds it exclusively to pause writes.
     writes: Arc<RwLock<()>>,
     /// One permit: snapshots are installed one at a time.
     installs: Semaphore,
@@ -136,7 +136,7 @@ pub struct Group {
     commit_us_sum: AtomicU64,
     /// Whether a leader's heartbeat was accepted since this node's last heartbeat tick.
     received_heartbeat: AtomicBool,
-    /// A term in which this node is known to have been replaced as leader; 0 for none.
+    /// A term in which this node is known to have been deposed as leader; 0 for none.
     replaced_term: AtomicU64,
     replaced: Notify,
     stopping: AtomicBool,
@@ -216,10 +216,10 @@ impl Group {
         min.map_or(0, |id| id.index)
     }
 
-    /// Evicts replicated entries from the log's cache: they are not read again unless the leader changes. Called for
-    /// every entry, so that the next one reuses memory that is still in the CPU cache.
+    /// Evicts replicated entries from the log's cache: they are not read again unless the leader changes. Called once
+    /// per entry, so that the next entry can reuse the freed memory while it is still in the CPU cache.
     pub(crate) fn release_replicated_entries(&self) {
-        // Log store indexes start at 1, so the last replicated entry stays cached.
+        // A log store index is the Raft index plus one, so this call leaves the last replicated entry in the cache.
         self.log.release_through(self.id, self.replicated_index());
     }
 
@@ -262,7 +262,7 @@ impl Group {
     fn leadership_in(&self, metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
         let term = metrics.vote.leader_id.term;
         let leader = leader_of(metrics.id, metrics.current_leader, metrics.state);
-        // Another node may win an election in the same term.
+        // Ignore the leader only if it is this deposed node: another node may win an election in the same term.
         Leadership {
             leader: leader.filter(|leader| leader.0 != metrics.id || !self.is_replaced(term)),
             term,
@@ -291,7 +291,7 @@ impl Group {
 
     /// The leader and the term, as known to this replica.
     pub fn leadership(&self) -> Leadership {
-        // Uses the same watch as `leadership_changed`, so that a caller woken by a change sees it here.
+        // Reads the same watch channel as `leadership_changed`, so that a caller that it wakes sees the new leader.
         self.leadership_in(&self.raft.server_metrics().borrow_watched())
     }
 
@@ -461,8 +461,8 @@ impl Group {
         self.received_heartbeat.store(true, Ordering::Relaxed);
     }
 
-    /// Enables Raft's timer only while an election may be due, because it wakes the node twelve times a second per
-    /// group and serves no other purpose. Called on every heartbeat tick, so the timer starts two ticks after the last
+    /// Enables openraft's election timer only while heartbeats are missing, because the timer wakes the node twelve
+    /// times a second per group. Called on every heartbeat tick, so the timer starts two ticks after the last
     /// heartbeat, before the minimum election timeout.
     pub(crate) fn update_election_timer(&self) {
         let has_leader = self.received_heartbeat.swap(false, Ordering::Relaxed) || self.is_leader();

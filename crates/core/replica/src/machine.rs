@@ -62,10 +62,10 @@ struct State {
     membership: RaftMembership,
     clock: PartitionClock,
     origins: Origins,
-    /// Pins the blocks that were moved to the blob store since the last checkpoint, because that checkpoint may still
+    /// Pins the blocks that were moved to tiered storage since the last checkpoint, because that checkpoint may still
     /// refer to them.
     tiered: Vec<PinGuard>,
-    /// The states that backups need and that have not been serialized yet.
+    /// The log indexes at which backups need the state, and for which it has not been serialized yet.
     cut_points: Vec<Weak<CutPoint>>,
 }
 
@@ -196,8 +196,8 @@ impl Applied {
         {
             state.origins.add(&entry, &effects.payloads);
         }
-        // Done under the lock, so that no reader misses a block that has left the engine's memory but is not yet in the
-        // block store. Neither call does I/O.
+        // Update the block store under the state lock, so that no reader misses a block that has left the engine's
+        // memory but is not yet in the store. Neither adding nor dropping a block does I/O.
         for sealed in std::mem::take(&mut effects.sealed) {
             let origins = state.origins.take(&sealed);
             self.blocks
@@ -209,7 +209,7 @@ impl Applied {
                 .iter()
                 .map(|block| block_id(self.id, *block))
                 .collect();
-            // Only a checkpoint frees these bytes, so they count towards the next one.
+            // Tiered blocks are freed only by a checkpoint, so their size counts towards triggering the next one.
             let bytes = ids.iter().map(|id| self.blocks.bytes_in(*id..=*id)).sum();
             self.bytes_since_checkpoint
                 .fetch_add(bytes, Ordering::Relaxed);
@@ -286,7 +286,7 @@ impl Applied {
             .save(self.id, meta, &captured.snapshot.rows)
             .map_err(io::Error::other)?;
         self.saved.send_modify(|saved| {
-            // The store skips a checkpoint that is older than an installed snapshot.
+            // Do not record a checkpoint that is older than an installed snapshot: the store has skipped it.
             if Some(last.index) >= saved.newest {
                 saved.previous = saved.newest.replace(last.index);
             }

@@ -65,7 +65,7 @@ const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// While the peer installs a snapshot, progress is reported at this interval, so that the leader does not remove the
 /// learner as stalled.
 const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// The delay before a node with a full disk is offered another snapshot. Each offer serializes the state.
+/// Delay before a snapshot is retried for a node with a full disk. Each attempt serializes the partition's state.
 const DISK_FULL_DELAY: Duration = Duration::from_secs(4);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
@@ -298,7 +298,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let send = async {
             let result = self.send_snapshot(vote, snapshot).await;
-            // The snapshot has been dropped, so no blocks stay pinned during the delay.
+            // Back off if the member's disk is full. The snapshot has been dropped, so no blocks stay pinned meanwhile.
             if self.is_disk_full.swap(false, Ordering::Relaxed) {
                 tokio::time::sleep(DISK_FULL_DELAY).await;
             }
@@ -365,7 +365,7 @@ impl Connection {
         snapshot: RaftSnapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, RpcError> {
         let Snapshot { meta, snapshot } = snapshot;
-        // Unique among this sender's transfers to one receiver, as openraft sends one at a time.
+        // The last log index serves as the transfer ID, because openraft sends a member one snapshot at a time.
         let transfer = meta.last_log_id.map_or(0, |id| id.index);
         let begin = proto::SnapshotBegin {
             transfer,

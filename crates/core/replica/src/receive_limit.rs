@@ -24,7 +24,7 @@ const MESSAGE_DELAY_MAX: Duration = Duration::from_secs(4);
 /// A request of at most this size that ends with an uncommitted entry does not count as catching up. A replica on a
 /// full disk can therefore accept the few entries that it missed during a leader change.
 const SMALL_BATCH_BYTES: usize = 256 * 1024;
-/// Snapshots pause while more bytes of blocks than this are only in memory. It is twice the block store's budget.
+/// Maximum bytes of blocks not yet written to disk before incoming snapshots pause: twice the block store's budget.
 const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// The interval at which a paused snapshot checks the block store.
 const DISK_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -84,7 +84,7 @@ impl ReceiveLimit {
         if !self.space.borrow().rejects(partition, is_catching_up) {
             return true;
         }
-        // During the wait the other replicas commit these entries, so this replica will be catching up in any case.
+        // Check as a replica that is catching up, because the other replicas commit these entries during the wait.
         let accepts = |limit: &SpaceLimit| !limit.rejects(partition, true);
         tokio::time::timeout(MESSAGE_DELAY_MAX, self.space.subscribe().wait_for(accepts))
             .await
@@ -109,7 +109,7 @@ impl ReceiveLimit {
         self.moving().remove(&partition);
     }
 
-    /// Waits for as long as the rate limit requires for a snapshot chunk of `bytes`.
+    /// Delays a snapshot chunk of `bytes` bytes for as long as the rate limit requires.
     pub(crate) async fn throttle_snapshot(&self, partition: PartitionId, bytes: usize) {
         let is_moving = self.moving().contains_key(&partition);
         if is_moving {
@@ -184,7 +184,7 @@ impl ReceiveLimit {
 
     async fn delay_move(&self, bytes: usize) {
         if let Some(moves) = self.moves.get() {
-            // After a timeout the bytes remain counted, and delay the next messages.
+            // After a timeout the bytes still count against the rate limit, and delay the next requests.
             let _ = tokio::time::timeout(MESSAGE_DELAY_MAX, moves.acquire(bytes)).await;
         }
     }

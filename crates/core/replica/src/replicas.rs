@@ -139,8 +139,8 @@ impl Replicas {
         .await
         .map_err(|error| crate::codec::load_error(!is_system_error(&error.to_string()), error))?;
         if let Some(required_log_id) = required_log_id {
-            // The replica must not start elections either, although the old entries that it receives again may make it
-            // a voter.
+            // Disable elections until the log reaches the removed replica's last entry. Old membership entries that
+            // the replica receives again may make it a voter before then.
             raft.runtime_config().elect(false);
             let (raft, log) = (raft.clone(), self.log.clone());
             tokio::spawn(async move {
@@ -234,9 +234,9 @@ impl Replicas {
             .cloned()
     }
 
-    /// Returns the groups whose old entries have been found, since the last call, to prevent log files from being
-    /// recycled. [`Group::release_log`] frees that space. Even idle groups can be affected, because every node start
-    /// appends an entry to each group.
+    /// Returns and clears the set of groups whose old entries prevent log files from being recycled.
+    /// [`Group::release_log`] frees that space. Even idle groups can be affected, because every node start appends an
+    /// entry to each group.
     pub fn take_checkpoint_requests(&self) -> Vec<Arc<Group>> {
         let purge_requests = self.log.take_purge_requests();
         purge_requests
@@ -245,7 +245,7 @@ impl Replicas {
             .collect()
     }
 
-    /// See [`CheckpointStore::reclaim`]. Blocks the thread.
+    /// Frees the unused disk space of the checkpoint store; see [`CheckpointStore::reclaim`]. Blocks the thread.
     pub fn reclaim_checkpoints(&self) -> io::Result<()> {
         self.checkpoints.reclaim()
     }

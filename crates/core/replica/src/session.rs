@@ -30,9 +30,10 @@ use crate::network::{
     RpcError, connection_lost, decode_append_reply, encode_append, invalid_response,
 };
 
-/// A response to a request of at least this age is late. openraft attributes a response to the newest request that ends
-/// at the same entry, and starts the leader's lease from that request. A response delayed on a broken link could
-/// therefore let a deposed leader serve stale reads. The election timeout is many times longer than this value.
+/// The request age from which a response counts as late, and may be hidden from openraft. openraft attributes a
+/// response to the newest request that ends at the same entry, and starts the leader's lease from that request. A
+/// response delayed on a broken link could therefore let a deposed leader serve stale reads. The election timeout is
+/// many times longer than this value.
 const LATE_RESPONSE_AGE: Duration = Duration::from_millis(20);
 
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
@@ -59,7 +60,7 @@ struct InFlight {
 
 struct PendingRequest {
     queued_at: Instant,
-    /// The follower's match position once it has accepted the request.
+    /// The last log ID that the follower has once it has accepted the request.
     end: Option<LogId>,
     /// False if the request was superseded by the next one.
     is_sent: bool,
@@ -191,7 +192,7 @@ async fn send_all<S>(
 ) where
     S: Stream<Item = Request> + Unpin,
 {
-    // Fused, because `next_request` may see the end while it holds a request, and is then called again.
+    // Fuse the stream, because `next_request` may reach its end, return a buffered request, and be called again.
     let requests = requests.fuse();
     let mut requests = requests.inspect(|request| lock(&in_flight).push(request));
     let linger = || lock(&in_flight).flow.commit_linger();
@@ -298,7 +299,7 @@ mod tests {
                 "the later request's own response"
             );
         }
-        // A response cannot be mistaken for that of a request that ends at a later entry.
+        // A late response is passed on if the next request ends at a later entry, because the two cannot be confused.
         let mut in_flight = InFlight::default();
         in_flight.push(&first);
         in_flight.send(&first);

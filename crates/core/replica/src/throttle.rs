@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The burst allowance: a transfer that fell behind the rate by up to this much may catch up.
+/// Maximum idle time that a transfer may make up for by briefly exceeding the rate.
 const BURST_ALLOWANCE: Duration = Duration::from_millis(50);
 
 /// A rate limit shared by all its callers.

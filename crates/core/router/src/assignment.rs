@@ -135,7 +135,8 @@ impl Router {
         ineligible
     }
 
-    /// The nearest of the given partitions: a healthy one that this node leads, else any healthy one, else the first.
+    /// Chooses one of `partitions` for a request: a healthy one that this node leads, else any healthy one, else the
+    /// first.
     pub fn nearest(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = partitions {
             return Some(*only);
@@ -190,8 +191,8 @@ impl Router {
         choose_partitions(&available, partition_count, name)
     }
 
-    /// The partitions to add to `partitions` so that every member leads one of them, as far as the cluster has such
-    /// partitions.
+    /// Chooses additional partitions for a resource: one for each member that leads none of `partitions`, if that
+    /// member leads an available partition.
     pub fn partitions_to_add(&self, partitions: &[u32]) -> Vec<u32> {
         let mut leaders: BTreeSet<_> = partitions
             .iter()
@@ -213,7 +214,7 @@ impl Router {
 
     /// Chooses a partition for each of `count` new shards or tables, preferring those with the fewest resources.
     pub fn place_shards(&self, count: usize) -> Vec<u32> {
-        // This also reads the catalog, so it must be called outside `read` below: the lock is not reentrant.
+        // `available_partitions` locks the catalog, and the lock is not reentrant, so call it before `read`.
         let available = self.available_partitions();
         let mut usage: Vec<(usize, u32)> = self.catalog().read(|catalog| {
             let available = available.iter();

@@ -13,7 +13,8 @@ use crate::resolver::{ClaimReport, Resolver};
 /// How long a receive with a visibility timeout of 0 waits for its confirmation to be applied.
 const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The claims of one receive. Dropping the guard releases them: the receive then does not count.
+/// Guards the messages that one receive has claimed. Dropping the guard makes them visible again, without increasing
+/// their receive count.
 #[derive(Default)]
 #[must_use = "dropping the guard releases its messages"]
 pub struct ClaimGuard(Option<(Resolver, ClaimReport)>);
@@ -45,7 +46,8 @@ impl ClaimGuard {
         Self(Some((resolver.clone(), report)))
     }
 
-    /// Counts the messages as received. Call it after the last step that can fail or be cancelled before the consumer has them.
+    /// Confirms that the messages were delivered, so that they count as received. Call this as late as possible: after
+    /// the last operation that can fail or be cancelled before the consumer has the messages.
     ///
     /// It normally returns immediately. If a claim with a visibility timeout of 0 was extended by a hold, it waits
     /// until the hold has ended, so that the consumer's next receive finds the message.

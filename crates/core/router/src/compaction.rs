@@ -1,4 +1,5 @@
-//! Rewrites blocks without their deleted messages and blobs, so that a few remaining ones do not retain a whole backlog's space.
+//! Rewrites blocks without their deleted messages and blobs, so that a few live records do not occupy the disk space of
+//! a whole backlog.
 //!
 //! Each node compacts its own blocks. A block retains its ID, and every version of it has all records that are still live.
 
@@ -45,8 +46,8 @@ impl SparseBlock {
 
 /// Compacts this node's sparse blocks until the node stops.
 pub async fn compact_blocks(router: Router) {
-    // The sparse blocks of the last pass, each with the disk space pressure at which compacting it was rejected as
-    // freeing too little.
+    // The candidates of the previous pass. If a block was skipped because compacting it would free too little, the
+    // value is the disk space pressure at that time, and the block is retried only when the pressure changes.
     let mut previous = BTreeMap::<SparseBlock, Option<Pressure>>::new();
     let mut last_pass = Instant::now();
     loop {

@@ -16,17 +16,17 @@ use crate::{RouteError, Router};
 
 /// Sends are rejected when free space is below this many bytes.
 pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
-/// Sends are rejected while more bytes of messages than this wait to be written to this node's disk. Only the node that
-/// receives the send checks this: all members do similar work, so its disk is representative.
+/// Maximum bytes of messages waiting to be written to this node's disk before sends are rejected. Only the node that
+/// receives the send checks the limit: all members do similar work, so its disk is representative.
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// The interval at which free space is checked.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The check interval while free space is below [`LOW_SPACE_BYTES`]. A replica that is catching up could fill that
 /// space within a second.
 const LOW_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The portion of the reserve that only deletes, checkpoints and the catalog may use.
+/// The last bytes of the free space reserve, which only deletes, checkpoints and the catalog may use.
 const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
-/// The portion of the reserve that compaction leaves to the Raft log and the checkpoints.
+/// The free space that compaction must leave for the Raft log and the checkpoints.
 const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// The first partition format in which every member pauses replication when its disk is full.
 const REPLICATION_PAUSE_FORMAT: u32 = 6;
@@ -44,7 +44,7 @@ impl Router {
         self.records().blocks.headroom().pressure
     }
 
-    /// The bytes that a compaction or a checkpoint may add, after the blocks that are still to be written.
+    /// The free disk space that a compaction or a checkpoint may use, excluding the space that unwritten blocks need.
     pub(crate) fn spare_bytes(&self) -> u64 {
         let blocks = &self.records().blocks;
         let unwritten = blocks.unwritten_bytes() as u64;

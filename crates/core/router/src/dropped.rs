@@ -7,24 +7,24 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The maximum number of per-resource counters. Further resources share [`OTHER_RESOURCES`].
 const COUNTERS_MAX: usize = 1_000;
-/// The number of counters that an account may still have once half of all counters are used, so that one account cannot
-/// take them all.
+/// The per-account limit on counters that applies once half of all counters are in use, so that one account cannot
+/// exhaust them.
 const GUARANTEED_ACCOUNT_COUNTERS: usize = 10;
-/// The resource label used beyond these limits.
+/// The `resource` label of the shared counter for resources that exceed the limits on counters.
 const OTHER_RESOURCES: &str = "other";
 
 /// Why a record was discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DropReason {
-    /// Its retention period or maximum age ended before it was delivered.
+    /// The record's retention period or maximum age ended before it was delivered.
     Expired,
     /// Every delivery attempt failed, and no failure destination is configured.
     RetriesExhausted,
-    /// Its destination can never accept it, or no longer exists.
+    /// The destination can never accept the record, or no longer exists.
     Rejected,
     /// A bounded buffer was full.
     Overflow,
-    /// Its function has a reserved concurrency of zero, so it was not invoked.
+    /// The target Lambda function has a reserved concurrency of zero, so it was not invoked.
     ZeroConcurrency,
 }
 
@@ -50,7 +50,7 @@ pub struct Dropped {
     pub resource: String,
     /// Why the records were discarded.
     pub reason: DropReason,
-    /// The number of records since the node started.
+    /// The number of records discarded since the node started.
     pub count: u64,
     /// When the latest record was discarded, in milliseconds since the epoch.
     pub last_at_ms: u64,

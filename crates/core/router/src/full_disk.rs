@@ -1,7 +1,7 @@
 //! Pauses the replicas of a node with a full disk, so that the other nodes can continue to accept sends.
 //!
-//! A paused replica applies no deletes. To regain space, it removes the data that its leader has removed. That is safe for
-//! the same reason as after a restart: the entries that delete the data are committed, and are applied before it serves reads.
+//! A paused replica applies no deletes. To regain space, it removes the data that its leader has removed. This is safe
+//! because the entries that delete the data are committed, and the replica applies them before it serves reads again.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::{PeerRequest, Route, RouteError, Router, method};
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of blocks whose record counts are requested from the leader at a time.
 const BLOCKS_PER_REQUEST: usize = 4_096;
-/// The delay between two such requests, which limits the leader's work to about 80,000 lookups per second.
+/// Delay between two requests for record counts, which limits the leader to about 80,000 block lookups per second.
 const PAGE_DELAY: Duration = Duration::from_millis(50);
 
 impl Router {

@@ -13,7 +13,7 @@ use crate::Router;
 use crate::leader_tracker::LeaderTracker;
 use crate::route::Route;
 
-/// Changes of the voters cause no notification, so an unhealthy partition is checked at this interval.
+/// Interval at which an unhealthy partition is rechecked. Polling is needed because nothing signals a change of voters.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts the task that updates `route.healthy`.

@@ -39,19 +39,19 @@ pub type ReplicaTask = Box<dyn Fn(Router, Arc<Group>) -> BoxFuture<'static, ()> 
 
 /// Receives events from this node's replicas. Its methods are called between log entries, so they must return quickly.
 pub trait Watcher: Send + Sync {
-    /// Messages of a queue became claimable in a partition that this node leads.
+    /// Called when messages of a queue become available to receive in a partition that this node leads.
     fn claimable(&self, _router: &Router, _queue: QueueId, _partition: PartitionId) {}
 
-    /// Messages of a queue reached the end of their retention period in a partition that this node leads.
+    /// Called when messages of a queue reach the end of their retention period in a partition that this node leads.
     fn expired(&self, _router: &Router, _queue: QueueId, _count: u64) {}
 
-    /// Traced messages entered queues in a partition that this node leads.
+    /// Called when traced messages enter queues in a partition that this node leads.
     fn arrived(&self, _partition: PartitionId, _arrivals: &[Arrival]) {}
 
-    /// This node has become the leader of a partition.
+    /// Called when this node becomes the leader of a partition.
     fn became_leader(&self, _router: &Router, _group: &Group) {}
 
-    /// The catalog has changed.
+    /// Called when the local catalog changes.
     fn catalog_changed(&self, _router: &Router, _change: CatalogChange) {}
 }
 

@@ -91,7 +91,7 @@ impl LeaderTracker {
         let mut changes = self.state.subscribe();
         loop {
             let state = changes.borrow_and_update().clone();
-            // Read before the leader, so that a change in between is not missed.
+            // Read the replica's leadership before `state.leader()`, so that a change between the reads is not missed.
             let local = state
                 .group
                 .as_ref()

@@ -18,7 +18,8 @@ use tokio::time::Instant;
 pub(crate) const LINGER_MIN: Duration = Duration::from_millis(1);
 /// The longest wait, regardless of the last commit's latency, which may have included an election.
 const LINGER_MAX: Duration = Duration::from_millis(10);
-/// With fewer callers than this, a proposal that contains all of them is probably a coincidence rather than lockstep.
+/// Minimum number of callers in one proposal for them to count as sending in lockstep. Fewer callers may share a
+/// proposal by coincidence.
 const LOCKSTEP_CALLERS_MIN: usize = 4;
 /// Maximum number of proposals in flight on a single-node cluster: while one is written, the callers of the other get
 /// their responses and send again. With replication, a second entry costs more than waiting for the first.
@@ -49,8 +50,8 @@ impl BatchWait {
     }
 }
 
-/// Stops a lightly loaded queue from lingering, with exponential backoff, when the expected commands do not arrive in
-/// time.
+/// Exponential backoff for lingering: under light load, each wait that times out makes the proposal queue skip more of
+/// the following waits.
 #[derive(Default)]
 pub(crate) struct Backoff {
     length: u32,
@@ -91,7 +92,7 @@ struct ExpectedCallers {
 }
 
 impl ExpectedCallers {
-    /// The wait of a proposal whose first command arrives at `now`.
+    /// Returns how long, and for how many commands, a proposal lingers if its first command arrives at `now`.
     fn wait(self, now: Instant) -> BatchWait {
         let mut until = self.responded_at + (self.latency / 2).clamp(LINGER_MIN, LINGER_MAX);
         // A command that arrives after this deadline is assumed to come from a new caller, so it does not wait for the
@@ -142,7 +143,7 @@ impl Linger {
         });
     }
 
-    /// The wait of the next proposal, whose first command has just arrived.
+    /// Returns how long, and for how many commands, the next proposal lingers. Called when its first command arrives.
     pub(crate) fn wait(&self, overlap: bool) -> BatchWait {
         let now = Instant::now();
         let commands = match self.expected {

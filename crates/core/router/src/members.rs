@@ -34,7 +34,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// Creates an empty member list. `node` is this node. For `moved`, see [`Self::moved`].
+    /// Creates an empty member list. `node` is this node, and `moved` has the addresses that an operator has changed.
     pub fn new(node: NodeId, peers: Peers, moved: BTreeMap<NodeId, String>) -> Self {
         Self {
             node,
@@ -84,7 +84,7 @@ impl Members {
             .clone()
     }
 
-    /// Replaces [`Self::skewed`].
+    /// Sets the members whose wall clocks disagree with the majority.
     pub fn set_skewed(&self, nodes: BTreeSet<NodeId>) {
         *self.skewed.write().unwrap_or_else(|e| e.into_inner()) = nodes;
     }
@@ -95,7 +95,7 @@ impl Members {
         disks.get(&node).copied().unwrap_or_default()
     }
 
-    /// Sets [`Self::disk`].
+    /// Records the health of a member's disk.
     pub fn set_disk(&self, node: NodeId, health: DiskHealth) {
         let mut disks = self.disks.write().unwrap_or_else(|e| e.into_inner());
         disks.insert(node, health);
@@ -118,7 +118,7 @@ impl Members {
             .clone()
     }
 
-    /// Replaces [`Self::full_peers`].
+    /// Sets the other members whose disks are nearly full.
     pub fn set_full_peers(&self, nodes: BTreeSet<NodeId>) {
         *self.full_peers.write().unwrap_or_else(|e| e.into_inner()) = nodes;
     }
@@ -131,7 +131,7 @@ impl Members {
             .clone()
     }
 
-    /// Updates [`Self::stopping`].
+    /// Records whether a member is shutting down.
     pub fn set_stopping(&self, node: NodeId, is_stopping: bool) {
         let mut stopping = self.stopping.write().unwrap_or_else(|e| e.into_inner());
         if is_stopping {
@@ -149,7 +149,7 @@ impl Members {
             .clone()
     }
 
-    /// Replaces [`Self::isolated`].
+    /// Sets the members that cannot reach a majority, or that no member can reach.
     pub fn set_isolated(&self, nodes: BTreeSet<NodeId>) {
         *self.isolated.write().unwrap_or_else(|e| e.into_inner()) = nodes;
     }

@@ -9,7 +9,7 @@ pub const PROPOSE: u32 = 64;
 pub const COUNTS: u32 = 65;
 /// Identifies a node, even before it belongs to a cluster.
 pub const HELLO: u32 = 66;
-/// The founder makes a node a member of its new cluster.
+/// Adds the called node to the new cluster that the caller is creating.
 pub const ADOPT: u32 = 67;
 /// A node with an empty data directory requests to join the cluster.
 pub const JOIN: u32 = 68;
@@ -29,7 +29,7 @@ pub const LEADERSHIP: u32 = 74;
 pub const RELEASE: u32 = 75;
 /// Waits until a queue has messages.
 pub const AWAIT_MESSAGES: u32 = 76;
-/// Runs one step of a backup.
+/// Runs one operation of a backup session on a member.
 pub const BACKUP: u32 = 77;
 /// Returns the statistics of queue partitions.
 pub const QUEUE_STATS: u32 = 78;
@@ -39,13 +39,13 @@ pub const PEEK: u32 = 79;
 pub const READ_SHARD: u32 = 80;
 /// Returns the first and next positions of a shard.
 pub const SHARD_ENDS: u32 = 81;
-/// A consumer has subscribed to a shard on the calling node, so its older subscription on the called node must end.
+/// Ends a consumer's older subscription to a shard, because the consumer has subscribed again on the calling node.
 pub const SUBSCRIBE: u32 = 82;
-/// Runs one step of taking a backup's consistent cut.
+/// Runs one phase of choosing a backup's consistent cut: the log index at which each partition is captured.
 pub const BACKUP_CUT: u32 = 83;
 /// Returns the number of records that the leader stores in each of the given blocks.
 pub const BLOCK_COUNTS: u32 = 84;
-/// Runs one step of an incremental backup.
+/// Runs one operation of an incremental backup on a member.
 pub const INCREMENTAL_BACKUP: u32 = 89;
 /// Returns table items by key.
 pub const READ_ITEMS: u32 = 90;
@@ -53,7 +53,7 @@ pub const READ_ITEMS: u32 = 90;
 pub const QUERY_TABLE: u32 = 91;
 /// Returns the size of a table.
 pub const TABLE_SIZE: u32 = 92;
-/// Calls the owner of in-memory state, which is the node that leads the state's partition.
+/// Forwards a request to the node that holds a resource's in-memory state: the leader of the resource's partition.
 pub const CALL_OWNER: u32 = 93;
 /// Returns a page of a blob store's blobs.
 pub const LIST_BLOBS: u32 = 100;
@@ -67,9 +67,9 @@ pub const STORED_BYTES: u32 = 110;
 pub const TRAFFIC: u32 = 111;
 /// Reports the destinations to which deliveries are failing or have recovered.
 pub const DELIVERY_STATUS: u32 = 112;
-/// Searches the steps of traced messages that a member has recorded.
+/// Searches the message trace events that a member has recorded.
 pub const SEARCH_TRACES: u32 = 113;
-/// A replica that exceeds its limit of local bytes requests that the leader upload blocks.
+/// Requests that the leader upload blocks to tiered storage, because the caller exceeds its local storage limit.
 pub const TIER_LIMIT: u32 = 120;
 /// Returns the state of tiered storage on a node.
 pub const TIER_STATUS: u32 = 121;

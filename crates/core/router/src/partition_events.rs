@@ -19,8 +19,8 @@ const TICK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// The longest sleep before the partition's time is read again: it jumps when a suspended machine resumes.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
 
-/// A former leader still reports the arrival of traced messages for this long, because its last entries can be applied
-/// while no node leads.
+/// How long a former leader continues to report traced messages that enter its queues. Its last entries can be applied
+/// while the partition has no leader to report them.
 const ARRIVALS_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Handles the events of the local replica, for as long as the node has one.
@@ -35,8 +35,8 @@ pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: A
     // This future is reused rather than recreated, because the loop runs once for each log entry.
     let mut leadership_changed = group.leadership_changed(known);
     loop {
-        // Use the same watch as `leadership_changed`. `is_leader` can lag behind that watch, and nothing would wake
-        // this loop when it catches up.
+        // Use `leader`, which reads the same watch channel as `leadership_changed`. `is_leader` can lag behind that
+        // channel, and nothing would wake this loop when it catches up.
         let leading = group.leader() == Some(router.node());
         let due = leading.then(|| group.read(|p| p.next_due())).flatten();
         group.events().arm(due);

@@ -1,8 +1,8 @@
 //! Pending receives: the receive commands of this node's waiting long polls (ADR 71).
 //!
-//! A proposal queue that proposes sends to a queue appends enough of that queue's pending receives, so that one log
-//! entry both stores and claims the messages. A pending receive is either taken by one proposal queue or withdrawn by
-//! its poll, never both.
+//! When a proposal contains sends, pending receives for the same queue are appended to it, so that one log entry both
+//! stores and claims the messages. A pending receive is either taken by one proposal queue or withdrawn by its poll,
+//! never both.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +18,7 @@ use crate::{ClaimGuard, RouteError};
 
 type Response = Result<Applied, RouteError>;
 
-/// A poll's position among those of its queue. Older polls are served first.
+/// A long poll's position in the order of polls that wait on one queue. Older polls are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(QueueId, u64);
 
@@ -121,7 +121,7 @@ impl PendingReceive<'_> {
         }
     }
 
-    /// Withdraws the receive. If a proposal queue has already taken it, returns that queue's partition: the caller
+    /// Withdraws the receive. If a proposal queue has already taken it, returns the target partition: the caller
     /// should then await [`Self::outcome`].
     pub fn withdraw(&self) -> Option<PartitionId> {
         self.registry.lock().remove(&self.ticket);

@@ -32,12 +32,12 @@ pub(crate) const PROPOSAL_COMMANDS_MAX: usize = 1_024;
 pub(crate) const PROPOSAL_CLAIMS_MAX: usize = 32;
 /// Maximum size of one proposal, unless a single command is larger.
 const PROPOSAL_BYTES_MAX: usize = 1024 * 1024;
-/// The next batch normally grows while a proposal is in flight, because each proposal costs a sync and several thread
-/// wake-ups. A proposal of at least this size gains nothing from more batching, so the next one is pipelined behind it.
+/// Minimum size of a bulk proposal, which gains nothing from more batching, so the next one is pipelined behind it.
+/// Behind a smaller one, commands wait and are batched, because each proposal costs a sync and several thread wake-ups.
 const BULK_PROPOSAL_BYTES_MIN: usize = PROPOSAL_BYTES_MAX / 4 * 3;
 /// Maximum number of bulk proposals in flight: one being encoded, one being sent and one being written.
 const BULK_IN_FLIGHT_MAX: usize = 3;
-/// With this many deletes and no claims, a proposal is assumed to come from consumers that are draining a backlog.
+/// Minimum number of deletes in a proposal without claims that indicates consumers draining a backlog.
 const BACKLOG_DELETES_MIN: usize = 3;
 
 /// The result of a command.
@@ -52,7 +52,7 @@ pub(crate) struct Applied {
 /// A queued command, and the channel for its outcome.
 struct Job {
     command: EncodedCommand,
-    /// If not zero, the command is a claim from the queue with this ID.
+    /// The ID of the queue from which the command claims messages, or 0.
     claims_from: u64,
     deadline: Instant,
     expires_at_ms: Option<u64>,
@@ -152,6 +152,7 @@ impl Sequencer {
         }
     }
 
+    /// Returns the new proposal's sequence number, and the one through which the partition may discard outcomes.
     fn register(&mut self, proposal: InFlightProposal) -> (u64, u64) {
         let sequence = self.next;
         self.next += 1;
@@ -262,7 +263,8 @@ async fn wait_for_batch<T>(
     }
 }
 
-/// Divides a batch into proposals of limited size. A proposal expires as a whole, so writes with an expiry time get their own.
+/// Splits a batch into proposals of limited size. Writes with an expiry time go into separate proposals, because a
+/// proposal expires as a whole.
 fn split(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
     // Claims go last, so that they find the messages that this batch sends or unblocks.
     jobs.sort_by_key(|job| (!job.can_expire(), job.claims_from != 0));
@@ -304,7 +306,7 @@ fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
         jobs.extend(offers.into_iter().map(|offer| Job {
             command: offer.command,
             claims_from: queue.0,
-            // A proposal uses the latest deadline of its jobs, so this one never extends that of the sends.
+            // A proposal uses its jobs' latest deadline, so a deadline of now leaves the sends' deadline unchanged.
             deadline: Instant::now(),
             expires_at_ms: None,
             reply: offer.reply,

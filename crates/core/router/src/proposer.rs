@@ -20,8 +20,8 @@ use crate::pending_receives::PendingReceives;
 use crate::proto;
 use crate::records::Records;
 
-/// Timeout of one attempt, after which the leader is looked up and the same proposal is sent again. A frozen leader is
-/// replaced in less time. A busy leader still has the first attempt, and deduplicates the retry.
+/// Timeout of one attempt, after which the leader is looked up and the same proposal is sent again. An unresponsive
+/// leader is replaced in less time. A leader that is only slow deduplicates the retry.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between two attempts at the same leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -61,8 +61,8 @@ pub(crate) struct EncodedProposal {
 }
 
 impl EncodedProposal {
-    /// The proposal to send as a retry, with the shortcut for empty queues disabled. The first attempt may have claimed
-    /// every available message, and only a retry that goes through Raft gets that attempt's stored result.
+    /// Returns a copy for retries, which goes through Raft even if its queues are empty. The first attempt may have
+    /// claimed every available message, and only a retry that goes through Raft gets that attempt's stored result.
     fn for_retry(&self) -> Self {
         Self {
             proposal: self.proposal.clone(),
@@ -208,8 +208,8 @@ pub(crate) async fn propose_at_leader(
 ) -> Result<(Vec<Outcome>, u64), ProposeError> {
     if !encoded.claims_from.is_empty()
         && group.is_caught_up_leader()
-        // The shortcut needs a fully applied log: a follower may apply a send before the leader and wake a poll, which
-        // would get nothing here and not be woken again.
+        // Skip Raft only if the log is fully applied: a follower may apply a send before the leader and wake a poll,
+        // which would get nothing here and not be woken again.
         && group.has_applied_whole_log()
         && !any_claimable(group, &encoded.claims_from)
     {

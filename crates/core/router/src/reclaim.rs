@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::Router;
 
 const PRESSURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A purge writes checkpoints of all partitions, so purges are at least this far apart.
+/// Minimum interval between purges of the Raft log, each of which writes checkpoints of all partitions.
 const PURGE_INTERVAL: Duration = Duration::from_secs(4);
 /// The interval at which the checkpoints' unused space is reclaimed. A node with a full disk first writes new
 /// checkpoints, which omit the deleted rows.
@@ -61,7 +61,7 @@ pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
     }
 }
 
-/// The number of files, of 32 MiB each, above which the log is shortened.
+/// Maximum number of Raft log files (32 MiB each) at this disk space pressure. A longer log is purged.
 fn log_files_max(pressure: Pressure) -> u64 {
     match pressure {
         Pressure::None => u64::MAX,

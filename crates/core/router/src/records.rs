@@ -37,7 +37,7 @@ pub struct Records {
 
 /// A block that is being read.
 pub struct BlockRead {
-    /// The block.
+    /// The block's ID.
     pub id: BlockId,
     read: Started<Result<BlockRecords, BlockError>>,
 }
@@ -155,7 +155,7 @@ impl Records {
                 return Some(records);
             }
             tracing::warn!(%error, from = %node, "repaired a data block from a peer's replica");
-            // Under the replica's lock, so that a block that was tiered meanwhile is not stored again.
+            // Store the block under the replica's lock, so that it is skipped if it was tiered meanwhile.
             group.read(|p| {
                 if p.tiered_object(QueueId(id.log), id.first).is_none() {
                     self.blocks.put(id, records.clone());

@@ -1,7 +1,7 @@
 //! Tells a partition whether claimed messages were delivered or must be released, and finds the claims of proposals
 //! whose response was lost (ADR 84).
 //!
-//! Such a [`ClaimReport`] must be applied at most once, because a later claim can have the same generation. The
+//! A [`ClaimReport`] must be applied at most once, because a later claim can have the same receipt. The
 //! resolver therefore numbers its proposals like a proposal queue, and retries each with the same sequence number.
 
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ const OUTCOME_PROBES_MAX: usize = 256;
 /// How long a [`ClaimReport`] or an [`OutcomeProbe`] is retried: well within the ten minutes for which a partition
 /// detects duplicates.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
-/// The first format with `UncountReceives`.
+/// The first partition format that supports the `UncountReceives` command.
 const UNCOUNT_FORMAT: u32 = 4;
 
 /// Enables a bug that the simulator must find: undelivered claims are not released.
@@ -57,7 +57,7 @@ impl ClaimReport {
         });
     }
 
-    /// The command that all members understand at the catalog's `format`, if there is one.
+    /// Converts the report to a command that the partition format `format` supports. Returns `None` if there is none.
     fn command(&self, format: u32) -> Option<command::Kind> {
         let (queue, first) = (self.queue, self.claims.first()?);
         // Only partitions at `RELEASE_FORMAT` or later create holds, so a hold proves support even if this node's
@@ -142,7 +142,7 @@ impl Drop for OutcomeProbe {
     }
 }
 
-/// A handle on one partition's resolver; clones share it.
+/// A handle to the task that confirms or releases the claimed messages of one partition; clones share the task.
 #[derive(Clone)]
 pub(crate) struct Resolver(Arc<Senders>);
 
@@ -153,7 +153,7 @@ struct Senders {
 }
 
 impl Resolver {
-    /// Returns the resolver and its task, which ends when every handle is dropped. `pending` counts its unfinished work.
+    /// Returns the resolver and its task, which ends when every handle is dropped. `pending` tracks unfinished work.
     pub(crate) fn new(
         proposer: Arc<Proposer>,
         catalog: Arc<Group>,

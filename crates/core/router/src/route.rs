@@ -22,7 +22,7 @@ use crate::proposer::{EncodedProposal, Proposer};
 use crate::resolver::{ClaimReport, Resolver};
 use crate::{ClaimGuard, RouteError};
 
-/// Timeout of a tick command.
+/// Timeout of a tick, the command that applies a partition's expired timers.
 const TICK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages up to this age are normally still in memory.
 const RECENT_MESSAGE_AGE_MS: u64 = 2_000;
@@ -41,9 +41,9 @@ pub struct Route {
     pub(crate) paused: AtomicBool,
     /// The proposal queue for most commands, including claims of recent messages.
     pub(crate) writes: ProposalQueue,
-    /// Limits the number of claims in `writes`.
+    /// Limits the number of claims that share the `writes` proposal queue with sends and deletes.
     shared_claims: Semaphore,
-    /// The proposal queue for all other claims, which skip Raft when there is nothing to claim.
+    /// The proposal queue for claims that are not batched with `writes`. They skip Raft when there is nothing to claim.
     claims: ProposalQueue,
     resolver: Resolver,
     /// Whether this node can reach the leader and a majority of the voters. Only [`crate::health`] writes it.
@@ -145,7 +145,8 @@ impl Route {
         self.tracker.group()
     }
 
-    /// This node's replica, unless it is catching up, stalled or paused. Reads and long polls go to the leader until then.
+    /// The local replica, if it can serve reads and long polls. Returns `None` for a follower that is catching up,
+    /// stalled or paused; those requests then go to the leader.
     #[inline]
     pub fn serving_group(&self) -> Option<Arc<Group>> {
         let lags = self.catching_up.load(Ordering::Acquire)
@@ -211,7 +212,7 @@ impl Route {
         Ok((applied.outcome, applied.claims))
     }
 
-    /// Resolves claims that were passed to a worker but not delivered. Each claim may be resolved only once.
+    /// Ends the claims on messages that a worker received but did not deliver. Each claim may be resolved only once.
     pub fn resolve(&self, queue: QueueId, receipts: Vec<ReceiptRef>, resolution: Resolution) {
         let claims = receipts.into_iter().map(|receipt| ClaimResolution {
             receipt: Some(receipt),
@@ -240,8 +241,9 @@ impl Route {
             .is_some_and(|sent_at| sent_at.plus_millis(RECENT_MESSAGE_AGE_MS) > group.now())
     }
 
-    /// Applies commands in one entry, under the caller's origin and sequence number (from 1), and returns the last outcome.
-    /// A proposal with the same numbers within ten minutes, from any node, gets that outcome and changes nothing.
+    /// Applies commands idempotently in one log entry, and returns the last outcome. The idempotency key is the
+    /// caller's origin ID and sequence number (starting at 1). For ten minutes, a retry with the same key, from any
+    /// node, gets the same outcome and changes nothing.
     #[boxed]
     pub async fn write_once(
         &self,

@@ -55,7 +55,7 @@ pub struct Router {
 pub struct RouterComponents {
     /// This node.
     pub node: NodeId,
-    /// The members.
+    /// This node's view of the cluster's members.
     pub members: Arc<Members>,
     /// This node's replicas.
     pub replicas: Arc<Replicas>,
@@ -84,8 +84,7 @@ pub(crate) struct Shared {
     dropped: DropCounters,
     /// The disk is nearly full, so sends are rejected.
     pub(crate) disk_full: AtomicBool,
-    /// Set when a block was repaired. Its damaged file may also be part of the Raft log, which must therefore be
-    /// purged.
+    /// Whether the Raft log must be purged because a block was repaired: the damaged file may also be a log file.
     pub(crate) must_purge_log: AtomicBool,
     /// The node is shutting down, and must not regain any leadership.
     leaving: AtomicBool,
@@ -94,7 +93,7 @@ pub(crate) struct Shared {
     /// Counts the receives in flight and the releases of their claims.
     releases: TaskTracker,
     supervisor: Supervisor,
-    /// The catalog's generation, for tasks that act on its changes.
+    /// The catalog's change counter, for tasks that act on catalog changes.
     pub(crate) catalog_generation: watch::Sender<u64>,
     /// Changes whenever this node gains or loses the leadership of a partition.
     pub(crate) leadership: watch::Sender<u64>,
@@ -126,8 +125,8 @@ impl Router {
             releases: TaskTracker::new(),
             supervisor: Supervisor::default(),
             catalog_generation: watch::Sender::new(0),
-            // Random, because a peer may remember a value from before this node restarted. Never 0, which a peer sends
-            // when it has no value.
+            // The counter starts at a random value, because a peer may remember one from before this node restarted.
+            // It never starts at 0, which a peer sends when it has no value.
             leadership: watch::Sender::new(rand::random::<u64>() | 1),
             needs_gossip: watch::Sender::new(false),
             hooks: components.hooks,
@@ -249,8 +248,8 @@ impl Router {
             .clone()
     }
 
-    /// A partition's group, if the leadership watch names this node as its leader. Tasks that the watch wakes must use
-    /// this instead of `Group::is_leader`, which can lag behind the watch and would make them skip the partition.
+    /// Returns a partition's group if this node is its leader. Tasks that wake on [`Self::leadership_changes`] must use
+    /// this instead of `Group::is_leader`, which can lag behind that channel and would make them skip the partition.
     pub fn leader_group_by_watch(&self, partition: PartitionId) -> Option<Arc<Group>> {
         let group = self.route(partition)?.group()?;
         (group.leader() == Some(self.node())).then_some(group)
@@ -281,7 +280,7 @@ impl Router {
         }
     }
 
-    /// Subscribes to the catalog's generation.
+    /// Subscribes to a counter that increases with each change to the catalog.
     pub fn catalog_changes(&self) -> watch::Receiver<u64> {
         self.shared.catalog_generation.subscribe()
     }
@@ -291,7 +290,7 @@ impl Router {
         self.catalog().read(|c| c.members().next().is_some())
     }
 
-    /// Waits until the catalog's generation differs from `previous`.
+    /// Waits until the catalog's change counter differs from `previous`.
     #[boxed]
     pub async fn catalog_changed(&self, previous: u64) {
         // Cannot fail: `self` owns the sender.
@@ -317,7 +316,7 @@ impl Router {
         self.shared.needs_gossip.subscribe()
     }
 
-    /// Recomputes [`Self::needs_leader_gossip`].
+    /// Recomputes whether this node must learn leaders from its peers; see [`Self::needs_leader_gossip`].
     pub fn refresh_gossip_need(&self) {
         self.shared.needs_gossip.send_if_modified(|needs_gossip| {
             let was = std::mem::replace(
@@ -448,7 +447,7 @@ impl Router {
         })
     }
 
-    /// Like [`Self::change`], for a change without a result.
+    /// Changes the catalog like [`Self::change`], and discards the outcome if the change succeeds.
     #[boxed]
     pub async fn change_without_result(&self, kind: catalog::Kind) -> Change<()> {
         Ok(self.change(kind).await?.map(|_| ()))

@@ -25,13 +25,13 @@ const COPY_RESERVE_BYTES: u64 = 2 * FREE_SPACE_RESERVE_BYTES;
 pub enum Verdict {
     /// The item is intact, or has been deleted.
     Intact,
-    /// It was damaged, and has been replaced with a good copy.
+    /// The item was damaged, and has been replaced with a good copy.
     Repaired,
-    /// An error prevented its verification.
+    /// An error prevented the item's verification.
     Unverified(String),
-    /// It is damaged, and a later repair may succeed.
+    /// The item is damaged, and a later repair may succeed.
     Damaged(String),
-    /// It is damaged, and no good copy exists.
+    /// The item is damaged, and no good copy exists.
     Lost(String),
 }
 
@@ -92,7 +92,7 @@ impl Router {
     /// Evicts the files that `reader` has read from the page cache.
     #[boxed]
     pub async fn finish_scrub(&self, reader: ScrubReader) {
-        // The call has no result.
+        // Eviction from the page cache is best effort, so ignore a failure.
         let _ = self.with_blocks(|store| store.finish_scrub(reader)).await;
     }
 
@@ -133,7 +133,7 @@ impl Router {
         if self.is_disk_full() {
             return Verdict::Damaged(format!("{damage}; the disk is full, so free up space"));
         }
-        // Under the replica's lock, so that a block that was removed meanwhile is not stored again.
+        // Store the block under the replica's lock, so that it is skipped if it was removed meanwhile.
         group.read(|state| {
             if refers_to(state, id) {
                 blocks.put(id, records);
@@ -179,7 +179,7 @@ impl Router {
         Err(failure)
     }
 
-    /// Rereads the checkpoints from the disk, and replaces them with the running state if they are damaged.
+    /// Rereads the checkpoints from the disk, and rewrites them from the in-memory state if they are damaged.
     #[boxed]
     pub async fn scrub_checkpoints(&self, bytes_per_sec: u64) -> Verdict {
         if self.is_disk_full() {

@@ -35,7 +35,7 @@ impl TaskFailures {
 pub struct Supervisor(Arc<Mutex<BTreeMap<&'static str, TaskFailures>>>);
 
 impl Supervisor {
-    /// Runs `task` with a clone of `input` until it returns without a panic.
+    /// Runs `task` with a clone of `input`, and restarts it after each panic. Returns its output once it completes.
     pub fn run<'a, I, F>(
         &self,
         name: &'static str,

@@ -19,12 +19,12 @@ use levada_types::{PartitionId, QueueId};
 use crate::route::Route;
 use crate::{RouteError, Router};
 
-/// Maximum number of items in one shipment.
+/// Maximum number of outbox items in one shipment (a batch for one destination partition).
 const SHIPMENT_ITEMS_MAX: usize = 4_096;
-/// A shipment is closed once its payloads exceed this size.
+/// Target payload size of a shipment. No more items are added once it is exceeded.
 const SHIPMENT_BYTES: usize = 512 * 1024;
-/// A shipment is also closed once its payloads would occupy this much at the destination: a published message is sent
-/// once, but stored once for each queue, initially in memory.
+/// Limit on a shipment's payload size after fan-out: a published message is sent once, but the destination stores it
+/// once for each queue, initially in memory. No more items are added once the limit is exceeded.
 const DESTINATION_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Maximum number of destinations that are served concurrently. A partition rarely has more, and those with a reachable
 /// leader come first.
@@ -37,8 +37,8 @@ pub async fn run_transfers(router: Router, route: Arc<Route>, group: Arc<Group>)
     let mut in_flight = FuturesUnordered::new();
     let mut busy: BTreeSet<PartitionId> = BTreeSet::new();
     loop {
-        // Use the leadership watch, on which `partition_events` wakes this loop after an election. `is_leader` can lag
-        // behind it.
+        // Use `leader`, because `partition_events` wakes this loop when that value changes. `is_leader` can lag behind
+        // it.
         if group.leader() == Some(router.node()) {
             for destination in sorted_destinations(&router, &group) {
                 if busy.len() < CONCURRENT_DESTINATIONS_MAX && busy.insert(destination) {
@@ -150,7 +150,7 @@ async fn build_shipment(
 /// The result of sending a shipment.
 enum SendResult {
     Arrived,
-    /// Only partly applied; it can be resent immediately.
+    /// The destination applied only some of the items. The shipment can be resent immediately.
     Incomplete,
     Failed,
 }

@@ -19,12 +19,13 @@ pub struct Waiters {
 struct WaitList {
     notify: Arc<Notify>,
     count: u32,
-    /// Notifies all listeners of every wake-up.
+    /// Notifies every [`Listener`] when messages become available.
     wake_ups: Arc<Notify>,
     listeners: u32,
 }
 
-/// Another node's subscription to a queue's wake-ups, or a reader's to a shard's; it ends when dropped.
+/// A subscription to notifications of new messages in a queue (for another node's polls) or a shard (for a reader).
+/// Dropping it unsubscribes.
 pub struct Listener<'a> {
     waiters: &'a Waiters,
     queue: QueueId,
@@ -38,7 +39,7 @@ pub struct ParkedPoll<'a> {
     queue: QueueId,
     /// Notified when this poll should try to claim messages.
     pub notify: Arc<Notify>,
-    /// If the poll is dropped while this is set, the next poll is woken for the remaining messages.
+    /// Whether the poll is claiming messages. If it is dropped meanwhile, the next poll is woken for the rest.
     pub is_claiming: bool,
 }
 

@@ -13,7 +13,7 @@ use levada_types::{AccountId, Region};
 
 use crate::cluster::wait_ready;
 
-/// Three messages fill a block.
+/// The message size, chosen so that three messages fill a block.
 const MESSAGE_BYTES: usize = 100_000;
 
 /// Starts a node that caches three blocks, and finishes its read-ahead before it responds.
@@ -78,7 +78,7 @@ async fn old_log_entries_are_evicted_from_the_cache_as_new_ones_are_written() {
     for n in 0..100 {
         send(&node.broker(), &queue, n).await;
         let cached = log.stats().cache_bytes.load(Relaxed) / MESSAGE_BYTES as u64;
-        // This entry, the last settled one, and two that Raft may not have reported yet.
+        // Up to four entries stay cached: the new one, the last replicated one, and two that Raft has yet to report.
         assert!(cached <= 4, "{cached} entries after send {n}");
     }
 }

@@ -30,7 +30,7 @@ async fn current_stream(broker: &Broker) -> Arc<Stream> {
     found.await.expect("a leader").expect("the stream")
 }
 
-/// The stream, once all of its changes are finished.
+/// Waits until no change to the stream is in progress, and returns the stream.
 async fn settled_stream(broker: &Broker) -> Arc<Stream> {
     for _ in 0..600 {
         let stream = current_stream(broker).await;
@@ -166,7 +166,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
             broker.reshard(&stream, step.clone()).await
         })
         .await;
-        // The records arrive while parents are closed and children opened, and afterwards.
+        // Put records both during and after resharding, which closes parent shards and opens child shards.
         put_across_hash_range(broker, first).await;
         first += 16;
     }

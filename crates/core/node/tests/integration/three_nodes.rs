@@ -340,7 +340,7 @@ async fn consistent_shard_read_on_a_lagging_replica_returns_every_acknowledged_r
         };
         let put = writer.put_records(&stream, vec![record]).await;
         put.expect("a leader");
-        // Followers learn of a commit later than the writer.
+        // Followers learn of a commit later than the writer does, so their replicas may still lack the record.
         let reader = node.broker();
         for (from, records) in [(position, 1), (position + 1, 0)] {
             let read = reader.read_shard_current(shard, from, 1, 1).await;

@@ -23,8 +23,8 @@ pub(super) const BATCHED_PROPOSAL_BYTES_MAX: usize = 64 * 1024;
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of queued proposals. Each proposal queue has one in flight, plus one for each retry.
 const QUEUED_PROPOSALS_MAX: usize = 1_024;
-/// The longest time that a batch waits to reach the size of the previous batch. It equals the resolution of the
-/// runtime's timers.
+/// Maximum time that a batch waits to reach the size of the previous batch. One millisecond is the resolution of
+/// Tokio's timers.
 const BATCH_LINGER: Duration = Duration::from_millis(1);
 
 pub(super) type ProposeResult = Result<Vec<Outcome>, ProposeError>;
@@ -130,7 +130,7 @@ impl Batches {
     async fn linger(&self) {
         let until = Instant::now() + BATCH_LINGER;
         loop {
-            // `push` notifies when there are enough. The notification may be stale, so check again.
+            // `push` notifies when the batch is full. The notification may be stale, so check again.
             let more = self.batch_ready.notified();
             if self.state().has_full_batch() {
                 return;

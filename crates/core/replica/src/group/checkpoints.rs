@@ -14,8 +14,8 @@ use crate::machine::CheckpointIndexes;
 
 /// Timeout for writing a checkpoint.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(60);
-/// openraft ignores a checkpoint trigger until it has processed the completion of the previous one, so the trigger is
-/// retried.
+/// Interval between attempts to trigger a checkpoint. openraft ignores a trigger until it has processed the completion
+/// of the previous checkpoint.
 const TRIGGER_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A new member replays a log of at most this size instead of receiving a snapshot.
 const LEARNER_REPLAY_BYTES_MAX: u64 = 1024 * 1024;
@@ -34,7 +34,7 @@ impl Group {
     pub async fn release_log(&self) -> io::Result<()> {
         self.checkpoint().await?;
         let newest = self.applied.saved().borrow().newest;
-        // A member that lacks a purged entry would need a snapshot instead.
+        // Purge the whole log only if every member has replicated it. A lagging member would otherwise need a snapshot.
         if self.applied.last_index() == newest && Some(self.replicated_index()) >= newest {
             self.checkpoint_until(|saved| saved.previous >= newest)
                 .await?;

@@ -23,11 +23,11 @@ pub struct Events {
     notify: Notify,
     catalog_generation: AtomicU64,
     row_changes: Arc<RowChanges>,
-    /// When the listener's own timer fires, in milliseconds of the partition's time.
+    /// When the task that consumes these events will wake up by itself, in milliseconds of the partition's time.
     timer_deadline_ms: AtomicU64,
 }
 
-/// The effects of all entries applied since the listener's last call.
+/// The effects of all entries applied since the last call to [`Events::next`].
 #[derive(Debug, Default)]
 pub struct PendingEvents {
     /// Queues in which messages became claimable, and how many.
@@ -63,8 +63,8 @@ impl Default for Events {
 }
 
 impl Events {
-    /// Records when the listener's own timer will fire. Applying an entry then wakes the listener only if work becomes
-    /// due before that time.
+    /// Records when the caller of [`Self::next`] will wake up by itself. Applying an entry then wakes it for a timer,
+    /// such as a visibility timeout, only if that timer expires earlier.
     pub fn arm(&self, due: Option<Timestamp>) {
         self.timer_deadline_ms.store(
             due.map_or(u64::MAX, Timestamp::as_millis),
@@ -72,6 +72,7 @@ impl Events {
         );
     }
 
+    /// Wakes the caller of [`Self::next`] if the partition's next timer, at `due`, expires before the caller's own.
     pub(crate) fn due(&self, due: Option<Timestamp>) {
         if due.is_some_and(|due| due.as_millis() < self.timer_deadline_ms.load(Ordering::Acquire)) {
             self.notify.notify_one();
@@ -159,7 +160,7 @@ impl Events {
         self.notify.notify_one();
     }
 
-    /// Waits for new effects or an earlier due time, and takes the effects. Supports only one caller.
+    /// Waits until there are new effects or an earlier timer, and takes the effects. Supports only one caller.
     #[boxed]
     pub async fn next(&self) -> PendingEvents {
         self.notify.notified().await;

@@ -17,7 +17,8 @@ impl Group {
     /// Installs the snapshot and returns the replica's current vote. An error describes why the replica has stopped.
     pub(crate) async fn install(&self, vote: Vote, snapshot: RaftSnapshot) -> Result<Vote, String> {
         let _permit = self.installs.acquire().await.map_err(|e| e.to_string())?;
-        // If the log has the snapshot's last entry, this only marks the entries up to it as committed.
+        // Try an empty AppendEntries request first. If the log has the snapshot's last entry, the request commits the
+        // entries up to it, and the snapshot is not needed.
         let last = snapshot.meta.last_log_id;
         let append = AppendEntriesRequest {
             vote,

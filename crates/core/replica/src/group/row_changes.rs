@@ -1,5 +1,5 @@
-//! Publishes changes of catalog rows to two kinds of subscribers: a feed receives all changes, and a watch only those
-//! of one row.
+//! Publishes changes of catalog rows. A subscriber receives either all changes, through a broadcast channel, or those
+//! of one row, through a [`RowWatch`].
 //!
 //! Changes are published while the entry is applied, so a subscriber's view is as recent as the local catalog. Applying an
 //! entry never waits for a subscriber.
@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::{broadcast, watch};
 
-/// Maximum number of changes buffered for the slowest feed. A feed that falls further behind rescans the catalog.
+/// Maximum number of changes buffered for a subscriber to all rows. One that falls further behind rescans the catalog.
 const BUFFERED_CHANGES_MAX: usize = 4_096;
 
 /// Identifies a row of the catalog.
@@ -47,7 +47,7 @@ impl RowKey {
 /// The subscribers to the changes of one replica's catalog.
 #[derive(Debug, Default)]
 pub struct RowChanges {
-    /// Allocated for the first subscriber, because only one partition has a catalog.
+    /// The broadcast channel for all changes. Created on first use, because only the catalog partition needs it.
     feed: OnceLock<broadcast::Sender<Option<RowKey>>>,
     watches: Mutex<HashMap<RowKey, watch::Sender<()>>>,
 }
@@ -85,7 +85,7 @@ impl RowChanges {
         self.request_rescan();
     }
 
-    /// Makes every feed rescan the catalog. Used when the nodes that own rows may have changed.
+    /// Makes every subscriber to all rows rescan the catalog. Used when resources may have moved to another owner node.
     pub fn request_rescan(&self) {
         self.send(None);
     }

@@ -11,7 +11,7 @@ use levada_engine::SealedBlock;
 use levada_storage::log::{CachedEntry, Origin};
 use levada_types::LogId;
 
-/// The origins of each shard's records, sorted by position.
+/// For each shard, the locations of its records' payloads in the Raft log, sorted by record position.
 #[derive(Default)]
 pub(super) struct Origins(BTreeMap<LogId, Vec<Origin>>);
 

@@ -22,7 +22,7 @@ impl Replicas {
         self.checkpoints.verify(reserve_bytes, throttle)
     }
 
-    /// Replaces all checkpoints with the running state of their replicas. Blocks the thread.
+    /// Rewrites all checkpoints from the in-memory state of their replicas. Blocks the thread.
     pub fn replace_checkpoints(&self, reserve_bytes: u64) -> io::Result<()> {
         self.checkpoints.replace(reserve_bytes, &|partition| {
             let group = self.group(partition).ok_or_else(|| {

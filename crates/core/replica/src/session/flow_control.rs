@@ -37,10 +37,10 @@ const COMMIT_LINGER_MAX: Duration = Duration::from_millis(10);
 const SLOW_SCORE_MIN: u32 = 4;
 /// Target number of entries per request to a batched follower.
 const BATCH_ENTRIES: u32 = 4;
-/// Target number of entries per request if they are small: together at most half the upper bound of
+/// Target number of entries per request to a batched follower, if that many fit in half the upper bound of
 /// [`HEAVY_LOAD_BYTES`].
 const BATCH_SMALL_ENTRIES: u32 = 8;
-/// The longest delay between batches. It bounds the one-time commit latency if the other follower stalls.
+/// Maximum delay between batches. If the faster follower stalls, one commit waits up to this long for the batched one.
 const BATCH_DELAY_MAX: Duration = Duration::from_millis(20);
 /// Batching stops after this time, because the follower may have become the faster one.
 const BATCHING_DURATION: Duration = Duration::from_secs(1);

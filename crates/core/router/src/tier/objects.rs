@@ -16,7 +16,8 @@ pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(120);
 /// An upload is read back in ranges of this size, so that the object is in memory only once.
 const VERIFY_RANGE_BYTES: usize = 4 << 20;
 
-/// Encodes one or more records from `object.first` on. Returns the object with its remaining fields set, and its bytes.
+/// Encodes one or more records, starting at position `object.first`, as a tiered object. Returns the object's completed
+/// metadata and its bytes.
 pub fn pack(
     object: TieredObject,
     key: Option<ObjectKey>,

@@ -39,7 +39,7 @@ pub struct TierOptions {
     pub store: Arc<dyn TierStore>,
     /// Blocks older than this are uploaded.
     pub local_age: Duration,
-    /// Blocks are uploaded while the node has more bytes of them than this.
+    /// The limit on the bytes of blocks on the local disk. While it is exceeded, blocks are uploaded regardless of age.
     pub local_bytes: Option<u64>,
     /// The size of the read cache.
     pub cache_bytes: usize,
@@ -47,7 +47,7 @@ pub struct TierOptions {
     pub applies_to: fn(&StreamRow, &ShardRow) -> bool,
 }
 
-/// Counters since the node started.
+/// Counters of reads from tiered storage since the node started.
 #[derive(Debug, Default)]
 pub struct ReadStats {
     /// Bytes downloaded for readers, backups and the scrubber.
@@ -60,7 +60,7 @@ pub struct ReadStats {
 
 type Download = Shared<BoxFuture<'static, Result<Content, StoreError>>>;
 
-/// A node's tiered storage. It exists without a store too, and then fails every read.
+/// A node's access to tiered storage. If no object store is configured, every read fails.
 pub struct Tier {
     /// `None` if tiered storage is not configured.
     pub options: Option<TierOptions>,
@@ -168,7 +168,7 @@ impl Tier {
             .map_err(|cause| self.error(&object, cause))
     }
 
-    /// Counts an error that a reader received.
+    /// Counts a failed read in the metrics, and records and logs a missing or damaged object.
     pub fn count_error(&self, error: &TierError) {
         self.stats.errors.fetch_add(1, Relaxed);
         if matches!(error.cause, StoreError::NotFound | StoreError::Damaged(_)) {

@@ -13,7 +13,7 @@ use super::cache::Key;
 use super::objects::{decode_chunk, decode_header};
 use super::store::StoreError;
 
-/// The least that an entry counts towards the cache's size, which limits the number of entries.
+/// Minimum size charged for a cache entry, which limits the number of entries.
 const ENTRY_BYTES_MIN: usize = 64 << 10;
 
 pub(super) enum Span {

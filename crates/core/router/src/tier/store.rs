@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use levada_storage::object::ObjectError;
 use thiserror::Error;
 
-/// A prefix in a bucket. Keys are relative to it. Callers apply their own timeouts.
+/// The object store of tiered storage: a prefix in a bucket, to which keys are relative. Callers apply timeouts.
 pub trait TierStore: Send + Sync {
     /// The URL of the prefix, without a trailing slash.
     fn location(&self) -> &str;
@@ -53,7 +53,7 @@ pub enum StoreError {
 pub struct TierError {
     operation: &'static str,
     url: String,
-    /// Why it failed.
+    /// Why the request failed.
     pub cause: StoreError,
 }
 

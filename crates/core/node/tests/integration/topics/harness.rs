@@ -78,7 +78,7 @@ pub(crate) async fn subscribe(broker: &Broker, topic: &Topic, queue: &Queue) -> 
     }
 }
 
-/// A destination for every subscription; the endpoint is a queue's name.
+/// Returns the destination queue of each subscription. In these tests, a subscription's endpoint is the queue's name.
 pub(crate) async fn destinations(broker: &Broker, subscribers: &Subscribers) -> Vec<Destination> {
     let mut destinations = Vec::new();
     for subscription in &subscribers.subscriptions {

@@ -4,7 +4,7 @@ use levada_broker::{Outgoing, PublishError};
 
 use crate::topics::harness::*;
 
-/// With `SUFFIX_BYTES` each, this many destinations exceed the maximum size of an RPC message.
+/// Enough destinations to exceed the maximum size of an RPC message, when each adds `SUFFIX_BYTES` bytes.
 const DESTINATIONS: usize = 34_000;
 const SUFFIX_BYTES: usize = 500;
 

@@ -52,7 +52,7 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     let left = brokers[1].unsubscribe(topic.row.topic, first.number, 0);
     left.await.expect("a leader").expect("the resource exists");
     publish(&brokers[2], &topic, 99, "").await;
-    // A value that is cached for the topic is preserved across its versions.
+    // A value that is cached for the topic remains cached after the topic's version changes.
     let after = brokers[2].subscribers(topic.row.topic).expect("the topic");
     assert!(after.topic.row.version > before.topic.row.version);
     let still: Arc<AtomicU64> = after.extension().expect("the same type");

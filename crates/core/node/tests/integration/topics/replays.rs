@@ -75,7 +75,7 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
     }
 }
 
-/// Runs the next step of a subscription's replay, as a worker does: five messages.
+/// Replays the next five archived messages to a subscription, as the replay worker does.
 async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Queue>) {
     let known = broker
         .replay_of(topic, number)
@@ -111,7 +111,7 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
         step.after = known.next;
         step.through = read.next - 1;
     }
-    // After a failure, the next step reads the replay's progress again.
+    // Ignore errors: the next call reads the replay's progress again, and retries from there.
     let _ = broker.replay(topic, step).await;
 }
 
@@ -132,7 +132,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     let created = nodes[1].broker().subscribe(row, None).await;
     let row = created.expect("a leader").expect("the topic exists").row;
     assert_eq!(row.replay, row.version, "the catalog assigns the replay ID");
-    // A message that is published before the replay's first step must be delivered by the replay.
+    // A message that is published before the replay's first batch must be delivered by the replay.
     publish(&nodes[2].broker(), &topic, 60, &group(60)).await;
     let number = row.subscription;
     let limit = Arc::new(AtomicU64::new(30));

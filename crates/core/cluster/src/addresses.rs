@@ -13,14 +13,15 @@ use crate::StartError;
 use crate::bootstrap::{Bootstrap, identify};
 use crate::stored_membership::Membership;
 
-/// How long a node whose configured address has changed tries to reach itself at the stored address.
+/// If the configured address differs from the stored one, the node tries for this long to connect to itself at the
+/// stored address.
 const SELF_DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 const SELF_DIAL_INTERVAL: Duration = Duration::from_millis(100);
 
 const COPY_ADVICE: &str = "To run a copy as a separate cluster, use `levada recover`; see docs/operations/moving-and-copying.md";
 
 impl Bootstrap {
-    /// Fails unless this process is the member that owns the data directory. A configured address that differs from the
+    /// Checks that this process is the member that owns the data directory. A configured address that differs from the
     /// stored one is accepted if the stored one still reaches this process. The only member of a cluster can change its
     /// address freely. `anonymous` is a connection pool without this node's identity. Returns the membership to use.
     #[boxed]
@@ -61,7 +62,8 @@ impl Bootstrap {
         )))
     }
 
-    /// Resolves if another process with this node's ID responds at this node's address.
+    /// Returns an error if another process with this node's ID responds at this node's address. Otherwise it never
+    /// completes.
     #[boxed]
     pub async fn find_duplicate(&self, anonymous: &Peers) -> StartError {
         let (node, address) = (self.node(), &self.address);
@@ -75,8 +77,8 @@ impl Bootstrap {
     }
 }
 
-/// Changes members' addresses in the directory of a stopped node. `changes` maps old addresses to new ones, and must be the
-/// same on every node. Returns this node and all members.
+/// Changes members' addresses in the directory of a stopped node. `changes` maps old addresses to new ones, and must be
+/// the same on every node. Returns this node's ID and the addresses of all members.
 pub fn readdress(
     path: &Path,
     changes: &[(String, String)],
@@ -87,7 +89,7 @@ pub fn readdress(
             path.display()
         )
     };
-    // Opening would initialize an empty directory.
+    // Check with `peek` first, because `DataDir::open` would initialize an empty directory.
     let found = DataDir::peek(path).map_err(|e| e.to_string())?;
     found.ok_or_else(not_a_member)?;
     let mut dir = DataDir::open(path).map_err(|e| e.to_string())?;

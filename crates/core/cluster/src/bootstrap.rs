@@ -2,8 +2,8 @@
 //!
 //! - If no other nodes are configured, the node creates a single-node cluster.
 //! - If all configured nodes are empty, the one with the lowest address (the founder) creates the cluster, stores it,
-//!   and adopts the others. It does so only after all of them have confirmed that they are empty, so that a founder
-//!   whose directory was wiped never creates a second cluster.
+//!   and sends the others an adopt request, which makes them members. It does so only after all of them have confirmed
+//!   that they are empty, so that a founder whose directory was wiped never creates a second cluster.
 //! - If some node already belongs to a cluster, this empty node joins under a new ID, either as the replacement of the
 //!   member that had its address, or at an address where an operator expects a new member. It never assumes the
 //!   identity of the member that it replaces.
@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 
 use crate::stored_membership::Membership;
 
-/// Timeout of a hello or adopt request to another node.
+/// Timeout of a bootstrap request (`HELLO` or `ADOPT`) to another node.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between attempts to reach the other initial members. Polling is the only way to learn that another process has
 /// started to listen.
@@ -45,7 +45,8 @@ pub struct Bootstrap {
 }
 
 impl Bootstrap {
-    /// `address` is this node's peer address. `identity` is the cluster ID that its connections report.
+    /// Creates the bootstrap state. `address` is this node's peer address. `identity` receives the cluster ID, which
+    /// this node's connections report to peers.
     pub fn new(
         address: String,
         peers: Peers,
@@ -142,7 +143,7 @@ impl Bootstrap {
             if let Some(found) = self.membership()? {
                 return Ok(found);
             }
-            // Woken early when the founder adopts this node.
+            // Wait before retrying, but wake early if the founder makes this node a member.
             let _ = tokio::time::timeout(BOOTSTRAP_RETRY_DELAY, self.adopted.notified()).await;
         }
     }
@@ -180,7 +181,7 @@ impl Bootstrap {
         let mut format = Some(FORMAT);
         for (address, reply) in futures::future::join_all(requests).await {
             match reply {
-                // The founder has this node among its members and is about to adopt it.
+                // The founder already lists this node as a member, but its adopt request has not arrived yet.
                 Some(reply)
                     if only_member_at(&reply.members, &self.address) == Some(self.node.0) =>
                 {
@@ -275,7 +276,7 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// On the founder: sends an adopt request to the other initial members, and retries until each has responded.
+    /// On the founder: tells the other initial members to join the new cluster, and retries until each has responded.
     pub(crate) async fn adopt_others(&self, cluster: u64, membership: &Membership) {
         let request = proto::AdoptRequest {
             cluster,
@@ -405,7 +406,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacement_has_not_joined_until_old_member_is_removed() {
+    fn address_has_no_unique_member_while_old_and_replacement_node_share_it() {
         let member = |node, address: &str| proto::Member {
             node,
             address: address.into(),
@@ -413,7 +414,7 @@ mod tests {
         let mut members = vec![member(1, "a:7100"), member(2, "b:7100")];
         assert_eq!(only_member_at(&members, "b:7100"), Some(2));
         assert_eq!(only_member_at(&members, "c:7100"), None);
-        // SetMember of 3 is committed, RemoveMember of 2 is not yet.
+        // Node 3 replaces node 2. It has been added, but node 2 has not been removed yet.
         members.push(member(3, "b:7100"));
         assert_eq!(only_member_at(&members, "b:7100"), None);
     }

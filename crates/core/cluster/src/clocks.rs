@@ -17,13 +17,13 @@ use crate::Cluster;
 use crate::health::Health;
 use crate::isolation::ISOLATION_CONFIRMATION_DELAY;
 
-/// Interval between two cycles that sample all members' clocks.
+/// The interval at which all members' clocks are sampled.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest interval between cycles, used until a majority has confirmed this node's cluster time.
+/// The shortest sampling interval, used until a majority has confirmed this node's cluster time.
 const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(25);
 /// Timeout of a request for one member's clock.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A cycle is abandoned if the local wall clock jumps by more than this during it.
+/// Sampling stops for the current cycle if the local wall clock jumps by more than this.
 const CLOCK_JUMP_MAX: Duration = Duration::from_secs(1);
 
 /// Periodically compares this node's clock with the other members' clocks, until the node stops.

@@ -16,7 +16,7 @@ use crate::backup::{self, Cuts, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
-/// A callback that returns, by account, how many milliseconds its deliveries have waited for memory.
+/// A callback that returns how long each account's message deliveries have waited for memory, in milliseconds.
 pub type ReadMemoryWaits = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
 
 /// A callback that describes the time zone database that the node uses.
@@ -47,7 +47,7 @@ pub struct State {
     pub(crate) backup_runs: incremental::Runs,
     /// The node was started with its service workers paused.
     pub(crate) workers_paused: AtomicBool,
-    /// Reads the utilization of the node's signing threads.
+    /// A callback that returns the utilization of the node's SNS signing threads, in percent.
     pub(crate) signing_percent: OnceLock<Box<dyn Fn() -> u32 + Send + Sync>>,
     pub(crate) memory_waits: OnceLock<ReadMemoryWaits>,
     pub(crate) time_zones: OnceLock<ReadTimeZones>,

@@ -15,8 +15,8 @@ use levada_types::PartitionId;
 /// The interval between disk checks. Time is counted in checks, so that a suspension of the process is not mistaken for
 /// a stalled disk.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// After this many checks without a sync, the disk counts as too slow for an election. An idle node issues a test write
-/// after the first such check.
+/// After this many checks without a completed sync, the disk counts as too slow for a leader election. An idle node is
+/// not affected, because it issues a test write after the first check without a sync.
 const CHECKS_UNTIL_SLOW: u32 = 2;
 /// After this many checks without a sync, the disk counts as stalled: a write has waited for 5 s, half of a request's
 /// timeout.
@@ -28,8 +28,9 @@ const SYNCS_TO_RECOVER: u32 = 3;
 #[derive(Default)]
 struct StallDetector {
     checks_without_sync: u32,
-    /// The timely syncs that are still needed to leave the slow state, and below, the stalled state.
+    /// The number of timely syncs that are still needed before the disk no longer counts as slow.
     syncs_to_clear_slow: u32,
+    /// The number of timely syncs that are still needed before the disk no longer counts as stalled.
     syncs_to_clear_stall: u32,
 }
 

@@ -1,8 +1,8 @@
 //! Creates a cluster's initial state, and registers this node's client address and zone in the catalog.
 //!
-//! One catalog entry sets the format, the initial values (such as the auth mode) and the members. A cluster therefore exists
-//! exactly if its catalog has members, and no node serves clients before that. The founder initializes the Raft groups.
-//! Once they have leaders, the catalog's leader can complete the creation without the founder.
+//! One catalog entry sets the format, the initial values (such as the auth mode) and the members. A cluster therefore
+//! exists if and only if its catalog has members, and no node serves clients before that. The founder initializes the
+//! Raft groups. Once they have leaders, the catalog's leader can complete the creation without the founder.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -172,7 +172,7 @@ async fn create_cluster(
     let catalog = router
         .route(PartitionId::CATALOG)
         .ok_or(RouteError::Unavailable)?;
-    // Every node uses the same origin and sequence number, so only the first proposal takes effect.
+    // Every node uses the same deduplication key (origin and sequence number), so only the first proposal takes effect.
     let numbers = (router.members().cluster(), 1);
     catalog
         .write_once(numbers, commands, REQUEST_TIMEOUT)

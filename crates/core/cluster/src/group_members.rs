@@ -36,7 +36,7 @@ pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc
 }
 
 /// Changes the group's voters to those in the catalog, one at a time, so that the group retains its majority. Also
-/// completes a change that a previous leader started. Returns false if the loop must check again.
+/// completes a change that a previous leader started. Returns false if the caller must call it again.
 async fn change_members(router: &Router, group: &Group) -> bool {
     let status = group.status();
     let partition = group.id();
@@ -53,8 +53,8 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         Some(_) => {}
         None => return false,
     }
-    // After a power loss or a network partition, the local catalog may be too stale to know which members have left and
-    // joined.
+    // Catch up with the catalog's leader first. After a power loss or a network partition, the local catalog may not
+    // show which members have left and joined.
     if router.catch_up_catalog().await.is_err() {
         return false;
     }
@@ -84,7 +84,7 @@ async fn change_members(router: &Router, group: &Group) -> bool {
             tracing::warn!(%partition, %error, "failed to change the partition's membership; will retry")
         }
     }
-    // Check again even after a success: the loop ends only with a pass that finds nothing to change.
+    // Return false even after a successful change, so that the caller repeats until nothing is left to change.
     false
 }
 
@@ -110,8 +110,8 @@ fn next_step(
     Some((members, step))
 }
 
-/// Whether a majority of the voters after the step is reachable from this node. Otherwise the group could commit
-/// neither the change nor any later entry.
+/// Whether this node can reach a majority of the voters that remain after the membership change. Otherwise the group
+/// could commit neither the change nor any later entry.
 fn preserves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &MembershipStep) -> bool {
     let mut after = voters.clone();
     after.extend(step.add_voter);
@@ -134,7 +134,7 @@ struct MembershipStep {
     remove_learner: Option<NodeId>,
 }
 
-/// The next step towards making every member a voter.
+/// The next membership change towards making every cluster member a voter.
 fn step_toward_all_members(
     router: &Router,
     status: &GroupStatus,
@@ -144,8 +144,8 @@ fn step_toward_all_members(
         let local_catalog = router.catalog();
         local_catalog.read(|c| c.member(*node).is_some_and(|m| m.leaving))
     };
-    // A leaving member remains a voter of the catalog until last, so that it learns from the catalog that it is
-    // leaving.
+    // A leaving member is removed from the catalog's Raft group last, so that it can still read from the catalog that
+    // it is leaving.
     let is_removed = |node: &NodeId| {
         let left = router.catalog().read(|c| c.former_member(*node).is_some());
         left || (status.partition != PartitionId::CATALOG && is_leaving(node))
@@ -181,8 +181,8 @@ fn step_toward_all_members(
     }
 }
 
-/// The next step towards making exactly the nodes of a replica set the voters. A voter is removed only together with
-/// the addition of another, unless there are too many, so that the number of replicas stays the same.
+/// The next membership change towards making the voters equal to the replica set `nodes`. Unless there are too many
+/// voters, one is removed only together with the addition of another, so that the number of replicas stays the same.
 fn step_toward_replica_set(
     router: &Router,
     status: &GroupStatus,

@@ -22,7 +22,7 @@ pub struct RepairStatus {
     pub after: Option<Duration>,
     /// Members that a majority has not reached for the repair delay.
     pub dead: BTreeSet<NodeId>,
-    /// Reachable members whose free space is below the reserve.
+    /// Reachable members whose disks are full, which means that free space is below the reserved minimum.
     pub disk_full: BTreeSet<NodeId>,
     /// Partitions that have fewer live voters than the replication factor.
     pub under_replicated: BTreeSet<PartitionId>,
@@ -201,8 +201,8 @@ impl Health {
             live.retain(|node| {
                 router.is_healthy(Some(*node)) && !is_stuck(node, route.partition())
             });
-            // A node with a full disk stops replicating, and so does not count as live, only while the others form a
-            // majority.
+            // Exclude nodes with a full disk only if the other replicas form a majority, because only then do such
+            // nodes stop replicating.
             let paused = live.iter().filter(|node| full.contains(node)).count();
             if 2 * paused < live.len() {
                 live.retain(|node| !full.contains(node));
@@ -242,8 +242,9 @@ fn under_replicated(router: &Router, live: &BTreeSet<NodeId>) -> Vec<u32> {
         .collect()
 }
 
-/// Whether a voter's log is known to end before the leader's starts, as after a long snapshot transfer under writes. Such a
-/// voter cannot acknowledge writes. `matched` is `None` on a follower, and 0 until the voter has responded to a new leader.
+/// Whether the leader has already purged log entries that a voter needs, as can happen after a long snapshot transfer.
+/// Such a voter cannot acknowledge writes. `matched` is the voter's match index: `None` if this node is a follower, and
+/// 0 until the voter has responded to a new leader.
 fn needs_snapshot(matched: Option<u64>, purged: u64) -> bool {
     matched.is_some_and(|index| (1..purged).contains(&index))
 }

@@ -25,9 +25,9 @@ const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024 * 1024;
 const SYNC_SAMPLES: usize = 20;
 /// The size of each timed write: about that of a small log entry.
 const SYNC_SAMPLE_BYTES: usize = 4_096;
-/// Every acknowledged message waits for a sync. A median latency above the first limit is a warning, and above the
-/// second a problem.
+/// A median fsync latency above this is reported as a warning, because every send waits for an fsync.
 const SYNC_LATENCY_WARNING: Duration = Duration::from_millis(20);
+/// A median fsync latency above this is reported as a problem.
 const SYNC_LATENCY_PROBLEM: Duration = Duration::from_millis(200);
 
 /// The notice for unencrypted data. Without it, the encryption attributes in AWS API responses would be misleading.
@@ -53,7 +53,7 @@ pub struct Finding {
     pub severity: Severity,
     /// What was found, and the remedy if one is needed.
     pub text: String,
-    /// The ARN of the resource that it concerns, if it does not concern a node.
+    /// The ARN of the affected resource; `None` for a finding about a node.
     pub resource: Option<String>,
 }
 
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn free_space_thresholds_determine_severity() {
+    fn low_free_space_is_a_warning_and_a_full_disk_is_a_problem() {
         let severity = |free| check_free_space(free, "disk").severity;
         assert_eq!(severity(FREE_SPACE_RESERVE_BYTES - 1), Severity::Problem);
         assert_eq!(severity(FREE_SPACE_LOW_BYTES - 1), Severity::Warning);

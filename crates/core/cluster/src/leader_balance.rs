@@ -13,11 +13,11 @@ use crate::leader_transfer;
 
 /// Interval between two checks for partitions that should have another leader.
 const BALANCE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A preferred leader regains its partitions after it has been up for this many checks.
+/// A preferred leader regains its partitions after it has been up for this many consecutive balance checks.
 const CHECKS_UP_BEFORE_LEADING: u32 = 3;
-/// A new leader retains a partition for at least this many checks.
+/// A new leader retains a partition for at least this many balance checks.
 const CHECKS_AS_LEADER_MIN: u32 = 2;
-/// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
+/// Maximum number of leadership transfers per balance check, because each briefly interrupts a partition's clients.
 const TRANSFERS_PER_CHECK_MAX: usize = 4;
 
 /// Periodically transfers partitions to their preferred leaders, until the node stops.

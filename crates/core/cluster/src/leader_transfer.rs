@@ -16,7 +16,7 @@ const SUCCESSOR_LAG_ENTRIES_MAX: u64 = 64;
 const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a leader that is shutting down waits for another node to take over a partition.
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long each attempt of a transfer waits for the current leader to change, and then for the next one.
+/// How long each transfer attempt waits for the current leader to step down, and then for a new one to be elected.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of attempts at a transfer. It is retried if a concurrent transfer or election makes another node the
 /// leader.
@@ -39,7 +39,7 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
     if router.members().isolated().contains(&node) {
         return Err(format!("{node} cannot reach a majority of the members"));
     }
-    // An election needs prompt syncs on a majority. Without them, a transfer would leave the partition without a leader.
+    // An election needs responsive disks on a majority. Otherwise a transfer would leave the partition leaderless.
     if !router.members().stalled().is_disjoint(&status.voters) {
         let is_responsive = |voter: NodeId| {
             router.is_healthy(Some(voter)) && router.members().disk(voter) == DiskHealth::Healthy

@@ -12,9 +12,9 @@ use tokio_util::sync::DropGuard;
 use crate::Cluster;
 use crate::bootstrap::Bootstrap;
 
-/// While a peer is missing, elections for the partitions that it led are triggered up to this many times: the first
-/// candidate may lack an entry, or the lease of a silent leader may still be valid. After that only the usual election
-/// timeouts apply.
+/// Maximum number of early elections for the partitions whose leader is down or unresponsive. Retries are needed
+/// because the first candidate may lack a log entry, or the old leader's lease may still be valid. After the last
+/// attempt, only the usual election timeouts apply.
 const ELECTION_ATTEMPTS_MAX: usize = 12;
 const ELECTION_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Interval at which to check whether the Raft groups have removed a former member.

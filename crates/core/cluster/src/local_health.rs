@@ -24,7 +24,7 @@ pub(crate) struct LocalHealth {
     /// The replicas that lag behind a peer's, each with its applied index and the time at which that index last
     /// changed.
     lagging_replicas: BTreeMap<PartitionId, (u64, Instant)>,
-    /// The applied indexes at the last probe cycle.
+    /// The applied index of each local replica at the last health probe, by partition.
     pub(crate) applied: BTreeMap<u32, u64>,
     unready: Option<Unready>,
     pub(crate) diverged: Vec<proto::DivergedData>,
@@ -36,8 +36,7 @@ struct Unready {
     warnings: u32,
 }
 
-/// The applied indexes of the replicas that should be current. Replicas that are moving to or from this node are
-/// excluded.
+/// The applied index of each local replica, except those that are moving to or from this node and so may lag.
 pub(crate) fn serving_applied_indexes(router: &Router) -> BTreeMap<PartitionId, u64> {
     let routes = router.routes();
     let groups = routes.iter().filter_map(|route| route.serving_group());

@@ -23,7 +23,7 @@ const ITERATION_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The members' loads are compared after this many iterations, which is every ten seconds.
 const ITERATIONS_PER_LOAD_CHECK: u32 = 40;
-/// Blocked replica moves are planned again after this many iterations, because free space may have changed.
+/// Replica moves that cannot start are planned again after this many iterations, because free space may have changed.
 const ITERATIONS_PER_BLOCKED_MOVE_RETRY: u32 = 8;
 
 /// Advances membership changes and replica placement while this node leads the catalog. Runs until the process ends.
@@ -93,9 +93,9 @@ pub async fn drive_membership_changes(cluster: Cluster) {
     }
 }
 
-/// The members listed in the catalog; `None` while this node knows an address that the catalog does not list yet. A
-/// founder before 0.3.0 writes the members one by one, and one that is not written yet must not be mistaken for
-/// removed.
+/// The members listed in the catalog; `None` while this node knows an address that the catalog does not list yet.
+/// Versions before 0.3.0 add the initial members one at a time, and a member that has not been added yet must not be
+/// treated as removed.
 pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String>> {
     let moved = router.members().moved();
     let rows: BTreeMap<_, _> = router.catalog().read(|catalog| {
@@ -128,7 +128,7 @@ pub(crate) fn adopt_members(router: &Router, state: &State) {
     }
 }
 
-/// The next step that can be written to the catalog; `None` while partitions are still changing.
+/// The catalog command that advances the membership change; `None` while partitions are still changing their voters.
 fn next_step(change: &MembersChange, report: &ClusterReport) -> Option<change_members::Kind> {
     let node = NodeId(change.node);
     let finish = || Some(change_members::Kind::Finish(Done {}));

@@ -27,10 +27,10 @@ use crate::{Cluster, leader_transfer, replica_placement};
 
 /// Maximum number of members: five in each of three zones. Each has a catalog replica and a connection to every other.
 const MEMBERS_MAX: usize = 15;
-/// Attempts to catch up with the catalog's leader, each limited by the request timeout. An operator can wait longer
-/// than a client, and often runs an operation just after a node has died.
+/// Maximum number of attempts to catch up with the catalog's leader, each limited by the request timeout. An operator
+/// can wait longer than a client, and often runs an operation just after a node has died.
 const CATCH_UP_ATTEMPTS_MAX: usize = 3;
-/// How long an operation waits for partitions without a leader, and how often it checks them.
+/// How long an operation waits for elections and Raft membership changes to finish.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -71,7 +71,7 @@ impl Operator {
         Self { cluster, bootstrap }
     }
 
-    /// Collects every member's status, and that of the partitions that it leads.
+    /// Collects the status of every member and partition.
     #[boxed]
     pub async fn report(&self) -> ClusterReport {
         report::gather(&self.cluster).await
@@ -335,8 +335,8 @@ impl Operator {
         Self::ensure_settled(report)
     }
 
-    /// Like [`Self::ensure_no_change`], but a dead member can be removed or replaced while its partitions are being
-    /// repaired.
+    /// Checks that `node` can be removed or replaced now. Unlike [`Self::ensure_no_change`], it accepts a dead
+    /// member whose partitions are being repaired.
     fn ensure_removable(&self, report: &ClusterReport, node: NodeId) -> OperationResult<()> {
         let all_have_leaders = report.partitions.len() == report.partition_count;
         if all_have_leaders && self.cluster.state.health.dead().contains(&node) {
@@ -410,7 +410,8 @@ impl Operator {
     }
 }
 
-/// Fails if a member has another version or supports another format. Two builds can share a version number.
+/// Fails if a member runs another version or supports another data format. The format is compared too, because two
+/// builds can share a version number.
 fn ensure_same_release(report: &ClusterReport) -> OperationResult<()> {
     let local_version = report::node_version();
     for (node, other) in &report.members {

@@ -22,7 +22,7 @@ use crate::bootstrap::{Bootstrap, identify};
 use crate::stored_membership::{Fenced, Membership};
 
 const MAJORITY_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The first reminder that the node is waiting is logged after this time.
+/// The delay before a fenced node first logs that it is still waiting for a majority of the other members.
 const FIRST_REMINDER_DELAY: Duration = Duration::from_secs(5);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 

@@ -26,8 +26,8 @@ use crate::{Cluster, StartError};
 /// Interval at which the node queries its peers whether it was removed, while the catalog has no reachable leader or
 /// the local catalog shows the removal.
 const REMOVAL_QUERY_INTERVAL: Duration = Duration::from_secs(1);
-/// The same interval while the node appears healthy. It must still query, because a restarted node can reach its former
-/// leader even after its removal.
+/// Interval at which a node that appears healthy queries its peers whether it was removed. The query is still needed,
+/// because a restarted node can reach its former leader even after its removal.
 const HEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout of one membership status request.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);

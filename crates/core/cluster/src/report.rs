@@ -25,7 +25,7 @@ const DROPPED_COUNTERS_MAX: usize = 50;
 /// The cluster, as its members report it.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterReport {
-    /// Every member's report, or the reason why it did not respond.
+    /// For each member, its report or the reason why it did not respond.
     pub members: BTreeMap<NodeId, Result<NodeReport, String>>,
     /// The partitions whose leader responded.
     pub partitions: BTreeMap<PartitionId, PartitionReport>,
@@ -44,33 +44,33 @@ pub struct ClusterReport {
 pub struct NodeReport {
     /// The program's version.
     pub version: String,
-    /// The newest partition format that it supports.
+    /// The newest partition format that the node supports.
     pub format: u32,
-    /// By how much its clock is ahead of cluster time, in milliseconds.
+    /// How far the node's clock is ahead of cluster time, in milliseconds.
     pub clock_ahead_ms: i64,
     /// The uncertainty of `clock_ahead_ms`: half the request's round-trip time, in milliseconds.
     pub clock_error_ms: u64,
-    /// Whether its clock disagrees with the majority.
+    /// Whether the node's clock disagrees with the majority.
     pub clock_skewed: bool,
     /// Whether the disk has stopped completing syncs.
     pub disk_stalled: bool,
-    /// Counters of the records that it discarded. The most recent counter of each account comes first.
+    /// Counters of the records that the node dropped. The most recent counter of each account comes first.
     pub dropped: Vec<proto::DroppedRecords>,
-    /// Whether its service workers are paused.
+    /// Whether the node's service workers are paused.
     pub workers_paused: bool,
-    /// The recent utilization of its SNS signing threads.
+    /// The recent utilization of the node's SNS signing threads.
     pub signing_percent: u32,
-    /// By account: how long its oldest delivery has waited for memory, in milliseconds.
+    /// How long each account's oldest message delivery has waited for memory, in milliseconds.
     pub memory_wait_ms: BTreeMap<u64, u64>,
-    /// Its time zone database. Versions up to 0.3.0 report none.
+    /// The node's time zone database. Versions up to 0.3.0 report none.
     pub time_zones: Option<proto::TimeZoneDatabase>,
     /// The background tasks that panicked recently.
     pub failed_tasks: Vec<String>,
-    /// Free bytes of the file system that has its data.
+    /// Free space on the data directory's file system, in bytes.
     pub disk_free_bytes: u64,
-    /// Size of that file system, in bytes.
+    /// The size of the data directory's file system, in bytes.
     pub disk_total_bytes: u64,
-    /// Its readiness, stuck replicas, relayed connections, and quarantined data that the cluster lacks.
+    /// The node's readiness, stuck replicas, relayed connections, and quarantined data that the cluster lacks.
     pub health: proto::MemberHealth,
 }
 
@@ -79,7 +79,7 @@ pub struct NodeReport {
 pub struct PartitionReport {
     /// The leader.
     pub leader: NodeId,
-    /// Its term.
+    /// The leader's Raft term.
     pub term: u64,
     /// The voters.
     pub voters: BTreeSet<NodeId>,
@@ -91,7 +91,7 @@ pub struct PartitionReport {
     pub lag: BTreeMap<NodeId, u64>,
     /// Proposal bytes per second, as a moving average.
     pub bytes_per_s: u64,
-    /// The approximate size of its blocks.
+    /// The approximate size of the partition's payload blocks on the leader.
     pub stored_bytes: u64,
 }
 
@@ -99,7 +99,7 @@ impl ClusterReport {
     /// Describes the remaining work; `None` if every partition has a leader, exactly the desired voters, and no
     /// membership change in progress.
     pub fn pending_work(&self) -> Option<String> {
-        // Blocked repairs are not pending work. Otherwise they would prevent adding the very node that unblocks them.
+        // Count only the repairs that can proceed. Otherwise a repair that needs another node would prevent adding one.
         let repairs = self.repairs.values().filter(|r| r.is_ok()).count();
         if repairs > 0 {
             return Some(format!("{repairs} partitions are waiting for repair"));
@@ -111,7 +111,7 @@ impl ClusterReport {
                 return Some(format!("{partition} has no reachable leader"));
             };
             let set = self.sets.get(&partition).unwrap_or(&members);
-            // Members without a vote on the catalog are its learners.
+            // In the catalog's Raft group, every member that is not a voter must be a learner.
             let expected_learners: BTreeSet<NodeId> = if partition == PartitionId::CATALOG {
                 members.difference(set).copied().collect()
             } else {

@@ -39,7 +39,7 @@ pub struct Membership {
 pub struct Fenced {
     /// The reason, for the operator.
     pub reason: String,
-    /// Whether this node's directory was reverted to an older state, as opposed to the other members' directories.
+    /// True if this node's data directory was reverted to an older state; false if the other members' directories were.
     pub is_reverted: bool,
     /// The partitions whose leaders lack entries that this node had committed.
     pub lost: Vec<u32>,

@@ -13,10 +13,11 @@ use tokio::time::Instant;
 
 use crate::StartError;
 
-/// The interval at which the timelines are stored. Each store also advances this node's write count, so that peers
+/// The interval at which the timelines are written. Each write also advances this node's write count, so that peers
 /// detect a rollback to a disk snapshot even if the node was idle.
 const TIMELINE_STORE_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a starting node waits for members that do not respond. After a power failure, they start at about the same time.
+/// How long a starting node waits for unresponsive members. After a power failure, all members start at about the same
+/// time.
 const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -64,8 +65,8 @@ pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync))
     while peers.roster().fence_reason().is_none() {
         let members = peers.members();
         let is_up = |peer: &Peer| *peer.state().borrow() == PeerState::Up;
-        // Count instead of using `all`, which would stop early: reading a peer's state is what starts the connection to
-        // it.
+        // Use `count`, because `all` would short-circuit. Every peer's state must be read, since that starts the
+        // connection to the peer.
         let up = members.iter().filter(|(_, peer)| is_up(peer)).count();
         let is_overdue = Instant::now() >= deadline;
         let has_divergence = members.iter().any(|(_, peer)| peer.has_diverged());

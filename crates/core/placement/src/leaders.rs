@@ -28,7 +28,8 @@ pub fn preferred_leader(
     active.get(index / members.len() % active.len()).copied()
 }
 
-/// Like [`preferred_leader`], for a partition whose catalog row lists its replica set and its default leader (`first`).
+/// The preferred leader among a partition's replica set (`nodes`): the node that an operator chose, else the default
+/// leader (`first`), else another eligible node.
 pub fn leader_of_set(
     nodes: &[NodeId],
     first: NodeId,
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn default_leader_of_set_is_used_unless_overridden_or_ineligible() {
+    fn replica_set_uses_its_default_leader_unless_overridden_or_ineligible() {
         let nodes = [1, 2, 3].map(NodeId);
         let leader = |ineligible: &[u64], requested_leader: Option<u64>| {
             let ineligible = ineligible.iter().copied().map(NodeId).collect();

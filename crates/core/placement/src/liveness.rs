@@ -1,7 +1,7 @@
 //! Failure detection for automatic repair (ADR 62).
 //!
-//! Every node probes every member and shares its observations. A member's state is the one that a majority of all members
-//! observes, so one broken link moves no data, and a new catalog leader does not restart the delay.
+//! Every node probes every member and shares its observations. A member's state is the one that a majority of all
+//! members observes, so one broken link moves no data, and a new catalog leader does not restart the repair delay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,10 +10,11 @@ use levada_types::NodeId;
 
 /// A member is [`Liveness::Down`] once it has been unreachable for this long, which exceeds an ordinary restart.
 const DOWN_AFTER: Duration = Duration::from_secs(10);
-/// The probation: how long a member that was dead must respond before it receives replicas again. The repair delay
+/// How long a member that was dead must respond before it receives replicas again (its probation). The repair delay
 /// applies instead if it is shorter.
 const PROBATION_MAX: Duration = Duration::from_secs(30);
-/// The most downtime that one probe cycle adds. A longer cycle means that the observer itself was suspended.
+/// The maximum time that one probe cycle adds to a member's downtime. A longer cycle means that this node itself was
+/// suspended.
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(4);
 
 /// The state of a member that is not healthy.
@@ -23,7 +24,7 @@ pub enum Liveness {
     Down,
     /// Unreachable for the repair delay. Its replicas are replaced.
     Dead,
-    /// Was dead and responds again, but not yet for long enough to receive replicas.
+    /// The member was dead and responds again, but not yet for long enough to receive replicas.
     Returning,
 }
 

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_are_not_swapped_when_a_swap_would_not_help() {
+    fn leaders_are_not_swapped_if_load_is_low_even_brief_or_in_one_partition() {
         let never = |loads: [u64; 6]| {
             let mut balancer = LoadBalancer::default();
             (0..50).all(|_| check(&mut balancer, loads, &[1, 2, 3]).is_none())
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn ineligible_node_never_receives_a_swapped_partition() {
+    fn leader_swap_never_gives_a_partition_to_an_ineligible_node() {
         let mut balancer = LoadBalancer::default();
         let found =
             (0..BUSY_CHECKS_MIN).find_map(|_| check(&mut balancer, [9, 0, 0, 9, 0, 0], &[1, 2]));

@@ -9,11 +9,11 @@ use levada_types::NodeId;
 pub struct AvailablePartition {
     /// The partition's number.
     pub partition: u32,
-    /// Its preferred leader.
+    /// The partition's preferred leader.
     pub leader: Option<NodeId>,
-    /// Its write load.
+    /// The partition's write load, in bytes per second.
     pub bytes_per_s: u64,
-    /// The number of queues that use it.
+    /// The number of queues that use the partition.
     pub queues: usize,
 }
 

@@ -74,7 +74,7 @@ pub struct ObservedState {
 pub struct Plan {
     /// The catalog versions that the plan was computed from.
     pub versions: RowVersions,
-    /// All members. A row may name no other node.
+    /// All cluster members. A placement row may list only these nodes.
     members: BTreeSet<NodeId>,
     /// The members that may have replicas.
     candidates: BTreeMap<NodeId, Candidate>,
@@ -89,8 +89,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns `None` if no rows are needed because every member has a replica of every partition, or while a node is
-    /// being replaced.
+    /// Builds a plan from the catalog. Returns `None` if no placement rows are needed because every member has a
+    /// replica of every partition, or while a node is being replaced.
     pub fn from_catalog(catalog: &Catalog, partitions: &[PartitionId]) -> Option<Self> {
         let addresses: BTreeSet<&str> =
             catalog.members().map(|m| m.peer_address.as_str()).collect();
@@ -142,7 +142,7 @@ impl Plan {
         self
     }
 
-    /// Whether some partition has no row yet.
+    /// Whether some partition has no placement row in the catalog yet.
     pub fn lacks_rows(&self) -> bool {
         self.rows.values().any(Option::is_none)
     }
@@ -194,7 +194,7 @@ impl Plan {
         planned
     }
 
-    /// The rows to write next; empty if the plan is complete, or if moves in progress must finish first.
+    /// The placement rows to write next; empty if the plan is complete, or if replica moves must finish first.
     pub fn next_rows(&self, report: &ObservedState) -> Vec<PartitionRow> {
         let sets = if self.lacks_rows() {
             match self.initial_sets(report) {
@@ -281,7 +281,7 @@ impl Plan {
             let added: Vec<NodeId> = added.filter(|node| self.members.contains(node)).collect();
             moving += usize::from(!added.is_empty());
             destinations.extend(added);
-            // A group can never reach a set that includes a former member, so such a row is replaced without waiting.
+            // Do not wait for a replica set that includes a former member, because the voters can never match it.
             let is_reached = found.voters == set || !set.is_subset(&self.members);
             if found.settled && is_reached && row.started {
                 ready.insert(partition);
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn new_member_receives_one_replica_at_a_time_after_initial_rows() {
+    fn new_member_receives_one_replica_at_a_time() {
         let old: &[u64] = &[1, 2, 3];
         let first = plan_of(4, &[None; 8]).next_rows(&report(4, &[old; 8]));
         assert_eq!(first.len(), 8);
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn initial_rows_substitute_a_member_for_a_replaced_node() {
+    fn initial_placement_assigns_a_former_members_replicas_to_current_members() {
         let removed: &[u64] = &[1, 2, 9];
         let first = plan_of(4, &[None; 4]).next_rows(&report(4, &[removed; 4]));
         assert_eq!(first.len(), 4);
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn row_with_a_former_member_is_rewritten() {
+    fn former_member_in_a_replica_set_is_replaced_by_a_current_member() {
         let (late, all): (&[u64], &[u64]) = (&[1, 2, 9], &[1, 2, 3]);
         let mut rows = [Some(all); 5];
         rows[..3].fill(Some(late));

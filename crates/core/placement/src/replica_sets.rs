@@ -307,7 +307,7 @@ mod tests {
         counts.iter().max().unwrap_or(&0) - counts.iter().min().unwrap_or(&0) <= 1
     }
 
-    /// The lowest [`crowding`] (concentration in few zones) that a replica set of these members can have.
+    /// The lowest [`crowding`] that a replica set of these members can have.
     fn least_crowding(members: &BTreeMap<NodeId, Candidate>, replica_count: usize) -> usize {
         let mut free: BTreeMap<&str, usize> = BTreeMap::new();
         for member in members.values().filter(|member| member.accepts_replicas) {

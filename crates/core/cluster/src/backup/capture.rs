@@ -19,15 +19,15 @@ pub struct Opened {
     pub session: u32,
     /// The index of the last log entry that the snapshot contains.
     pub applied_index: u64,
-    /// The number of rows.
+    /// The number of rows in the snapshot.
     pub rows: usize,
-    /// The number of blocks.
+    /// The number of payload blocks in the snapshot.
     pub blocks: usize,
     /// How far the partition has sent and applied transfers (messages that move between partitions).
     pub watermarks: TransferWatermarks,
 }
 
-/// Rows followed by blocks, encoded as a `SnapshotChunk`.
+/// One chunk of a partition snapshot: rows followed by blocks, encoded as a `SnapshotChunk`.
 #[derive(Clone, Debug)]
 pub struct Chunk(pub Bytes);
 
@@ -36,7 +36,7 @@ pub(super) struct Capture {
     group: Arc<Group>,
     point: Arc<CutPoint>,
     outage: StoreOutage,
-    /// Empty if the capture belongs to a cut, which is consistent without them.
+    /// The partition's transfer watermarks. Empty if the capture is from a consistent cut, which does not need them.
     pub(super) watermarks: TransferWatermarks,
 }
 
@@ -57,8 +57,8 @@ impl Capture {
             });
         }
         catch_up(&cluster.router, &group).await?;
-        // `applied` is read before the state is selected and `acknowledged` after it, so a concurrent transfer can
-        // cause an unnecessary recapture, but is never missed.
+        // Read the `applied` watermarks before selecting the state, and the `acknowledged` ones after. A message that
+        // moves between partitions meanwhile may then cause an unnecessary recapture, but is never missed.
         let applied = group.read(read_watermarks).applied;
         let point = group.cut_point(0);
         let watermarks = TransferWatermarks {
@@ -77,8 +77,8 @@ impl Capture {
         self.point.index
     }
 
-    /// Serializes the selected state. With `allows_gaps`, an unreadable tiered object is recorded as a gap and does not
-    /// fail the backup.
+    /// Serializes the selected partition state. With `allows_gaps`, an unreadable object in tiered storage is recorded
+    /// as missing (a gap) and does not fail the backup.
     pub(super) async fn freeze(
         &self,
         router: &Router,

@@ -5,8 +5,8 @@
 //! applied it. If the destination is captured before a transfer and the source after it, both captures lack the
 //! transfer. The destination is then captured again, which can only add transfers.
 //!
-//! The catalog is captured last, so it can refer to a function package that was stored after its partition's capture. That
-//! partition and the catalog are then captured again.
+//! The catalog is captured last, so it can refer to a function package that was stored after its partition's capture.
+//! That partition and the catalog are then captured again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,25 +18,27 @@ use super::files::BackupError;
 /// Printed for a backup that is not a consistent cut.
 pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
 
-/// Maximum number of passes over the partitions: the initial one, and ten that recapture partitions.
+/// Maximum number of passes over the partitions: one that snapshots all of them, and ten that repeat some snapshots.
 const CAPTURE_PASSES_MAX: usize = 11;
-/// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
+/// Maximum number of catalog snapshots in one backup. At this limit the backup completes with a warning, so that
+/// continuous Lambda deployments cannot prevent backups.
 const CATALOG_CAPTURES_MAX: usize = 5;
 
-/// How far a partition had sent and applied transfers when it was captured.
+/// How far a partition had sent and applied transfers (messages that move between partitions) at its snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferWatermarks {
-    /// By destination: the sequence number up to which transfers have left the outbox. The catalog has no outbox, and
-    /// instead reports the version of each partition's marker for function packages, which only 0.2.0 writes.
+    /// For each destination partition, the sequence number up to which transfers have left the outbox. The catalog has
+    /// no outbox. On a 0.2.0 node, it reports instead a version for each partition, which changes when a Lambda
+    /// function package is stored there.
     pub acknowledged: BTreeMap<u32, u64>,
-    /// By source: the sequence number up to which transfers were applied.
+    /// For each source partition, the sequence number up to which its transfers have been applied.
     pub applied: BTreeMap<u32, u64>,
 }
 
-/// The latest capture of each partition.
+/// Tracks the latest capture (snapshot) of each partition, and decides which partitions must be captured again.
 #[derive(Clone, Debug, Default)]
 pub struct Captures {
-    /// The watermarks before the first capture. Transfers up to these were already applied, and are in every capture.
+    /// Each partition's watermarks at the start of the backup. Earlier transfers are in every snapshot.
     before: BTreeMap<u32, TransferWatermarks>,
     /// For each partition, the sequence number and the watermarks of its latest capture.
     captured: BTreeMap<u32, (u64, TransferWatermarks)>,
@@ -48,7 +50,7 @@ pub struct Captures {
 }
 
 impl Captures {
-    /// `before` has each partition's watermarks from before the first capture.
+    /// Creates the tracker. `before` has each partition's watermarks at the start of the backup.
     pub fn new(before: BTreeMap<u32, TransferWatermarks>) -> Self {
         Self {
             before,
@@ -107,13 +109,13 @@ impl Captures {
             );
             return true;
         }
-        // The partitions that the catalog has made outdated get the full number of recapture passes again.
+        // Reset the pass count, so that recapturing the outdated partitions can use all passes again.
         self.pass = 1;
         false
     }
 
-    /// The partitions that must be captured again, because their capture may lack a transfer that its source no longer
-    /// has.
+    /// The partitions that need a new snapshot, because theirs may lack a transferred message that the source
+    /// partition's snapshot no longer has.
     pub fn partitions_to_recapture(&self) -> BTreeSet<u32> {
         let mut recapture = BTreeSet::new();
         for (source, (source_sequence, watermarks)) in &self.captured {
@@ -150,8 +152,8 @@ mod tests {
         }
     }
 
-    /// Captures partitions 1 and 2, and then the catalog with each version of partition 2's marker, which starts at 7.
-    /// Returns the order of the captures, and whether the backup warned.
+    /// Simulates a backup of partitions 1 and 2. Each catalog capture reports the next of `versions` as the version of
+    /// partition 2's function packages (initially 7). Returns the order of the captures, and whether the backup warned.
     fn back_up(versions: impl IntoIterator<Item = u64>) -> (Vec<u32>, bool) {
         let catalog = |version| watermarks(&[(2, version)], &[]);
         let before = [
@@ -177,20 +179,20 @@ mod tests {
     }
 
     #[test]
-    fn new_package_reference_recaptures_its_partition_and_the_catalog() {
+    fn function_deployed_during_backup_recaptures_its_partition_and_the_catalog() {
         assert_eq!(back_up([7, 7, 7]), (vec![1, 2, 0], false));
         assert_eq!(back_up([8, 8, 8]), (vec![1, 2, 0, 2, 0], false));
     }
 
     #[test]
-    fn backup_completes_with_a_warning_if_deployments_never_stop() {
+    fn backup_completes_with_a_warning_if_function_deployments_never_stop() {
         let (order, has_warned) = back_up(8..100);
         assert_eq!(order.len(), 1 + 2 * CATALOG_CAPTURES_MAX);
         assert!(has_warned);
     }
 
     #[test]
-    fn transfer_between_two_captures_recaptures_the_destination() {
+    fn destination_is_recaptured_if_a_message_moved_to_it_between_snapshots() {
         let mut captures = Captures::new(BTreeMap::from([(1, watermarks(&[(2, 4)], &[]))]));
         captures.record(2, watermarks(&[], &[(1, 4)]));
         captures.record(1, watermarks(&[(2, 5)], &[]));
@@ -200,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn no_recapture_for_old_transfers_or_a_later_destination_capture() {
+    fn destination_is_not_recaptured_if_messages_moved_before_the_backup_or_its_snapshot() {
         // Transfers that the destination will never apply, because their queue was deleted.
         let mut captures = Captures::new(BTreeMap::from([(1, watermarks(&[(2, 9)], &[]))]));
         captures.record(2, watermarks(&[], &[(1, 4)]));

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const FORMAT_VERSION: u32 = 1;
 /// The format version of an encrypted full backup. A backup with a higher version is rejected.
 const ENCRYPTED_FORMAT_VERSION: u32 = 2;
-/// Maximum size of a frame. A chunk is closed at 1 MiB, but its last block can exceed that.
+/// Maximum size of a frame. A frame holds one chunk, which is about 1 MiB but can end with a much larger block.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum size of a manifest, which needs about 200 bytes per partition.
 const MANIFEST_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -120,7 +120,7 @@ pub struct Manifest {
     pub encryption: Option<WrappedKey>,
 }
 
-/// One partition's file.
+/// The manifest entry for one partition's backup file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSummary {
     /// The partition.
@@ -137,10 +137,10 @@ pub struct FileSummary {
     pub bytes: u64,
     /// The CRC32C of the whole file.
     pub crc32c: u32,
-    /// The tiered objects that could not be read.
+    /// The objects in tiered storage that could not be read, and are missing from the file.
     #[serde(default)]
     pub gaps: super::Gaps,
-    /// The ID of the cut in which the partition was captured. Releases up to 0.3.0 do not record it.
+    /// The ID of the consistent cut that the partition's snapshot belongs to. Releases up to 0.3.0 do not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut: Option<u64>,
 }
@@ -166,7 +166,7 @@ impl Manifest {
         self.partitions.iter().map(|file| file.gaps.count).sum()
     }
 
-    /// Whether all partitions were captured in the same cut.
+    /// Whether all partition snapshots belong to one consistent cut, and so show the same instant.
     pub(super) fn is_cut(&self) -> bool {
         let first = self.partitions.first().and_then(|file| file.cut);
         first.is_some() && self.partitions.iter().all(|file| file.cut == first)

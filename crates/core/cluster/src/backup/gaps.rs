@@ -5,17 +5,17 @@ use serde::{Deserialize, Serialize};
 
 use super::payloads::gap_reason;
 
-/// Maximum number of gaps that are described individually. An outage of the store can cause millions.
+/// Maximum number of unreadable objects that get their own warning. An object store outage can affect millions.
 const GAP_REASONS_MAX: usize = 5;
 
-/// Counts the gaps among the payloads of one partition.
+/// Counts the tiered objects of one partition that a backup could not read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gaps {
     /// The number of tiered objects that could not be read.
     pub count: u64,
     #[serde(skip)]
     reasons: Vec<String>,
-    /// The log ID and first position of the last object counted, so that its consecutive pieces count as one gap.
+    /// The log ID and first position of the last unreadable object, so that an object with several pieces counts once.
     #[serde(skip)]
     last_object: Option<(u64, u64)>,
 }

@@ -28,7 +28,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The name in metrics and in the catalog.
+    /// The mode's name in metrics and in the catalog.
     pub fn name(self) -> &'static str {
         match self {
             Self::Full => "full",
@@ -38,17 +38,17 @@ impl Kind {
     }
 }
 
-/// The record of a completed backup. It has an age instead of a start time, so that the clock of the machine that runs
+/// The record of a completed backup. It has an age instead of a start time, so that the clock of the host that runs
 /// `levada backup` does not matter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Completion {
-    /// The mode that created it.
+    /// The backup's mode.
     pub kind: Kind,
-    /// The time since it started.
+    /// The time since the backup started, in milliseconds.
     pub age_ms: u64,
     /// The interval of a continuous backup.
     pub interval_ms: Option<u64>,
-    /// The number of tiered objects that it lacks.
+    /// The number of tiered objects that the backup lacks.
     #[serde(default)]
     pub gaps: u64,
 }

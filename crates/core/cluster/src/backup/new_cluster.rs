@@ -25,7 +25,7 @@ use crate::stored_membership::Membership;
 
 /// The subdirectory in which the new directory is built.
 pub(super) const WORK_DIR: &str = "restoring";
-/// Bytes of blocks that may wait in memory before they are written.
+/// Maximum size of the blocks that are buffered in memory. Above it, the restore waits for the disk.
 const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A cluster that is being created.
@@ -62,7 +62,7 @@ pub(super) struct CreatedCluster {
 type AddPartitions<'a> = dyn FnMut(&mut NewCluster) -> Result<(), BackupError> + 'a;
 
 impl NewCluster {
-    /// Stores a block. Waits for the disk if too many are unwritten.
+    /// Stores a block. Waits for the disk if too many bytes are buffered.
     pub(super) fn put_block(
         &self,
         id: BlockId,
@@ -82,7 +82,7 @@ impl NewCluster {
         blocks
     }
 
-    /// Adds a partition. It is written once all have been added.
+    /// Adds a partition. Partitions are written to disk only after all have been added.
     pub(super) fn add_partition(&mut self, state: Partition, applied_index: u64) {
         self.applied_indexes.insert(state.id(), applied_index);
         self.partitions.push(state);
@@ -203,7 +203,7 @@ fn ensure_empty(to: &Path) -> Result<bool, BackupError> {
         Ok(entries) => entries,
     };
     let work_dir = to.join(WORK_DIR);
-    // The cluster id is stored just before the stores are moved up.
+    // A stored cluster ID shows that the interrupted restore may have started to move its stores into `to`.
     let was_moving =
         matches!(DataDir::peek(&work_dir), Ok(Some(node)) if node.cluster_id.is_some());
     for entry in entries {
@@ -227,8 +227,8 @@ fn set_sole_member(state: &mut Partition, new: &NewCluster) {
     };
     let old: Vec<u64> = catalog.members().map(|member| member.node).collect();
     if old.is_empty() {
-        // The source cluster had not finished its creation. With a member, the new one would count as created, and its
-        // auth mode would never be set.
+        // The source cluster never finished its bootstrap, so leave the member list empty. Otherwise the new cluster
+        // would count as created, and its auth mode would never be set.
         return;
     }
     let mut changes = Vec::new();

@@ -19,7 +19,7 @@ use super::files::BackupError;
 use super::new_cluster::{NewCluster, create_cluster, failed};
 use super::payloads::{PIECE_POSITION, gap_reason};
 
-/// The node that a restore creates.
+/// The destination of a restore: the new node's data directory and settings.
 pub struct Target<'a> {
     /// The data directory, which must be absent or empty.
     pub dir: &'a Path,
@@ -91,7 +91,7 @@ pub(super) struct PartitionRestore<'a> {
     /// The path of the backup file, for error messages.
     path: PathBuf,
     state: Partition,
-    /// The pieces of the current tiered object.
+    /// The bytes read so far of the tiered object that is being restored.
     pieces: BytesMut,
     gaps: Gaps,
     /// The log ID and first position of each tiered object that the backup lacks.
@@ -125,7 +125,7 @@ impl<'a> PartitionRestore<'a> {
         })
     }
 
-    /// Adds the next payload, in the order of the capture.
+    /// Restores the next payload (a block, or a piece of a tiered object). Payloads must be added in backup order.
     pub(super) fn add(&mut self, block: proto::Block) -> Result<(), BackupError> {
         let name = block
             .name

@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 /// The record position that marks a piece of a tiered object. Real positions start at 1.
 pub(super) const PIECE_POSITION: u64 = 0;
 const GAP_POSITION: u64 = u64::MAX;
-/// Timeout of downloading a tiered object. It is below the timeout of a backup request between nodes.
+/// Timeout for downloading a tiered object. It is shorter than the timeout of a backup request between nodes.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(45);
 /// The size of one piece of a tiered object, which must fit in one response between nodes.
 const PIECE_BYTES: u32 = 2 << 20;
@@ -31,7 +31,7 @@ pub(super) type StoreOutage = Arc<OnceLock<String>>;
 /// A tiered object's content, which is empty if the object has expired.
 type Download = Result<Bytes, String>;
 
-/// Why a piece of a tiered object is missing, if it is.
+/// Returns the read error if `block` is the placeholder for an unreadable piece of a tiered object.
 pub(super) fn gap_reason(block: &proto::Block) -> Option<String> {
     let record = block
         .records
@@ -40,7 +40,7 @@ pub(super) fn gap_reason(block: &proto::Block) -> Option<String> {
     Some(String::from_utf8_lossy(&record.record).into_owned())
 }
 
-/// Identifies immutable content within a partition, on every replica.
+/// Identifies a block, or a piece of a tiered object, within a partition. The ID is the same on every replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub(super) struct PayloadId {
     #[prost(uint64, tag = "1")]
@@ -55,12 +55,13 @@ pub(super) struct PayloadId {
 /// The payloads that a captured state references.
 pub(super) struct Payloads {
     pub(super) ids: Vec<PayloadId>,
-    /// The captured state, which prevents the deletion of its blocks. Its tiered objects are sorted by log and first
-    /// position.
+    /// The partition's snapshot. Holding it prevents the deletion of its blocks. Its tiered objects are sorted by log
+    /// and first position.
     frozen: Arc<FrozenState>,
     /// The object that was downloaded last.
     downloaded: Mutex<Option<(TieredObject, Download)>>,
-    /// `None` if the client cannot record gaps, so that an unreadable object must fail its backup.
+    /// The object store's outage error, if any. `None` if the client does not accept missing objects, in which case an
+    /// unreadable object fails the backup.
     outage: Option<StoreOutage>,
 }
 
@@ -86,7 +87,7 @@ impl Payloads {
         }
     }
 
-    /// Reads one of `self.ids`.
+    /// Reads the payload `id`, which must be one of `self.ids`.
     pub(super) async fn read(
         &self,
         router: &Router,
@@ -143,8 +144,8 @@ impl Payloads {
     }
 }
 
-/// Downloads a tiered object. A capture does not protect objects from retention, so this returns no bytes if the object
-/// has expired since.
+/// Downloads a tiered object. Returns no bytes if the object has expired since the snapshot was taken, because a
+/// snapshot does not protect objects from retention.
 async fn download(
     router: &Router,
     group: &Group,

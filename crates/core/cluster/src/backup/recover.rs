@@ -1,4 +1,4 @@
-//! Creates a new cluster from the data directories of stopped nodes, after their cluster has lost its majority (ADR 63).
+//! Creates a new cluster from the data directories of stopped nodes whose cluster has lost its majority (ADR 63).
 //!
 //! Each partition comes from the survivor with the most recent readable replica. A partition without one starts empty.
 
@@ -228,7 +228,7 @@ impl Recovery<'_> {
         Ok((replay.state, report))
     }
 
-    /// Copies the blocks that predate the checkpoint, which replay does not recreate. Returns a warning for each
+    /// Copies the blocks that predate the checkpoint, which log replay does not recreate. Returns a warning for each
     /// resource that lost records.
     fn copy_blocks(
         &self,
@@ -268,8 +268,8 @@ impl Recovery<'_> {
         Ok(warnings.collect())
     }
 
-    /// Reads a block from the first survivor that has it intact. Any survivor will do: blocks result from committed
-    /// entries, so their versions differ only in deleted messages.
+    /// Reads a block from the first surviving node that has it intact. Any node's copy is valid: blocks result from
+    /// committed entries, so copies differ only in deleted messages.
     fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         let mut failure = BlockError::Missing(id);
         for survivor in &self.survivors {

@@ -14,7 +14,7 @@ pub struct Recovered {
     pub old_cluster: String,
     /// The id of the new cluster.
     pub cluster: String,
-    /// The id of its only node.
+    /// The id of the new cluster's only node.
     pub node: String,
     /// The number of users' queues.
     pub queues: usize,
@@ -32,7 +32,7 @@ pub enum Origin {
     Leader,
     /// The replica was a follower, and may have lagged.
     Follower,
-    /// No survivor has a readable replica.
+    /// No surviving node has a readable replica.
     #[default]
     Missing,
 }
@@ -42,9 +42,9 @@ pub enum Origin {
 pub struct RecoveredPartition {
     /// The partition's ID.
     pub partition: u32,
-    /// The role of the replica that it was recovered from.
+    /// The role of the replica that the partition was recovered from.
     pub replica: Origin,
-    /// The directory of that replica.
+    /// The data directory that the partition was recovered from.
     pub source: Option<String>,
     /// The index of the last recovered log entry.
     pub last_index: u64,

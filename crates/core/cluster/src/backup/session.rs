@@ -15,11 +15,11 @@ use super::{TransferWatermarks, cut, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
 
-/// A chunk is closed once it has this many bytes.
+/// The target size of a snapshot chunk. No row or block is added to a chunk that has reached it.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 impl Operator {
-    /// The current transfer watermarks of every partition.
+    /// How far each partition has sent and applied transfers (messages that move between partitions).
     #[boxed]
     pub async fn backup_watermarks(
         &self,
@@ -43,8 +43,8 @@ impl Operator {
         Ok(cut::take(&self.cluster, id).await?.then_some(id))
     }
 
-    /// Takes a cut for a 0.2.0 client, whose requests have no cut ID, and stores it as the default for such requests.
-    /// Concurrent 0.2.0 clients cannot be distinguished, so they get no cut.
+    /// Takes a consistent cut for a version 0.2.0 client, whose requests have no cut ID, and makes it the default for
+    /// such requests. Concurrent 0.2.0 clients cannot be distinguished, so their backups use no cut.
     #[boxed]
     pub async fn backup_implicit_cut(&self) -> Result<(), OperationError> {
         let (cut, state) = (self.backup_cut().await?, &self.cluster.state);
@@ -57,8 +57,8 @@ impl Operator {
         Ok(())
     }
 
-    /// Opens a snapshot of a partition at `cut`. Without one, uses the cut from [`Self::backup_implicit_cut`], or else
-    /// the current state.
+    /// Opens a snapshot of a partition in the consistent cut with the ID `cut`. If `cut` is `None`, uses the cut from
+    /// [`Self::backup_implicit_cut`], or else the current state.
     #[boxed]
     pub async fn backup_open(
         &self,
@@ -121,7 +121,7 @@ fn too_many_sessions_error() -> OperationError {
     ))
 }
 
-/// The current transfer watermarks of the local replica.
+/// How far the local replica has sent and applied transfers (messages that move between partitions).
 pub(super) async fn local_watermarks(
     router: &Router,
     group: &Group,

@@ -22,7 +22,7 @@ pub(crate) struct Sessions(Mutex<Table>);
 pub(super) struct Table {
     last_session_id: u32,
     open: BTreeMap<u32, Session>,
-    /// The cut for a 0.2.0 client, whose requests have no cut ID.
+    /// The ID of the consistent cut to use for a version 0.2.0 client, whose requests do not specify one.
     pub(super) implicit_cut: Option<u64>,
 }
 
@@ -37,7 +37,7 @@ struct Session {
 #[derive(Clone)]
 pub(super) enum SessionData {
     Local(Arc<FrozenState>, Arc<Payloads>),
-    /// On another member, with that member's session ID.
+    /// The snapshot is on another member. Holds that member's node ID and session ID.
     Remote(NodeId, u32),
 }
 

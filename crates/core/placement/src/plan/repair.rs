@@ -11,17 +11,17 @@ use super::{CONCURRENT_MOVES_MAX, ObservedState, Plan, replica_set};
 use crate::Liveness;
 use crate::replica_sets::{ReplicaSets, crowding, swap};
 
-/// Usable space that a node must have left after receiving a replica. It covers the log and new writes.
+/// The free disk space that a node must have left after receiving a replica, for the Raft log and new writes.
 const HEADROOM_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Why a dead member's replica cannot be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocked {
-    /// The partition cannot commit a membership change.
+    /// The partition has no reachable majority, so it cannot commit a membership change.
     NoMajority,
     /// Every live member already has a replica.
     NoSpareNode,
-    /// The replica fits on no other live member.
+    /// No other live member has enough disk space for the replica.
     NoSpace,
 }
 
@@ -70,9 +70,9 @@ impl Plan {
         self
     }
 
-    /// Stops rebalancing from adding replicas to members that lack space for the largest partition, or that are
-    /// unreachable and have no replicas. The latter may be dead, which the failure detector no longer knows after a
-    /// restart of the whole cluster.
+    /// Excludes members from receiving replicas in a rebalance if they lack space for the largest partition, or are
+    /// unreachable and have no replicas. Such an unreachable member may be dead: the failure detector loses that state
+    /// when the whole cluster restarts.
     pub fn with_report(mut self, report: &ObservedState) -> Self {
         let largest = report.stored_bytes.values().copied().max().unwrap_or(0);
         let mut in_use: BTreeSet<NodeId> = self.rows().flat_map(replica_set).collect();
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn repair_is_blocked_without_a_spare_node_or_a_majority() {
+    fn replica_cannot_be_repaired_without_a_spare_node_or_a_majority() {
         let (plan, report) = cluster(3, &[1, 2, 3], &[1, 2, 3]);
         assert_eq!(plan.repairs(&report)[&P1], Err(Blocked::NoSpareNode));
         assert!(plan.next_rows(&report).is_empty());

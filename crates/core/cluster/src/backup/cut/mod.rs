@@ -1,8 +1,8 @@
 //! Takes a consistent cut: finds the state that all partitions had at one instant (ADR 16).
 //!
-//! Each leader reports its commit index twice, and the second phase starts after the first has ended. If no index has
-//! changed, all partitions were at those indexes between the phases. Leaders pause their writes meanwhile so that this
-//! succeeds under load, but correctness does not depend on the pause, which expires by itself.
+//! The coordinator reads every leader's commit index in two consecutive phases. If no index has changed, all partitions
+//! were at those indexes between the phases. Leaders pause their writes meanwhile so that the indexes stay the same
+//! under load, but correctness does not depend on the pause, which expires by itself.
 
 mod peer;
 mod registry;
@@ -21,12 +21,14 @@ use super::remote;
 use crate::Cluster;
 use crate::operations::OperationError;
 
-/// The longest pause of writes in each attempt. A pause normally takes one commit and two round trips.
+/// For each attempt to take a cut, the maximum time that leaders pause writes. A pause normally lasts for one commit
+/// and two round trips.
 const PAUSE_MS_MAX: [u64; 6] = [250, 250, 500, 1_000, 2_000, 2_000];
-/// The delay between attempts. It is random so that concurrent backups stop blocking each other.
+/// The range of the random delay between attempts. The jitter stops concurrent backups from blocking each other.
 const RETRY_DELAY_MS: std::ops::Range<u64> = 50..500;
 
-/// Takes a cut under `id`. Returns false if a leader runs a release that does not support cuts.
+/// Takes a consistent cut for a backup, and registers it as `id`. Returns false if a leader's version does not support
+/// consistent cuts.
 pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationError> {
     let mut reason = String::new();
     for pause_ms in PAUSE_MS_MAX {

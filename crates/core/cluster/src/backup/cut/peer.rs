@@ -1,4 +1,4 @@
-//! The requests with which a node coordinates a cut, and their execution on the leaders.
+//! The requests that a backup coordinator sends to partition leaders to take a consistent cut, and their handlers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ pub(super) type Indexes = BTreeMap<u32, u64>;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Pauses the writes of `partitions`. The leader retains the current state of those in `preserve` for the backup to
-    /// read.
+    /// Pauses writes to `partitions`. For the partitions in `preserve`, the leader also retains the current state, so
+    /// that the backup can read it later.
     Pause {
         cut: u64,
         barrier: u64,
@@ -34,14 +34,14 @@ pub(super) enum Request {
         partitions: Vec<u32>,
         preserve: Vec<u32>,
     },
-    /// Confirms the leadership of `partitions`, and ends the pause.
+    /// Confirms that the node still leads `partitions`, and resumes their writes.
     Resume { barrier: u64, partitions: Vec<u32> },
-    /// Prevents the cut from expiring.
+    /// Resets the cut's expiry timer, so that the node retains its partition states.
     Renew { cut: u64 },
 }
 
 pub(super) enum Failure {
-    /// The node runs a release without cuts.
+    /// The node's version does not support consistent cuts.
     Unsupported,
     Retryable(String),
 }

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use crate::backup::payloads::StoreOutage;
 use crate::operations::OperationError;
 
-/// Maximum number of cuts on a node. The least recently used one is evicted, so that a killed backup command cannot
-/// block the next backup.
+/// Maximum number of consistent cuts (one per backup) on a node. The least recently used one is evicted, so that a
+/// killed backup command cannot block the next backup.
 const CUTS_MAX: usize = 4;
-/// The coordinator releases a cut after this time without a request, which allows for a slow upload.
+/// The coordinator releases a backup's cut after this time without a request. It is long to allow for slow uploads.
 const CUT_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A node other than the coordinator releases a cut after this time without a renewal.
 const CUT_RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ pub(crate) struct Cuts {
 
 struct Cut {
     last_used: Instant,
-    /// The states that this node retains, of partitions that the backup has not opened yet.
+    /// The partition states that this node retains until the backup opens them.
     points: BTreeMap<PartitionId, Arc<CutPoint>>,
     /// On the coordinator: the node that retains the state of each partition that the backup has not opened yet.
     holders: BTreeMap<PartitionId, NodeId>,
@@ -83,7 +83,7 @@ impl Cuts {
             .ok_or_else(session_expired_error)
     }
 
-    /// Registers or replaces a cut. Returns whether it is new.
+    /// Registers a backup's cut, replacing any with the same ID. Returns whether the ID is new.
     pub(super) fn insert(
         &self,
         id: u64,

@@ -22,10 +22,10 @@ pub(super) struct State {
     /// An encoded [`Image`].
     #[prost(bytes = "bytes", tag = "1")]
     pub(super) image: Bytes,
-    /// The location of each of the image's payloads.
+    /// The pack location of each payload that `image` lists, in the same order.
     #[prost(message, repeated, tag = "2")]
     pub(super) payloads: Vec<Blob>,
-    /// The payloads that could not be read and are stored as gap markers. The next backup requests them again.
+    /// The payloads that could not be read, and are stored as placeholders. The next backup requests them again.
     #[prost(message, repeated, tag = "3")]
     pub(super) gaps: Vec<PayloadId>,
 }
@@ -42,7 +42,7 @@ impl State {
         Ok((state, image))
     }
 
-    /// The bytes that this state and its chain reference in each pack.
+    /// For each pack, the number of bytes that this state's payloads and the deltas in `links` occupy.
     pub(super) fn usage(&self, links: &[Link]) -> Usage {
         let mut usage = Usage::new();
         for blob in links
@@ -56,7 +56,7 @@ impl State {
     }
 }
 
-/// Downloads and applies a chain. Returns the encoded [`State`].
+/// Downloads a chain of deltas and applies them in order. Returns the encoded [`State`].
 pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes, BackupError> {
     let blobs: Vec<_> = links
         .iter()
@@ -81,7 +81,8 @@ pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes,
     Ok(state)
 }
 
-/// Returns a chain that produces `state`, given one that produces `previous`.
+/// Appends a delta to `links`, which produce `previous`, so that the returned chain produces `state`. Merges deltas if
+/// the chain is too long or too large.
 pub(super) fn extend(
     set: Set<'_>,
     packs: &mut Packs,
@@ -105,8 +106,8 @@ pub(super) fn extend(
     Ok([retained, &[Link { blobs }]].concat())
 }
 
-/// The number of leading links to leave unchanged; the rest are merged. A link is merged only once the later links
-/// together are at least as large, so merging uploads only a small multiple of the changed bytes.
+/// The number of deltas at the start of a chain to leave unchanged; the rest are merged into one. A delta is merged
+/// only once the later ones together are at least as large, which bounds write amplification.
 fn links_to_retain(sizes: &[usize], state_bytes: usize) -> usize {
     let mut rest: usize = sizes.iter().sum();
     if rest > 2 * state_bytes {
@@ -131,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chain_length_stays_bounded_without_uploading_the_full_state_again() {
+    fn delta_chain_stays_bounded_without_uploading_the_full_state_again() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let (set, mut packs) = (Set(&store), Packs::default());

@@ -14,7 +14,7 @@ use crate::backup::BackupError;
 /// Maximum number of ranges or payloads in one request.
 const ITEMS_PER_REQUEST_MAX: usize = 1_024;
 
-/// A node's admin API.
+/// A client of a node's admin API.
 pub trait Node {
     /// Calls an operation, and returns the response's body. Blocks the thread.
     fn call(&self, operation: &str, request: &Value) -> Result<Bytes, BackupError>;
@@ -30,7 +30,8 @@ pub(super) fn start(node: &dyn Node) -> Result<Started, BackupError> {
     serde_json::from_slice(&node.call("backup/start", &json!({}))?).map_err(invalid_response)
 }
 
-/// Releases the cut of an unfinished backup. If this request fails, the cut expires by itself.
+/// Aborts an unfinished backup, so that the nodes release the state that they retain for it. If this request fails,
+/// that state expires by itself.
 pub(super) fn abort(node: &dyn Node, run: u64) {
     let _ = Snapshot {
         node,
@@ -80,7 +81,8 @@ impl<'a> Snapshot<'a> {
         self.node.call("backup/fetch", &json!(request))
     }
 
-    /// Downloads the partition's encoded image. Only chunks that are not in `previous` are fetched.
+    /// Downloads the partition's image (its serialized rows and payload IDs). Chunks that also occur in the `previous`
+    /// image are reused instead of fetched.
     pub(super) fn image(&self, info: ImageInfo, previous: &[u8]) -> Result<Bytes, BackupError> {
         let mut list = Vec::new();
         for offset in (0..info.chunk_list_bytes).step_by(READ_BYTES_MAX) {
@@ -127,7 +129,7 @@ impl<'a> Snapshot<'a> {
         Ok(())
     }
 
-    /// Fetches the payloads at the first few of `indexes`, and at least one.
+    /// Fetches one batch of payloads: those for a non-empty prefix of `indexes`.
     pub(super) fn payloads(&self, indexes: &[usize]) -> Result<Vec<Block>, BackupError> {
         let batch = &indexes[..indexes.len().min(ITEMS_PER_REQUEST_MAX)];
         let chunk = SnapshotChunk::decode(self.fetch(Step::Payloads(batch.to_vec()))?)

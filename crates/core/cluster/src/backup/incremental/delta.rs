@@ -1,7 +1,7 @@
 //! Byte-level differences between two versions of a partition's state.
 //!
-//! Table items and queue indexes change in scattered runs of a few bytes, so storing changed chunks would store most of
-//! the state again. Matches are compared byte by byte: no input can cause a false match.
+//! Table items and queue indexes change by a few bytes in many places, so storing changed chunks would store most of
+//! the state again. Matches are compared byte by byte, so a hash collision cannot cause a false match.
 //!
 //! A result is never longer than its base plus the delta's literal bytes, so a chain of deltas cannot expand beyond its
 //! stored size.
@@ -14,17 +14,18 @@ const WINDOW_BYTES: usize = 32;
 const COPY_BYTES_MIN: usize = 16;
 /// After this many bytes without a match, the search advances by [`FAST_SEARCH_STEP_BYTES`].
 const FAST_SEARCH_AFTER_BYTES: usize = 1024;
-/// Coprime with [`WINDOW_BYTES`], so the search still visits every alignment.
+/// The step of the fast search. It is coprime with [`WINDOW_BYTES`], so the search still tries every window alignment.
 const FAST_SEARCH_STEP_BYTES: usize = 13;
 
 #[derive(prost::Message)]
 pub(super) struct Delta {
-    /// Triples: the number of literal bytes to append, then the offset and length of a range of the base.
+    /// Three numbers per instruction: how many bytes to append from `literals`, then the offset and length of a range
+    /// to copy from the base.
     #[prost(uint64, repeated, tag = "1")]
     steps: Vec<u64>,
     #[prost(bytes = "bytes", tag = "2")]
     literals: Bytes,
-    /// The length and checksum of the result.
+    /// The length of the delta's output. `crc32c` is the output's checksum.
     #[prost(uint64, tag = "3")]
     length: u64,
     #[prost(fixed32, tag = "4")]
@@ -36,7 +37,8 @@ impl Delta {
     pub(super) fn between(base: &[u8], target: &[u8]) -> Self {
         let windows = base.as_chunks::<WINDOW_BYTES>().0;
         let mut index = vec![0_u32; windows.len() * 2];
-        // Of equal windows, the first one is indexed, because it has the longest match within a run of equal bytes.
+        // Iterate in reverse, so that the first of several equal windows is indexed. In repeated bytes, the first
+        // window gives the longest match.
         for (number, window) in windows.iter().enumerate().rev() {
             index[hash(window) % (windows.len() * 2)] = number as u32;
         }
@@ -64,8 +66,8 @@ impl Delta {
                     if copy_budget == 0 {
                         break;
                     }
-                    // Resume one window before the mismatch: among similar items, only a window that includes the
-                    // differing bytes finds the right item in the base.
+                    // Continue the search one window before the mismatch. If many table items are similar, only a
+                    // window that includes the differing bytes matches the right item in the base.
                     at = end - WINDOW_BYTES;
                 }
             }
@@ -163,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn delta_that_expands_beyond_base_plus_literals_is_rejected() {
+    fn delta_is_rejected_if_its_output_is_longer_than_its_base_plus_literals() {
         let base = [7_u8; 100];
         let target = base.repeat(50);
         let expanding = Delta {

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::backup::payloads::PayloadId;
 
-/// The average size of a content-defined chunk. At this size, the list of chunk IDs is 1 % of an image.
+/// The average size of a content-defined chunk. At this size, the chunk IDs add 1 % to the size of an image.
 const CHUNK_BYTES: u32 = 2048;
 
 /// A chunk's length (4 bytes, little endian) and the first 16 bytes of its SHA-256.
@@ -38,12 +38,12 @@ impl Image {
         }
     }
 
-    /// The rows; `None` if the lengths are inconsistent.
+    /// Rebuilds the key-value rows; `None` if the stored lengths do not match the keys and values.
     pub(super) fn rows(&self) -> Option<Vec<(Bytes, Bytes)>> {
         let mut rest = &self.values[..];
         let mut rows = Vec::new();
         for (key, length) in self.keys.iter().zip(&self.value_lengths) {
-            // A copy, so that one retained row does not retain the whole image.
+            // Copy the value instead of slicing, so that one row does not keep the whole image in memory.
             let value = rest.split_off(..usize::try_from(*length).ok()?)?;
             rows.push((key.clone(), Bytes::copy_from_slice(value)));
         }

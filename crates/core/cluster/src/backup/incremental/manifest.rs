@@ -6,7 +6,7 @@ use bytes::Bytes;
 use levada_storage::WrappedKey;
 use prost::Message;
 
-/// The format of manifests and packs. A newer one is rejected.
+/// The format version of manifests and packs. A backup with a higher version is rejected.
 pub(super) const FORMAT: u32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
@@ -15,10 +15,10 @@ pub(super) struct Manifest {
     pub(super) format: u32,
     #[prost(fixed64, tag = "2")]
     pub(super) cluster: u64,
-    /// Backups are numbered from 1, without gaps.
+    /// The backup's ID. Backups are numbered consecutively from 1.
     #[prost(uint64, tag = "3")]
     pub(super) id: u64,
-    /// The oldest retained backup. It never decreases from one manifest to the next.
+    /// The ID of the oldest retained backup. It never decreases from one manifest to the next.
     #[prost(uint64, tag = "4")]
     pub(super) oldest: u64,
     /// The number of backups to retain, for later backup commands that run without `--keep`.
@@ -61,7 +61,7 @@ pub(super) struct Link {
     pub(super) blobs: Vec<Blob>,
 }
 
-/// A range of a pack. The length and checksum are those of the stored bytes, which may be encrypted.
+/// A byte range in a pack file. The length and checksum are those of the stored bytes, which may be encrypted.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct Blob {
     #[prost(fixed64, tag = "1")]

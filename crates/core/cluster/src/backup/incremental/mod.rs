@@ -1,8 +1,9 @@
 //! Incremental backups (ADR 24).
 //!
 //! A *backup set* is a directory or bucket prefix with the numbered backups of one cluster (`set`). Payloads are
-//! immutable and are copied once. A partition's rows are serialized as an `image`, of which the command fetches only
-//! the changed chunks (`client`) and stores a `delta` (`chain`). Both are stored in `packs`.
+//! immutable and are copied once. A partition's rows are serialized as an `image`. The backup command fetches only the
+//! image's changed chunks (`client`), and appends a `delta` to the partition's `chain`. Payloads and deltas are stored
+//! in `packs`.
 //!
 //! `node` runs on the nodes. The `writer` and `restore` run in the command, and block their thread.
 

@@ -25,12 +25,12 @@ use crate::backup::payloads::Payloads;
 use crate::backup::{cut, remote};
 use crate::operations::{OperationError, Operator};
 
-/// Maximum number of backup runs that a node tracks. The least recently used one is evicted.
+/// Maximum number of backup attempts that a node tracks. The least recently used one is evicted.
 const BACKUP_RUNS_MAX: usize = 1_024;
 /// Maximum number of snapshots on a node. The oldest is evicted, so that a killed backup command cannot block the next
 /// backup.
 const SNAPSHOTS_MAX: usize = 4;
-/// The snapshot of an idle run is released after this time, which allows for a slow upload.
+/// A backup's snapshot is released after this time without a request. It is long to allow for slow uploads.
 const RUN_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(50);
 
@@ -41,15 +41,15 @@ pub(crate) struct Runs(Mutex<BTreeMap<u64, Run>>);
 #[derive(Clone)]
 struct Run {
     last_used: Instant,
-    /// Whether the run has a consistent cut. The cut is taken only when the first partition is opened, so that a run
-    /// that fails earlier pauses no writes.
+    /// Whether the backup has a consistent cut. Taking a cut pauses writes, so it is deferred until the first partition
+    /// is opened, in case the backup fails before that.
     has_cut: Arc<OnceCell<bool>>,
     snapshot: Option<Arc<Snapshot>>,
 }
 
 struct Snapshot {
     partition: PartitionId,
-    /// The image, followed by its chunk list.
+    /// The partition's encoded `Image`, followed by the IDs of its chunks.
     bytes: Vec<u8>,
     payloads: Payloads,
 }
@@ -59,7 +59,7 @@ impl Runs {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Creates a run, or replaces its snapshot. Returns whether the run is new.
+    /// Sets the snapshot of the backup run `id`, and creates the run if needed. Returns whether the run is new.
     fn set(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
         let mut runs = self.lock();
         let last_used = Instant::now();
@@ -97,7 +97,7 @@ impl Runs {
         Ok(run.clone())
     }
 
-    /// Removes the run if it is idle; otherwise returns when to check again.
+    /// Removes the backup run if its idle timeout has passed; otherwise returns when to check again.
     fn remove_if_idle(&self, id: u64) -> Option<Instant> {
         let mut runs = self.lock();
         let deadline = runs.get(&id)?.last_used + RUN_IDLE_TIMEOUT;
@@ -143,7 +143,7 @@ impl Operator {
         })
     }
 
-    /// Executes one step of a run that was started on this node.
+    /// Handles one `backup/fetch` request of an incremental backup that was started on this node.
     #[boxed]
     pub async fn backup_fetch(&self, mut fetch: Fetch) -> Result<Bytes, OperationError> {
         let (run, cuts) = (

@@ -15,13 +15,13 @@ use crate::backup::BackupError;
 pub(super) const PACK_BYTES: usize = 16 << 20;
 /// Maximum number of closed packs that are uploaded together.
 const PACKS_PER_UPLOAD_MAX: usize = 2;
-/// Packs with fewer referenced bytes are merged, once there are more than [`SMALL_PACKS_MAX`].
+/// A pack with fewer live bytes than this is small. Small packs are merged once they exceed [`SMALL_PACKS_MAX`].
 const SMALL_PACK_BYTES: u64 = 4 << 20;
 const SMALL_PACKS_MAX: usize = 64;
-/// Maximum number of referenced bytes that one backup rewrites.
+/// Maximum number of live bytes that one backup copies to new packs during compaction.
 const COMPACTION_BYTES_MAX: u64 = 32 << 20;
 
-/// Referenced bytes by pack.
+/// The number of live (still referenced) bytes, by pack ID.
 pub(super) type Usage = BTreeMap<u64, u64>;
 
 /// The packs that a backup may reference.
@@ -29,7 +29,7 @@ pub(super) type Usage = BTreeMap<u64, u64>;
 pub(super) struct Packs {
     pub(super) cipher: Option<Arc<Cipher>>,
     pub(super) stored: BTreeMap<u64, Pack>,
-    /// The backup that new packs belong to.
+    /// The ID of the backup that new packs belong to.
     pub(super) backup: u64,
     pub(super) uploaded_bytes: u64,
     /// The pack that is being filled.
@@ -49,8 +49,8 @@ impl Packs {
         }
     }
 
-    /// Switches to the packs of another writer's backup. Packs marked as damaged stay marked, because that writer may
-    /// not have noticed the damage.
+    /// Replaces the known packs with `stored`, such as after another writer has completed a backup. Packs marked as
+    /// damaged stay marked, because that writer may not have noticed the damage.
     pub(super) fn reset(&mut self, stored: BTreeMap<u64, Pack>, cipher: Option<Arc<Cipher>>) {
         let previous = std::mem::replace(self, Self::new(stored, cipher));
         let mut damaged = previous
@@ -123,7 +123,7 @@ impl Packs {
         Ok(())
     }
 
-    /// Reads, verifies and decrypts blobs. Adjacent ones share a request.
+    /// Reads, verifies and decrypts blobs. Adjacent blobs in a pack are read with one request.
     pub(super) fn read(&self, set: Set<'_>, blobs: &[Blob]) -> Result<Vec<Bytes>, BackupError> {
         let end = |blob: &Blob| u64::from(blob.offset) + u64::from(blob.length);
         let runs: Vec<_> = blobs
@@ -242,8 +242,8 @@ impl Packs {
         Ok(())
     }
 
-    /// The packs to rewrite, emptiest first: small ones if there are too many, and mostly unreferenced ones if most
-    /// stored bytes are unreferenced.
+    /// Chooses the packs to compact, starting with the fewest live bytes. Small packs are chosen if there are too many.
+    /// Packs that are mostly garbage are chosen if most of all stored bytes are garbage.
     pub(super) fn packs_to_compact(&self, usage: &Usage) -> BTreeSet<u64> {
         let mut packs: Vec<_> = usage
             .iter()

@@ -17,7 +17,7 @@ pub struct Started {
     /// The random ID of this backup run, which each `backup/fetch` must include.
     pub(super) run: u64,
     pub(super) partitions: BTreeMap<u32, TransferWatermarks>,
-    /// The data key in hexadecimal, and wrapped by the master key.
+    /// The backup's data key, both in plaintext (hexadecimal) and wrapped by the master key.
     pub encryption: Option<(String, WrappedKey)>,
 }
 
@@ -29,10 +29,10 @@ pub struct Fetch {
     /// The node that holds the snapshot; absent when opening one.
     pub(super) node: Option<u64>,
     pub(super) step: Step,
-    /// Whether the client can record an unreadable tiered object as a gap.
+    /// Whether the client can record an unreadable tiered object as missing, instead of failing the backup.
     #[serde(default)]
     pub(super) allows_gaps: bool,
-    /// Set by the coordinator if the run has a consistent cut. The cut has the same ID as the run.
+    /// Set by the coordinator if the backup has a consistent cut. The cut's ID is `run`.
     #[serde(default)]
     pub(super) has_cut: bool,
 }
@@ -42,13 +42,13 @@ pub struct Fetch {
 pub(super) enum Step {
     /// Takes a snapshot, unless the partition's applied index is still `unless_index`. Returns [`Opened`].
     Open { unless_index: Option<u64> },
-    /// Returns ranges, given by offset and length, of the image followed by its chunk list.
+    /// Reads byte ranges, as (offset, length), from the snapshot: the encoded image followed by its chunk IDs.
     Ranges(Vec<(usize, usize)>),
-    /// Returns a `SnapshotChunk` with the first few of these payloads, given by their index in the image.
+    /// Reads payloads by their index in the image. Returns a `SnapshotChunk` with as many as fit in one response.
     Payloads(Vec<usize>),
     /// Releases the snapshot.
     Close,
-    /// Ends an unfinished run, and releases its cut.
+    /// Aborts an unfinished backup, and releases the partition states that were retained for it.
     Abort,
 }
 
@@ -62,7 +62,7 @@ pub(super) enum ForwardedRequest {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Opened {
     pub(super) node: u64,
-    /// The snapshot contains at least the entries up to this one.
+    /// The snapshot contains at least the Raft log entries up to this index.
     pub(super) applied_index: u64,
     pub(super) partition_count: usize,
     #[serde(rename = "seen")]

@@ -23,14 +23,14 @@ const MISSING_MANIFESTS_MAX: u64 = 1_000;
 pub struct Listed {
     /// The value for `levada restore --backup`.
     pub id: String,
-    /// When it started, in milliseconds since the epoch; absent if its manifest is unreadable.
+    /// When the backup started, in milliseconds since the epoch; absent if its manifest is unreadable.
     #[serde(rename = "began_ms")]
     pub started_ms: Option<u64>,
-    /// The size of the objects that it needs.
+    /// The total size of the stored objects that the backup needs.
     pub bytes: Option<u64>,
-    /// The number of tiered objects that it lacks.
+    /// The number of tiered objects that the backup lacks.
     pub gaps: u64,
-    /// The damage that prevents a restore, as far as it is known without reading the data.
+    /// Why the backup cannot be restored, if its manifest or the object listing shows damage.
     pub error: Option<String>,
 }
 
@@ -48,7 +48,7 @@ fn retained_backup_ids(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
     Ok(ids.range(oldest..).copied().collect())
 }
 
-/// The ID below which backups have expired. A writer may delete their objects while they are being read.
+/// The ID of the oldest retained backup. A concurrent writer may delete the objects of older backups at any time.
 fn oldest_retained_id(set: Set<'_>) -> Result<u64, BackupError> {
     Ok(retained_backup_ids(set)?.first().copied().unwrap_or(0))
 }

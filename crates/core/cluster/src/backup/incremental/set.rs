@@ -38,7 +38,7 @@ const CONCURRENT_REQUESTS_MAX: usize = 8;
 pub trait Store: Source {
     /// The names and sizes of the entries directly in a folder; none if the folder does not exist.
     fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>>;
-    /// Reads a range, or the part of it that exists.
+    /// Reads a byte range of an object. Returns fewer bytes if the object ends before the range does.
     fn read_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes>;
     /// Creates an object atomically and durably, or fails with [`ErrorKind::AlreadyExists`].
     fn create(&self, name: &str, bytes: Bytes) -> io::Result<()>;
@@ -65,12 +65,12 @@ pub(super) fn pack_name(id: u64, pack: &Pack) -> String {
     format!("{PACKS_FOLDER}/{:012}-{id:016x}", pack.backup)
 }
 
-/// The backup that wrote a manifest, a pack or a temporary file.
+/// Parses the backup ID from the name of a manifest, a pack or a temporary file.
 pub(super) fn backup_id_from_name(name: &str) -> Option<u64> {
     name.split_once('/')?.1.get(..12)?.parse().ok()
 }
 
-/// Applies `request` to several items at a time. Stops after the first batch with an error.
+/// Calls `request` for each item, in concurrent batches. Stops after the first batch with an error.
 pub(super) fn map_concurrently<T: Sync, R: Send>(
     items: &[T],
     request: impl Fn(&T) -> Result<R, BackupError> + Sync,
@@ -216,7 +216,7 @@ impl Set<'_> {
         }
     }
 
-    /// Completes a backup. Returns false if another writer used its ID first.
+    /// Completes a backup by writing its manifest. Returns false if another writer used the backup's ID first.
     pub(super) fn commit(self, manifest: &Manifest) -> Result<bool, BackupError> {
         let (name, bytes) = (manifest_name(manifest.id), manifest.to_bytes());
         if bytes.len() as u64 > MANIFEST_BYTES_MAX {
@@ -226,8 +226,8 @@ impl Set<'_> {
         if !self.create(&name, bytes.clone())? && self.read(&name)? != bytes {
             return Ok(false);
         }
-        // If this writer was suspended for long, another writer's backup with this ID may have been created and deleted
-        // meanwhile. This manifest has then already expired.
+        // Check that the new manifest has not already expired. If this process was suspended for a long time, another
+        // writer may have created a backup with the same ID, and later deleted it as expired.
         match self.backups()?.last() {
             Some(newest) if *newest > manifest.id => {
                 Ok(self.manifest(*newest)?.oldest <= manifest.id)
@@ -244,8 +244,8 @@ impl Set<'_> {
     ) -> Result<bool, BackupError> {
         let oldest = self.manifest(newest.oldest)?;
         let manifests = self.objects(MANIFESTS_FOLDER)?;
-        // Stop if a newer backup exists. This is checked after `oldest` is read, because once that backup has expired,
-        // a suspended writer can create a different manifest with its ID.
+        // Stop if another writer has added a newer backup. Check this only after reading `oldest`: once the oldest
+        // backup has expired, a suspended writer can create a different manifest with its ID.
         if manifest_ids(&manifests).last() != Some(&newest.id) {
             return Ok(false);
         }

@@ -31,7 +31,7 @@ const BACKUP_ATTEMPTS_MAX: usize = 5;
 pub struct Options {
     /// The number of backups to retain; by default the set's previous setting.
     pub keep: Option<u32>,
-    /// Memory for the previous state of partitions. A state that does not fit is downloaded when it changes.
+    /// The size of the cache of the partitions' previous states. An uncached state is downloaded when it changes.
     pub cache_bytes: usize,
     /// Download and check every pack before the first backup.
     pub verify: bool,
@@ -54,7 +54,7 @@ impl Context<'_> {
         Set(self.store)
     }
 
-    /// Logs a warning if `error` is damage, which the new backup works around. Returns any other error.
+    /// Logs a warning if `error` reports a damaged object, which the new backup will not use. Returns any other error.
     fn warn_if_damaged(&self, error: BackupError) -> Result<(), BackupError> {
         let BackupError::Damaged { path, reason } = error else {
             return Err(error);
@@ -70,13 +70,13 @@ impl Context<'_> {
 /// A backup that was completed.
 #[derive(Clone, Copy, Debug)]
 pub struct Summary {
-    /// Its number in the set.
+    /// The backup's ID in the backup set.
     pub id: u64,
     /// The number of partitions.
     pub partitions: usize,
-    /// The size of the packs that it references.
+    /// The total size of the packs that the backup references.
     pub bytes: u64,
-    /// The size of the objects that it uploaded.
+    /// The number of bytes that the backup uploaded.
     pub uploaded_bytes: u64,
     /// The number of tiered objects that could not be read.
     pub gaps: u64,
@@ -86,7 +86,7 @@ pub struct Summary {
 #[derive(Default)]
 pub struct Writer {
     options: Options,
-    /// The backup that the next one builds on. It has no partitions if there is no usable one.
+    /// The manifest of the previous backup, on which the next one builds. It has no partitions if none can be reused.
     base: Manifest,
     packs: Packs,
     partitions: BTreeMap<u32, TrackedPartition>,
@@ -99,9 +99,9 @@ pub struct Writer {
 #[derive(Default)]
 struct TrackedPartition {
     chain: Chain,
-    /// Whether the chain lost links to damage, so that it yields an older state than its applied index suggests.
+    /// Whether damaged deltas were removed from the chain, so that its state is older than its applied index.
     is_truncated: bool,
-    /// The encoded state that the chain produces, if it fits in the cache.
+    /// The encoded partition state after applying all deltas, if it fits in the cache.
     cached: Option<Bytes>,
     /// The bytes that the partition references in each pack; absent until the chain has been read.
     usage: Option<Usage>,
@@ -146,7 +146,7 @@ impl Writer {
     /// Deletes a batch of expired objects after a backup. Returns whether more remain.
     pub fn collect_garbage(&mut self, store: &dyn Store) -> Result<bool, BackupError> {
         match Set(store).collect_garbage(&self.base, &mut self.pack_listing) {
-            // The oldest manifest is unreadable. Collection resumes when it has expired.
+            // The oldest manifest is unreadable. Garbage collection resumes once that backup has expired.
             Err(BackupError::Damaged { .. }) => Ok(false),
             other => other,
         }
@@ -281,8 +281,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Truncates each chain at its first lost link, and downloads the chains whose pack usage is unknown. Returns
-    /// whether it downloaded any.
+    /// Truncates each delta chain at the first delta whose pack is missing, and downloads the chains whose pack usage
+    /// is unknown. Returns whether it downloaded any.
     fn read_chains(&mut self, cx: &Context<'_>) -> Result<bool, BackupError> {
         let mut unread = Vec::new();
         for (number, tracked) in &mut self.partitions {
@@ -336,8 +336,8 @@ impl Writer {
         total
     }
 
-    /// Captures the partitions until they are consistent, then the catalog. Returns the catalog's capture, or `None` if
-    /// the backup must start over.
+    /// Copies the data partitions, repeating some until their snapshots are consistent, and then the catalog. Returns
+    /// the response for the catalog's snapshot, or `None` if the backup must start over.
     fn capture_all(
         &mut self,
         cx: &Context<'_>,

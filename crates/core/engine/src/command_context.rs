@@ -10,7 +10,7 @@ use crate::format::Format;
 use crate::log::Log;
 use crate::proto::{Hold, QueueConfig};
 
-/// What the index reads and changes while it applies one command.
+/// The state that a standard or FIFO queue reads and changes while it applies one command.
 pub(crate) struct CommandContext<'a> {
     pub(crate) at: Timestamp,
     pub(crate) format: Format,
@@ -26,8 +26,8 @@ impl CommandContext<'_> {
         self.effects.add_wake(self.queue, count);
     }
 
-    /// The log position after which a message is redelivered when its claim ends without a delete; 0 means before all
-    /// others. It is 0 in data format 1. It is also 0 for a message at its receive limit, so that the next receive
+    /// The log position behind which a message is requeued when its claim ends without a delete. Returns 0, the front
+    /// of the queue, in data format 1. Also returns 0 for a message at its receive limit, so that the next receive
     /// dead-letters that message without first working through the backlog.
     pub(crate) fn requeue_position(&self, receive_count: u32) -> u64 {
         if self.format.requeues_at_back() && !self.is_at_receive_limit(receive_count) {
@@ -37,7 +37,7 @@ impl CommandContext<'_> {
         }
     }
 
-    /// The extension that a new claim needs if it is short and is the message's last before dead-lettering (`hold.rs`).
+    /// The extension of a short visibility timeout, if the message's next receive would dead-letter it (`hold.rs`).
     pub(crate) fn hold_for_claim(&self, receive_count: u32, visible_at: Timestamp) -> Option<Hold> {
         Hold::for_last_claim(self.format, self.at, visible_at)
             .filter(|_| self.is_at_receive_limit(receive_count))
@@ -76,7 +76,7 @@ pub(crate) fn exceeds_claim_limit(at: Timestamp, received_at: Timestamp, timeout
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Claim {
     pub(crate) position: u64,
-    /// Receives including this one; also the receipt's generation.
+    /// The message's receive count, including this receive. Its receipt handle carries this number as `generation`.
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: Timestamp,
     pub(crate) hold: Option<Hold>,

@@ -48,7 +48,7 @@ pub fn config_of(
     }
 }
 
-/// The numbers of the shards that are being replaced: the parents of pending shards. A parent of two is listed twice.
+/// The numbers of the shards that are being replaced: the parents of pending shards. A split shard appears twice.
 pub fn replaced_shards(stream: &proto::StreamRow) -> impl Iterator<Item = u32> + '_ {
     let children = stream.shards.iter().filter(|child| child.pending);
     children

@@ -1,4 +1,4 @@
-//! The side effects of applied commands, which the leader acts on. Followers ignore all but the block changes.
+//! The side effects of applied commands, which the leader acts on. Followers act only on the block changes.
 //!
 //! The engine produces them, and the replica consumes them.
 
@@ -74,7 +74,7 @@ impl Effects {
         }
     }
 
-    /// Records that the row of a partition changed.
+    /// Records that a partition's row in the catalog changed.
     pub(crate) fn add_partition(&mut self, partition: PartitionId) {
         if !self.catalog_partitions.contains(&partition) {
             self.catalog_partitions.push(partition);

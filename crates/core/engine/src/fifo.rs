@@ -1,10 +1,10 @@
 //! One partition of a FIFO queue. Each message group is delivered in order, with one batch in flight at a time.
 //!
 //! - A group is *blocked*, and cannot be claimed from, while a message sent before its first waiting message is in
-//!   flight. Free groups are served round-robin (`groups.rs`). A receive drains one group, up to its first in-flight
-//!   message, before moving to the next. A message whose claim ends without a delete returns to its position in its
-//!   group.
-//! - A claim is identified by position and generation (the receive count at the time). Only a message's current claim
+//!   flight. Unblocked groups are served round-robin (`groups.rs`). A receive drains one group, up to its first
+//!   in-flight message, before moving to the next. A message whose claim ends without a delete is requeued at its
+//!   position in its group.
+//! - A claim is identified by position and receive count (the receipt's `generation`). Only a message's current claim
 //!   can delete or change it. Otherwise two consumers could work on one group.
 //! - A message that was ever claimed is in `claims` or in `returned`, until it is removed.
 //! - The delay is set per queue and counts from each message's send time (`delay.rs`), so it preserves order.
@@ -49,7 +49,7 @@ use crate::view::{Counts, MessageView};
 #[derive(Clone, Debug)]
 struct ClaimState {
     group: GroupNumber,
-    /// Receives including this one; also the claim's generation.
+    /// The message's receive count, including this receive. The claim's receipt handle carries it as `generation`.
     receive_count: u32,
     first_received_at: Timestamp,
     /// When the claim was created, or last renewed by a retried receive attempt.
@@ -62,7 +62,7 @@ struct ClaimState {
     retries: ClaimRetries,
 }
 
-/// A message that was received and is waiting again.
+/// The receive history of a message that became visible again because its claim ended without a delete.
 #[derive(Clone, Copy, Debug)]
 struct Returned {
     receive_count: u32,
@@ -70,7 +70,7 @@ struct Returned {
     retries: ClaimRetries,
 }
 
-/// The claimable messages of a group before a claim ended, used to compute how many receivers to wake.
+/// How many messages of a group were claimable before a claim ended. Determines how many receivers to wake.
 #[derive(Clone, Copy, Debug)]
 struct ClaimableBefore {
     count: u32,
@@ -170,7 +170,7 @@ impl FifoQueue {
             self.attempts.insert(context.at, key, positions);
         }
         if received.dead.len() >= DEAD_LETTERS_PER_RECEIVE_MAX && self.has_claimable() {
-            context.wake(1); // the receive stopped at its cost limit, and messages remain
+            context.wake(1); // the receive stopped at its dead-letter limit, and messages remain
         }
         received
     }
@@ -326,7 +326,7 @@ impl FifoQueue {
         }
     }
 
-    /// Returns an in-flight message to its group. For `after` see [`Groups::return_message`].
+    /// Requeues an in-flight message in its group. If that unblocks the group, it is served after position `after`.
     fn requeue(&mut self, context: &mut CommandContext<'_>, position: u64, after: u64) {
         let before = self.claimable_before(context, position);
         let Some(claim) = self.end_claim(position) else {
@@ -343,7 +343,7 @@ impl FifoQueue {
         self.wake_after_claim_end(context, Some(claim.group), before);
     }
 
-    /// Removes the message at `position`, which is in flight. That may free its group.
+    /// Removes the in-flight message at `position`, which may unblock its message group.
     fn remove_claimed(&mut self, context: &mut CommandContext<'_>, position: u64) {
         let before = self.claimable_before(context, position);
         let Some(claim) = self.end_claim(position) else {
@@ -391,7 +391,7 @@ impl FifoQueue {
     pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
         self.deduplication.evict_expired(context.at);
         self.attempts.evict_expired(context.at);
-        // Expire messages before ending claims, so that an expired message does not return to its group.
+        // Expire messages before ending claims, so that an expired message is not requeued.
         if let Some(through) = context
             .log
             .expired_through(context.at, context.config.retention_ms)
@@ -415,7 +415,7 @@ impl FifoQueue {
         }
     }
 
-    /// Removes every message up to `through`: waiting, delayed, returned, in flight.
+    /// Removes every message up to position `through`, whether it is waiting, delayed, requeued or in flight.
     fn expire_through(&mut self, context: &mut CommandContext<'_>, through: u64) {
         let straddling = context
             .log
@@ -486,7 +486,7 @@ impl FifoQueue {
         [claims, delays, expiry, idle].into_iter().flatten().min()
     }
 
-    /// The message counts. As in AWS, the messages of a blocked group count as ready.
+    /// The message counts. As in AWS, messages that wait behind an in-flight message of their group count as ready.
     pub(crate) fn counts(&self) -> Counts {
         let delayed = self.delay.delayed();
         let ready = self.groups.waiting() - delayed;
@@ -507,14 +507,14 @@ impl FifoQueue {
         self.claims.contains_key(&position) || self.groups.is_waiting(group, position)
     }
 
-    /// The lowest ready position.
+    /// The log position of the oldest ready message.
     pub(crate) fn oldest_ready(&self) -> Option<u64> {
         self.groups
             .first_waiting()
             .filter(|first| *first < self.delay.visible_below())
     }
 
-    /// Up to `max` ready positions, for `take`, in the order in which a move task should move them.
+    /// The positions of up to `max` ready messages, in the order in which a move task should `take` them.
     pub(crate) fn peek_ready(&self, max: usize) -> Vec<u64> {
         let end = self.delay.visible_below();
         let groups = self.groups.free_in(0..end);
@@ -524,7 +524,7 @@ impl FifoQueue {
             .collect()
     }
 
-    /// Up to `max` ready messages starting at `from`, in position order, including those of blocked groups.
+    /// Up to `max` ready messages starting at `from`, in position order, even if they wait behind an in-flight one.
     pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<MessageView> {
         let range = from..self.delay.visible_below();
         let found = self.groups.waiting_in(range, max).into_iter();
@@ -540,9 +540,9 @@ impl FifoQueue {
         waiting.collect()
     }
 
-    /// Removes a message from the index for a move, and leaves its record live. With `generation` 0 the message must be
-    /// ready, otherwise claimed with that generation; returns `false` if it is not. Only the first message of a free
-    /// group counts as ready, so a move task preserves the order within a group.
+    /// Removes a message that is moving to another queue from the index, but not from the log. Returns `false` unless
+    /// it is in flight with a receive count of `generation`, or is ready and `generation` is 0. Only the first message
+    /// of an unblocked group counts as ready, so a move task preserves the order within a group.
     pub(crate) fn take(
         &mut self,
         context: &mut CommandContext<'_>,

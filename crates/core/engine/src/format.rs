@@ -62,7 +62,7 @@ impl Format {
         self.0 >= 6
     }
 
-    /// Whether claims record that their visibility was changed explicitly.
+    /// Whether a claim records that a client set its visibility timeout, so that automatic renewals preserve it.
     pub(crate) fn has_renewals(self) -> bool {
         self.0 >= RENEWAL_FORMAT
     }
@@ -78,7 +78,7 @@ impl Format {
         self.0 >= 7
     }
 
-    /// Whether a full catalog still accepts shrinking values and changes to IAM.
+    /// Whether a catalog at its size limit still accepts IAM changes, and writes that make a value smaller.
     pub(crate) fn has_catalog_reserve(self) -> bool {
         self.0 >= 6
     }

@@ -10,7 +10,8 @@ use levada_types::Timestamp;
 use crate::format::Format;
 use crate::proto::Hold;
 
-/// The duration of a hold, which exceeds a request's timeout. Workers' claims last this long, so they need no holds.
+/// The duration to which a message's last claim before dead-lettering is extended. It exceeds a request's timeout.
+/// Service workers claim messages for this long, so their claims need no extension.
 const HOLD_MS: u64 = 15_000;
 
 impl Hold {
@@ -28,7 +29,7 @@ impl Hold {
         })
     }
 
-    /// When a claim with an optional hold ends.
+    /// When a claim expires: at the end of its extension (`hold`) if it has one, and otherwise at `visible_at`.
     pub(crate) fn claim_end(hold: Option<Self>, visible_at: Timestamp) -> Timestamp {
         hold.map_or(visible_at, |hold| Timestamp::from_millis(hold.until))
     }

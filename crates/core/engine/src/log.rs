@@ -26,11 +26,11 @@ use crate::proto::Record;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::view::{Location, LogSlice};
 
-/// The live bytes beyond which the tail is sealed: large enough for a block to be a sequential write, and small enough
-/// for the tails of a thousand queues to fit in memory.
+/// Maximum bytes of in-memory records before they are moved to a block. It is large enough for a block to be a
+/// sequential write, and small enough for the tails of a thousand queues to fit in memory.
 const TAIL_BYTES_MAX: usize = 256 * 1024;
-/// Maximum number of positions in the tail, so that one old message cannot retain the slots of millions of deleted
-/// ones.
+/// Maximum number of positions in the in-memory tail, so that one old message cannot retain the slots of millions of
+/// deleted ones.
 const TAIL_SPAN_MAX: usize = 16 * 1024;
 /// Messages appended within this time expire together.
 const EXPIRY_QUANTUM_MS: u64 = 1_000;
@@ -38,7 +38,7 @@ const EXPIRY_QUANTUM_MS: u64 = 1_000;
 /// An upper bound on positions that no real log reaches. A snapshot row with a higher position is corrupt.
 const POSITION_MAX: u64 = 1 << 56;
 
-/// Sections of the log's rows in a snapshot.
+/// Key prefixes (sections) that identify the kinds of a log's snapshot rows.
 pub(crate) const SECTION_HEADER: u8 = 0x02;
 pub(crate) const SECTION_BLOCKS: u8 = 0x03;
 pub(crate) const SECTION_TIMES: u8 = 0x04;
@@ -49,7 +49,7 @@ pub(crate) fn quantum_of(at: Timestamp) -> u64 {
     at.as_millis() / EXPIRY_QUANTUM_MS
 }
 
-/// When the messages appended in second `quantum` expire: `retention_ms` after that second ends.
+/// When the messages appended in epoch second `quantum` expire: `retention_ms` after that second ends.
 pub(crate) fn expiry(quantum: u64, retention_ms: u64) -> Timestamp {
     quantum_end(quantum, EXPIRY_QUANTUM_MS).plus_millis(retention_ms)
 }
@@ -74,15 +74,15 @@ pub(crate) struct Log {
     next: u64,
     /// The number of positions that `skip_to` has skipped. They do not count as appended records.
     skipped: u64,
-    /// The position of `tail[0]`, which is live; `next` if the tail is empty.
+    /// The log position of the oldest in-memory record, which is never a deleted one; `next` if the tail is empty.
     tail_first: u64,
-    /// Encoded records of `tail_first..next`; `None` is dead.
+    /// The encoded in-memory records at positions `tail_first..next`; `None` for a deleted record.
     tail: VecDeque<Option<Bytes>>,
     /// Bytes of the live records in the tail.
     tail_bytes: usize,
     /// Sealed blocks with at least one live record, by first position.
     blocks: BTreeMap<u64, BlockMeta>,
-    /// The time index: (first position, quantum) for each interval of `quantum_ms` with an append, both increasing.
+    /// The time index: (first position, interval number) for each `quantum_ms` with an append, both increasing.
     /// Leading entries are trimmed once all their positions are dead.
     time_index: VecDeque<(u64, u64)>,
     /// Reference counts of the live positions that outboxes refer to.
@@ -94,7 +94,7 @@ impl Log {
         Self::with_quantum(queue, EXPIRY_QUANTUM_MS)
     }
 
-    /// A log whose records expire together if appended within `quantum_ms`. A longer quantum shrinks the time index.
+    /// Creates a log whose records expire in batches of `quantum_ms`. A longer interval shrinks the time index.
     pub(crate) fn with_quantum(queue: QueueId, quantum_ms: u64) -> Self {
         Self {
             queue,
@@ -171,7 +171,7 @@ impl Log {
         position
     }
 
-    /// Moves the tail's live records into a block.
+    /// Moves the in-memory records into a new block, which the replica writes to disk.
     pub(crate) fn seal(&mut self, effects: &mut Effects) {
         let first = self.tail_first;
         let records: Vec<_> = (first..)
@@ -217,7 +217,7 @@ impl Log {
         (meta.last >= position).then_some(*first)
     }
 
-    /// Marks the live message at `position` dead.
+    /// Deletes the record at `position`, which must be live. Drops its block if no other record remains in it.
     pub(crate) fn mark_dead(&mut self, position: u64, effects: &mut Effects) {
         if position >= self.tail_first {
             self.remove_from_tail(position);
@@ -267,7 +267,7 @@ impl Log {
         }
     }
 
-    /// A lower bound of the live positions.
+    /// A position below which all records have been removed.
     pub(crate) fn first_live_from(&self) -> u64 {
         self.blocks
             .keys()
@@ -282,14 +282,14 @@ impl Log {
         *count = count.saturating_add(1);
     }
 
-    /// Removes one pin, and marks the position dead if that was its last pin.
+    /// Removes one outbox reference to `position`, and deletes the record if that was the last reference.
     pub(crate) fn release_pin(&mut self, position: u64, effects: &mut Effects) {
         if self.unpin(position) {
             self.mark_dead(position, effects);
         }
     }
 
-    /// Removes one pin and leaves the position live. Returns whether that was its last pin.
+    /// Removes one outbox reference to `position` without deleting the record. Returns whether it was the last one.
     pub(crate) fn unpin(&mut self, position: u64) -> bool {
         match self.pin_counts.get_mut(&position) {
             Some(count) if *count > 1 => {
@@ -362,7 +362,7 @@ impl Log {
         found
     }
 
-    /// Records from `position` on: those that `tail_from` returns, or the block in which they start. Skips gaps.
+    /// Reads from `position` on, skipping gaps. Returns in-memory records, or the block that has the next record.
     pub(crate) fn slice(&self, position: u64, max: usize, bytes_max: usize) -> LogSlice {
         let begins_in = self.block_of(position).map(|first| self.block(first));
         match begins_in.or_else(|| self.block_after(position)) {
@@ -434,7 +434,7 @@ impl Log {
         straddling
     }
 
-    /// Marks all unpinned positions dead.
+    /// Deletes all records except those that an outbox refers to.
     pub(crate) fn purge(&mut self, effects: &mut Effects) {
         let straddling = self.expire_through(self.next - 1, effects);
         debug_assert!(
@@ -448,7 +448,7 @@ impl Log {
         effects.dropped.extend(self.blocks());
     }
 
-    /// When the message at `position` was appended, rounded down to the quantum; `None` if it is not in the time index.
+    /// When the record at `position` was appended, rounded down to `quantum_ms`; `None` if not in the time index.
     pub(crate) fn time_of(&self, position: u64) -> Option<Timestamp> {
         let after = self
             .time_index
@@ -459,7 +459,7 @@ impl Log {
         ))
     }
 
-    /// How many positions are live.
+    /// The number of records that have not been deleted, in memory and in blocks.
     #[cfg(test)]
     pub(crate) fn live_count(&self) -> u64 {
         let sealed: u64 = self.blocks.values().map(|meta| u64::from(meta.live)).sum();
@@ -500,7 +500,7 @@ impl Log {
         }
     }
 
-    /// Reads one row that `encode` wrote. Rows arrive in key order. `suffix` is the row's index or position.
+    /// Restores one snapshot row. Rows arrive in key order. `suffix` is the row's index or position.
     pub(crate) fn load(
         &mut self,
         section: u8,

@@ -13,7 +13,7 @@ use prost::Message;
 use crate::proto::{Outcome, ReceiveOutcome, outcome};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
 
-/// A proposer that is idle for this long is evicted. It far exceeds any caller's timeout.
+/// The idle time after which a proposer's cached outcomes are evicted. The limit far exceeds any caller's timeout.
 const PROPOSER_IDLE_MS_MAX: u64 = 600_000;
 /// Maximum number of cached outcomes per proposer, far more than it has proposals in flight. Beyond the limit, the
 /// oldest outcomes are evicted as if the proposer had acknowledged them.
@@ -115,7 +115,7 @@ impl ProposalDedup {
         }
     }
 
-    /// Reads one row of `Table::Proposer` or `Table::Outcome`, in order.
+    /// Restores one snapshot row of `Table::Proposer` or `Table::Outcome`. Rows arrive in key order.
     pub(crate) fn load(
         &mut self,
         table: Table,

@@ -7,10 +7,10 @@
 /// A sort key that determines the delivery order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DeliveryRank {
-    /// All positions up to this one are delivered first.
+    /// The log position after which the message is delivered: all messages up to that position go first.
     pub(crate) after: u64,
-    /// Breaks ties between equal values of `after`, and increases with each returned message. 0 if the message was
-    /// never received, or was returned in data format 1.
+    /// Breaks ties between equal values of `after`, and increases with each requeued message. 0 if the message was
+    /// never received, or was requeued in data format 1.
     pub(crate) sequence: u64,
 }
 
@@ -36,7 +36,7 @@ impl DeliveryRank {
 /// Assigns ranks to messages whose claims have ended.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RankAllocator {
-    /// The last assigned sequence number.
+    /// The `sequence` of the most recently assigned `DeliveryRank`.
     pub(crate) last: u64,
 }
 

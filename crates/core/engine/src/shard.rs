@@ -24,7 +24,7 @@ use queue::{ShardQueue, Side};
 /// entries.
 const EXPIRY_QUANTUM_MS: u64 = 60_000;
 
-/// Sections of a shard's rows in a snapshot, in addition to those of its log.
+/// Key prefixes (sections) that identify the kinds of a shard's snapshot rows, in addition to those of its log.
 pub(crate) const SECTION_SHARD: u8 = 0x01;
 pub(crate) const SECTION_SHARD_STATE: u8 = 0x06;
 
@@ -43,14 +43,14 @@ pub(crate) struct Shard {
     pub(crate) log: Log,
     /// The shard's records in tiered storage, which precede the blocks of `log`.
     pub(crate) tier: ShardTier,
-    /// Positions before this one have expired.
+    /// The trim horizon: the oldest position that has not expired.
     horizon: u64,
     rate_window: RateWindow,
     /// Total bytes ever written, including partition keys. The difference between two readings gives the write rate.
     bytes_written: u64,
     /// The stream queues that read this shard, by ID.
     pub(crate) queues: BTreeMap<u64, ShardQueue>,
-    /// The time of this shard's entry in the partition's `due` timer index.
+    /// The deadline under which this shard is registered in the partition's timer index.
     pub(crate) due: Option<Timestamp>,
 }
 
@@ -197,7 +197,7 @@ impl Shard {
         self.advance_queues(at, effects);
     }
 
-    /// Ends the claims that are due.
+    /// Ends the stream queues' claims whose visibility timeouts have expired.
     pub(crate) fn advance_queues(&mut self, at: Timestamp, effects: &mut Effects) {
         for queue in self.queues.values_mut() {
             queue.advance(at, self.horizon, effects);
@@ -348,7 +348,7 @@ mod tests {
     #[test]
     fn retention_expires_records_by_whole_minutes() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
-        // Two records in one minute and one in the next. The second record fills a block.
+        // Put two records in the first minute, and one in the next. The second record fills a block.
         put(&mut shard, 1_000, &[200_000, 100_000], &mut fx);
         put(&mut shard, 61_000, &[10], &mut fx);
         assert_eq!(fx.sealed.len(), 1);

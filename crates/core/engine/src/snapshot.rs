@@ -17,7 +17,7 @@ use thiserror::Error;
 use crate::compatibility;
 use crate::format::Format;
 
-/// A row of small entries ends once it reaches this size.
+/// The target size of a snapshot row that packs many small entries. A new row starts once this size is reached.
 pub(crate) const ROW_BYTES: usize = 32 * 1024;
 
 /// The row size for data that can fill a node's memory. The checkpoint store's cache can evict only pages of small rows
@@ -32,21 +32,21 @@ const QUEUE_KEY_BYTES: usize = 18;
 pub(crate) enum Table {
     /// One row: the format version, the partition ID and the last timestamp.
     Header = 0x01,
-    /// By origin: the deduplication state of a proposer.
+    /// The deduplication state of a proposer, keyed by its ID.
     Proposer = 0x02,
-    /// By origin and sequence: cached outcomes.
+    /// The cached outcomes of a proposal, keyed by proposer ID and sequence number.
     Outcome = 0x03,
-    /// By queue: when it was dropped.
+    /// The time at which a queue was dropped, keyed by queue ID.
     Dropped = 0x04,
-    /// By destination partition: the next item number of its outbox.
+    /// The last assigned item number of an outbox, keyed by destination partition.
     Outbox = 0x05,
-    /// By destination, number: an outbox item.
+    /// An outbox item, keyed by destination partition and item number.
     OutboxItem = 0x06,
-    /// By source partition: the highest outbox item number that was applied.
+    /// The highest applied outbox item number, keyed by source partition.
     Inbox = 0x07,
-    /// By token: a recently completed transaction.
+    /// A recently completed table transaction, keyed by its idempotency token.
     Transaction = 0x08,
-    /// By due time, first id, shard: objects to delete from tiered storage.
+    /// Objects to delete from tiered storage, keyed by due time, first object ID and shard.
     Deletion = 0x09,
     /// The state of queues, shards and tables, by ID, section and suffix.
     Queue = 0x10,
@@ -172,7 +172,8 @@ impl QueueRows<'_> {
         }
     }
 
-    /// Like [`Self::put_all`] with [`Writer::bytes`], in small rows. A large entry is not copied, but sliced into continuation rows.
+    /// Packs length-prefixed byte strings into small rows of `section`. A large entry is sliced into continuation rows
+    /// instead of being copied.
     pub(crate) fn put_all_sliced<'e>(
         &mut self,
         section: u8,
@@ -365,7 +366,7 @@ mod tests {
         fn sliced_entries_are_restored_from_small_rows(
             sizes in prop::collection::vec((0..4_usize, 0..3_usize), 0..12),
         ) {
-            // Lengths near multiples of the row size.
+            // Generate entries whose lengths are near multiples of the row size.
             let entries: Vec<Bytes> = sizes
                 .into_iter()
                 .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())

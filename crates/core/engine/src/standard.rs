@@ -39,16 +39,17 @@ use crate::proto::{
 use crate::transfer::hash_u64;
 use crate::view::{Counts, MessageView};
 use delayed::Delayed;
+use returned::Returned;
 use send_times::OriginalSendTimes;
 
 pub(crate) use ready::Ranges;
 use ready::{PickedMessage, ReceiveHistory};
 use tenants::{TenantId, TenantQueues};
 
-/// Maximum delay, in milliseconds.
+/// Maximum delivery delay of a message, in milliseconds.
 const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
-/// A claim of a message, which lasts until `visible_at`.
+/// The claim on an in-flight message, which expires at `visible_at`.
 #[derive(Clone, Copy, Debug)]
 struct ClaimState {
     visible_at: Timestamp,
@@ -65,7 +66,7 @@ pub(crate) struct StandardQueue {
     /// The ready messages, by tenant (the message group, for fair queuing).
     tenants: TenantQueues,
     claims: BTreeMap<u64, ClaimState>,
-    /// The claims by the time at which they end.
+    /// (visibility deadline, position) of each in-flight message, earliest first.
     timers: BTreeSet<(Timestamp, u64)>,
     delayed: Delayed,
     /// The original send times of dead letters, which determine their expiry.
@@ -301,8 +302,8 @@ impl StandardQueue {
         context.effects.add_expired(context.queue, expired);
     }
 
-    /// Removes every message up to `through` from the index. `from` is the start of a partly expired block, if any. The
-    /// log cannot expire that block's records itself, so they are marked dead here.
+    /// Removes every message up to position `through` from the index. `from` is the start of a partly expired block, if
+    /// any. The log cannot expire part of a block, so this function marks the block's expired records dead.
     fn remove_through(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -402,12 +403,12 @@ impl StandardQueue {
         self.claims.contains_key(&position) || self.tenants.is_ready(group, position)
     }
 
-    /// The lowest ready position.
+    /// The log position of the oldest ready message.
     pub(crate) fn oldest_ready(&self) -> Option<u64> {
         self.tenants.lowest()
     }
 
-    /// Up to `max` ready positions, for `take`, in order.
+    /// The sorted positions of up to `max` ready messages, which a move task then removes with `take`.
     pub(crate) fn peek_ready(&self, max: usize) -> Vec<u64> {
         self.tenants.peek(max)
     }
@@ -424,8 +425,8 @@ impl StandardQueue {
         waiting.collect()
     }
 
-    /// Removes a message from the index for a move, and leaves its record live. With `generation` 0 the message must be
-    /// ready, otherwise claimed with that generation. Returns `false` if it is not.
+    /// Removes a message that is moving to another queue from the index, but not from the log. Returns `false` unless
+    /// it is in flight with a receive count of `generation`, or is ready and `generation` is 0.
     pub(crate) fn take(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -442,7 +443,7 @@ impl StandardQueue {
         self.end_claim(context, position)
     }
 
-    /// Removes a ready message, whose record stays live. Returns `false` if the group has no such message.
+    /// Removes a ready message from the index, but not from the log. Returns `false` if it is not in the group.
     pub(crate) fn remove_ready(&mut self, group: &str, position: u64) -> bool {
         let tenant = self.tenants.find(group);
         tenant.is_some_and(|tenant| self.tenants.remove(tenant, position))

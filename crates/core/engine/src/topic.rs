@@ -36,7 +36,7 @@ const EXPIRY_QUANTUM_MS: u64 = 60_000;
 /// replica. A single command may exceed the limit.
 pub(crate) const OUTBOX_ITEMS_MAX: usize = 500_000;
 
-/// Sections of a topic's rows in a snapshot, in addition to those of its log.
+/// Key prefixes (sections) that identify the kinds of a topic's snapshot rows, in addition to those of its log.
 pub(crate) const SECTION_CONFIG: u8 = 0x00;
 pub(crate) const SECTION_STATE: u8 = 0x01;
 pub(crate) const SECTION_REPLAYS: u8 = 0x06;
@@ -50,9 +50,9 @@ const SECTION_FAN_OUTS: u8 = 0x09;
 struct ReplayState {
     /// The replay's sequence number within the subscription.
     replay: u64,
-    /// The first position that the replay has not reached; 0 until a step has set its start.
+    /// The next archive position to resend; 0 until a `Replay` command has set the start position.
     next: u64,
-    /// Messages from this position on were not sent directly: the replay has to send them.
+    /// The first position that was published during the replay. The replay delivers all messages from there on.
     live_from: u64,
     is_done: bool,
 }
@@ -84,7 +84,7 @@ pub(crate) struct Topic {
     replays: BTreeMap<u64, ReplayState>,
     /// The unfinished fan-outs, by message position.
     pub(crate) fan_outs: BTreeMap<u64, FanOut>,
-    /// The time of this topic's entry in the partition's `due` timer index.
+    /// The deadline under which this topic is registered in the partition's timer index.
     pub(crate) due: Option<Timestamp>,
 }
 
@@ -187,7 +187,8 @@ impl Topic {
         }
     }
 
-    /// Appends each variant that a destination or the archive needs, and an outbox item for each destination.
+    /// Stores each rendering of the payload that a destination or the archive needs, and one outbox item per
+    /// destination.
     fn append(
         &mut self,
         at: Timestamp,
@@ -230,7 +231,7 @@ impl Topic {
     }
 
     /// Whether a replay of the destination's subscription will deliver the next message. A replay that is not known
-    /// here yet starts now, and its first step will set its start position.
+    /// here yet starts now, and its first `Replay` command will set its start position.
     fn defers_to_replay(&mut self, to: &Destination) -> bool {
         let known = self.replays.get(&to.subscription).copied();
         let is_known = known.is_some_and(|known| known.replay >= to.replay);
@@ -254,7 +255,7 @@ impl Topic {
         }
     }
 
-    /// Removes one pin from a position. Removing the last marks the position dead, unless the archive retains it.
+    /// Removes one reference to a record. Removing the last one deletes the record, unless the archive retains it.
     pub(crate) fn release_pin(
         &mut self,
         position: u64,
@@ -267,7 +268,7 @@ impl Topic {
         }
     }
 
-    /// Starts a replay, or executes its next step.
+    /// Starts an archive replay to a subscription, or adds its next batch of messages to the outbox.
     pub(crate) fn replay(&mut self, c: Replay, out: &mut OutboxContext<'_>) -> ReplayOutcome {
         if c.remove {
             self.replays.remove(&c.subscription);
@@ -344,7 +345,7 @@ impl Topic {
             .min()
     }
 
-    /// The archive, viewed as a shard's log.
+    /// Describes the topic's archive as a `ShardView`, so that it can be read like a shard.
     pub(crate) fn view(&self) -> ShardView {
         let next = self.log.next_position();
         ShardView {
@@ -402,7 +403,7 @@ impl Topic {
         });
     }
 
-    /// Reads one row that `encode` wrote, except the first, which is the configuration.
+    /// Restores one snapshot row. The caller handles the first row, which is the topic's configuration.
     pub(crate) fn load(
         &mut self,
         section: u8,
@@ -463,7 +464,7 @@ impl Topic {
     }
 }
 
-/// Appends the message's position to the destination's suffix, if the destination requests it.
+/// Appends the message's position to the bytes that follow the payload (`suffix`), if the destination requests it.
 fn append_position_to_suffix(mut to: Destination, number: u64) -> Destination {
     if to.numbered {
         to.suffix = [&to.suffix[..], &number.to_le_bytes()].concat().into();

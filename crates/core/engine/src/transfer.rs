@@ -36,12 +36,12 @@ pub struct OutboxItem {
 pub enum OutboxKind {
     /// The message reached its receive limit.
     DeadLetter {
-        /// Its receive count.
+        /// The message's receive count in the source queue.
         received_before: u32,
-        /// The time of its first receive; 0 if the partition's format does not record it.
+        /// The time of the message's first receive; 0 if the partition's format does not record it.
         first_received_at: Timestamp,
     },
-    /// A move task moves it, as a new message.
+    /// A move task moves the message, which gets a new ID at the destination.
     Move {
         /// The new message's id, 16 bytes.
         message_id: Bytes,
@@ -50,8 +50,8 @@ pub enum OutboxKind {
     Publish {
         /// Appended to the payload at the destination.
         suffix: Bytes,
-        /// Whether the record is the first of the message's payload variants, which is the one that the archive
-        /// retains.
+        /// Whether the record is the first of the message's per-destination payloads. The topic's archive retains only
+        /// the first.
         is_first_variant: bool,
     },
 }
@@ -172,7 +172,7 @@ impl Shipment {
         self.arriving_bytes
     }
 
-    /// The number of the last item; 0 if the shipment is empty.
+    /// The sequence number of the last outbox item in the shipment; 0 if it is empty.
     pub fn through(&self) -> u64 {
         self.deliver.items.last().map_or(0, |item| item.number)
     }
@@ -224,7 +224,7 @@ pub(crate) fn hash_u64(position: u64) -> u64 {
 
 /// Hashes a message group's name.
 pub(crate) fn hash_group(group: &str) -> u64 {
-    // FNV-1a, then mixed: the same on every platform and in every version.
+    // FNV-1a followed by `hash_u64` gives the same result on every platform and in every version.
     let fnv = group
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
@@ -305,7 +305,7 @@ impl Transfers {
         self.drop_records(queue, &(0..u64::MAX));
     }
 
-    /// The number of the last item that was added for `to`.
+    /// The sequence number of the last item that was added to the outbox for partition `to`.
     pub(crate) fn last_number(&self, to: PartitionId) -> u64 {
         self.outboxes.get(&to).map_or(0, |outbox| outbox.last)
     }
@@ -344,7 +344,7 @@ impl Transfers {
         })
     }
 
-    /// How many items there are for `to`.
+    /// The number of pending outbox items for partition `to`.
     pub(crate) fn len(&self, to: PartitionId) -> usize {
         self.outboxes.get(&to).map_or(0, |o| o.items.len())
     }
@@ -371,7 +371,7 @@ impl Transfers {
         self.inbox.iter().map(|(source, mark)| (*source, *mark))
     }
 
-    /// The highest number applied from `source`.
+    /// The highest outbox item number that was applied from partition `source`.
     pub(crate) fn applied_from(&self, source: PartitionId) -> u64 {
         self.inbox.get(&source).copied().unwrap_or(0)
     }

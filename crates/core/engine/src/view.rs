@@ -8,7 +8,7 @@ use crate::proto;
 /// How many messages a queue holds in this partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Messages that are neither claimed nor delayed. As in AWS, this includes the messages of blocked FIFO groups.
+    /// Messages that are neither claimed nor delayed. As in AWS, this includes FIFO messages behind an in-flight one.
     pub ready: u64,
     /// Claimed messages.
     pub in_flight: u64,
@@ -47,7 +47,7 @@ impl QueueView {
 pub enum Selection {
     /// Neither in flight nor delayed.
     Available = 0,
-    /// Received, and not yet deleted or returned.
+    /// Received and not yet deleted, with a visibility timeout that has not expired.
     InFlight = 1,
     /// Sent with a delay that has not ended.
     Delayed = 2,
@@ -66,7 +66,7 @@ pub struct MessageView {
     pub receive_count: u32,
     /// The time of the first receive; zero if there was none.
     pub first_received_at: Timestamp,
-    /// The end of its visibility timeout, or of its delay if `receive_count` is 0.
+    /// The end of the message's visibility timeout, or of its delay if `receive_count` is 0.
     pub visible_at: Option<Timestamp>,
     /// The number of later messages in its FIFO group that this message blocks.
     pub blocked_messages: u64,
@@ -75,9 +75,9 @@ pub struct MessageView {
 /// Where a message's payload is.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Location {
-    /// In memory, as this record.
+    /// The payload is in memory, in this record.
     Tail(proto::Record),
-    /// In this block, unless it was deleted before the block was sealed.
+    /// The payload is in this block on disk, unless the message was deleted before the block was written.
     Block(BlockRef),
 }
 
@@ -86,7 +86,7 @@ pub enum Location {
 pub struct ShardView {
     /// The version of the current configuration.
     pub config_version: u64,
-    /// The oldest position that may be read; `next` if there is none.
+    /// The trim horizon: the oldest position that may be read; `next` if there is none.
     pub horizon: u64,
     /// The position that the next record gets.
     pub next: u64,

@@ -2,7 +2,7 @@
 //!
 //! An attempt can be retried within five minutes of its first receive, as long as all its claims are active and
 //! unchanged. The queue invalidates the attempt as soon as one of its messages is deleted, changed, expired or
-//! returned, so there are never more attempts than claims.
+//! requeued, so there are never more attempts than claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    /// The positions that the attempt returned, if it can be retried.
+    /// The log positions of the messages that a receive attempt delivered, if the attempt can still be retried.
     pub(super) fn positions(&self, key: &AttemptKey) -> Option<Vec<u64>> {
         Some(self.by_key.get(key)?.positions.clone())
     }
@@ -77,7 +77,7 @@ impl Attempts {
         }
     }
 
-    /// Every attempt, for a snapshot.
+    /// Iterates over all receive attempts, for writing a snapshot.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&AttemptKey, &Attempt)> {
         self.by_key.iter()
     }

@@ -67,11 +67,11 @@ pub(crate) struct Deduplication {
     numbers: HashTable<u32>,
     /// The sequence number of `entries[0]`.
     first_number: u32,
-    /// The number of entries with a nonzero `Entry::tag`.
+    /// The number of entries that store a hash of their message group.
     tagged_count: usize,
 }
 
-/// Keys are normally hashes already. Mixing the two halves also distributes other keys well.
+/// Hashes a key for the hash table. Keys are normally hashes already, but mixing both halves also spreads other keys.
 fn hash_of(key: &Key) -> u64 {
     let number = u128::from_le_bytes(*key);
     // The casts truncate on purpose: they extract the upper and the lower half.
@@ -106,7 +106,7 @@ impl Deduplication {
         self.tagged_count > 0
     }
 
-    /// The group tag (`Entry::tag`) of every entry, in the order of [`Self::iter`].
+    /// The message group hash of every entry (0 if it has none), in the order of [`Self::iter`].
     pub(crate) fn tags(&self) -> impl Iterator<Item = u64> {
         self.entries.iter().map(|entry| entry.tag)
     }
@@ -135,7 +135,7 @@ impl Deduplication {
 
     fn push(&mut self, at: Timestamp, key: Key, first: FirstSend, tag: u64) {
         let Ok(index) = u32::try_from(self.entries.len()) else {
-            return; // no machine reaches four billion sends in five minutes
+            return; // the `u32` index overflows only at four billion sends in five minutes
         };
         let number = self.first_number.wrapping_add(index);
         self.entries.push_back(Entry { key, first, tag });
@@ -191,7 +191,7 @@ impl Deduplication {
         )
     }
 
-    /// Every entry, in order of time, for a snapshot.
+    /// Iterates over all deduplication entries in send order, for writing a snapshot.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &Key, &FirstSend)> {
         let times = self
             .buckets
@@ -215,7 +215,7 @@ impl Deduplication {
         self.restore_tagged(0, r)
     }
 
-    /// Reads the next entry from a snapshot row, after the caller has read its group tag.
+    /// Reads the next entry from a snapshot row, after the caller has read its message group hash.
     pub(crate) fn restore_tagged(
         &mut self,
         tag: u64,
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_works_after_sequence_numbers_wrap_around() {
+    fn entries_are_found_after_sequence_numbers_wrap_around() {
         let mut table = Deduplication {
             first_number: u32::MAX - 500,
             ..Default::default()

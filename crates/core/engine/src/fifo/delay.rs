@@ -19,12 +19,12 @@ const SEND_TIME_PRECISION_MS: u64 = 1_000;
 /// The maximum delay. Older send times are not needed.
 const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
-/// Consecutive messages with the same send time: the positions from `first` up to the next run's `first`.
+/// Consecutive messages with the same send time: the positions from `first` up to the next range's `first`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SendTimeRun {
     first: u64,
     sent_at: Timestamp,
-    /// The number of waiting messages in the run.
+    /// The number of waiting messages in this range of positions.
     waiting: u64,
 }
 
@@ -33,7 +33,7 @@ pub(super) struct SendTimeRun {
 pub(super) struct Delay {
     runs: VecDeque<SendTimeRun>,
     visible_below: u64,
-    /// The number of waiting messages from `visible_below` on.
+    /// The number of waiting messages at or after position `visible_below`.
     delayed: u64,
 }
 
@@ -132,7 +132,7 @@ impl Delay {
         before..self.visible_below
     }
 
-    /// When `refresh` will make more messages visible.
+    /// The time at which the next delayed messages become visible.
     pub(super) fn next_due(&self, delay_ms: u64) -> Option<Timestamp> {
         let run = self.runs_in(self.visible_below..u64::MAX).next()?;
         Some(run.sent_at.plus_millis(delay_ms))
@@ -161,12 +161,12 @@ impl Delay {
         self.runs.iter()
     }
 
-    /// Restores `visible_below`; called before the runs are restored.
+    /// Restores the first delayed position from a snapshot. Must be called before the send times are restored.
     pub(super) fn restore_visible_below(&mut self, position: u64) {
         self.visible_below = position;
     }
 
-    /// Reads the next run that [`SendTimeRun::write`] wrote. Its `waiting` count is rebuilt as the groups are restored.
+    /// Reads one [`SendTimeRun`] from a snapshot row. Its `waiting` count is rebuilt as the groups are restored.
     pub(super) fn restore_run(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         let run = SendTimeRun {
             first: r.u64()?,

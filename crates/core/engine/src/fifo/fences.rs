@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use super::dedup::Key;
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
-/// Maximum number of per-ID fences. An eviction removes the lower half, and the rest should cover all sends in flight.
+/// Maximum number of deduplication IDs with their own fencing token. Beyond it, the lower half of the tokens is
+/// evicted. The other half should be enough for all sends in flight.
 const FENCES_MAX: usize = 16_384;
 
 pub(super) const SECTION_DEFAULT_FENCE: u8 = 0x8a;
@@ -17,7 +18,7 @@ pub(super) const SECTION_FENCES: u8 = 0x8b;
 #[derive(Debug, Default)]
 pub(super) struct Fences {
     default_fence: u64,
-    /// Only the fences above `default_fence`.
+    /// The highest fencing token of each deduplication ID, if it exceeds `default_fence`.
     by_id: BTreeMap<Key, u64>,
 }
 

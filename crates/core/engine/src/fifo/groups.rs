@@ -3,10 +3,10 @@
 //! Invariants of each group:
 //! - it has a waiting or in-flight message (otherwise it is removed),
 //! - its waiting positions are sorted, and so are its in-flight positions,
-//! - its first waiting position, if any, is in exactly one of `free` (no earlier message is in flight) and `blocked`,
-//! - it is in `order` if it is free and its first message is not delayed.
+//! - its first waiting position, if any, is in `blocked` if an earlier message is in flight, or else in `free`,
+//! - it is in `order` if it is unblocked and its first message is not delayed.
 //!
-//! Groups are served round-robin: a group that becomes free again is ranked after all waiting messages (`rank.rs`).
+//! Groups are served round-robin: a group that becomes unblocked is ranked after all waiting messages (`rank.rs`).
 //!
 //! Group numbers are reused, so they depend on past commands. They never leave `fifo` or appear in a snapshot.
 
@@ -25,8 +25,8 @@ struct Group {
     waiting: VecDeque<u64>,
     /// The in-flight positions, sorted. Usually just the few that one receive has claimed.
     in_flight: Vec<u64>,
-    /// The group's delivery rank. It is the default if the group is blocked or was never served, and always in data
-    /// format 1.
+    /// The group's sort key in the round-robin delivery order. Unset (the default) while the group waits for an
+    /// in-flight message, before its first receive, and always in data format 1.
     rank: DeliveryRank,
 }
 
@@ -135,7 +135,7 @@ impl Groups {
         }
     }
 
-    /// The oldest waiting position, blocked or not.
+    /// The log position of the oldest waiting message in any group, even if it waits behind an in-flight message.
     pub(super) fn first_waiting(&self) -> Option<u64> {
         let first = |heads: &BTreeMap<u64, GroupNumber>| heads.first_key_value().map(|(p, _)| *p);
         first(&self.free)
@@ -157,8 +157,8 @@ impl Groups {
         self.free.range(range).map(|(_, group)| *group)
     }
 
-    /// The lowest `max` waiting positions in the range, blocked or not. Stops scanning at the first group that starts
-    /// after all positions found so far, once there are `max` of them.
+    /// The lowest `max` positions of waiting messages in `range`, across all groups. Once `max` are found, the scan
+    /// stops at the first group that starts after all of them.
     pub(super) fn waiting_in(&self, range: std::ops::Range<u64>, max: usize) -> BTreeSet<u64> {
         let mut found = BTreeSet::<u64>::new();
         for heads in [&self.free, &self.blocked] {
@@ -200,7 +200,7 @@ impl Groups {
         self.get(group).end()
     }
 
-    /// The group's unblocked positions below `end`.
+    /// The positions below `end` of the group's waiting messages that precede all its in-flight messages.
     pub(super) fn claimable_below(
         &self,
         group: GroupNumber,
@@ -269,8 +269,8 @@ impl Groups {
         true
     }
 
-    /// Returns an in-flight message to its position in its group. If that frees the group, the group is ranked after
-    /// position `after`, or by its first message if `after` is 0.
+    /// Requeues an in-flight message at its position in its group. If that unblocks the group, the group is served
+    /// after log position `after`, or at the position of its first message if `after` is 0.
     pub(super) fn return_message(&mut self, number: GroupNumber, position: u64, after: u64) {
         let was_free = self.get(number).is_free();
         self.unindex(number);
@@ -283,8 +283,8 @@ impl Groups {
         self.index(number);
     }
 
-    /// Removes the in-flight message at `position`. Returns whether the group still exists. For `after` see
-    /// `return_message`.
+    /// Removes the in-flight message at `position`. Returns whether the group still exists. If the removal unblocks the
+    /// group, `after` sets its delivery order, as in `return_message`.
     pub(super) fn end_claim(&mut self, number: GroupNumber, position: u64, after: u64) -> bool {
         let was_free = self.get(number).is_free();
         self.unindex(number);
@@ -293,7 +293,7 @@ impl Groups {
         self.index_or_remove(number)
     }
 
-    /// Assigns a rank to a group that has just become free.
+    /// Assigns a position in the delivery order to a group that has just become unblocked.
     fn update_rank(&mut self, number: GroupNumber, was_free: bool, after: u64) {
         if !was_free && self.get(number).is_free() {
             self.get_mut(number).rank = self.rank_allocator.next(after);
@@ -339,14 +339,14 @@ impl Groups {
             .map(|(name, number)| (&**name, &self.get(*number).waiting))
     }
 
-    /// The groups that have a non-default rank, in name order.
+    /// The name and delivery rank of each group that was assigned a rank, in name order.
     pub(super) fn ranks(&self) -> impl Iterator<Item = (&str, DeliveryRank)> + '_ {
         let ranks = self.by_name.iter();
         let ranks = ranks.map(|(name, number)| (&**name, self.get(*number).rank));
         ranks.filter(|(_, rank)| *rank != DeliveryRank::default())
     }
 
-    /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is free.
+    /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is unblocked.
     pub(super) fn restore_rank(&mut self, name: &str, rank: DeliveryRank) -> bool {
         let Some(number) = self.by_name.get(name).copied() else {
             return false;
@@ -357,12 +357,12 @@ impl Groups {
         self.get(number).is_free()
     }
 
-    /// The last assigned rank sequence number.
+    /// The sequence number of the most recently assigned `DeliveryRank`.
     pub(super) fn last_sequence(&self) -> u64 {
         self.rank_allocator.last
     }
 
-    /// Restores the last assigned rank sequence number from a snapshot.
+    /// Restores the sequence number of the most recently assigned `DeliveryRank` from a snapshot.
     pub(super) fn restore_last_sequence(&mut self, last: u64) {
         self.rank_allocator.last = last;
     }
@@ -410,7 +410,7 @@ impl Groups {
         number
     }
 
-    /// Removes a group from `free` and `order`, or from `blocked`. Call before changing the group.
+    /// Removes a group from the indexes `free`, `blocked` and `order`. Call before changing the group.
     fn unindex(&mut self, number: GroupNumber) {
         let group = self.get(number);
         let (is_free, rank) = (group.is_free(), group.rank);
@@ -425,7 +425,7 @@ impl Groups {
         }
     }
 
-    /// Inserts a group into `free` and `order`, or into `blocked`. Call after changing the group.
+    /// Adds a group to the indexes `free` and `order`, or to `blocked`. Call after changing the group.
     fn index(&mut self, number: GroupNumber) {
         let group = self.get_mut(number);
         let is_free = group.is_free();

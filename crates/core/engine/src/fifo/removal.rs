@@ -3,7 +3,7 @@
 use super::FifoQueue;
 
 impl FifoQueue {
-    /// Removes a ready message, whose record stays live. Returns `false` if the group has no such message.
+    /// Removes a ready message from the index, but not from the log. Returns `false` if it is not in the group.
     pub(crate) fn remove_ready(&mut self, group: &str, position: u64) -> bool {
         if position >= self.delay.visible_below() || !self.groups.remove_waiting(group, position) {
             return false;

@@ -9,7 +9,7 @@ use super::FifoQueue;
 use crate::command_context::CommandContext;
 use crate::proto::{ClaimResolution, Hold, Resolution};
 
-/// Counts the retried receives that share the claim of one generation and have not released it yet.
+/// Counts the retries of a receive request that share its claim on a message and have not released the claim yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ClaimRetries {
     pub(super) generation: u32,
@@ -29,7 +29,7 @@ impl ClaimRetries {
         };
     }
 
-    /// Subtracts one request. Returns `false` if no other request shares the claim.
+    /// Records that one receive request released the claim. Returns `false` if no other request shares the claim.
     fn remove(&mut self, generation: u32) -> bool {
         let is_shared = self.generation == generation && self.count > 0;
         self.count -= u32::from(is_shared);
@@ -39,14 +39,14 @@ impl ClaimRetries {
 
 impl FifoQueue {
     /// Confirms or releases a claim, unless the message was received again. The caller must `advance` afterwards,
-    /// because the claim may now be due.
+    /// because the claim's visibility timeout may now have expired.
     pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
         let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {
             return;
         };
         let (position, generation) = (receipt.position, receipt.generation);
         let is_undelivered = change.resolution() != Resolution::Confirm;
-        // Another request still shares the claim and may also fail to deliver it, so the claim and its hold remain.
+        // Leave the claim and its extension unchanged while another request shares it and may also fail to deliver.
         if is_undelivered
             && self
                 .retries_mut(position)

@@ -2,16 +2,16 @@
 //!
 //! ```text
 //! 0x80  one row: the first delayed position
-//! 0x81  runs of send times: first position, time
+//! 0x81  ranges of positions with the same send time: first position, time
 //! 0x82  groups by name, each in entries of up to POSITIONS_PER_ENTRY: name, count, first waiting
 //!       position, distances to the next ones
 //! 0x83  messages in flight, by position
 //! 0x84  messages that were received and are waiting again, by position
 //! 0x85  deduplication ids, by time
 //! 0x86  receive attempts, by key
-//! 0x87  ranks of groups that were served and are free again, by name
+//! 0x87  delivery ranks of groups that were served and are unblocked again, by name
 //! 0x88  one row: the last assigned rank sequence number, if any
-//! 0x89  replaces 0x85 if any id has a group tag: the tag, then the same fields (format 5)
+//! 0x89  replaces 0x85 if any id has a group hash: the hash, then the same fields (format 5)
 //! 0x8a  one row: the default fence, if any (format 5)
 //! 0x8b  fences, by deduplication id (format 5)
 //! 0x8c  the positions of claims whose visibility timeout a client set explicitly (format 6)
@@ -46,7 +46,7 @@ const SECTION_CLAIM_RETRIES: u8 = 0x8d;
 const POSITIONS_PER_ENTRY: usize = 1_000;
 
 impl FifoQueue {
-    /// Writes the rows of sections 0x80-0xbf.
+    /// Writes the queue's state to a snapshot, in the key sections 0x80-0xbf.
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         let mut head = Writer::default();
         head.u64(self.delay.visible_below());
@@ -125,7 +125,7 @@ impl FifoQueue {
         });
     }
 
-    /// Reads one row that `encode` wrote. Rows arrive in order of section and suffix.
+    /// Restores one snapshot row. Rows arrive in order of section and suffix.
     pub(crate) fn load(&mut self, section: u8, value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "FIFO queue");
         while !r.is_empty() {

@@ -53,8 +53,8 @@ impl FifoQueue {
         }
     }
 
-    /// Returns the message that was sent with this queue-wide deduplication ID. If there is none, raises the ID's fence
-    /// to `token` (`fences.rs`).
+    /// Returns the message that was sent with this queue-wide deduplication ID. If there is none, raises the ID's
+    /// fencing token to `token`, so that sends with older tokens are rejected (`fences.rs`).
     pub(crate) fn fence(
         &mut self,
         at: Timestamp,
@@ -73,7 +73,7 @@ impl FifoQueue {
         }
     }
 
-    /// The highest fence among the messages' deduplication ids.
+    /// The highest fencing token that is recorded for any of the messages' deduplication IDs.
     pub(crate) fn highest_fence(&self, messages: &[NewMessage]) -> u64 {
         let keys = messages
             .iter()

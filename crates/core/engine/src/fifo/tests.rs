@@ -178,7 +178,7 @@ fn receive_drains_one_group_before_the_next() {
 }
 
 #[test]
-fn send_to_group_with_in_flight_message_is_blocked() {
+fn message_is_not_delivered_while_its_group_has_one_in_flight() {
     let mut harness = Harness::new();
     harness.send("a");
     assert_eq!(harness.woken, 1);
@@ -218,7 +218,7 @@ fn extended_claim_blocks_later_messages_of_its_group() {
 }
 
 #[test]
-fn returned_first_message_of_batch_is_redelivered_without_later_ones() {
+fn requeued_first_message_of_batch_is_redelivered_without_later_ones() {
     let mut harness = Harness::new();
     for group in ["a", "a", "a", "b"] {
         harness.send(group);

@@ -40,8 +40,8 @@ impl<'a> Footprint<'a> {
 }
 
 impl Log {
-    /// The blocks that have a dead record and at most `live_percent_max` percent live positions, with their live
-    /// counts.
+    /// The blocks that contain deleted records and are at most `live_percent_max` percent full, each with its number of
+    /// remaining records.
     pub(crate) fn sparse_blocks(
         &self,
         live_percent_max: u64,

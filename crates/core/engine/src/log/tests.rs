@@ -18,7 +18,7 @@ fn append(log: &mut Log, count: u64, bytes: usize, at_ms: u64, fx: &mut Effects)
     }
 }
 
-/// A log with sealed blocks of three records each: positions 1-3, 4-6, ...
+/// Creates a log with `blocks` blocks of three records each: positions 1-3, 4-6, and so on.
 fn with_blocks(blocks: u64) -> Log {
     let mut log = Log::new(Q);
     for i in 0..blocks {

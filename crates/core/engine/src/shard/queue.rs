@@ -24,13 +24,13 @@ use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::standard::Ranges;
 use crate::view::Counts;
 
-/// Sections of a shard's rows in a snapshot. Each entry starts with its queue's ID.
+/// Snapshot section with each queue's count of expired records. In all sections, an entry starts with its queue's ID.
 pub(crate) const SECTION_EXPIRED: u8 = 0xc0;
-/// Ranges of positions that were never received: first, end.
+/// Snapshot section with the ranges of positions that were never received. Fields: first, end.
 const SECTION_UNRECEIVED: u8 = 0xc1;
-/// Records whose claim ended: side, position, receive history.
+/// Snapshot section with the requeued records. Fields: dead-letter flag, position, receive history.
 const SECTION_RETURNED: u8 = 0xc2;
-/// Claims: side, position, visible at, receive history.
+/// Snapshot section with the claims. Fields: dead-letter flag, position, visibility deadline, receive history.
 const SECTION_CLAIMS: u8 = 0xc3;
 
 /// Whether a command addresses the queue or its dead-letter queue.
@@ -43,7 +43,7 @@ pub(crate) enum Side {
 }
 
 impl Side {
-    /// The queue ID that receivers use for this side.
+    /// The ID by which receivers address the queue (`queue`) or its dead-letter queue (`queue + 1`).
     pub(crate) fn id(self, queue: u64) -> QueueId {
         QueueId(match self {
             Self::Live => queue,
@@ -55,10 +55,10 @@ impl Side {
 /// The receive count and first receive time of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ReceiveHistory {
-    /// The total number of receives, which is the generation of the latest receipt.
+    /// The total number of times that the record was received. Its latest receipt handle carries this number.
     generation: u32,
-    /// The generation at which the record was last restored from the dead-letter queue. Receives up to it do not count
-    /// toward the receive limit, and their receipts are invalid.
+    /// The total number of receives when the record was last restored from the dead-letter queue. Those receives do not
+    /// count toward the receive limit, and their receipts are invalid.
     restored_generation: u32,
     first_received_at: Timestamp,
 }
@@ -80,7 +80,7 @@ impl ReceiveHistory {
         self.generation.saturating_sub(self.restored_generation)
     }
 
-    /// Whether the receipt was issued since the record was last restored.
+    /// Whether the receipt was issued since the record was last restored from the dead-letter queue.
     fn accepts_receipt(self, receipt: &ReceiptRef) -> bool {
         self.restored_generation < receipt.generation && receipt.generation <= self.generation
     }
@@ -99,7 +99,7 @@ struct Records {
     unreceived: Ranges,
     returned: BTreeMap<u64, ReceiveHistory>,
     claims: BTreeMap<u64, ClaimState>,
-    /// The claims by the time at which they end.
+    /// (visibility deadline, position) of each in-flight record, earliest first.
     timers: BTreeSet<(Timestamp, u64)>,
 }
 
@@ -118,7 +118,7 @@ impl Records {
         self.history(position).is_some() || self.unreceived.contains(position)
     }
 
-    /// Removes a claimed or returned record.
+    /// Removes an in-flight or requeued record.
     fn remove_received(&mut self, position: u64) {
         if let Some(claim) = self.claims.remove(&position) {
             self.timers.remove(&(claim.visible_at, position));
@@ -234,7 +234,7 @@ impl ShardQueue {
         max > 0 && history.receive_count() >= max
     }
 
-    /// Returns a record whose claim has ended to its side, or dead-letters it if it is at the receive limit.
+    /// Makes a record visible again after its claim has ended, or dead-letters it if it is at the receive limit.
     fn return_record(
         &mut self,
         side: Side,
@@ -251,7 +251,7 @@ impl ShardQueue {
         effects.add_wake(to.id(self.config.queue), 1);
     }
 
-    /// Claims up to `receive.messages_max` records: returned ones first, then by position. `None` at the in-flight
+    /// Claims up to `receive.messages_max` records: requeued ones first, then by position. `None` at the in-flight
     /// limit.
     pub(crate) fn receive(
         &mut self,
@@ -435,7 +435,7 @@ impl ShardQueue {
         }
     }
 
-    /// Ends the claims that are due by `at`, and removes the records before the log's horizon.
+    /// Ends the claims that have expired by `at`, and removes the records before the shard's trim horizon.
     pub(crate) fn advance(&mut self, at: Timestamp, horizon: u64, effects: &mut Effects) {
         let through = horizon.saturating_sub(1);
         let expired = self.live.expire_through(through) + self.dead.expire_through(through);
@@ -476,7 +476,7 @@ impl ShardQueue {
     }
 }
 
-/// Writes the rows of a shard's queues.
+/// Writes the state of a shard's stream queues to a snapshot.
 pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_>) {
     rows.put_all(SECTION_EXPIRED, queues, |w, (queue, of)| {
         w.u64(*queue);
@@ -524,7 +524,7 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
     });
 }
 
-/// Reads one row that `encode` wrote.
+/// Restores one snapshot row of a shard's stream queues.
 pub(super) fn load(
     queues: &mut BTreeMap<u64, ShardQueue>,
     section: u8,

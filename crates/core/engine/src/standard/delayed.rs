@@ -1,4 +1,4 @@
-//! Delayed messages, stored as runs of consecutive positions with the same due time.
+//! Delayed messages, stored as ranges of consecutive positions with the same due time.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(super) struct DelayedRun {
 /// All delayed messages of a queue.
 #[derive(Default)]
 pub(super) struct Delayed {
-    /// By due time and first position.
+    /// The ranges of delayed positions, keyed by due time and first position.
     runs: BTreeMap<(Timestamp, u64), DelayedRun>,
     len: u64,
 }
@@ -46,7 +46,7 @@ impl Delayed {
         }
     }
 
-    /// Removes the positions that are due first, if they are due by `at`.
+    /// Removes and returns the range of messages whose delay ends first, if it has ended by `at`.
     pub(super) fn pop_due(&mut self, at: Timestamp) -> Option<DelayedRun> {
         self.next_due().filter(|due| *due <= at)?;
         let (_, run) = self.runs.pop_first()?;
@@ -58,8 +58,8 @@ impl Delayed {
         self.runs.keys().next().map(|(due, _)| *due)
     }
 
-    /// Removes every message up to `through`. Scans all runs, but is rarely needed: only when the retention period is
-    /// shorter than a delay.
+    /// Removes every message up to position `through`. Scans all ranges, but is needed only when the retention period
+    /// is shorter than a delay.
     pub(super) fn remove_through(&mut self, through: u64) -> Vec<DelayedRun> {
         let touched: Vec<_> = self
             .runs

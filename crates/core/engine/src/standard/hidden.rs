@@ -18,8 +18,8 @@ impl StandardQueue {
             })
     }
 
-    /// The `max` lowest delayed positions from `from` on. Scans all delayed messages, because they are indexed by due
-    /// time.
+    /// The first `max` delayed messages at or after position `from`. Scans all delayed messages, because they are
+    /// indexed by due time.
     pub(crate) fn delayed(&self, from: u64, max: usize) -> Vec<MessageView> {
         let (mut lowest, mut end) = (BTreeMap::new(), u64::MAX);
         for (due, run) in self.delayed.iter() {

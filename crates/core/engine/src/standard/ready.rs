@@ -1,5 +1,5 @@
-//! The ready messages of one tenant: ranges of positions that were never received, and messages that returned from a
-//! claim.
+//! The ready messages of one tenant: ranges of positions that were never received, and messages that were requeued
+//! after their claims ended.
 //!
 //! They are delivered in rank order (`rank.rs`). Within a range, the lowest position is first.
 
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use levada_types::Timestamp;
 
-use super::returned::Returned;
+use super::Returned;
 use super::tenants::TenantId;
 use crate::rank::DeliveryRank;
 
@@ -32,7 +32,7 @@ impl ReceiveHistory {
         }
     }
 
-    /// The history without the latest receive.
+    /// The receive history as it was before the latest receive.
     pub(super) fn without_last_receive(self) -> Self {
         match self.receive_count {
             0 | 1 => Self::default(),
@@ -134,7 +134,7 @@ impl Ranges {
         self.ranges.iter().map(|(first, end)| (*first, *end))
     }
 
-    /// The positions that are at least `from`, in order.
+    /// Iterates over the log positions that are at least `from`, in ascending order.
     pub(crate) fn positions_from(&self, from: u64) -> impl Iterator<Item = u64> + '_ {
         let spanning = self.range_containing(from).map(|(_, end)| (from, end));
         let behind = self.ranges.range(from.saturating_add(1)..);
@@ -157,7 +157,7 @@ impl Ready {
         self.unreceived.len.saturating_add(self.returned.len())
     }
 
-    /// The next returned message, if it ranks before all unreceived messages.
+    /// The rank and position of the next requeued message, if it is delivered before all unreceived messages.
     fn first_returned(&self) -> Option<(DeliveryRank, u64)> {
         let first = self.returned.first()?;
         let unreceived = self.unreceived.first().map(DeliveryRank::at);
@@ -196,14 +196,14 @@ impl Ready {
         self.returned.remove(position).is_some() || self.unreceived.remove(position)
     }
 
-    /// Every position, returned first.
+    /// The position of every ready message, starting with the requeued ones.
     pub(super) fn positions(&self) -> impl Iterator<Item = u64> + '_ {
         let unreceived = self.unreceived.iter().flat_map(|(first, end)| first..end);
         let returned = self.returned.iter().map(|(position, ..)| position);
         returned.chain(unreceived)
     }
 
-    /// Adds the messages from `from` on to `found`, retaining the `max` lowest positions.
+    /// Adds the messages at or after position `from` to `found`, which retains only the `max` lowest positions.
     pub(super) fn collect_lowest_from(
         &self,
         from: u64,

@@ -6,7 +6,7 @@ use crate::proto::{ClaimResolution, Hold, Resolution};
 
 impl StandardQueue {
     /// Confirms or releases a claim, unless the message was received again. The caller must `advance` afterwards,
-    /// because the claim may now be due.
+    /// because the claim's visibility timeout may now have expired.
     pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
         let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {
             return;

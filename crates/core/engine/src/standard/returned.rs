@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ready::ReceiveHistory;
 use crate::rank::DeliveryRank;
 
-/// All returned messages of a tenant.
+/// A tenant's messages that became visible again because their claims ended without a delete.
 #[derive(Default)]
 pub(super) struct Returned {
     by_position: BTreeMap<u64, (ReceiveHistory, DeliveryRank)>,

@@ -12,29 +12,29 @@ use super::{ClaimState, StandardQueue};
 use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
-/// The last assigned tenant ID, if any.
+/// Snapshot section with the last assigned tenant ID, if any.
 const SECTION_LAST_TENANT: u8 = 0x40;
-/// Tenants: id, group.
+/// Snapshot section with the fair queuing tenants. Fields: ID, message group.
 const SECTION_TENANTS: u8 = 0x41;
-/// Ranges of positions that were never received: tenant, first, end.
+/// Snapshot section with the ranges of positions that were never received. Fields: tenant, first, end.
 const SECTION_UNRECEIVED: u8 = 0x42;
-/// Returned messages: tenant, position, receive history.
+/// Snapshot section with the requeued messages that have no delivery rank. Fields: tenant, position, receive history.
 const SECTION_RETURNED: u8 = 0x43;
-/// Claims: position, visible at, received at, receive history, tenant.
+/// Snapshot section with the claims. Fields: position, visibility deadline, receive time, receive history, tenant.
 const SECTION_CLAIMS: u8 = 0x44;
-/// Ranges of delayed positions: due time, first, end, tenant.
+/// Snapshot section with the ranges of delayed positions. Fields: due time, first, end, tenant.
 const SECTION_DELAYED: u8 = 0x45;
-/// Send times of dead letters: first, end, second, tenant.
+/// Snapshot section with the original send times of dead letters. Fields: first, end, epoch second, tenant.
 const SECTION_SEND_TIMES: u8 = 0x46;
-/// Returned messages that have a rank: tenant, position, receive history, rank.
+/// Snapshot section with the requeued messages that have a delivery rank. Fields: tenant, position, history, rank.
 const SECTION_RANKED: u8 = 0x47;
-/// The last assigned rank sequence number, if any.
+/// Snapshot section with the sequence number of the most recently assigned `DeliveryRank`, if any.
 const SECTION_LAST_SEQUENCE: u8 = 0x48;
-/// The positions of claims whose visibility timeout a client set explicitly (format 6).
+/// Snapshot section with the positions of claims whose visibility timeout a client set explicitly (format 6).
 const SECTION_EXPLICIT_TIMEOUTS: u8 = 0x49;
 
 impl StandardQueue {
-    /// Writes the rows of sections 0x40-0x7f.
+    /// Writes the queue's state to a snapshot, in the key sections 0x40-0x7f.
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         if self.tenants.last_id > 0 {
             let mut w = Writer::default();
@@ -110,7 +110,7 @@ impl StandardQueue {
         });
     }
 
-    /// Reads one row that `encode` wrote. Rows arrive in order of section and suffix.
+    /// Restores one snapshot row. Rows arrive in order of section and suffix.
     pub(crate) fn load(&mut self, section: u8, value: &[u8]) -> Result<(), RestoreError> {
         let r = &mut Reader::new(value, "standard queue");
         while !r.is_empty() {

@@ -1,7 +1,7 @@
 //! The original send times of dead letters. Their retention period counts from that time, not from their arrival in
 //! this queue.
 //!
-//! The times are stored as runs of consecutive positions with the same tenant and send second. A run may include
+//! The times are stored as ranges of consecutive positions with the same tenant and send second. A range may include
 //! deleted positions. It is removed when it expires, or when no position up to its end is live.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub(super) struct OriginalSendTimes {
 }
 
 impl OriginalSendTimes {
-    /// Adds the newest message of the log, sent in second `quantum`.
+    /// Records the original send time, in epoch seconds, of the newest message in the log.
     pub(super) fn push(&mut self, quantum: u64, position: u64, tenant: TenantId) {
         if let Some(mut last) = self.by_position.last_entry() {
             let run = last.get_mut();

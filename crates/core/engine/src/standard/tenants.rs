@@ -32,9 +32,9 @@ pub(super) struct GroupedTenants {
     /// The delivery order: (in-flight count, rank of the next message, tenant) of each tenant with a ready message,
     /// including [`UNGROUPED`].
     pub(super) order: BTreeSet<(u64, DeliveryRank, TenantId)>,
-    /// (lowest ready position, tenant) of the same tenants.
+    /// (lowest ready position, tenant) of each tenant with a ready message.
     pub(super) lowest: BTreeSet<(u64, TenantId)>,
-    /// By position: the tenant of each ready message that returned from a claim, unless it is [`UNGROUPED`].
+    /// The tenant of each requeued message, by position. Omits the messages of [`UNGROUPED`].
     pub(super) tenant_by_returned: BTreeMap<u64, TenantId>,
 }
 
@@ -66,7 +66,7 @@ pub(super) struct TenantQueues {
     ready: u64,
     /// The last assigned tenant ID.
     pub(super) last_id: TenantId,
-    /// Assigns ranks to the returned messages of all tenants.
+    /// Assigns the delivery order of the requeued messages of all tenants.
     pub(super) rank_allocator: RankAllocator,
     /// `None` while no message in the queue has a group.
     pub(super) grouped: Option<Box<GroupedTenants>>,
@@ -129,7 +129,7 @@ impl TenantQueues {
         tenant: TenantId,
         f: impl FnOnce(&mut Ready, &mut u64, &mut u64) -> T,
     ) -> Option<T> {
-        // Without groups there are no indexes.
+        // The tenant indexes exist only while some message has a group.
         let before = if self.grouped.is_some() {
             self.keys(tenant)
         } else {
@@ -255,7 +255,7 @@ impl TenantQueues {
         self.index_returned(tenant, position);
     }
 
-    /// Adds a returned message from a snapshot.
+    /// Restores a requeued message from a snapshot.
     pub(super) fn restore_returned(
         &mut self,
         tenant: TenantId,
@@ -274,7 +274,7 @@ impl TenantQueues {
         self.update_tenant(tenant, |_, in_flight, _| *in_flight += 1);
     }
 
-    /// Records the tenant of a returned message, for `remove_returned`.
+    /// Records the tenant of a requeued message, for `remove_returned`.
     fn index_returned(&mut self, tenant: TenantId, position: u64) {
         if tenant != UNGROUPED
             && let Some(grouped) = &mut self.grouped
@@ -293,7 +293,7 @@ impl TenantQueues {
         removed.unwrap_or(false)
     }
 
-    /// Decrements the receive count of a returned message, if it equals `generation`. The message is then served first.
+    /// Decrements the receive count of a requeued message, if it equals `generation`. The message is then served first.
     pub(super) fn uncount_returned(&mut self, position: u64, generation: u32) {
         self.update_tenant(self.tenant_of_returned(position), |ready, _, _| {
             let history = ready.returned.history(position);
@@ -322,7 +322,7 @@ impl TenantQueues {
             .is_some_and(|tenant| self.remove(tenant, position))
     }
 
-    /// The tenant that has `position` ready.
+    /// The tenant of the ready message at `position`, if there is such a message.
     fn tenant_with(&self, position: u64) -> Option<TenantId> {
         if self.ungrouped.contains(position) {
             return Some(UNGROUPED);
@@ -338,7 +338,7 @@ impl TenantQueues {
         })
     }
 
-    /// Whether `position` is ready.
+    /// Whether any tenant has a ready message at `position`.
     pub(super) fn contains_ready(&self, position: u64) -> bool {
         self.tenant_with(position).is_some()
     }
@@ -380,7 +380,7 @@ impl TenantQueues {
         }
     }
 
-    /// The lowest ready position.
+    /// The log position of the oldest ready message of any tenant.
     pub(super) fn lowest(&self) -> Option<u64> {
         self.lowest_with_tenant().map(|(position, _)| position)
     }
@@ -425,7 +425,7 @@ impl TenantQueues {
         self.ready
     }
 
-    /// An empty instance that continues the sequence of tenant IDs.
+    /// Creates the empty state of a purged queue. It retains the tenant ID counter, so that IDs are not reused.
     pub(super) fn new_after_purge(&self) -> Self {
         Self {
             last_id: self.last_id,

@@ -171,7 +171,7 @@ fn tenant_with_fewest_in_flight_is_served_next() {
     assert_eq!(harness.receive_positions(3), [1, 6, 7]);
     assert_eq!(harness.receive_positions(2), [2, 8]);
     assert_eq!(harness.receive_positions(9), [3, 4, 5]);
-    // The tenant with fewer in flight is next, though its message is newer.
+    // The tenant with fewer in-flight messages is served next, although its message is newer.
     harness.delete(6, 1);
     harness.send_all(vec![message("noisy", None), message("quiet", None)]);
     assert_eq!(harness.receive_positions(1), [10]);
@@ -199,7 +199,7 @@ fn retention_expires_messages_in_every_state() {
     harness.tick(30_000);
     harness.send(1);
     harness.receive_positions(2);
-    // All messages of second 1,000 expire 60 s after that second ends.
+    // The first three messages were sent at 1,000 s. They expire 60 s after that second ends, at 1,061 s.
     harness.tick(30_999);
     assert_eq!(harness.counts().2, 1);
     harness.tick(1);
@@ -332,7 +332,7 @@ fn dead_letter_retains_its_original_send_time() {
     assert_eq!(record.dead_letter_source, Q.0);
     assert_eq!((record.sent_at, record.received_before), (1_000_000, 2));
     assert_eq!(arrived[0].receive_count, 1);
-    // Sent at 1,000 s, and in this queue since 1,020 s: it expires 100 s after the send.
+    // The message was sent at 1,000 s and dead-lettered at 1,020 s. Its 100 s retention counts from the send.
     harness.now_ms = 1_100_999;
     harness.tick(0);
     assert_eq!(harness.partition.queue(DLQ).unwrap().counts.ready, 1);
@@ -342,7 +342,7 @@ fn dead_letter_retains_its_original_send_time() {
 }
 
 #[test]
-fn delivery_to_unknown_queue_is_rejected_until_the_queue_is_dropped() {
+fn transfer_to_unknown_queue_is_rejected_but_to_dropped_queue_is_skipped() {
     let mut harness = Harness::new(config(Q));
     let item = |number, queue: QueueId| TransferItem {
         number,
@@ -380,7 +380,7 @@ fn delivery_to_unknown_queue_is_rejected_until_the_queue_is_dropped() {
 }
 
 #[test]
-fn moving_a_claimed_message_requires_its_generation() {
+fn moving_an_in_flight_message_requires_its_current_receive_count() {
     let mut harness = Harness::new(config(Q));
     harness.configure(config(DLQ));
     harness.send(1);

@@ -1,4 +1,4 @@
-//! Tests of the state machine through its public interface. They share one binary, because each binary is compiled and linked separately.
+//! Tests of the state machine through its public interface. They share one binary, to reduce compile and link time.
 
 mod fan_out;
 mod listing;

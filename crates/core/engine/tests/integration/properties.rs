@@ -35,9 +35,9 @@ struct Side {
     node: Node,
     model: Model,
     queue: u64,
-    /// Messages in transit to the other side, and whether each is a dead letter.
+    /// Messages in transit to the other queue, and whether each is a dead letter.
     outbox: VecDeque<(Message, bool)>,
-    /// The number of outbox messages that the other side has received but not yet acknowledged.
+    /// The number of outbox messages that the other queue has received but not yet acknowledged.
     shipped: usize,
 }
 
@@ -48,7 +48,7 @@ struct World {
     /// The current settings of the source queue.
     settings: Settings,
     version: u64,
-    /// (side, position, generation) of each receipt.
+    /// (index in `sides`, position, receive count) of each receipt handle that was issued.
     receipts: Vec<(usize, u64, u32)>,
     ids: u64,
 }
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    /// Applies one command on one side. The model's time is advanced first.
+    /// Applies one command to the partition of queue `sides[side]`, after advancing its model to the same time.
     fn apply(&mut self, side: usize, kind: command::Kind) -> outcome::Kind {
         let at = Timestamp::from_millis(self.at);
         let side = &mut self.sides[side];

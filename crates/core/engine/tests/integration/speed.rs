@@ -126,7 +126,7 @@ impl Harness {
         println!("{name}: snapshot {bytes} bytes in {wrote:?}, restored in {read:?}");
     }
 
-    /// Receives and deletes, ten at a time.
+    /// Receives and deletes `count` messages, in batches of ten.
     fn consume(&mut self, name: &str, count: u64) {
         let mut receipts: Vec<Vec<ReceiptRef>> = Vec::new();
         for _ in 0..count / 10 {

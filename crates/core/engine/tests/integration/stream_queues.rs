@@ -74,7 +74,7 @@ impl Record {
     }
 }
 
-/// A handle that a receive returned: (is a dead letter, log, position, generation).
+/// A receipt handle: (is a dead letter, shard's log ID, position, total receive count).
 type Handle = (bool, u64, u64, u32);
 
 struct World {

@@ -69,13 +69,13 @@ fn key_item((hash, range): Key) -> Item {
 /// A write to one row.
 #[derive(Clone, Debug)]
 enum Op {
-    /// Puts a row with this owner, unless there is one with the key.
+    /// Puts a row with the given `owner` attribute, unless the key already exists.
     Create(Key, Option<u8>),
     /// Puts a row with this owner, replacing any existing row.
     Put(Key, Option<u8>),
-    /// Sets the owner to the second value, on condition that it equals the first.
+    /// Sets the `owner` attribute to the second number, if it currently equals the first.
     Steal(Key, u8, u8),
-    /// Adds one to the counter.
+    /// Increments the row's `count` attribute.
     Count(Key),
     Delete(Key),
 }
@@ -207,7 +207,7 @@ fn key_of(op: &Op) -> Key {
     }
 }
 
-/// All pages of a query.
+/// Runs a query to its last page, and returns all items.
 fn pages(node: &Node, mut query: proto::QueryTable) -> Vec<Item> {
     let mut items = Vec::new();
     loop {
@@ -389,10 +389,10 @@ fn repeated_transaction_token_is_not_applied_again() {
 fn outdated_or_dropped_table_returns_misconfigured() {
     let mut node = Node::new(1);
     let ahead = |version| {
-        let mut one = write(&Op::Count((0, 0)));
-        one.version = version;
+        let mut increment = write(&Op::Count((0, 0)));
+        increment.version = version;
         command::Kind::WriteItems(proto::WriteItems {
-            writes: vec![one],
+            writes: vec![increment],
             ..proto::WriteItems::default()
         })
     };

@@ -15,11 +15,11 @@ use prost::Message as _;
 use crate::support::Node;
 
 const TOPIC: u64 = 9;
-/// Queue, partition, whether it is FIFO.
+/// The destination queues, as (queue ID, partition, is FIFO).
 const QUEUES: [(u64, u32, bool); 3] = [(11, 1, false), (12, 2, false), (13, 2, true)];
 /// The queue whose message bodies end with the message's position in the topic.
 const POSITION_SUFFIX_QUEUE: u64 = 13;
-/// The subscription that has replays.
+/// The ID of the subscription to which the archive is replayed.
 const SUBSCRIPTION: u64 = POSITION_SUFFIX_QUEUE + 100;
 const DEDUPLICATION_WINDOW_MS: u64 = 300_000;
 const MINUTE_MS: u64 = 60_000;
@@ -31,7 +31,7 @@ enum Op {
     Publish {
         group: u8,
         deduplication: u8,
-        /// The variant that each queue gets; `None` if it does not get the message.
+        /// For each queue, the index of the payload that it receives; `None` if it is not a destination.
         forms: [Option<u8>; 3],
         large: bool,
     },
@@ -50,7 +50,7 @@ enum Op {
     RequestReplay {
         everything: bool,
     },
-    /// Executes steps of the latest replay, or of a new one if that is done.
+    /// Applies `Replay` commands for the latest archive replay, or for a new one if the latest has finished.
     Replay {
         steps: u8,
     },
@@ -98,7 +98,7 @@ struct World {
     requested: u64,
     start_at: u64,
     started: u64,
-    /// The next position of the running replay; 0: its start is not set yet.
+    /// The next position of the running replay; 0 until its start position is set.
     replaying: Option<u64>,
     /// Messages from this position on are deferred to the running replay.
     deferred_from: u64,
@@ -385,7 +385,7 @@ impl World {
         self.replaying = Some(0);
     }
 
-    /// Executes steps of a replay to the FIFO queue, with two messages in each.
+    /// Applies up to `steps` commands that replay the archive to the FIFO queue, two messages per command.
     fn replay(&mut self, steps: u8) {
         if self.replaying.is_none() && self.started == self.requested {
             self.requested += 1;

@@ -1,5 +1,5 @@
-//! Measures the memory of topics in the catalog: `cargo test -p levada-engine --test integration topics_memory -- --ignored
-//! --nocapture`.
+//! Measures the memory of topics in the catalog:
+//! `cargo test -p levada-engine --test integration topics_memory -- --ignored --nocapture`.
 //!
 //! Prints the results and asserts nothing, because allocators differ.
 #![allow(missing_docs)]

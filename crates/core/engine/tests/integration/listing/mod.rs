@@ -3,10 +3,10 @@
 use levada_engine::{Partition, Selection};
 use levada_types::QueueId;
 
-/// Small enough that page boundaries fall between consecutive messages.
+/// Messages per page of a listing. It is small, so that page boundaries fall between consecutive messages.
 const PAGE_SIZE: usize = 2;
 
-/// Every message must be listed once, in order, with a deadline unless it is available.
+/// Asserts that each message is listed once and in order, and has a visibility deadline unless it is available.
 pub(crate) fn check(partition: &Partition, queue: QueueId) {
     let counts = partition.queue(queue).expect("configured").counts;
     let mut all = Vec::new();

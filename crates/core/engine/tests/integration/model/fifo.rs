@@ -25,7 +25,7 @@ struct DeduplicationEntry {
 struct Attempt {
     id: u8,
     first_at: u64,
-    /// Position and generation of each message that it received.
+    /// The position and receive count of each message that the attempt received.
     got: Vec<(u64, u32)>,
 }
 
@@ -83,7 +83,7 @@ impl Fifo {
         (position, id, false)
     }
 
-    /// A message from another queue counts as sent now.
+    /// Adds a message from another queue, with the current time as its send time.
     pub(crate) fn deliver(&mut self, at: u64, message: &Message) {
         self.add(at, message.id, &message.group);
     }
@@ -138,8 +138,8 @@ impl Fifo {
         first.is_some_and(|m| m.claim.is_none())
     }
 
-    /// Ends a claim, and either removes or returns its message. If that frees the group, the other groups are served
-    /// first.
+    /// Ends a claim, and either removes or requeues its message. If that unblocks the group, the other groups are
+    /// served first.
     fn end_claim(&mut self, position: u64, is_removed: bool) {
         let Some(index) = self.messages.iter().position(|m| m.position == position) else {
             return;
@@ -328,7 +328,7 @@ impl Fifo {
         self.used.clear();
     }
 
-    /// Removes a ready message for a move task. It must be the first message of a free group.
+    /// Removes a ready message for a move task. It must be the first message of an unblocked group.
     pub(crate) fn take(&mut self, at: u64, position: u64) -> Option<Message> {
         let index = self.messages.iter().position(|m| m.position == position)?;
         let group = self.messages[index].group.clone();

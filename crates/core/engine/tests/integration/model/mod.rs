@@ -50,7 +50,7 @@ pub(crate) struct Message {
 /// A rank in the delivery order: the position that it follows, and a sequence number that breaks ties.
 pub(crate) type DeliveryRank = (u64, u64);
 
-/// Assigns ranks to returned messages, if the partition's format requeues them at the back.
+/// Assigns the delivery order of requeued messages, if the partition's format puts them at the back of the queue.
 #[derive(Debug, Default)]
 pub(crate) struct RankAllocator {
     pub(crate) is_enabled: bool,

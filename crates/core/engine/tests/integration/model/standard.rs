@@ -35,7 +35,7 @@ impl Standard {
         self.add(id, group, at, due)
     }
 
-    /// A dead letter retains its send time, and a moved message counts as sent now. Neither is delayed.
+    /// Adds a message from another queue, without a delay. Only a dead letter retains its original send time.
     pub(crate) fn deliver(&mut self, at: u64, message: &Message, dead_letter: bool) {
         let sent_at = if dead_letter { message.sent_at } else { at };
         self.add(message.id, &message.group, sent_at, 0);
@@ -168,7 +168,7 @@ impl Standard {
         got
     }
 
-    /// Any receipt of the message deletes it.
+    /// Deletes a message. A standard queue accepts the receipt of any earlier receive.
     pub(crate) fn delete(&mut self, position: u64) {
         self.messages.retain(|m| m.position != position);
     }

@@ -13,7 +13,7 @@ use prost::Message;
 use tables::on_table;
 use topics::{on_topic, topics_of_catalog};
 
-/// Small numbers, which often match an existing ID, and extreme ones.
+/// Generates small numbers, which often match an existing ID, and extreme ones.
 fn number() -> BoxedStrategy<u64> {
     prop_oneof![
         6 => 0..5_u64,
@@ -436,7 +436,7 @@ fn command() -> BoxedStrategy<proto::Command> {
 
 fn proposal() -> BoxedStrategy<(u64, proto::Proposal)> {
     let commands = prop::collection::vec(command(), 0..6);
-    // Mostly the near future, because time never moves back after a large jump.
+    // Generate mostly small timestamps, because a partition's time never moves back after a large jump.
     let at = prop_oneof![30 => 0..400_000_u64, 1 => number()];
     (at, number(), number(), number(), commands)
         .prop_map(|(at, origin, sequence, acknowledged_through, commands)| {

@@ -71,7 +71,7 @@ impl Script {
     }
 }
 
-/// A command for each pair of a verb (`put`, `update`, `count`, `delete`, `check`) and a key.
+/// Builds one command, with a write for each pair of a verb (`put`, `update`, `count`, `delete`, `check`) and a key.
 pub(super) fn writing(table: u64, words: &Words<'_>) -> command::Kind {
     let mut writes = Vec::new();
     for keys in words.plain[3..].chunks(2).filter(|keys| keys.len() == 2) {

@@ -38,7 +38,7 @@ impl Script {
     }
 }
 
-/// A queue's subscription has the queue's number plus 100.
+/// Parses the `to=` destinations. Each subscription ID is its queue's ID plus 100.
 fn destinations<'a>(words: &'a Words<'_>) -> impl Iterator<Item = proto::Destination> + 'a {
     let to = words.named.get("to").map(|to| to.split(','));
     to.into_iter().flatten().map(|to| {

@@ -16,7 +16,7 @@ type Blocks = BTreeMap<BlockRef, BTreeMap<u64, Bytes>>;
 pub(crate) struct Node {
     pub(crate) id: PartitionId,
     pub(crate) partition: Partition,
-    /// Applies the same proposals, and is restored from a snapshot after each.
+    /// A second replica that applies every proposal, and is then restored from a snapshot.
     shadow: Partition,
     blocks: Blocks,
     pub(crate) effects: Effects,
@@ -46,8 +46,8 @@ impl Node {
         self.apply(at, vec![kind]).remove(0)
     }
 
-    /// Confirms delivery of the last receive's messages, which ends their holds (see `hold.rs`), as a node does.
-    /// Retains the receive's wake-ups.
+    /// Confirms that a receive's messages were delivered, as a node does, which ends the extensions of their claims
+    /// (`hold.rs`). The receive's wake-ups stay in the recorded effects.
     pub(crate) fn confirm(&mut self, at: Timestamp, received: &proto::ReceiveOutcome) {
         let held = received.claimed.iter().filter(|c| c.hold.is_some());
         let claims = held.map(|claimed| proto::ClaimResolution {

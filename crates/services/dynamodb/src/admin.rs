@@ -99,7 +99,7 @@ fn authorize_describe(
     inspection.authorize(table.and_then(policy_of_table), request)
 }
 
-/// The enabled stream.
+/// Returns the table's stream, if one is enabled.
 fn stream(scope: &Scope, table: &Table) -> Option<TableStream> {
     let mut feeds = table.row.feeds.iter();
     let feed = feeds.find(|feed| feed.destination.is_empty())?;

@@ -16,7 +16,7 @@ use crate::shapes::{
     StreamViewType,
 };
 
-// Source of these limits: the DynamoDB Streams API reference.
+// The following limits are from the DynamoDB Streams API reference.
 pub(crate) const RECORDS_BYTES_MAX: usize = 1 << 20;
 const RECORDS_MAX: u32 = 1_000;
 const STREAMS_LISTED_MAX: u32 = 100;

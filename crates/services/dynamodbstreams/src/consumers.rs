@@ -13,7 +13,7 @@ use levada_types::AccountId;
 
 use crate::destination::start;
 
-/// The destinations of one account, or of all.
+/// Lists the Kinesis destinations of tables, for one account or for all accounts.
 pub(crate) fn list(broker: &Broker, account: Option<AccountId>) -> Vec<Consumer> {
     let is_selected = |row: &StreamRow| {
         let feed = row.table.as_ref().and_then(|table| table.feed.as_ref());

@@ -1,4 +1,5 @@
-//! Copies a change feed to its Kinesis destination, in order within each partition key. The table's leader does the work.
+//! Copies a change feed to its Kinesis destination, in order within each partition key. The table's leader does the
+//! work.
 
 use std::convert::Infallible;
 use std::sync::Arc;

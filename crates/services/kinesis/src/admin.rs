@@ -34,7 +34,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     }
 }
 
-/// A page of streams.
+/// Lists one page of streams.
 fn list(scope: &Scope, request: &Request) -> Value {
     let after = request.after.as_deref();
     let streams = scope
@@ -48,7 +48,7 @@ fn list(scope: &Scope, request: &Request) -> Value {
     })
 }
 
-/// One stream, and its shards.
+/// Describes one stream and its shards.
 async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let found = scope
         .broker

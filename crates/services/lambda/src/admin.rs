@@ -166,7 +166,7 @@ async fn update(
     })
 }
 
-/// Values that an unavailable node holds are null.
+/// Describes a function. Values that must be fetched from an unavailable node are null.
 async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Function {
     let (broker, key) = (
         &scope.broker,

@@ -4,9 +4,11 @@ use serde_json::Value;
 
 /// Maximum estimated memory of one parsed document.
 const TREE_BYTES_MAX: usize = 96 << 20;
-/// What an object, an array and each further element or member allocate.
+/// The estimated heap size of a parsed JSON object.
 const OBJECT_BYTES: usize = 640;
+/// The estimated heap size of a parsed JSON array.
 const ARRAY_BYTES: usize = 128;
+/// The estimated heap size of each further array element or object member.
 const ELEMENT_BYTES: usize = 64;
 
 /// Returns `None` if `text` is not JSON, or is too complex to parse.

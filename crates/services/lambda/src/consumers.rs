@@ -24,7 +24,7 @@ use crate::workers::context::mapping_problem;
 /// How long after its batching window a record counts as overdue.
 const OVERDUE_MS: u64 = 10_000;
 
-/// The mappings on streams of one account, or of all.
+/// Lists the mappings that read streams, for one account or for all accounts.
 pub(crate) fn list(host: &Host, account: Option<AccountId>) -> Vec<Consumer> {
     let prefix = account.map(|account| format!("{account}/"));
     let rows = host.broker().documents(&prefix.unwrap_or_default());
@@ -62,7 +62,7 @@ pub(crate) fn consumer(host: &Host, mapping: Mapping) -> Option<Consumer> {
 }
 
 struct State {
-    /// The function.
+    /// The key of the mapping's function.
     key: ResourceKey,
     mapping: Mapping,
 }

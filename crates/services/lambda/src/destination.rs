@@ -52,7 +52,7 @@ pub(crate) async fn check(host: &Host, caller: &Caller, arn: &str) -> Result<(),
             invalid("the destination does not exist; create it or specify another one")
         });
     }
-    // One error for both cases, so that it does not reveal another account's resources.
+    // A missing and a forbidden destination get the same error, so that it reveals no resources of other accounts.
     host.check_access(&route, &target).map_err(|_| {
         invalid(&format!(
             "the destination does not exist, or its policy does not allow {} for account {}",

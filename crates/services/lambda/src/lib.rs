@@ -1,8 +1,8 @@
 //! AWS Lambda.
 //!
-//! Functions run outside the cluster, under `levada functions host` or `run`, which poll any node for jobs. One node owns each
-//! function: it holds the pool of those processes (`dispatch`), and reads the function's queues, streams and asynchronous
-//! events (`workers`). `actions` implements the API over the rows in `model`.
+//! Functions run outside the cluster, under `levada functions host` or `run`, which poll any node for jobs. One node
+//! owns each function: it holds the pool of those processes (`dispatch`), and reads the function's queues, streams and
+//! asynchronous events (`workers`). `actions` implements the API over the rows in `model`.
 
 // A request is one future, and each layer below adds a level to its type.
 #![recursion_limit = "256"]

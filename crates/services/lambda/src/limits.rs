@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-/// Bytes of a synchronous request or response.
+/// Maximum size of a synchronous request or response.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 6 * 1024 * 1024;
-/// Bytes of an asynchronous event.
+/// Maximum size of an asynchronous event.
 pub(crate) const ASYNC_PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
-/// Bytes of the event for a batch from a queue or a stream: AWS's 6 MB.
+/// Maximum size of the event for a batch from a queue or a stream: 6 MB, as on AWS.
 pub(crate) const BATCH_EVENT_BYTES_MAX: usize = 6_000_000;
-/// Bytes of an invocation record for a function destination: enough for a request, a response and their context.
+/// Maximum size of an invocation record that is sent to a function. It fits a request, a response and their context.
 pub(crate) const FUNCTION_RECORD_BYTES_MAX: usize = 2 * ASYNC_PAYLOAD_BYTES_MAX + 4_096;
-/// Bytes of a tumbling window's state. A larger one ends its window early, because it must fit into a checkpoint.
+/// Maximum size of a tumbling window's state. A larger state ends the window early, because it must fit in a
+/// checkpoint.
 pub(crate) const WINDOW_STATE_BYTES_MAX: usize = 300 * 1024;
-/// Filters of a mapping. AWS allows five, and ten on request.
+/// Maximum number of filters per event source mapping. AWS allows five, and ten on request.
 pub(crate) const FILTERS_MAX: usize = 10;
 /// How long a worker's poll waits for a job.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -38,13 +39,13 @@ pub(crate) const MISSED_HEARTBEATS_MAX: u32 = 5;
 /// Maximum workers of one function.
 pub(crate) const WORKERS_MAX: usize = 10_000;
 
-/// Bytes of recent logs that are retained per function.
+/// Maximum size of the recent logs that are retained per function.
 pub(crate) const LOG_BYTES_MAX: usize = 256 * 1024;
-/// Functions of an account in a region.
+/// Maximum number of functions per account and region.
 pub(crate) const FUNCTIONS_MAX: usize = 10_000;
-/// Versions of layers of an account in a region.
+/// Maximum number of layer versions per account and region.
 pub(crate) const LAYER_VERSIONS_MAX: usize = 1_000;
-/// Concurrent invocations of one function at the external endpoint.
+/// Maximum number of concurrent invocations of one function at the external endpoint.
 pub(crate) const EXTERNAL_CONCURRENCY_MAX: usize = 64;
 pub(crate) const TIMEOUT_SECS_DEFAULT: u32 = 3;
 pub(crate) const MEMORY_MB_DEFAULT: u32 = 128;

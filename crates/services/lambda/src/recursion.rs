@@ -31,8 +31,8 @@ pub(crate) fn enter(trace: &str, key: &ResourceKey, now_ms: u64) -> String {
     lineage::add_hop(trace, &key.arn(), now_ms)
 }
 
-/// The trace header for the failure destination of an event that never ran. `None` if that destination keeps returning the event
-/// to the function, which is a loop without invocations.
+/// The trace header for the failure destination of an event that never ran. `None` if that destination keeps returning
+/// the event to the function, which is a loop without invocations.
 pub(crate) fn skip(trace: &str, key: &ResourceKey, now_ms: u64) -> Option<String> {
     let resource = format!("{key}/skipped");
     (lineage::hops(trace, &resource) < HOPS_MAX).then(|| lineage::add_hop(trace, &resource, now_ms))

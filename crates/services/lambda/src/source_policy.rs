@@ -12,7 +12,8 @@ use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
 
-/// Checks a mapping against the current policies of its source and its function's role. Workers report a missing source.
+/// Checks a mapping against the current policies of its source and its function's role. Workers report a missing
+/// source.
 pub(super) fn authorize_source(
     host: &Host,
     key: &ResourceKey,

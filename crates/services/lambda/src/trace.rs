@@ -1,7 +1,7 @@
 //! Records the invocations of traced messages.
 //!
-//! A function receives one trace header for a whole batch. It names the step of the first traced message, and the steps of the others
-//! link to that, so each message leads to everything that the invocation sends.
+//! A function receives one trace header for a whole batch. The header names the span of the first traced message, and
+//! the spans of the other messages link to that span, so every message's trace includes what the invocation sends.
 
 use levada_host::Host;
 use levada_host::trace::{Span, SpanContext, StepKind, header};
@@ -64,12 +64,13 @@ impl InvocationTrace {
         trace
     }
 
-    /// The trace header for the function, from that of its message or request.
+    /// Derives the function's trace header from the header of the incoming message or request.
     pub(crate) fn header(&self, incoming: &str, key: &ResourceKey, now_ms: u64) -> String {
         let Some(context) = self.context else {
             return recursion::enter(incoming, key, now_ms);
         };
-        // The first call supplies a missing `Root`. The second restores the context if an invalid header was replaced.
+        // The header is updated twice: first to add a missing `Root`, then to restore the span context if an invalid
+        // header was replaced.
         header::with_invocation(
             &recursion::enter(&header::with_invocation(incoming, context), key, now_ms),
             context,
@@ -115,7 +116,7 @@ impl InvocationTrace {
 pub(crate) const FAILURES_IGNORED: &str = "The function returned batchItemFailures, but the whole batch is deleted. Add ReportBatchItemFailures to the mapping's FunctionResponseTypes.";
 pub(crate) const WORKER_LOST: &str = "The function's worker was lost. The invocation is retried.";
 
-/// Records the same step for each traced message.
+/// Records one span of the same kind for each traced message.
 pub(crate) fn record(
     host: &Host,
     key: &ResourceKey,

@@ -68,7 +68,7 @@ fn authorize(
     access.permit(&caller, request).map_err(ViewError::denied)
 }
 
-/// `text` is a case-insensitive substring of a name, or an ARN.
+/// Lists one page of pipes. The `text` filter is a case-insensitive substring of a name, or an ARN.
 async fn list(
     call: AdminCall<'_>,
     scope: &Scope,
@@ -146,7 +146,7 @@ async fn show(call: AdminCall<'_>, scope: &Scope, name: &str) -> Result<PipeDeta
     })
 }
 
-/// A pipe without its backlog.
+/// Describes a pipe, without its backlog.
 fn summary(host: &Host, row: &PipeRow) -> Pipe {
     let last_error = last_error(host, row);
     Pipe {
@@ -164,7 +164,8 @@ fn summary(host: &Host, row: &PipeRow) -> Pipe {
     }
 }
 
-/// The cause of a failure on any node. An error of the source or the target is more useful than that of a dead-letter queue.
+/// The cause of a failure on any node. An error of the source or the target is more useful than that of a dead-letter
+/// queue.
 fn last_error(host: &Host, row: &PipeRow) -> Option<LastError> {
     // Most errors do not name their resource.
     let describe = |arn: &str, message: String| {

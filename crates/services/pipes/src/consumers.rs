@@ -17,7 +17,7 @@ use levada_worker::LagMeter;
 use crate::model::PipeRow;
 use crate::shapes::KinesisStreamStartPosition;
 
-/// The pipes on streams of one account, or of all.
+/// Lists the pipes that read streams, for one account or for all accounts.
 pub(crate) fn list(host: &Host, account: Option<AccountId>) -> Vec<Consumer> {
     let prefix = account.map(|account| format!("{account}:"));
     let rows = host.broker().documents(&prefix.unwrap_or_default());

@@ -1,4 +1,4 @@
-//! A message or record on its way through a pipe.
+//! A queue message or stream record that a pipe is processing.
 
 use std::borrow::Cow;
 
@@ -21,7 +21,7 @@ use crate::model::PipeRow;
 
 #[derive(Default)]
 pub(crate) struct Event {
-    /// Its `messageId` or `eventID`.
+    /// The event's `messageId` or `eventID`.
     pub(crate) id: String,
     /// The sequence number of a stream record.
     pub(crate) sequence_number: String,
@@ -32,10 +32,10 @@ pub(crate) struct Event {
     pub(crate) attributes: MessageAttributeMap,
     /// The message group or partition key.
     pub(crate) key: Option<String>,
-    /// Whether it must follow earlier events with its key.
+    /// Whether the event must be delivered after earlier events with the same key.
     pub(crate) is_ordered: bool,
     pub(crate) deduplication_id: Option<String>,
-    /// The storage that its deletion frees in this cluster.
+    /// The storage quota that is freed when the event is deleted from its source in this cluster.
     pub(crate) credit: Credit,
     pub(crate) trace: String,
     pub(crate) span: Option<SpanContext>,
@@ -132,7 +132,8 @@ impl Event {
         let replaced = self.payload.as_ref().and_then(|(member, payload)| {
             let text = str::from_utf8(payload).ok()?;
             let value = compact_json(text).unwrap_or_else(|| json!(text).to_string());
-            // The member precedes all of the producer's own keys, and quotes inside strings are escaped.
+            // The first match is the payload member: it precedes all keys from the producer, and quotes inside strings
+            // are escaped.
             let (before, rest) = self.json.split_once(&format!("\"{member}\":"))?;
             let encoded = JsonPath::parse("$")?.select(rest)?;
             Some(format!(

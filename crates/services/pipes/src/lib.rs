@@ -1,7 +1,7 @@
 //! Amazon EventBridge Pipes, which also forward records to and from remote endpoints (ADR 82).
 //!
-//! A pipe stores no records. Its `workers` read the source, pass each batch through the `pipeline`, and settle what the target
-//! has confirmed.
+//! A pipe stores no records. Its `workers` read the source, pass each batch through the `pipeline`, and settle what the
+//! target has confirmed.
 
 mod actions;
 mod admin;

@@ -30,7 +30,7 @@ pub(crate) fn row_name(account: AccountId, region: &Region, name: &str) -> Strin
 #[serde(default)]
 pub(crate) struct PipeRow {
     pub(crate) arn: String,
-    /// The name of its checkpoints. A recreated pipe gets a new one.
+    /// The ID under which the pipe's checkpoints are stored. A recreated pipe gets a new one.
     pub(crate) uuid: String,
     /// The pipe's settings, without its tags.
     pub(crate) settings: CreatePipeRequest,
@@ -39,7 +39,7 @@ pub(crate) struct PipeRow {
     pub(crate) modified_ms: u64,
     /// The ID of a stream source, which distinguishes it from a later stream with its name.
     pub(crate) stream: Option<u64>,
-    /// The first position in each of its shards.
+    /// The starting position in each shard of a stream source, by shard number.
     pub(crate) starts: BTreeMap<u32, u64>,
 }
 
@@ -103,7 +103,7 @@ impl PipeRow {
             })
     }
 
-    /// The texts of its filter patterns.
+    /// The pipe's filter patterns, as JSON text.
     pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
         let source = self.settings.source_parameters.iter();
         source
@@ -128,7 +128,7 @@ impl PipeRow {
             .as_deref()
     }
 
-    /// Everything that the pipe sends to.
+    /// The ARNs of all resources that the pipe sends to.
     pub(crate) fn destinations(&self) -> Vec<&str> {
         [
             self.settings.enrichment.as_deref(),

@@ -15,7 +15,7 @@ pub(crate) type PipeWatch = RouteWatch<Arc<Pipe>>;
 
 pub(crate) struct Pipe {
     pub(crate) row: PipeRow,
-    /// An event passes if any pattern matches, or if there are none.
+    /// The filter patterns. An event passes if any pattern matches, or if there are none.
     pub(crate) patterns: Vec<Pattern>,
     pub(crate) index: PatternIndex,
     pub(crate) enrichment: Option<Stage>,
@@ -67,7 +67,7 @@ impl Pipe {
             .is_some_and(|stage| stage.kind == Kind::Function)
     }
 
-    /// Whether one event can make a whole batch fail.
+    /// Whether the pipe invokes a function with batches, so that one event can make a whole batch fail.
     pub(crate) fn invokes_function(&self) -> bool {
         self.target.kind == Kind::Function || self.is_enriched_in_batches()
     }

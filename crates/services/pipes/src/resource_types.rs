@@ -33,7 +33,7 @@ struct Pipe {
 }
 
 impl Pipe {
-    /// An update retains what it omits, so absent properties are sent as empty values.
+    /// Builds the `UpdatePipe` input. Absent properties are sent as empty values, because omitted ones are retained.
     fn update_input(&self) -> Value {
         let mut source = self.source_parameters.clone().unwrap_or_default().0;
         source.filter_criteria.get_or_insert_default();

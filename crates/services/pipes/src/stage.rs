@@ -27,7 +27,7 @@ pub(crate) struct Stage {
     pub(crate) authorization: AuthorizationCache,
     pub(crate) parameters: PipeTargetParameters,
     template: Option<Template>,
-    /// Whether it receives the producer's own message instead of an event that describes it.
+    /// Whether the destination receives the producer's original message instead of an event that describes it.
     forwards: bool,
 }
 
@@ -256,7 +256,7 @@ impl Stage {
     }
 }
 
-/// A partition key that is not a valid `MessageGroupId` is hashed.
+/// Converts a partition key to a `MessageGroupId`. A key that is not a valid group ID is hashed.
 fn group_id(key: &str) -> String {
     if (1..=GROUP_ID_LEN_MAX).contains(&key.len())
         && key.bytes().all(|byte| byte.is_ascii_graphic())
@@ -267,7 +267,7 @@ fn group_id(key: &str) -> String {
     }
 }
 
-/// Accepts RFC 3339, and seconds or milliseconds since the epoch.
+/// Parses a time in RFC 3339 format, or in seconds or milliseconds since the epoch.
 fn parse_time(text: String) -> Result<u64, DeliveryError> {
     match (
         text.parse::<f64>(),

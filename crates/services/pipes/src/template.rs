@@ -1,7 +1,8 @@
-//! Input templates, whose placeholders are paths such as `<$.body.id>`. Unlike those of rules, they can be plain text.
+//! Input templates, whose placeholders are paths such as `<$.body.id>`. Unlike EventBridge rule templates, they can be
+//! plain text.
 //!
-//! In a JSON template, a placeholder becomes a JSON value, or escaped text inside quotes. An event therefore cannot change the
-//! structure of the output.
+//! In a JSON template, a placeholder becomes a JSON value, or escaped text inside quotes. An event therefore cannot
+//! change the structure of the output.
 
 use std::borrow::Cow;
 
@@ -30,7 +31,7 @@ enum Variable {
 }
 
 impl Variable {
-    /// `None` if the text is not a placeholder, as in `<b>`.
+    /// Parses a placeholder's name. Returns `None` if the text is not a placeholder, such as the HTML tag `<b>`.
     fn parse(name: &str, row: &PipeRow) -> Result<Option<Self>, String> {
         let invalid = || format!("InputTemplate contains the invalid placeholder <{name}>.");
         Ok(Some(match name.strip_prefix("aws.pipes.") {
@@ -89,7 +90,8 @@ impl Template {
                 .sum::<usize>()
     }
 
-    /// `parsed` is [`Event::parsed`]. A missing field is an empty string. `None` if the output is too large.
+    /// Renders the template for an event; `parsed` is [`Event::parsed`]. A missing field becomes an empty string.
+    /// Returns `None` if the output is too large.
     pub(crate) fn render(&self, event: &Event, parsed: &str, now_ms: u64) -> Option<String> {
         let mut output = String::new();
         for (text, variable, in_string) in &self.parts {

@@ -13,10 +13,10 @@ use levada_host::{Caller, Host};
 use levada_types::{AccountId, QueueId};
 use levada_wire::AwsError;
 
-/// An admitted publish. It reserves quota for the message copies until it is dropped.
+/// The quota that a publish reserves for its message copies. It is released on drop.
 #[derive(Default)]
 pub(crate) struct Admitted {
-    /// The number of copies that are diverted to internal queues, because their destination is blocked.
+    /// The number of copies that are diverted to internal queues, because their queue is unavailable or over quota.
     pub(crate) held: usize,
     reservations: Vec<Reservation>,
 }
@@ -28,8 +28,8 @@ struct AddedBytes {
     further_copy_bytes: usize,
 }
 
-/// Checks quotas, and diverts copies for blocked queues to their subscriptions' internal queues. `caller` is `None` for
-/// a stored message that has already passed the quota check.
+/// Checks quotas, and diverts copies for unavailable or over-quota queues to their subscriptions' internal queues.
+/// `caller` is `None` for a stored message that has already passed the quota check.
 pub(crate) async fn admit(
     host: &Host,
     topic: &Topic,

@@ -19,12 +19,12 @@ use crate::publisher::stored::send_page;
 /// Maximum total size of one page's copies.
 const PAGE_BYTES_MAX: usize = 32 << 20;
 const CONCURRENT_PAGES_MAX: usize = 8;
-/// While this many queues wait for a push worker, fan-outs slow down, because each such queue takes memory.
+/// Fan-outs slow down while this many delivery queues wait for a worker, because each waiting queue uses memory.
 const WAITING_QUEUES_MAX: usize = 8_192;
 /// The pause between pages while push workers are behind. Fan-outs do not stop completely, because other topics may be
 /// causing the backlog.
 const BACKPRESSURE_DELAY: Duration = Duration::from_secs(2);
-/// The pause while outboxes drain.
+/// The pause while the partition's outboxes are too full for another page of copies.
 const DRAIN_DELAY: Duration = Duration::from_millis(20);
 /// The pause after an error, or while the topic's owner is over its quota.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl FanOuts<'_> {
         }
     }
 
-    /// Sends one page, and returns the pause before the next.
+    /// Sends a stored message to one page of subscriptions, and returns the delay before the next page.
     async fn step(&self, pending: &PendingFanOut) -> Result<Duration, RouteError> {
         let broker = self.host.broker();
         if !broker.has_capacity_for_page(pending.partition) {

@@ -146,7 +146,7 @@ async fn policies_of(
 /// The filter policies of one version of a topic's subscriptions.
 #[derive(Debug, Default)]
 struct Policies {
-    /// The topic's version; None before any policy was read.
+    /// The topic version that the index was built from, or `None` before it is first built.
     version: Option<u64>,
     /// The subscriptions' rows that the index was built from, by number.
     rows: Vec<Arc<Row>>,

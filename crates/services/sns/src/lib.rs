@@ -1,7 +1,7 @@
 //! Amazon SNS.
 //!
-//! `actions` handles requests, and `publisher` sends a message to queues, or stores it for `fan_out`. Pushed messages wait in
-//! an internal delivery queue, which the workers in [`deliver`] drain.
+//! `actions` handles requests, and `publisher` sends a message to queues, or stores it for `fan_out`. Pushed messages
+//! wait in an internal delivery queue, which the workers in [`deliver`] drain.
 
 // The type of a request's future nests once per async layer, which exceeds the default limit.
 #![recursion_limit = "256"]

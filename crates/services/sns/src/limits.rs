@@ -10,7 +10,8 @@ pub(crate) const PUBLISH_ATTEMPTS_MAX: usize = 16;
 /// Limits for splitting the fan-out of a large publish. The simulator uses small values.
 #[derive(Clone, Copy, Debug)]
 pub struct FanOutLimits {
-    /// A request that creates more copies (messages times matching subscriptions) is stored first and fanned out afterwards.
+    /// A request that creates more copies (messages times matching subscriptions) is stored first and fanned out
+    /// afterwards.
     pub direct_copies_max: usize,
     /// Maximum number of subscriptions in one fan-out command. Each takes up to 500 bytes.
     pub page_subscriptions_max: usize,
@@ -33,17 +34,17 @@ pub(crate) const CACHED_SIGNATURES_MAX: usize = 32_768;
 /// Maximum number of concurrent replays on a node. Each reads up to 1 MiB at a time.
 pub(crate) const CONCURRENT_REPLAYS_MAX: usize = 32;
 
-/// Maximum number of messages in one replay step. Its command has a destination of about 200 bytes for each.
+/// Maximum number of messages that one replay command redelivers. Each adds a destination of about 200 bytes to it.
 pub(crate) const REPLAY_STEP_MESSAGES_MAX: usize = 500;
 
-/// Maximum number of bytes that one replay step reads.
+/// Maximum number of archive bytes that are read for one replay command.
 pub(crate) const REPLAY_STEP_BYTES_MAX: usize = 1024 * 1024;
 
 /// A replay pauses while a partition's outboxes have this many items. It is far below the level at which publishers are
 /// throttled.
 pub(crate) const REPLAY_WAITING_ITEMS_MAX: usize = 20_000;
 
-/// How often a blocked replay checks whether it can continue.
+/// How often an archive replay that is paused by backpressure checks whether it can continue.
 pub(crate) const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The delay before a failed replay step is retried.
@@ -59,8 +60,8 @@ pub(crate) const SOCKET_BUSY_DELAY: Duration = Duration::from_secs(5);
 pub(crate) const HTTP_DELIVERY_TIMEOUT: Duration = Duration::from_secs(50);
 /// Timeout of any delivery. An email can take nearly this long if the server uses the full timeout of each step.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// The minimum duration of an inbox's claims. Claims of messages in flight are renewed, so that no other worker takes
-/// them.
+/// The minimum visibility timeout of a message that a delivery worker claims. Claims of messages in flight are renewed,
+/// so that no other worker takes them.
 pub(crate) const CLAIM_TIME_MIN: Duration = levada_worker::LEASE;
 /// How often claims are renewed: after a failed renewal there is time for another one.
 pub(crate) const CLAIM_RENEWAL_INTERVAL: Duration = levada_worker::LEASE_RENEWAL;
@@ -97,10 +98,10 @@ pub(crate) const FAILING_DELAY_MIN: Duration = Duration::from_millis(50);
 /// The longest pause between two messages to a failing endpoint. A dead endpoint costs one attempt a second, and its
 /// recovery is noticed within a second.
 pub(crate) const FAILING_DELAY_MAX: Duration = Duration::from_secs(1);
-/// The delay after a failed inbox request.
+/// The retry delay after a failed request to a subscription's delivery queue.
 pub(crate) const INBOX_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Maximum attempts to report an outcome to an inbox. They take about ten seconds, enough to find a new leader. After
-/// that, the claim expires and the message is resent.
+/// Maximum attempts to record a delivery's outcome in its delivery queue. They take about ten seconds, enough to find a
+/// new leader. After that, the claim expires and the message is resent.
 pub(crate) const SETTLE_ATTEMPTS_MAX: u32 = 8;
 /// How long deliveries may continue after shutdown starts.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);

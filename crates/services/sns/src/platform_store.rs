@@ -98,12 +98,12 @@ async fn get(broker: &Broker, kind: &str, name: &str) -> Result<Option<Attribute
     found.map(|value| read(&value)).transpose()
 }
 
-/// The result of a change.
+/// The result of updating the attributes of a platform application or endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Changed {
     /// The change was stored.
     Done,
-    /// Nothing had to be changed.
+    /// The attributes already had the requested values.
     Same,
     /// The entry does not exist.
     NotFound,
@@ -140,8 +140,8 @@ pub(crate) async fn change(
     Err(RouteError::Overloaded)
 }
 
-/// The id of an application's endpoint for a token. `generation` distinguishes endpoints that had the same token at different
-/// times.
+/// Derives the ID of a platform endpoint from its application and device token. `generation` is a counter that
+/// distinguishes endpoints that had the same token at different times.
 pub(crate) fn endpoint_id(
     application: &PlatformApplicationArn,
     token: &str,

@@ -89,7 +89,7 @@ struct DeliveryCounts {
 /// Publishes to topics.
 #[derive(Clone, Copy)]
 pub(crate) struct Publisher<'a> {
-    /// Finds queues and topics, and publishes.
+    /// The broker that looks up queues and topics, and stores the messages.
     pub(crate) broker: &'a Broker,
     pub(crate) host: &'a Host,
     /// The base of all links in messages.
@@ -249,7 +249,8 @@ impl Publisher<'_> {
         }
     }
 
-    /// Resolves a message's destinations and builds their variants. Also returns the subscriptions that get no copy.
+    /// Resolves a message's destinations and builds its per-protocol payloads. Also returns the subscriptions that get
+    /// no copy.
     async fn build_outgoing(
         &self,
         subscribers: &Subscribers,
@@ -284,7 +285,7 @@ impl Publisher<'_> {
         Ok((copies, found.errors))
     }
 
-    /// Encodes a variant for storage, with its envelope fields if any subscription needs them.
+    /// Encodes one per-protocol text of a message for storage, with the envelope fields if any subscription needs them.
     fn encode_variant(
         &self,
         topic: &Topic,

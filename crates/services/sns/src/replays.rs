@@ -32,7 +32,7 @@ pub(crate) async fn run_replays(host: Arc<Host>) {
     let mut watch = broker.watch_replays();
     let mut replays = Supervisor::new(&broker, "archive-replay");
     loop {
-        // Marked before the iteration, so that a concurrent change is not missed.
+        // Mark the watch as seen before listing the replays, so that a concurrent change is not missed.
         watch.mark_seen();
         for row in broker.replays_due() {
             if replays.handles().len() >= CONCURRENT_REPLAYS_MAX {
@@ -73,13 +73,13 @@ fn replay_policy_of(row: &Row) -> Option<ReplayPolicy> {
     SubscriptionAttributes::from_stored(&row.to_row().attributes).replay_policy
 }
 
-/// The result of one step of a replay.
+/// The result of trying to redeliver the next batch of archived messages.
 enum Step {
     /// The step was applied, and messages remain.
     Advanced,
     /// The replay cannot advance now.
     Blocked,
-    /// Everything was delivered.
+    /// All archived messages were redelivered.
     Done,
     /// The replay was removed or replaced, or this node is no longer the leader.
     Cancelled,
@@ -196,7 +196,7 @@ impl ReplayTask {
         }
     }
 
-    /// The step that delivers the next messages; None if there are none.
+    /// Builds the command that redelivers the next archived messages. Returns `None` if there are none.
     async fn next_step(
         &self,
         only: &Subscribers,
@@ -251,7 +251,7 @@ impl ReplayTask {
 struct Message<'a> {
     position: u64,
     group: &'a str,
-    /// The number of attributes.
+    /// The number of message attributes.
     attributes: usize,
     /// Whether the message was published before the replay started.
     is_replayed: bool,
@@ -327,7 +327,7 @@ impl DestinationCache {
         if let Some(known) = cached {
             return Ok(known.clone());
         }
-        // An archive stores the SQS variant. The text does not affect the destination.
+        // Any text will do: the archive already has the text for SQS, and the text does not affect the destination.
         let any_text = MessageTexts::Same("");
         let mut variants = Variants::new(&any_text, true);
         let found = recipients::resolve(host, only, attributes, &mut variants).await?;

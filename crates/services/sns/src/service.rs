@@ -53,7 +53,8 @@ impl Sns {
         }
     }
 
-    /// The recent utilization of the signing threads for queues or of those for endpoints, whichever is higher, from 0 to 1.
+    /// The recent utilization of the signing threads for queues or of those for endpoints, whichever is higher, from 0
+    /// to 1.
     pub fn signing_utilization(&self) -> f64 {
         self.signers()
             .map(DocumentSigner::utilization)

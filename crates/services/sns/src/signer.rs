@@ -15,7 +15,7 @@ pub trait MessageSigner: std::fmt::Debug + Send + Sync {
     fn certificate_pem(&self) -> String;
 }
 
-/// A signature.
+/// A message signature, with its version and certificate URL.
 #[derive(Clone, Debug)]
 pub(crate) struct Signed {
     /// The signature version: 1 or 2.

@@ -13,7 +13,7 @@ pub(crate) enum TextFor<'a> {
     Platform(&'a str),
 }
 
-/// One variant of a message.
+/// The text of a message for one or more protocols or push platforms.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Variant<'m> {
     pub(crate) text: &'m str,
@@ -23,7 +23,7 @@ pub(crate) struct Variant<'m> {
     pub(crate) has_notification: bool,
 }
 
-/// The variants of a message that are in use.
+/// The distinct per-protocol texts of a message that its subscriptions need.
 #[derive(Debug)]
 pub(crate) struct Variants<'m> {
     messages: &'m MessageTexts<'m>,

@@ -66,7 +66,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     }
 }
 
-/// A page of queues.
+/// Lists one page of queues.
 async fn list(scope: &Scope, request: &Request) -> Value {
     let prefix = request.prefix.as_deref().unwrap_or_default();
     let after = request.after.as_deref();
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn peek_cursor_is_parsed() {
+    fn peek_cursor_accepts_only_partition_position_pairs() {
         let read = cursor("3:12,5:40").unwrap();
         assert_eq!(read, [(PartitionId(3), 12), (PartitionId(5), 40)].into());
         for bad in ["", "3", "3:", "3:1,", "a:1", "-1:2"] {

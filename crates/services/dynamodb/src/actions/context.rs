@@ -33,9 +33,9 @@ pub(super) struct Context<'a> {
     pub(super) broker: &'a Broker,
     pub(super) caller: &'a Caller,
     pub(super) request_id: &'a str,
-    /// The action, as policies name it.
+    /// The action's name in IAM policies.
     pub(super) action: &'static str,
-    /// The index that is read. Policies are then evaluated on its ARN instead of the table's.
+    /// The secondary index that the request reads, if any. Policies are evaluated on its ARN instead of the table's.
     pub(super) index: Option<&'a str>,
 }
 
@@ -45,7 +45,7 @@ impl Context<'_> {
         Self { action, ..*self }
     }
 
-    /// The table of a request that reads or writes items.
+    /// Finds the table for a request that reads or writes items, and authorizes the request.
     pub(super) async fn table(&self, name_or_arn: Option<&str>) -> Result<Arc<Table>, Failure> {
         let found = self.find(name_or_arn).await?;
         Ok(found.ok_or_else(DynamoDbError::no_such_table)?)

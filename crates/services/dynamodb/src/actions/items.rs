@@ -18,9 +18,9 @@ use crate::codec::{
     ReturnValues, UpdateItemRequest, WriteItemResponse,
 };
 
-/// Bytes of a write capacity unit.
+/// The item bytes that one write capacity unit covers.
 const WRITE_UNIT_BYTES: u64 = 1_024;
-/// Bytes of a read capacity unit.
+/// The item bytes that one read capacity unit covers.
 const READ_UNIT_BYTES: u64 = 4_096;
 
 /// Whether the response should include the consumed capacity.
@@ -166,7 +166,7 @@ pub(super) async fn update(
     write_one(cx, table, write, request.return_consumed_capacity.as_ref()).await
 }
 
-/// A read of one item.
+/// Builds a read for the item with this key.
 pub(super) fn read_of(table: &Table, key: &Item) -> ItemRead {
     ItemRead {
         table: table.row.table,

@@ -14,7 +14,7 @@ use crate::codec::{
 
 /// The maximum size of a policy, including whitespace. Source: the API reference.
 const POLICY_BYTES_MAX: usize = 20 * 1_024;
-/// The revision of a table without a policy.
+/// The `ExpectedRevisionId` that matches a table without a policy.
 const NO_POLICY: &str = "NO_POLICY";
 
 type PolicyResult = Result<ResourcePolicyResponse, Failure>;

@@ -1,5 +1,5 @@
-//! Applies the storage quota to writes. Stream consumers store leases and checkpoints in tables, so small writes that cannot
-//! add much data are accepted even when the account is full.
+//! Applies the storage quota to writes. Stream consumers store leases and checkpoints in tables, so small writes that
+//! cannot add much data are accepted even when the account is full.
 
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ const PAGE_WORK_MAX: usize = 64 << 20;
 pub(super) struct EncodedSize(usize);
 
 impl EncodedSize {
-    /// Counts a read or a write, and fails once the total exceeds the limit.
+    /// Adds the encoded size of a read or write. Fails once the total exceeds `ENCODED_BYTES_MAX`.
     pub(super) fn add(&mut self, message: &impl Message) -> Result<(), DynamoDbError> {
         self.0 += message.encoded_len();
         if self.0 > ENCODED_BYTES_MAX {

@@ -18,7 +18,7 @@ pub(super) async fn describe_table(
     request: DescribeTableRequest,
 ) -> Result<DescribeTableResponse, Failure> {
     let table = cx.current(request.table_name.as_deref()).await?;
-    // The size is only informative: if the table's partition has no leader now, the rest is still returned.
+    // If the table's partition has no leader, report a size of zero instead of failing the request.
     let size = cx.broker.table_size(&table).await.unwrap_or_default();
     let status = TableStatus::Active;
     Ok(DescribeTableResponse {

@@ -24,7 +24,7 @@ input! {
         pub stream_arn: Option<String>,
         /// The settings of a new destination.
         pub enable_kinesis_streaming_configuration: Option<DestinationSettings>,
-        /// The settings of an update.
+        /// The new settings of an existing destination.
         pub update_kinesis_streaming_configuration: Option<DestinationSettings>,
     }
 }
@@ -49,13 +49,13 @@ impl Shape for DestinationRequest {
 }
 
 output! {
-    /// A destination that is being changed.
+    /// The response to enabling, updating or disabling a Kinesis destination.
     pub struct DestinationResponse {
         /// The table's name.
         pub table_name: String,
         /// The Kinesis stream.
         pub stream_arn: String,
-        /// The change in progress.
+        /// The destination's status, which reports the change as in progress.
         pub destination_status: DestinationStatus,
     }
 }

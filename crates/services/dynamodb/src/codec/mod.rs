@@ -66,7 +66,7 @@ pub(crate) const fn response_bytes(action: Action) -> usize {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Empty {}
 
-/// The API.
+/// How the gateway recognizes DynamoDB requests.
 pub static API: Api = Api {
     target_prefix: Some(TARGET_PREFIX),
     body_bytes_max: LARGE_BODY_BYTES_MAX,
@@ -98,7 +98,7 @@ macro_rules! actions {
     (result { $($name:ident, $request:ident, $response:ident;)* } streamed {}) => {
         levada_wire::action_names! { $($name,)* }
 
-        /// A request.
+        /// A decoded DynamoDB request, with one variant per action.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Request {
             $(#[doc = concat!("`", stringify!($name), "`")] $name($request),)*
@@ -121,7 +121,7 @@ macro_rules! actions {
             }
         }
 
-        /// A response.
+        /// A DynamoDB response, with one variant per action.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Response {
             $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*

@@ -352,13 +352,13 @@ transact_input! {
 input! {
     /// One write of a transaction. Exactly one member must be set.
     pub struct TransactWriteItem {
-        /// A check.
+        /// Checks a condition without changing the item.
         pub condition_check: Option<TransactCheck>,
-        /// A put.
+        /// Creates or replaces an item.
         pub put: Option<TransactPut>,
-        /// A delete.
+        /// Deletes an item.
         pub delete: Option<TransactDelete>,
-        /// An update.
+        /// Updates an item.
         pub update: Option<TransactUpdate>,
     }
 }
@@ -457,7 +457,7 @@ impl TransactWriteItem {
 input! {
     /// Applies several writes atomically.
     pub struct TransactWriteItemsRequest {
-        /// The writes.
+        /// The writes to apply atomically.
         pub transact_items: Option<Vec<TransactWriteItem>>,
         /// The idempotency token. A repeated request within 10 minutes is applied only once.
         pub client_request_token: Option<String>,
@@ -525,7 +525,7 @@ impl TransactGet {
 input! {
     /// An entry of `TransactGetItems`.
     pub struct TransactGetItem {
-        /// The read.
+        /// The item to read.
         pub get: Option<TransactGet>,
     }
 }
@@ -533,7 +533,7 @@ input! {
 input! {
     /// Reads several items atomically.
     pub struct TransactGetItemsRequest {
-        /// The reads.
+        /// The items to read atomically.
         pub transact_items: Option<Vec<TransactGetItem>>,
         /// Whether to return the consumed capacity; see [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,

@@ -65,7 +65,7 @@ pub fn table_name(given: Option<&str>) -> &str {
 values! {
     /// The attributes that a write returns.
     pub enum ReturnValues {
-        /// Nothing.
+        /// No attributes.
         #[default]
         None = "NONE",
         /// The whole item before the write.
@@ -84,7 +84,7 @@ values! {
     pub enum ReturnOnFailure {
         /// The whole item.
         AllOld = "ALL_OLD",
-        /// Nothing.
+        /// No attributes.
         #[default]
         None = "NONE",
     }
@@ -93,11 +93,11 @@ values! {
 values! {
     /// The level of detail at which consumed capacity is returned.
     pub enum ReturnCapacity {
-        /// By table and index.
+        /// The consumed capacity of the table and of each index.
         Indexes = "INDEXES",
-        /// Only the total.
+        /// Only the total consumed capacity.
         Total = "TOTAL",
-        /// Not returned.
+        /// Consumed capacity is not returned.
         #[default]
         None = "NONE",
     }

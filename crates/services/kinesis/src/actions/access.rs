@@ -22,7 +22,7 @@ pub(super) enum PolicyTarget {
 }
 
 impl PolicyTarget {
-    /// The actions that such a policy can allow.
+    /// The actions that a policy on this type of resource can allow.
     pub(super) const fn actions(self) -> &'static [Action] {
         match self {
             Self::Stream => &[

@@ -53,7 +53,7 @@ pub(super) fn check_shard_limit(
     ))
 }
 
-/// Nothing is billed here, so there is never a billing commitment.
+/// Returns the account settings. Levada has no billing, so the billing commitment is always disabled.
 fn settings() -> AccountSettingsResponse {
     AccountSettingsResponse {
         minimum_throughput_billing_commitment: Some(Commitment {

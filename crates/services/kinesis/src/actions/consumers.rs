@@ -253,7 +253,7 @@ pub(super) fn by_arn<'a>(
         .ok_or_else(|| not_found(stream, &arn.name))
 }
 
-/// Like `by_arn`, in a row that is being changed.
+/// Finds the consumer with this ARN in a stream row that is being updated.
 pub(super) fn find_consumer_mut<'a>(
     stream: &Stream,
     row: &'a mut StreamRow,

@@ -26,7 +26,7 @@ pub(super) struct Context<'a> {
     pub(super) is_permitted: bool,
 }
 
-/// A change of a stream.
+/// The change that an action makes to a stream.
 pub(super) enum Edit {
     /// No change is needed.
     Nothing,
@@ -93,8 +93,8 @@ impl Context<'_> {
         Ok(found.ok_or_else(|| self.not_found(reference))?)
     }
 
-    /// The stream of a page token, after catching up with the catalog's leader. A request may also name the stream;
-    /// naming another one is an error.
+    /// Returns the stream that a page token refers to, after catching up with the catalog leader. Fails if the request
+    /// names a different stream.
     pub(super) async fn stream_for_token(
         &self,
         number: u64,
@@ -243,7 +243,7 @@ pub(super) fn reference_to(arn: &StreamArn) -> StreamReference<'_> {
     }
 }
 
-/// Whether records can be put and read.
+/// Whether the stream's status allows records to be put and read.
 pub(crate) fn is_usable(stream: &Stream) -> bool {
     matches!(
         stream.row.status(),

@@ -104,7 +104,8 @@ pub(super) async fn call(
     })
 }
 
-/// Fails if the records between an iterator and the `first` available position have expired. Position 0 is `TRIM_HORIZON`.
+/// Fails if the records between an iterator and the `first` available position have expired. Position 0 is
+/// `TRIM_HORIZON`.
 fn check_no_gap(iterator: &ShardIterator, first: u64) -> Result<(), KinesisError> {
     if iterator.position == 0 || first <= iterator.position {
         return Ok(());

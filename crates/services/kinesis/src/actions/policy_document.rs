@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_documents_are_rejected() {
+    fn malformed_policy_documents_are_rejected() {
         let version = "2012-10-17";
         for (document, why) in [
             (json!([]), "This policy contains invalid Json"),
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn statement_positions_are_found_in_policy_text() {
+    fn statement_offsets_are_found_in_policy_text() {
         let good = statement().to_string();
         let bad = good.replace("PutRecord", "Put*");
         let text = format!("{{\"Version\": \"2012-10-17\",\n \"Statement\": [{good},\n{bad}]}}");

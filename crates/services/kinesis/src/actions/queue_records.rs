@@ -118,7 +118,7 @@ async fn receive_from(
         || arn.to_string(),
     );
     let (signer, messages) = (cx.token_signer(), received.messages.into_iter());
-    // A record whose shard has expired meanwhile is left out.
+    // Skip records whose shard expired during the receive.
     let records = messages.filter_map(|message| record(cx, &signer, &queue, source, message));
     Ok(ReceiveQueueRecordsResponse {
         queue_records: records.collect(),
@@ -361,7 +361,7 @@ impl Entries {
         entries
     }
 
-    /// The response with a result for each handle, from the results for the receipts.
+    /// Builds the response, with one entry per receipt handle, from the results for the valid receipts.
     fn into_response(
         self,
         results: impl Iterator<Item = Result<(), KinesisError>>,

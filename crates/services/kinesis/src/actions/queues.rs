@@ -255,7 +255,7 @@ pub(super) fn find_queue_mut<'a>(
         .ok_or_else(|| not_found(arn))
 }
 
-/// The queue's number in an ARN, if the ARN is of the request's region.
+/// Parses the queue number in an ARN. Returns `None` if the ARN is invalid or belongs to another region.
 fn number_of(cx: &Context<'_>, arn: &StreamQueueArn) -> Option<u64> {
     let is_same_region = arn.region == cx.caller.region;
     u64::from_str_radix(&arn.name, 16)
@@ -293,7 +293,7 @@ pub(super) fn check_reader_limit(stream: &Stream) -> Result<(), KinesisError> {
     ))
 }
 
-/// Fails if the stream has queues. The message is Levada's.
+/// Fails if the stream has queues. The error message is specific to Levada.
 pub(super) fn check_no_queues(stream: &Stream) -> Result<(), KinesisError> {
     if stream.row.queues.is_empty() {
         return Ok(());
@@ -309,7 +309,7 @@ pub(super) fn check_no_queues(stream: &Stream) -> Result<(), KinesisError> {
 
 fn stream_arn(arn: Option<&str>) -> Result<StreamArn, KinesisError> {
     let arn = arn.unwrap_or_default();
-    // The same message as in other actions.
+    // An invalid stream ARN gets the same error message as in the other Kinesis actions.
     arn.parse()
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid StreamARN.")))
 }

@@ -1,4 +1,4 @@
-//! Shards as responses describe them: ids, ranges, sequence numbers, lineage.
+//! Converts shards and records to their API form: IDs, hash key ranges, sequence numbers, parents and children.
 
 use std::sync::Arc;
 

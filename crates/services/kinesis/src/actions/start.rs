@@ -13,7 +13,8 @@ use crate::codec::{KinesisError, Position, SequenceNumber};
 
 /// How far a timestamp may lie in the future, in milliseconds, because the caller's clock may be ahead.
 const CLOCK_SKEW_MAX_MS: u64 = 1_000;
-/// Set in the shard field of a sequence number that lies between a record and the next one. No shard's number has this bit.
+/// Set in the shard field of a sequence number that lies between a record and the next one. No shard's number has this
+/// bit.
 const AFTER_RECORD_FLAG: u32 = 1 << 31;
 
 /// Returns a sequence number between this record's and the next record's. With it, `AT_SEQUENCE_NUMBER` and

@@ -33,7 +33,7 @@ const EVENT_INTERVAL: Duration = Duration::from_secs(5);
 const EVENT_RECORDS_MAX: usize = 10_000;
 /// The maximum record bytes in one event, unless a single record is larger.
 const EVENT_BYTES_MAX: usize = 1024 * 1024;
-/// The capacity of the channel to the response. One more frame can be waiting to be sent.
+/// The number of frames that the response channel buffers. The sending task can hold one more.
 const FRAMES_WAITING_MAX: usize = 1;
 /// How long a send to the full channel may block before the client is disconnected.
 const READER_STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -133,7 +133,7 @@ fn until_revoked(cx: &Context<'_>, arn: ConsumerArn, stream: u64) -> BoxFuture<'
     })
 }
 
-/// One subscription, from its first frame to its last.
+/// The state of one `SubscribeToShard` event stream.
 struct Subscription {
     host: Weak<Host>,
     broker: Broker,
@@ -170,7 +170,7 @@ impl Subscription {
             failure = revoked => EndReason::Revoked(failure),
             () = tokio::time::sleep(SUBSCRIPTION_DURATION) => EndReason::Done,
             _ = draining.wait_for(|draining| *draining) => EndReason::Done,
-            // A later subscription has taken over.
+            // A newer subscription for the same consumer and shard has replaced this one.
             _ = ended.changed() => EndReason::Done,
             () = sender.frames.closed() => EndReason::Disconnected,
         };

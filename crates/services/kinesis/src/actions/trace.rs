@@ -1,4 +1,4 @@
-//! Records the steps of traced stream records.
+//! Records trace spans for sampled stream records.
 
 use levada_broker::{Put, Stream, StreamRecord};
 use levada_engine::proto::Record;

@@ -1,4 +1,5 @@
-//! `streams/search`: finds records by content. It requires the permissions of `GetRecords`, but does not count against a shard's read limits.
+//! `streams/search`: finds records by content. It requires the permissions of `GetRecords`, but does not count against
+//! a shard's read limits.
 
 use levada_admin_model::search::{Match, SearchStep};
 use levada_broker::{RouteError, Stream};

@@ -55,7 +55,7 @@ output! {
 }
 
 output! {
-    /// A record.
+    /// A stream record in a response.
     pub struct Record {
         /// The record's sequence number.
         pub sequence_number: SequenceNumber,

@@ -64,7 +64,7 @@ use shape::ResponseShape;
 /// The prefix of `X-Amz-Target`, before the dot and the action.
 pub const TARGET_PREFIX: &str = "Kinesis_20131202";
 
-/// The API.
+/// How the gateway recognizes Kinesis requests.
 pub static API: Api = Api {
     target_prefix: Some(TARGET_PREFIX),
     body_bytes_max: LARGE_BODY_BYTES_MAX,
@@ -99,7 +99,7 @@ macro_rules! actions {
     ) => {
         levada_wire::action_names! { $($name,)* $($streamed,)* }
 
-        /// A request.
+        /// A decoded Kinesis request, with one variant per action.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Request {
             $(#[doc = concat!("`", stringify!($name), "`")] $name($request),)*

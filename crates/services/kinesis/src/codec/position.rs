@@ -8,14 +8,14 @@ use super::KinesisError;
 values! {
     /// The type of a starting position. The variants are in the order in which AWS lists them.
     pub enum ShardIteratorType {
-        /// After a record.
+        /// After the record with a given sequence number.
         AfterSequenceNumber = "AFTER_SEQUENCE_NUMBER",
         /// After the newest record.
         #[default]
         Latest = "LATEST",
         /// At the first record at or after a timestamp.
         AtTimestamp = "AT_TIMESTAMP",
-        /// At a record.
+        /// At the record with a given sequence number.
         AtSequenceNumber = "AT_SEQUENCE_NUMBER",
         /// At the oldest retained record.
         TrimHorizon = "TRIM_HORIZON",

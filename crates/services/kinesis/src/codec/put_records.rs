@@ -23,7 +23,7 @@ stream_input! {
 }
 
 input! {
-    /// One record.
+    /// One record of a `PutRecords` request.
     pub struct PutRecordsRequestEntry {
         /// The record's data.
         pub data: Option<Blob>,

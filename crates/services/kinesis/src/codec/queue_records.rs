@@ -42,7 +42,7 @@ receive! {
 }
 
 input! {
-    /// A record that was received.
+    /// A batch entry that identifies a received record by its receipt handle.
     pub struct ReceiptEntry {
         /// The receipt handle from the receive.
         pub receipt_handle: Option<String>,
@@ -136,7 +136,7 @@ output! {
         pub data: Blob,
         /// The time at which the record arrived in the stream.
         pub approximate_arrival_timestamp: EpochTime,
-        /// When it was first received.
+        /// The time at which the record was first received.
         pub first_receive_timestamp: EpochTime,
         /// The number of receives, including this one.
         pub receive_count: u32,

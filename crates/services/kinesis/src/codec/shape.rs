@@ -37,7 +37,7 @@ pub trait Shape {
 pub(super) trait ResponseShape: Serialize {
     /// Whether the action has no result, and an empty body.
     const EMPTY: bool = false;
-    /// A guess at the size of the encoded body, in bytes.
+    /// The estimated size of the encoded body, in bytes.
     fn size_hint(&self) -> usize {
         256
     }

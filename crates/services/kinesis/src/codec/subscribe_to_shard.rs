@@ -22,7 +22,7 @@ use crate::codec::constraint::Constraints;
 input! {
     /// Subscribes to the records of a shard.
     pub struct SubscribeToShardRequest {
-        /// The consumer.
+        /// The ARN of the enhanced fan-out consumer.
         #[serde(rename = "ConsumerARN")]
         pub consumer_arn: Option<String>,
         /// The shard.
@@ -50,7 +50,7 @@ input! {
 }
 
 impl SubscribeToShardRequest {
-    /// The consumer.
+    /// Parses the consumer's ARN.
     pub fn consumer(&self) -> Result<ConsumerArn, KinesisError> {
         stream_reference::consumer(self.consumer_arn.as_deref().unwrap_or_default())
     }

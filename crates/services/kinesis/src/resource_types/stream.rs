@@ -71,7 +71,7 @@ impl Stream {
         }
     }
 
-    /// The requests that change the mode and capacity settings of `row` to these properties.
+    /// Returns the API requests that update the stream's mode and capacity settings to match the template.
     fn capacity_changes(
         &self,
         arn: &str,
@@ -85,7 +85,7 @@ impl Stream {
                 json!({"StreamARN": arn, "StreamModeDetails": {"StreamMode": self.mode()}}),
             ));
         }
-        // These two settings can change only while the stream is in on-demand mode.
+        // The warm throughput and the distribution strategy can change only while the stream is in on-demand mode.
         let at = if row.on_demand { 0 } else { changes.len() };
         let warm = self.warm_throughput_mibps.unwrap_or(0);
         if self.warm_throughput_mibps != old.warm_throughput_mibps && warm != row.warm_mib_per_s {
@@ -127,7 +127,8 @@ impl Stream {
         changes
     }
 
-    /// The requests for the properties that `CreateStream` lacks. A property that the template did not change retains its value.
+    /// The requests for the properties that `CreateStream` lacks. A property that the template did not change retains
+    /// its value.
     fn setting_changes(
         &self,
         arn: &str,

@@ -91,7 +91,7 @@ impl<'a> Authorizer<'a> {
         }
     }
 
-    /// The action as policies name it.
+    /// The action's name in IAM policies.
     fn iam_action(&self) -> String {
         let name = match self.action {
             Action::Invoke => "InvokeFunction",
@@ -115,7 +115,7 @@ impl<'a> Authorizer<'a> {
         }
     }
 
-    /// Authorizes the action on anything but a function.
+    /// Authorizes the action on a resource other than a function, such as a layer.
     pub(super) fn resource(&self, arn: &str) -> Result<(), AwsError> {
         self.host
             .access
@@ -244,7 +244,7 @@ impl<'a> Authorizer<'a> {
         destination::check(self.host, self.caller, arn).await
     }
 
-    /// A mapping acts for the caller, who must therefore be allowed to consume its queue.
+    /// Checks that the caller may consume a queue, because an event source mapping reads it on the caller's behalf.
     pub(super) fn source_queue(&self, queue: &Queue) -> Result<(), Failure> {
         let (host, caller) = (self.host, &self.caller.in_region(&queue.region));
         let policy = queue.attributes.get("Policy").map(String::as_str);

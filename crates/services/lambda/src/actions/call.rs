@@ -17,7 +17,7 @@ use crate::shapes::{Action, Request};
 /// The default and largest page of most List actions.
 const PAGE_MAX: u32 = 50;
 
-/// A change to a row. It runs again if a concurrent write wins.
+/// A function that modifies a catalog row. It is called again after a conflict with a concurrent write.
 pub(super) type Edit<'a, T> = &'a (dyn Fn(&mut T) -> Result<(), Failure> + Sync);
 
 pub(crate) struct Call<'a> {

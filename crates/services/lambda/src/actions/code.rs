@@ -23,7 +23,7 @@ const HOT_RELOAD_BUCKET: &str = "hot-reload";
 pub(super) struct Package {
     /// The package's SHA-256, in base64.
     pub(super) sha256: String,
-    /// Empty if the code is in an image.
+    /// The zip file. Empty if the function's code is a container image.
     pub(super) zip: Bytes,
     /// Whether the package must be stored in the legacy location, which nodes of the previous release read.
     pub(super) is_legacy: bool,
@@ -169,7 +169,7 @@ pub(super) async fn download(
     Ok(CodeDownload { body })
 }
 
-/// The legacy locations of a version's own package.
+/// Returns the keys under which earlier releases may have stored this function version's package.
 pub(super) fn legacy_keys(resolved: &Resolved) -> Vec<PackageKey> {
     let key = &resolved.target.key;
     vec![

@@ -21,7 +21,8 @@ use crate::shapes::{
     PutProvisionedConcurrencyConfigResponse,
 };
 
-/// AWS's default quota. It bounds reservations only; actual concurrency depends on the number of workers.
+/// AWS's default concurrency quota per account. It limits only reserved concurrency; actual concurrency depends on the
+/// number of workers.
 const ACCOUNT_CONCURRENCY: u32 = 1_000;
 const UNRESERVED_MIN: u32 = 100;
 
@@ -100,7 +101,7 @@ pub(super) async fn delete_reserved(
     .map(drop)
 }
 
-/// Provisioned concurrency is only stored, so it is always ready.
+/// Describes a provisioned concurrency configuration. It has no effect in Levada, so its status is always ready.
 fn describe_provisioned(
     function: &Function,
     qualifier: &str,

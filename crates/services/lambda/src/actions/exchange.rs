@@ -1,6 +1,7 @@
 //! A bidirectional stream of jobs and outcomes for all processes of a supervisor. Losing it fails their jobs promptly.
 //!
-//! The node closes it when the caller's permission is revoked, and after [`LIFETIME_MAX`]; the supervisor then reconnects.
+//! The node closes it when the caller's permission is revoked, and after [`LIFETIME_MAX`]; the supervisor then
+//! reconnects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -36,17 +37,17 @@ use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::shapes::ServeFunctionRequest;
 
-/// Messages that wait to be sent.
+/// Maximum number of messages that are queued for sending to the supervisor.
 const SEND_QUEUE_MAX: usize = 64;
-/// Closes the stream of a supervisor that stops reading.
+/// How long a send may block before the stream is closed because the supervisor has stopped reading.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
-/// Closes the stream of a supervisor that stops sending.
+/// How long the supervisor may send nothing before the stream is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const LIFETIME_MAX: Duration = Duration::from_secs(10 * 60);
 /// Maximum processes of one supervisor.
 const PROCESSES_MAX: usize = 1_000;
-/// Polls in flight, including aborted ones that have not been collected.
+/// Maximum number of polls in flight, including aborted polls whose futures have not been removed yet.
 const POLLS_MAX: usize = 4 * PROCESSES_MAX;
 /// A poll that returns empty sooner than this is repeated after a delay, to avoid a busy loop.
 const EMPTY_POLL_TIME_MIN: Duration = Duration::from_secs(1);
@@ -68,7 +69,7 @@ enum PollResult {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ClosedBy {
     Node,
-    /// Includes network failures and protocol violations.
+    /// The supervisor closed the stream or violated the protocol, or the network failed.
     Supervisor,
 }
 
@@ -80,7 +81,8 @@ struct Session {
     host: Weak<Host>,
     broker: Broker,
     key: ResourceKey,
-    /// The version or alias that the supervisor is dedicated to, the group of hosts, or empty.
+    /// The worker group: the version or alias that the supervisor serves, `HOSTED_GROUP` for a function host, or empty
+    /// for the shared group.
     group: String,
     /// The supervisor's id.
     name: String,
@@ -132,7 +134,7 @@ struct Exchange {
 }
 
 async fn wait_for_drain(draining: &mut watch::Receiver<bool>) {
-    // The sender lives as long as the process.
+    // Cannot fail: the watch sender is never dropped while the node runs.
     let _ = draining.wait_for(|draining| *draining).await;
 }
 
@@ -143,7 +145,7 @@ impl Exchange {
         );
         let end = tokio::select! {
             end = self.relay(body) => end,
-            // The supervisor learns the reason from its next request.
+            // Permission was revoked. The supervisor receives the error when it reconnects.
             _ = revoked => ClosedBy::Node,
         };
         let Self {
@@ -281,7 +283,7 @@ impl Exchange {
         self.processes.len() <= PROCESSES_MAX && polls.len() <= POLLS_MAX
     }
 
-    /// Returns false if the supervisor is not reading.
+    /// Sends a message to the supervisor. Returns false if the supervisor has stopped reading.
     async fn send(&self, outgoing: &Assignment) -> bool {
         let mut bytes = BytesMut::new();
         write(outgoing, &mut bytes);
@@ -302,7 +304,7 @@ impl Session {
         }
     }
 
-    /// Runs until the connection ends, and then withdraws the last count.
+    /// Forwards a function host's process counts to the function's owner. Clears the count when the connection ends.
     async fn forward_process_counts(self: Arc<Self>, mut counts: watch::Receiver<u32>) {
         let mut count = 0;
         while counts.changed().await.is_ok() {
@@ -322,7 +324,7 @@ impl Session {
             .await;
     }
 
-    /// Polls until there is a result to relay.
+    /// Polls the function's owner until there is a result to send to the supervisor.
     async fn poll_owner(
         self: Arc<Self>,
         process: u32,

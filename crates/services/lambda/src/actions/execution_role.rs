@@ -80,7 +80,7 @@ fn unverified_session(host: &Host, resolved: &Resolved) -> Session {
     }
 }
 
-/// The function as the caller of another service.
+/// Returns the caller identity that the function uses for requests to other services.
 pub(super) async fn caller(host: &Host, resolved: &Resolved) -> Result<Caller, Failure> {
     let (key, session) = (&resolved.target.key, session(host, resolved).await?);
     let caller = Caller::internal(key.account, key.region.clone());

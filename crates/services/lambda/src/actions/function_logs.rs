@@ -31,7 +31,8 @@ pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Resul
             let deleted = recent
                 .get(&key, &input.version)
                 .ok_or(Failure::Aws(error))?;
-            // A group that was deleted with its function must not reappear.
+            // The function is deleted. If it has logged before, do not recreate its log group, which may be deleted
+            // too.
             (deleted.resolved, !deleted.has_logged)
         }
         Err(failure) => return Err(failure),
@@ -42,7 +43,7 @@ pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Resul
         call.auth.function_host()?;
         execution_role::caller(call.host, &resolved).await?
     } else if group == function.default_log_group() {
-        // The permission to serve a function includes its own log group.
+        // A caller that may run a function may also write to the function's default log group.
         Caller::internal(key.account, key.region)
     } else {
         call.caller.clone()

@@ -33,7 +33,7 @@ const LEASE_REMAINING_MS_MIN: u64 = 30_000;
 /// causes.
 const LIST_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// Waits until the list differs from the one that the host has.
+/// Long-polls the account's functions: waits until the list differs from the function host's copy.
 pub(super) async fn list(
     call: &Call<'_>,
     input: ListHostedFunctionsRequest,
@@ -43,7 +43,7 @@ pub(super) async fn list(
     call.broker.catch_up_catalog().await?;
     let account = call.caller.account;
     if input.is_leaving {
-        // Remove the account's host lease. If it has another host, that host restores the lease.
+        // Remove the account's host lease. If the account has another function host, that host recreates the lease.
         call.replace::<HostLease>(account.to_string(), None).await?;
         return Ok(HostedFunctionList::default());
     }
@@ -162,10 +162,10 @@ fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String>
         .layer_hashes
         .as_ref()
         .and_then(|hashes| hashes.get(arn));
-    // Earlier releases recorded no hashes.
+    // Earlier releases did not store layer hashes in the function, so fall back to looking up the layer.
     recorded.cloned().or_else(|| {
         let Some((layer, number)) = layers::parse_own_version_arn(call, arn) else {
-            // The layer was published after the function, so its use was never authorized.
+            // The function was never authorized to use a substitute layer, so allow one only outside `enforce` mode.
             let is_allowed = call.host.identity().mode() != AuthMode::Enforce;
             return Some(
                 layers::find_substitute(call, arn)

@@ -258,7 +258,8 @@ pub(super) async fn list(
     })
 }
 
-/// Earlier releases recorded only the ARNs of a function's layers. The function needs the hash to retain a deleted layer's content.
+/// Stores a layer's hash in the functions that use it, so that they retain its content after it is deleted. Earlier
+/// releases stored only the layer's ARN.
 async fn record_missing_hashes(
     call: &Call<'_>,
     layer: &ResourceKey,

@@ -17,7 +17,7 @@ use crate::workers::filters::is_pattern;
 /// The API's value for an unlimited record age or retry count.
 const UNLIMITED: i64 = -1;
 const RECORD_AGE_SECS_MIN: u32 = 60;
-/// The largest batch of a queue without a batching window.
+/// Maximum batch size for a queue source without a batching window.
 const UNWINDOWED_BATCH_MAX: u32 = 10;
 
 pub(super) fn starting_position(
@@ -49,7 +49,8 @@ pub(super) fn starting_position(
     }
 }
 
-/// The first member of a request that does not apply to the source. Deployment tools send zero values for unset members.
+/// The first member of a request that does not apply to the source. Deployment tools send zero values for unset
+/// members.
 fn unsupported_member(
     source: SourceKind,
     input: &UpdateEventSourceMappingRequest,
@@ -125,7 +126,7 @@ pub(super) fn apply(
             *field = value;
         }
     }
-    /// An empty value removes the setting.
+    /// Updates an optional setting. An empty value removes it.
     fn set_or_clear<T: Default + PartialEq>(field: &mut Option<T>, value: Option<T>) {
         set(
             field,

@@ -301,7 +301,7 @@ pub(super) async fn update(
         let target = &function.target;
         let source = Source::authorize(call, &previous.source_arn).await;
         new_requester = source.is_ok().then(|| requester(call.caller));
-        // Redirecting a source requires permission to read it.
+        // Changing the mapping's function or qualifier requires permission to read the event source.
         if previous.function != target.key.to_string() || previous.scope() != target.scope() {
             check_unique(call, target, &previous, false)?;
             source?.check_timeout(&function)?;

@@ -1,5 +1,5 @@
-//! The settings that a function's process is started with. Each event carries their digest, so that a supervisor restarts a process
-//! whose settings are out of date before it handles the event.
+//! The settings that a function's process is started with. Each event carries their digest, so that a supervisor
+//! restarts a process whose settings are out of date before it handles the event.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::{Resolved, Routing, version_of};
 use crate::shapes::Registration;
 
-/// Bytes of SHA-256 that are sent. The digest only has to distinguish a function's configurations.
+/// The length to which the SHA-256 digest is truncated. It only has to distinguish one function's configurations.
 const DIGEST_BYTES: usize = 8;
 
 /// The kind of program that polls for a function's jobs.
@@ -51,14 +51,15 @@ pub(super) fn registration(host: &Host, resolved: &Resolved, kind: WorkerKind) -
     };
     let (latest, snapshot) = (&resolved.function, resolved.snapshot());
     let settings = process_settings(snapshot);
-    // One command serves all versions, so those with the settings of `$LATEST` share its processes instead of restarting them.
+    // A shared supervisor runs the same program for all versions, so a version with the same settings as `$LATEST`
+    // reuses its processes instead of restarting them.
     let is_shared = !is_dedicated && settings == process_settings(latest);
     let version = if is_shared {
         LATEST.to_owned()
     } else {
         resolved.version_name()
     };
-    // This changes with every update, including one of the code alone.
+    // The update time changes with every update, even if only the code changed.
     let updated_ms = if is_dedicated { snapshot } else { latest }.updated_ms;
     let mut digest = Sha256::new_with_prefix(to_json(&(&version, &settings, updated_ms)));
     if kind == WorkerKind::Host {
@@ -92,8 +93,8 @@ pub(super) struct ConfigTags {
 }
 
 impl ConfigTags {
-    /// The tag for a job. If this node lacks the version, or its catalog is not confirmed to be current, the digest is empty and the
-    /// worker requests the settings.
+    /// The tag for a job. If this node lacks the version, or its catalog is not confirmed to be current, the digest is
+    /// empty and the worker requests the settings.
     pub(super) fn tag_for(
         &mut self,
         host: &Host,

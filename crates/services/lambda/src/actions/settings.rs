@@ -23,7 +23,7 @@ use crate::shapes::{
     VpcConfigResponse,
 };
 
-/// Bytes of all environment variables, as JSON.
+/// Maximum total size of a function's environment variables, encoded as JSON.
 const ENVIRONMENT_BYTES_MAX: usize = 4 * 1_024;
 const EPHEMERAL_STORAGE_MB_DEFAULT: u32 = 512;
 
@@ -92,7 +92,7 @@ pub(super) async fn prepare(
 
 /// Applies the members that are set in `update`.
 pub(super) fn apply(settings: &mut FunctionSettings, update: &FunctionSettings) {
-    // These are replaced rather than merged, so that an empty structure resets them.
+    // The following settings are replaced rather than merged, so that an empty structure resets them.
     settings
         .environment
         .take_if(|_| update.environment.is_some());
@@ -171,7 +171,7 @@ pub(super) fn describe(
     version: Option<&Version>,
 ) -> FunctionConfiguration {
     let summary = summarize(target, function, version);
-    // The supervisor provides the runtime, so each has one constant version.
+    // The supervisor provides the runtime, so report one constant version for each runtime.
     let runtime_version_config = summary.runtime.as_ref().map(|runtime| {
         let (region, digest) = (
             &target.key.region,

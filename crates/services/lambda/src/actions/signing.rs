@@ -22,9 +22,9 @@ use crate::shapes::{
 };
 
 const RESOURCE_TYPE: &str = "code-signing-config";
-/// Configurations of an account in a region, as on AWS.
+/// Maximum number of code signing configurations per account and region, as on AWS.
 const CONFIGS_MAX: usize = 100;
-/// Characters of an id after `csc-`.
+/// The length of a configuration ID, excluding its `csc-` prefix.
 const ID_CHARS: usize = 17;
 
 /// The row that an ARN names, if it is in the caller's account and region.
@@ -45,7 +45,7 @@ async fn authorized_config(call: &Call<'_>, arn: &str) -> Result<SigningConfig, 
         .ok_or_else(|| signing_config_not_found(arn))
 }
 
-/// Checks a configuration that a function is to use.
+/// Checks that a code signing configuration exists before a function refers to it.
 pub(super) async fn check_exists(call: &Call<'_>, arn: &str) -> Result<(), Failure> {
     if find(call, arn).await?.is_some() {
         return Ok(());

@@ -56,7 +56,8 @@ pub(super) async fn run(host: &Host, key: &ResourceKey, request: &Request) -> Ad
     Ok(json!(test.map_err(ViewError::Malformed)?))
 }
 
-/// `text` is the payload, or a whole record with an `eventSource` and the payload as a string.
+/// Builds the event that filters are matched against. `text` is either a payload, or a whole record that has an
+/// `eventSource` and the payload as a string.
 fn filter_input(source: SourceKind, text: &str, budget: &Budget) -> Option<Value> {
     let member = match source {
         SourceKind::Queue => "body",

@@ -6,12 +6,13 @@ use std::time::Duration;
 use levada_broker::RouteError;
 use tokio::time::{Instant, timeout};
 
-/// How long a confirmation is valid. A catalog write waits longer than this for a node that does not respond.
+/// How long the local catalog counts as current after a catch-up. This is safe because a catalog write waits longer
+/// than this for a node that does not respond.
 const LEASE_TTL: Duration = Duration::from_millis(250);
-/// The longest delay that a confirmation adds to an invocation.
+/// The timeout for catching up with the catalog leader, which limits the delay added to an invocation.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The start of the last successful confirmation.
+/// The start time of the last successful catch-up with the catalog leader.
 #[derive(Default)]
 pub(super) struct CatalogLease(Mutex<Option<Instant>>);
 
@@ -20,7 +21,8 @@ impl CatalogLease {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the catalog contains every write that returned before this call. Runs `catch_up` only if the lease has expired.
+    /// Whether the catalog contains every write that returned before this call. Runs `catch_up` only if the lease has
+    /// expired.
     pub(super) async fn confirm(
         &self,
         catch_up: impl Future<Output = Result<(), RouteError>>,

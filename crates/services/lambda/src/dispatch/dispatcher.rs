@@ -63,7 +63,7 @@ pub(crate) enum InvokeError {
     Route(#[from] RouteError),
 }
 
-/// Reaches any function's pool from any node. Cheap to clone.
+/// Routes requests from this node to the worker pool of any function. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Dispatcher {
     pub(crate) broker: Broker,
@@ -148,7 +148,7 @@ impl Dispatcher {
         &self.pools.mappings
     }
 
-    /// Provides the host, which is created after its services.
+    /// Stores a reference to the node's `Host`, which is created after its services.
     pub(crate) fn attach(&self, host: &Host) {
         self.pools.host.get_or_init(|| host.handle());
     }
@@ -188,8 +188,8 @@ impl Dispatcher {
         self.broker.is_leader_of(self.broker.owner_of(key))
     }
 
-    /// Whether a job that was just assigned to a worker of `group` may be tagged from the local catalog. A function host selects
-    /// its code by the tag, so the catalog must contain every completed update.
+    /// Whether the local catalog is current enough to compute the configuration tag of a job for a worker of `group`. A
+    /// function host selects its code by that tag, so the catalog must contain every completed update.
     pub(crate) async fn confirm_config(&self, group: &str) -> bool {
         group != HOSTED_GROUP
             || self
@@ -303,7 +303,7 @@ impl Dispatcher {
         Err(RouteError::Unavailable)
     }
 
-    /// What the caller of a synchronous invocation receives.
+    /// Converts the owner's response to the outcome of a synchronous invocation.
     async fn outcome(&self, key: &str, job: &Job, response: Response) -> Outcome {
         match follow(&self.broker, key, response.into_result()).await {
             Ok(outcome) => {
@@ -393,7 +393,7 @@ impl Dispatcher {
     }
 }
 
-/// Follows a running job from owner to owner until it ends. Returns `Ok(None)` on a timeout.
+/// Waits for a running job's outcome, even if the function's owner changes meanwhile. Returns `Ok(None)` on a timeout.
 pub(crate) async fn follow(
     broker: &Broker,
     key: &(impl ToString + Sync + ?Sized),

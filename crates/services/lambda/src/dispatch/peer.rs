@@ -34,7 +34,7 @@ pub(crate) enum Operation {
     Processes(Processes),
 }
 
-/// The processes of the function host on one connection.
+/// The number of processes that a function host reports on one connection.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Processes {
     #[prost(uint64, tag = "1")]
@@ -49,7 +49,7 @@ pub(crate) struct Next {
     pub(crate) worker: String,
     #[prost(message, optional, tag = "2")]
     pub(crate) completion: Option<Completion>,
-    /// The worker is leaving. Also set with `is_lost`, which older nodes do not know.
+    /// Whether the worker is leaving the pool. Also set whenever `is_lost` is, because older nodes ignore that field.
     #[prost(bool, tag = "3")]
     is_last: bool,
     #[prost(string, tag = "4")]
@@ -60,7 +60,7 @@ pub(crate) struct Next {
     is_resuming: bool,
     #[prost(bool, tag = "7")]
     is_lost: bool,
-    /// Set with `is_resuming`.
+    /// Whether the poll is only a heartbeat. If so, `is_resuming` is also set.
     #[prost(bool, tag = "8")]
     is_heartbeat: bool,
 }
@@ -112,14 +112,14 @@ pub(crate) struct Response {
     pub(crate) outcome: Option<Outcome>,
     #[prost(message, optional, tag = "4")]
     pub(crate) status: Option<Status>,
-    /// With `is_rejected`: no worker is expected either.
+    /// Whether the job was rejected because the function has no worker and none is expected.
     #[prost(bool, tag = "5")]
     pub(crate) has_no_host: bool,
     #[prost(message, optional, tag = "6")]
     pub(crate) handoff: Option<Handoff>,
     #[prost(bool, tag = "7")]
     pub(crate) is_lost: bool,
-    /// With `is_rejected`: the job did not start, and the function has a new owner.
+    /// Whether the job was rejected before it started because the function has a new owner.
     #[prost(bool, tag = "8")]
     pub(crate) has_moved: bool,
 }

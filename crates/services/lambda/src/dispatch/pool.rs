@@ -1,7 +1,7 @@
 //! A function's worker pool, held in the memory of its owner node.
 //!
-//! A worker polls for a job, and reports the outcome with its next poll. If it polls without the outcome, it missed the job
-//! and receives it again.
+//! A worker polls for a job, and reports the outcome with its next poll. If it polls without the outcome, it missed the
+//! job and receives it again.
 
 mod groups;
 mod handoff;
@@ -32,7 +32,7 @@ pub(crate) use self::groups::HOSTED_GROUP;
 pub(crate) use self::handoff::Handoff;
 pub(crate) use self::reservation::{Interruption, Reservation, RunResult};
 
-/// The result of a mapping whose last batch succeeded.
+/// The `LastProcessingResult` of a mapping whose last batch succeeded.
 pub(crate) const OK: &str = "OK";
 /// The prefix of a mapping's result when it is stalled by something other than its function.
 pub(crate) const PROBLEM_PREFIX: &str = "PROBLEM: ";
@@ -44,7 +44,7 @@ pub(crate) struct Job {
     pub(crate) id: String,
     pub(crate) event: Bytes,
     pub(crate) timeout: Duration,
-    /// JSON in base64.
+    /// The caller's `ClientContext`, as base64-encoded JSON.
     pub(crate) client_context: Option<String>,
     /// The function's `_X_AMZN_TRACE_ID`.
     pub(crate) trace: String,
@@ -141,13 +141,13 @@ struct Assignment {
 #[derive(Debug, Default)]
 struct Worker {
     group: String,
-    /// The connection of its last poll.
+    /// The ID of the connection on which the worker last polled.
     connection: u64,
-    /// The id and the channel of its pending poll.
+    /// The ID and the response channel of the worker's pending poll.
     waiter: Option<(u64, oneshot::Sender<Job>)>,
-    /// Whether it is in its group's idle queue.
+    /// Whether the worker is in its group's idle queue.
     is_idle: bool,
-    /// Whether a [`Reservation`] holds it.
+    /// Whether a [`Reservation`] holds the worker.
     is_reserved: bool,
     assignment: Option<Assignment>,
 }
@@ -178,7 +178,7 @@ struct State {
 
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
-    /// The fallback while the pool has no workers.
+    /// The HTTP endpoint that runs jobs while the pool has no workers.
     external: Option<ExternalEndpoint>,
     state: Mutex<State>,
     free: Notify,
@@ -187,7 +187,8 @@ pub(crate) struct Pool {
     /// Jobs in flight. Unlike `busy`, it excludes unused reservations.
     running: AtomicU64,
     running_peak: AtomicU64,
-    /// Held by an event that runs alone because it may crash its host. The functions of a node share it, as they share hosts.
+    /// The lock that an event holds while it runs alone, because it may crash its function host. All pools of a node
+    /// share the lock, because their functions share hosts.
     pub(crate) isolated_event: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -289,7 +290,8 @@ impl Pool {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes tasks that wait for a worker. With several groups it wakes all, because the first may need another group.
+    /// Wakes tasks that wait for a worker. If there are several worker groups, all tasks are woken, because the first
+    /// one may be waiting for a different group.
     fn wake(&self, state: &State) {
         if state.groups.is_shared() {
             self.free.notify_one();
@@ -464,7 +466,7 @@ impl Pool {
     /// Waits for an idle worker in the first of `groups` that exists, or else in the shared group.
     pub(crate) async fn reserve(self: &Arc<Self>, groups: &[String]) -> Reservation {
         loop {
-            // Enabled before the check, so that no wakeup is missed.
+            // Register for notification before checking for a worker, so that no wakeup is missed.
             let mut free = std::pin::pin!(self.free.notified());
             free.as_mut().enable();
             if let Some(reservation) = self.try_reserve(groups) {
@@ -476,7 +478,7 @@ impl Pool {
             } else if groups.is_empty() {
                 free.await;
             } else {
-                // An empty group expires without a notification.
+                // Wait with a timeout, because no notification is sent when an empty worker group expires.
                 let _ = timeout(EMPTY_GROUP_TTL, free).await;
             }
         }

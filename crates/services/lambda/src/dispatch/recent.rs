@@ -1,5 +1,5 @@
-//! The function versions that hosts have used recently. A host's last log lines can arrive after their function was deleted,
-//! and still need its role and log group.
+//! The function versions that hosts have used recently. A host's last log lines can arrive after their function was
+//! deleted, and still need its role and log group.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -49,7 +49,7 @@ pub(crate) struct Function {
 #[serde(default)]
 pub(crate) struct ScopedSettings {
     policy: Policy,
-    /// Replaces a version's revision once its policy has changed.
+    /// The version's `RevisionId`, if a policy change has replaced the one that it was published with.
     revision: Option<String>,
     event_settings: Option<EventSettings>,
     #[serde(rename = "kept")]
@@ -63,7 +63,7 @@ pub(crate) struct EventSettings {
     pub(crate) modified_ms: u64,
     pub(crate) age_max_secs: Option<u32>,
     pub(crate) retries_max: Option<u32>,
-    /// Destination ARNs.
+    /// The ARN of the on-failure destination.
     pub(crate) on_failure: Option<String>,
     pub(crate) on_success: Option<String>,
 }
@@ -119,7 +119,7 @@ impl Function {
         broker.value(Self::KIND, &key.to_string()).is_some()
     }
 
-    /// The function's own scope, then those of its versions and aliases by name.
+    /// Yields `None` for the function itself, then the name of each version and alias that has its own settings.
     pub(crate) fn all_scopes(&self) -> impl Iterator<Item = Option<&str>> {
         std::iter::once(None).chain(self.scopes.keys().map(|name| Some(name.as_str())))
     }
@@ -209,7 +209,7 @@ impl Function {
             .into()
     }
 
-    /// Whether its reserved concurrency is zero, which prevents all invocations.
+    /// Whether the function's reserved concurrency is zero, which prevents all invocations.
     pub(crate) fn is_throttled(&self) -> bool {
         self.reserved_concurrency == Some(0)
     }

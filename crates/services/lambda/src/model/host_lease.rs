@@ -1,10 +1,11 @@
-//! The row that records that an account has a function host. It only determines how long an invocation waits for a worker.
+//! The row that records that an account has a function host. It only determines how long an invocation waits for a
+//! worker.
 
 use levada_broker::{Broker, Document};
 use levada_types::AccountId;
 use serde::{Deserialize, Serialize};
 
-/// Shared by all hosts of an account, and named after the account.
+/// The lease that all function hosts of an account renew. Its row name is the account ID.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct HostLease {

@@ -31,7 +31,7 @@ pub(crate) enum StartingPosition {
     #[default]
     Horizon,
     Latest,
-    /// In milliseconds since the epoch.
+    /// Starts at this time, in milliseconds since the epoch.
     At(u64),
 }
 
@@ -54,18 +54,18 @@ pub(crate) struct Mapping {
     /// The batching window.
     pub(crate) window_secs: u32,
     pub(crate) filters: Vec<String>,
-    /// `ReportBatchItemFailures`.
+    /// Whether `ReportBatchItemFailures` is enabled.
     pub(crate) reports_failures: bool,
     pub(crate) concurrency_max: Option<u32>,
     pub(crate) tags: Tags,
     /// The principal that connected the source to the function. Mappings stored by older versions do not have it.
     pub(crate) requester: Option<Requester>,
 
-    // For streams only.
+    // The following settings apply only to stream sources.
     pub(crate) start: StartingPosition,
     /// The first position by shard number. Other shards are read from their beginning.
     pub(crate) starts: BTreeMap<u32, u64>,
-    /// `ParallelizationFactor`.
+    /// The `ParallelizationFactor`: how many batches of one shard are processed concurrently.
     #[serde(rename = "lanes")]
     pub(crate) parallelization_factor: u32,
     /// The length of tumbling windows, or 0.
@@ -75,12 +75,13 @@ pub(crate) struct Mapping {
     pub(crate) bisects: bool,
     /// The ARN of the failure destination.
     pub(crate) on_failure: Option<String>,
-    /// How often the mapping was rewound. Incrementing it invalidates all checkpoints.
+    /// The number of times that the mapping was restarted from a new position. Incrementing it invalidates all
+    /// checkpoints.
     pub(crate) rewound: u64,
     /// Set if the mapping was disabled because it had processed all records of a closed table stream.
     pub(crate) is_source_closed: bool,
 
-    // Stored and returned, without effect.
+    // The following settings are stored and returned, but have no effect.
     pub(crate) kms_key_arn: Option<String>,
     pub(crate) metrics_config: Option<EventSourceMappingMetricsConfig>,
     pub(crate) logging_config: Option<EventSourceMappingLoggingConfig>,

@@ -1,7 +1,8 @@
 //! Lambda's rows in the catalog.
 //!
-//! Nodes of other versions read the same JSON, so a new field needs a default and a renamed one keeps its serde name. Members
-//! of AWS's API are stored as the shapes in `model.toml`, which drop malformed values instead of failing the row.
+//! Nodes of other versions read the same JSON, so a new field needs a default and a renamed one keeps its serde name.
+//! Members of AWS's API are stored as the shapes in `model.toml`, which drop malformed values instead of failing the
+//! row.
 
 pub(crate) mod function;
 pub(crate) mod host_lease;

@@ -10,7 +10,7 @@ use crate::error::invalid;
 const NAME_CHARS_MAX: usize = 64;
 const ARN_CHARS_MAX: usize = 140;
 const QUALIFIER_CHARS_MAX: usize = 128;
-/// How much of an invalid value an error quotes.
+/// Maximum number of characters of an invalid value that an error message quotes.
 const QUOTED_CHARS_MAX: usize = 1_024;
 /// The patterns that AWS's errors quote.
 const QUALIFIER_PATTERN: &str = r"\$(LATEST(\.PUBLISHED)?)|[a-zA-Z0-9-_$]+";
@@ -82,7 +82,7 @@ impl ResourceKey {
 #[derive(Clone, Debug)]
 pub(crate) struct FunctionRef {
     pub(crate) key: ResourceKey,
-    /// As requested, so possibly `$LATEST`.
+    /// The version or alias exactly as requested, which can be `$LATEST`.
     pub(crate) qualifier: Option<String>,
 }
 
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_names_and_partial_arns() {
+    fn function_name_accepts_names_partial_arns_and_full_arns() {
         for (text, qualifier) in [
             ("f", None),
             ("function:f:$LATEST", Some(LATEST)),

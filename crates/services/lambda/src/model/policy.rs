@@ -49,7 +49,8 @@ pub(crate) struct Statement {
     principal: Principal,
     action: String,
     resource: String,
-    /// By operator and key. Older versions stored values of any type, and dropping one would widen the grant.
+    /// The condition values, by operator and key. They are untyped because older versions stored any JSON value, and
+    /// dropping a condition would grant more access.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     condition: BTreeMap<String, BTreeMap<String, Value>>,
 }

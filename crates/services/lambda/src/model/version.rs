@@ -13,7 +13,7 @@ use crate::model::name::{FunctionRef, ResourceKey, is_version_number};
 #[serde(default)]
 pub(crate) struct Version {
     pub(crate) number: u64,
-    /// Replaces the function's description.
+    /// The version's own description, which overrides the function's.
     pub(crate) description: Option<String>,
     pub(crate) function: Function,
 }
@@ -53,7 +53,7 @@ impl Version {
 #[derive(Clone, Copy)]
 pub(crate) enum Routing {
     Primary,
-    /// At random, for an invocation.
+    /// Chooses a version at random by weight, as for an invocation.
     Weighted,
 }
 
@@ -62,7 +62,7 @@ pub(crate) enum Routing {
 pub(crate) struct Resolved {
     pub(crate) target: FunctionRef,
     pub(crate) function: Function,
-    /// `None` for `$LATEST`.
+    /// The published version, or `None` for `$LATEST`.
     pub(crate) version: Option<Version>,
 }
 
@@ -74,7 +74,7 @@ impl Resolved {
         let name = match (function.aliases.get(qualifier), routing) {
             (Some(alias), Routing::Primary) => &alias.version,
             (Some(alias), Routing::Weighted) => alias.choose_version(),
-            // `01` must not reach version 1, whose policies name it as `1`.
+            // Reject leading zeros: `01` would select version 1 but bypass the policies that name it as `1`.
             (None, _) if qualifier.starts_with('0') => return None,
             (None, _) => qualifier,
         };
@@ -144,7 +144,7 @@ impl Function {
         alias.is_some_and(|alias| alias.canary.is_some())
     }
 
-    /// Whether a version or alias exists. Parses no row.
+    /// Whether a version or alias exists. Avoids parsing the version's row.
     pub(crate) fn has_qualifier(&self, broker: &Broker, key: &ResourceKey, name: &str) -> bool {
         let is_published = |number| {
             broker

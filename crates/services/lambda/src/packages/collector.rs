@@ -16,8 +16,8 @@ use crate::model::version::Version;
 use crate::packages::store::PREFIX;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// Consecutive passes in which a blob must be unchanged and unused. This outlasts any request that is about to refer to
-/// it.
+/// The number of consecutive passes for which a blob must be unchanged and unused before it is deleted. They take
+/// longer than any request that has uploaded a package but not yet stored a reference to it.
 const GRACE_PASSES: u32 = 5;
 const PAGE_BLOBS_MAX: u64 = 500;
 

@@ -1,4 +1,5 @@
-//! Packages in the checkpoint table, where releases without blob stores put them. New packages go here only during an upgrade.
+//! Packages in the checkpoint table, where releases without blob stores put them. New packages go here only during an
+//! upgrade.
 //!
 //! A version shares the package of `$LATEST` until an update replaces it; that package is then archived under its hash.
 
@@ -13,11 +14,11 @@ use crate::model::rows_under;
 use crate::model::version::Version;
 use crate::packages::store;
 
-/// Bytes of a package. The table is held in memory.
+/// Maximum size of a legacy package. It is small because the checkpoint table is held in memory.
 pub(crate) const BYTES_MAX: usize = 6 * 1024 * 1024;
 const CHUNK_BYTES: usize = 256 * 1_024;
 const CHUNKS_PER_READ: usize = 4;
-/// Archived packages per function. Those of older versions are deleted.
+/// Maximum number of archived packages per function. The packages of older versions are deleted.
 const ARCHIVED_PACKAGES_MAX: usize = 10;
 
 /// The location of a package in the checkpoint table.

@@ -34,12 +34,12 @@ async fn open(broker: &Broker, account: AccountId) -> Result<BlobStore, RouteErr
         .await?
     {
         Ok(store) => Ok(store),
-        // Another upload created it first.
+        // A concurrent upload created the blob store first.
         Err(_) => find(broker, account).await?.ok_or(RouteError::Unavailable),
     }
 }
 
-/// Returns false, and writes nothing, if the blob `required` does not exist.
+/// Applies one blob write. Returns false, and writes nothing, if the blob `required` does not exist.
 async fn write(
     broker: &Broker,
     store: &BlobStore,

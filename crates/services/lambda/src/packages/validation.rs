@@ -10,7 +10,8 @@ use zip::{CompressionMethod, ZipArchive};
 
 use crate::error::invalid;
 
-/// Signatures of directory entries in a file, including those of nested jars. Bounds the memory for parsing the directory.
+/// Maximum number of zip directory entry signatures in a file, including those in nested jars. It limits the memory
+/// that parsing the directory needs.
 const SIGNATURES_MAX: usize = 3 * ENTRIES_MAX;
 
 fn malformed<E>(_: E) -> Failure {

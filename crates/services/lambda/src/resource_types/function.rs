@@ -113,7 +113,7 @@ impl Function {
         ))
     }
 
-    /// The API merges this structure into the stored one, so every default must be explicit.
+    /// Returns the logging configuration with explicit defaults, because the API merges it into the stored one.
     fn explicit_logging(&self, name: &str) -> LoggingConfig {
         let mut config = self.logging_config.clone().unwrap_or_default();
         config
@@ -201,7 +201,8 @@ impl ResourceType for Function {
                 "Runtime (the function host cannot run {runtime:.30}; use `levada functions run`)"
             ));
         }
-        // These have no effect. They are still stored, so that a stack can publish a version in which only they changed.
+        // The following properties have no effect. They are still stored, so that a stack can publish a version in
+        // which only they changed.
         for (name, is_set) in [
             ("EphemeralStorage", self.ephemeral_storage.is_some()),
             ("KmsKeyArn", self.kms_key_arn.is_some()),

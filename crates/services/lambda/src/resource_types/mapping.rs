@@ -136,7 +136,8 @@ impl ResourceType for EventSourceMapping {
             "MaximumRetryAttempts": null,
             "ParallelizationFactor": null,
         });
-        // A queue's mapping rejects these defaults, which would make a rollback fail.
+        // Add the stream defaults only for a stream source. A queue's mapping rejects them, which would fail a
+        // rollback.
         if self.starting_position.is_some() {
             let stream_defaults = json!({
                 "BatchSize": 100,

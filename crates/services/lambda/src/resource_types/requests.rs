@@ -16,7 +16,8 @@ pub(super) fn with(mut body: Value, extra: Value) -> Value {
     body
 }
 
-/// The body of an update: the members of `defaults` that differ between `old` and `new`. A removed member gets its default.
+/// The body of an update: the members of `defaults` that differ between `old` and `new`. A removed member gets its
+/// default.
 pub(super) fn changes(old: &Value, new: &Value, mut defaults: Value) -> Value {
     if let Some(members) = defaults.as_object_mut() {
         members.retain(|name, value| {

@@ -31,7 +31,8 @@ impl BatchResult {
         }
     }
 
-    /// `outcome` is `None` after a timeout. The payload of a successful invocation matters only if `reports_failures`.
+    /// Classifies an invocation's outcome, which is `None` after a timeout. The payload of a successful invocation is
+    /// checked for failed items only if `reports_failures` is set.
     pub(crate) fn new<'a>(
         outcome: Option<&Outcome>,
         reports_failures: bool,

@@ -26,7 +26,7 @@ pub(crate) struct Progress {
     pub(crate) key_group_count: u32,
     /// The mapping's rewind count. A checkpoint with another count is obsolete.
     pub(crate) rewound: u64,
-    /// The time or shard epoch that the positions refer to.
+    /// The time as of which the positions are valid. A shard epoch that starts later may move them back.
     pub(crate) as_of_ms: u64,
 }
 
@@ -94,9 +94,9 @@ impl levada_worker::Progress for Progress {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Failed {
-    /// The position of its first record.
+    /// The position of the batch's first record.
     pub(crate) from: u64,
-    /// The position of its last record.
+    /// The position of the batch's last record.
     pub(crate) to: u64,
     pub(crate) attempts: u32,
     /// Whether the last attempt reported failed items, instead of raising an error.

@@ -17,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// minutes.
 const FINISHED_CHECKS_MIN: u32 = 4;
 
-/// Runs beside the worker of the mapping whose row is `name`.
+/// Periodically checks the mapping whose row is `name`, and disables it once its closed stream is fully processed.
 pub(crate) async fn monitor(broker: &Broker, name: String, updates: Updates) -> Infallible {
     let mut checks = 0;
     loop {

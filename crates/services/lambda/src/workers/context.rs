@@ -97,7 +97,8 @@ fn check_mapping(
     }
 }
 
-/// Why a mapping that no user has disabled cannot poll, if so. It is evaluated on request, because an idle worker checks nothing.
+/// Returns the reason why a mapping that no user has disabled cannot poll, if any. The reason is computed on demand,
+/// because an idle worker runs no checks.
 pub(crate) fn mapping_problem(
     host: &Host,
     function: &Function,
@@ -163,7 +164,7 @@ impl WorkerContext {
             .set(&SENDER.route(key.account, &key.arn(), INVOCATION), error);
     }
 
-    /// Waits until messages that have no worker yet must be left to the function's next owner.
+    /// Resolves when this node is about to stop owning the function. Messages without a worker must then be released.
     pub(crate) async fn ownership_ending(&self) {
         tokio::select! {
             () = self.pool.closed() => {}
@@ -229,7 +230,8 @@ impl MappingConfig {
             .worker_groups(self.mapping.qualifier.as_deref())
     }
 
-    /// Invokes the function. Returns the request id, the outcome unless it timed out, and the trace that the caller must finish.
+    /// Invokes the function. Returns the request id, the outcome unless it timed out, and the trace that the caller
+    /// must finish.
     pub(crate) async fn run(
         &self,
         host: &Host,

@@ -31,9 +31,9 @@ use crate::{bucket_destination, destination, recursion, trace};
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(30));
-/// Concurrent retries while the destination fails, and while it accepts events.
+/// The number of concurrent retries: the minimum while the destination fails, up to the maximum while it succeeds.
 const CONCURRENCY: RangeInclusive<usize> = 1..=4;
-/// The memory for formatting a byte of a request or response: its JSON escape, in a member and in the record.
+/// Bytes of memory to reserve per payload byte when formatting a record. It covers two copies of a JSON escape.
 const RENDERED_COPIES: usize = 12;
 
 /// Delivers a finished event, or stores it for a retry.

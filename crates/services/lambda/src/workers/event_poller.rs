@@ -38,10 +38,10 @@ use crate::workers::isolation::{self, Isolation};
 const AGE_SECS_MAX: u32 = 6 * 60 * 60;
 /// The default of `MaximumRetryAttempts`.
 const RETRIES_DEFAULT: u32 = 2;
-/// As on AWS, the retries follow after one minute and after two more.
+/// The retry delays of a failed event: one minute, then two minutes, as on AWS.
 const RETRY: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(60), Duration::from_secs(120)).without_jitter();
-/// The delay of an event that found no worker.
+/// The retry delay of an event for which no worker was available.
 const NO_WORKER_DELAY: Duration = Duration::from_secs(1);
 /// Maximum events in flight that were received before a worker was reserved for them.
 const UNASSIGNED_EVENTS_MAX: usize = 16;
@@ -49,7 +49,7 @@ const UNASSIGNED_EVENTS_MAX: usize = 16;
 const WORKER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// How often the queue is swept for expired events while no worker is free.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-/// Events at the head of the queue that one sweep checks.
+/// Maximum number of events at the head of the queue that one sweep checks for expiry.
 const SWEEP_EVENTS_MAX: usize = 10;
 
 /// Processes a function's events while this node owns it.
@@ -81,12 +81,12 @@ struct Invoker {
 /// The purpose for which an event is received.
 #[derive(Default)]
 enum Slot {
-    /// An invocation by this worker.
+    /// The event will be run by this reserved worker.
     Reserved(Reservation),
-    /// An invocation by a worker that depends on the event's version.
+    /// The event will be run by a worker that is reserved once its version is known.
     #[default]
     Unassigned,
-    /// A check of its age.
+    /// The event is received only to check whether it has expired.
     Sweep,
 }
 
@@ -157,7 +157,7 @@ impl QueueHandler for Invoker {
     }
 }
 
-/// What happens to the event's message. `None` releases it.
+/// The result of processing an event: the disposition of its queue message, or `None` to release the message.
 type Processed = Result<Option<Disposition>, RouteError>;
 
 const fn settled(settled: Settled) -> Processed {
@@ -222,7 +222,7 @@ impl Invoker {
         }
     }
 
-    /// Makes one attempt.
+    /// Makes one attempt to invoke the function with an event.
     async fn process(&self, mut slot: Slot, mut event: StoredEvent, permit: &Permit) -> Processed {
         let Self { cx, key, .. } = self;
         let (is_sweep, losses) = (matches!(slot, Slot::Sweep), event.losses);
@@ -330,7 +330,7 @@ impl Invoker {
             return Ok(None);
         };
         let delay = match next_attempt(key, &function, &event, cx.broker.now_ms()) {
-            // The extra delay ensures that an event delayed until its maximum age has reached it.
+            // Add a margin, so that an event that is delayed until its maximum age has expired when it is received.
             Ok(delay) => RETRY.delay(event.attempts).min(delay + NO_WORKER_DELAY),
             Err(condition) => {
                 return settled(destinations::finish(cx, key, event, condition).await?);

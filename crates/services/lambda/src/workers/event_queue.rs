@@ -60,7 +60,7 @@ pub(crate) struct StoredEvent {
     /// The span context of a traced event.
     #[prost(bytes = "vec", tag = "16")]
     pub(crate) span: Vec<u8>,
-    /// How often its worker was lost since it last had a result.
+    /// The number of times that the event's worker was lost since the last completed invocation.
     #[prost(uint32, tag = "17")]
     pub(crate) losses: u32,
 }

@@ -8,11 +8,12 @@ use serde_json::Value;
 
 use crate::bounded_json;
 
-/// The work of building the JSON tree of a record, and of parsing a byte of its content.
+/// The cost, in filter budget units, of building a record's JSON tree.
 const RECORD_COST: usize = 2_000;
+/// The cost, in filter budget units, of parsing one byte of a record's content.
 const CONTENT_BYTE_COST: usize = 8;
 
-/// A record passes if any pattern matches, or if there are none.
+/// A mapping's filter patterns. A record passes if any pattern matches, or if there are none.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters(Vec<Pattern>);
 
@@ -54,15 +55,15 @@ impl Filters {
     }
 }
 
-/// The input of the patterns for a record without embedded content. `None` if it is too complex.
+/// Parses a record without embedded content for pattern matching. Returns `None` if it is too complex to parse.
 pub(crate) fn whole_event(json: &str, budget: &Budget) -> Option<Value> {
     budget
         .spend(RECORD_COST + json.len() * CONTENT_BYTE_COST)
         .then(|| bounded_json::parse(json.as_bytes()))?
 }
 
-/// The input of the patterns: `record` with `content` as its `member`. Content that is a JSON object is parsed. `None` if that is
-/// too complex.
+/// Builds the value that patterns are matched against: `record`, with `content` stored under the key `member`. Content
+/// that is a JSON object is parsed. Returns `None` if it is too complex to parse.
 pub(crate) fn event(
     member: &str,
     content: &str,

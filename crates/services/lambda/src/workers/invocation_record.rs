@@ -20,7 +20,7 @@ pub(crate) const AGE_EXCEEDED: &str = "EventAgeExceeded";
 pub(crate) const RECURSIVE_LOOP: &str = "RecursiveInvocationDetected";
 pub(crate) const ZERO_CONCURRENCY: &str = "ZeroReservedConcurrency";
 
-/// Bytes of a dead letter's `ErrorMessage`. As on AWS, a longer one is truncated.
+/// Maximum size of a dead letter's `ErrorMessage`. As on AWS, a longer one is truncated.
 const ERROR_MESSAGE_BYTES_MAX: usize = 1_024;
 
 /// The members that invocation records share with the failure records of streams.
@@ -90,7 +90,8 @@ impl StoredEvent {
         }
     }
 
-    /// The invocation record, and whether it includes the request. Payloads that do not fit are omitted, the response first.
+    /// The invocation record, and whether it includes the request. Payloads that do not fit are omitted, the response
+    /// first.
     pub(crate) fn invocation_record(
         &self,
         key: &ResourceKey,
@@ -113,7 +114,7 @@ impl StoredEvent {
                 function_error: (self.condition != SUCCESS).then_some(Some("Unhandled")),
             }),
         });
-        // Reopens the object to append the payloads.
+        // Remove the closing brace, so that the payloads can be appended to the JSON object.
         record.pop();
         let mut append = |member: String| {
             let fits = record.len() + member.len() < bytes_max;

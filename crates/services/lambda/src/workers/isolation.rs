@@ -1,7 +1,7 @@
 //! Finds the asynchronous event that crashes a function's host, without using up the attempts of other events.
 //!
-//! An event counts the times that its worker was lost. With each loss it runs beside fewer events of its function, and finally
-//! alone. Only repeated losses while it runs alone are a failed attempt, so a restart of a host or node is not.
+//! An event counts the times that its worker was lost. With each loss it runs beside fewer events of its function, and
+//! finally alone. Only repeated losses while it runs alone are a failed attempt, so a restart of a host or node is not.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::Pool;
 use crate::model::name::ResourceKey;
 
-/// After its worker was lost this many times, an event is suspected of crashing it. At most [`SUSPECTS_MAX`] suspects
-/// run concurrently.
+/// After its worker was lost this many times, an event is suspected of crashing it. At most
+/// [`SUSPECTS_MAX`] suspects run concurrently.
 const SUSPECT_AFTER_WORKER_LOSSES: u32 = 2;
 const SUSPECTS_MAX: u32 = 16;
 /// After its worker was lost this many times, an event runs alone.
 const ISOLATE_AFTER_WORKER_LOSSES: u32 = 3;
 /// After an event's worker was lost this many times, each loss counts as a failed attempt.
 const FAIL_AFTER_WORKER_LOSSES: u32 = 5;
-/// Semaphore permits; more than any function has workers.
+/// The semaphore's total permits. The number exceeds the worker count of any function.
 const PERMITS: u32 = 1 << 20;
 /// The backoff after an event's worker was lost. Its jitter separates the events of functions that share a host.
 pub(super) const RETRY: RetryPolicy =
@@ -45,7 +45,7 @@ impl Isolation {
         self.0.available_permits() == 0
     }
 
-    /// Admits an event that is not a suspect, if that needs no wait.
+    /// Acquires a permit without waiting, for an event that is not suspected of crashing its host.
     pub(super) fn try_enter(&self, losses: u32) -> Option<IsolationPermit<'_>> {
         let permit = (losses < SUSPECT_AFTER_WORKER_LOSSES).then(|| self.0.try_acquire())?;
         Some((Some(permit.ok()?), None))

@@ -1,8 +1,8 @@
 //! Invokes a function for the messages of an event source mapping's queue.
 //!
-//! Workers are reserved before messages are received, and messages that are not passed to the function are released, so a
-//! function without workers adds no receive counts. Failed messages return after the queue's visibility timeout, counted from
-//! the start of the invocation.
+//! Workers are reserved before messages are received, and messages that are not passed to the function are released, so
+//! a function without workers adds no receive counts. Failed messages return after the queue's visibility timeout,
+//! counted from the start of the invocation.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ impl QueueHandler for Invoker {
         workers.into_iter().map(slot).collect()
     }
 
-    /// A stopped mapping finishes its messages if the function is still running.
+    /// Waits for a worker for received messages. A stopped mapping waits only while the function has busy workers.
     async fn reserve(&self, config: &Self::Config) -> Option<Self::Slot> {
         let (cx, groups) = (self.cx(), config.worker_groups());
         tokio::select! {
@@ -163,8 +163,8 @@ impl Invoker {
         self.cx().pool.record_result(&config.mapping.uuid, error);
     }
 
-    /// Fails the messages of a recursive loop without an invocation, and removes their successors in a FIFO group. As on AWS,
-    /// the queue's redrive policy or retention ends the loop.
+    /// Fails the messages of a recursive loop without an invocation, and removes their successors in a FIFO group. As
+    /// on AWS, the queue's redrive policy or retention ends the loop.
     fn withhold_loops(
         &self,
         config: &MappingConfig,

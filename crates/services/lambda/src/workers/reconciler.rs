@@ -27,7 +27,7 @@ const POOL_MAINTENANCE_INTERVAL: Duration = Duration::from_secs(60);
 /// itself.
 const SUFFIXED_REGION_LEN_MAX: usize = 31 - PENDING_EVENTS_SUFFIX.len();
 
-/// Runs on every node.
+/// Starts and stops the workers and pools of the functions that this node owns. Runs on every node.
 pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible {
     let node = || Node {
         dispatcher: dispatcher.clone(),
@@ -77,8 +77,8 @@ impl Node {
     }
 }
 
-/// Runs a worker, and replaces it if its pool is closed. The function may have been recreated, or its ownership may have
-/// returned, before the worker's configuration was reloaded.
+/// Runs a worker, and replaces it if its pool is closed. The function may have been recreated, or its ownership may
+/// have returned, before the worker's configuration was reloaded.
 async fn run_with_pool<C: Clone + PartialEq + Send + Sync>(
     pool: &Pool,
     watch: &RouteWatch<C>,

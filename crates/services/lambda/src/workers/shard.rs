@@ -43,10 +43,10 @@ const WORKER_WAIT_MIN: Duration = Duration::from_millis(500);
 const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay between attempts to send to the failure destination.
 const DESTINATION_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Bytes of record data that one iteration reads.
+/// Maximum size of the record data in one read of a shard.
 const READ_BYTES_MAX: usize = PAYLOAD_BYTES_MAX / 2;
 
-/// The delivery of one read from a shard.
+/// The state for delivering the records that one read of a shard returned.
 pub(crate) struct Shard<'a> {
     pub(crate) cx: &'a WorkerContext,
     pub(crate) watch: &'a ConfigWatch,
@@ -216,7 +216,7 @@ impl Shard<'_> {
     async fn store_failure(&self, key_group: u32, batch: &Batch) -> Result<(), Stop> {
         let mut checkpoint = self.checkpoint.lock().await;
         if let Some(failed) = batch.failed() {
-            // Earlier records succeeded.
+            // Advance the key group to the failed batch, because all earlier records succeeded.
             checkpoint
                 .progress
                 .key_group_positions
@@ -373,7 +373,7 @@ impl Shard<'_> {
                     .position(|item| failed.contains(&*item.number));
                 let first = first.unwrap_or(0);
                 if first > 0 {
-                    // Earlier records succeeded.
+                    // The records before the first failed one succeeded, so do not retry them.
                     batch.records.drain(..first);
                     batch.attempts = 1;
                 }
@@ -410,7 +410,8 @@ impl Shard<'_> {
         Ok(Next::Retry)
     }
 
-    /// Waits for a worker. Returns `None` if the caller must check its batch against the current configuration and retry.
+    /// Waits for a worker. Returns `None` if the caller must check its batch against the current configuration and
+    /// retry.
     pub(crate) async fn worker(
         &self,
         config: &Arc<MappingConfig>,
@@ -495,7 +496,8 @@ impl Shard<'_> {
             .record_result(&config.mapping.uuid, Some(message));
     }
 
-    /// Reports a batch to the current failure destination until that accepts it, or counts it as dropped if there is none.
+    /// Reports a batch to the current failure destination until that accepts it, or counts it as dropped if there is
+    /// none.
     pub(crate) async fn abandon(
         &self,
         config: &MappingConfig,

@@ -57,12 +57,12 @@ pub(crate) struct Record {
     pub(crate) span: Option<SpanContext>,
     /// The trace header of the function that changed a table, or empty.
     trace: String,
-    /// False for the later user records of an aggregate.
+    /// Whether this is the first user record of its stream record. Only a KPL aggregate has more than one.
     is_first: bool,
 }
 
 impl Record {
-    /// The record in an event.
+    /// Converts the record to its form in a Lambda event.
     pub(crate) fn to_event<'a>(
         &'a self,
         config: &'a MappingConfig,
@@ -104,7 +104,8 @@ impl Record {
         Value::from(&*self.key).to_string().len() + self.data.len().div_ceil(3) * 4
     }
 
-    /// Patterns name the members of `kinesis` directly. Binary data is matched as its base64 text.
+    /// Builds the value that filter patterns are matched against. The members of `kinesis` are also at the top level,
+    /// and binary data is matched as its base64 text.
     fn filter_input(&self, config: &MappingConfig, shard: &str, budget: &Budget) -> Option<Value> {
         #[derive(Serialize)]
         struct Flattened<'a> {
@@ -281,8 +282,8 @@ impl Batch {
         self.records.iter().map(|record| record.span).collect()
     }
 
-    /// The trace header with the fewest invocations of this function. With another, unrelated records would be mistaken
-    /// for a loop.
+    /// Returns the trace header with the fewest invocations of this function, so that recursion detection does not
+    /// mistake unrelated records for a loop.
     pub(crate) fn trace(&self, config: &MappingConfig) -> &str {
         let traces = self.records.iter().map(|record| record.trace.as_str());
         traces

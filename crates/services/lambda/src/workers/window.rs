@@ -49,7 +49,7 @@ impl Window {
         self.end_ms + CLOCK_SKEW_MS
     }
 
-    /// The start and the end. AWS writes them without fractions.
+    /// Formats the window's start and end times. As on AWS, they have no fractional seconds.
     fn bounds(&self) -> WindowBounds {
         let format = |ms| iso_time(ms).replace(".000Z", "Z");
         WindowBounds {
@@ -94,7 +94,7 @@ impl Shard<'_> {
         Ok(())
     }
 
-    /// The open window, for an event.
+    /// Returns the event members that describe the open window, if there is one.
     pub(crate) async fn window_context(&self, config: &MappingConfig) -> Option<WindowContext> {
         let window = self.checkpoint.lock().await.progress.window.clone()?;
         Some(WindowContext {

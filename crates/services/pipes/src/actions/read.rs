@@ -11,7 +11,7 @@ use crate::shapes::{self, PipeState, RequestedPipeStateDescribeResponse as Desir
 
 const PAGE_ITEMS_DEFAULT: u32 = 100;
 
-/// Workers read the catalog before each batch, so a stored pipe is either running or stopped.
+/// Returns a pipe's desired and current states. They always agree, because workers read the catalog before each batch.
 pub(super) fn states(row: &PipeRow) -> (DesiredState, PipeState) {
     if row.is_running() {
         (DesiredState::Running, PipeState::Running)

@@ -1,7 +1,8 @@
 //! Merges an update into a pipe's settings, and fills in their defaults.
 //!
 //! Source: the API reference of `UpdatePipe`. An omitted member keeps its value, also inside `SourceParameters`,
-//! `EnrichmentParameters` and `TargetParameters`. One service's parameters, such as `SqsQueueParameters`, are replaced as a whole.
+//! `EnrichmentParameters` and `TargetParameters`. One service's parameters, such as `SqsQueueParameters`, are replaced
+//! as a whole.
 
 use levada_host::Host;
 use levada_wire::AwsError;
@@ -77,7 +78,7 @@ fn source_parameters(
     })
 }
 
-/// Retains the starting position.
+/// Merges updated stream parameters. The starting position cannot be updated, so the old one is retained.
 fn stream_parameters(
     old: Option<PipeSourceKinesisStreamParameters>,
     new: Option<PipeSourceKinesisStreamParameters>,
@@ -164,7 +165,7 @@ fn target_parameters(
     }
 }
 
-/// Empty values remove a setting.
+/// Removes the settings whose values are empty.
 pub(super) fn remove_empty(settings: &mut CreatePipeRequest) {
     settings.enrichment.take_if(|arn| arn.is_empty());
     if let Some(enrichment) = &mut settings.enrichment_parameters {

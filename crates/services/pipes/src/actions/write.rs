@@ -17,7 +17,7 @@ use crate::shapes::{
     RequestedPipeStateDescribeResponse, UpdatePipeRequest,
 };
 
-/// As on AWS, the response reports a transition, although that is already complete.
+/// Builds the response to a change. As on AWS, it reports a transitional state, although the change is complete.
 fn change_response(row: PipeRow, transition: PipeState) -> Changed {
     Changed {
         desired_state: Some(states(&row).0),
@@ -89,7 +89,7 @@ pub(super) async fn create(
         let parameters = row.stream_parameters().cloned().unwrap_or_default();
         row.stream = Some(stream.row.stream);
         for shard in stream.shards() {
-            // Without a time, `since` is the end of the shard.
+            // Without a starting timestamp, `ends.since` is the end of the shard.
             let ends = broker
                 .shard_ends(shard, parameters.starting_position_timestamp)
                 .await?;

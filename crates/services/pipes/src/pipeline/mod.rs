@@ -21,7 +21,8 @@ use crate::stage::{Kind, Stage};
 
 pub(crate) type Outcome = Result<Settled, Unsettled>;
 
-/// Returns a result for each event. It waits up to `wait_max` for an unavailable destination, unless `permit` is contended.
+/// Filters, enriches and delivers events, and returns a result for each. Waits up to `wait_max` for an unavailable
+/// destination, unless other routes need the memory that `permit` holds.
 pub(crate) async fn process(
     host: &Host,
     watch: &PipeWatch,

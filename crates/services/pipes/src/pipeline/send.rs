@@ -1,4 +1,5 @@
-//! Sends events to a stage. While it is unavailable they wait here, so that an outage uses up no receives or retries.
+//! Sends events to a pipe's enrichment or target. While that is unavailable, the events wait in memory, so that an
+//! outage does not increase their receive or retry counts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,12 +34,12 @@ pub(super) struct Sender<'a> {
     pub(super) watch: &'a PipeWatch,
     pub(super) pipe: &'a Arc<Pipe>,
     pub(super) wait_max: Duration,
-    /// The memory of the events.
+    /// The memory reservation for the events.
     pub(super) permit: &'a Permit,
 }
 
 impl Sender<'_> {
-    /// Reports an error that the delivery path has not seen.
+    /// Records an error that occurred outside the shared delivery code, which records its own errors.
     pub(super) fn report(&self, stage: &Stage, error: DeliveryError) -> DeliveryError {
         self.host
             .deliveries
@@ -67,7 +68,7 @@ impl Sender<'_> {
             Err(Unsettled::Failed(error)) => Some(error),
             Err(Unsettled::Deferred) => return result,
         };
-        // The delivery has recorded the first span.
+        // Skip the first traced event, because the delivery has already recorded its span.
         for parent in events.iter().filter_map(|event| event.span).skip(1) {
             self.host.trace_delivery(
                 self.host.tracer.child(parent),
@@ -116,7 +117,7 @@ impl Sender<'_> {
             scanned += if is_scanned { size } else { 0 };
             rendered += size.min(event.json.len().max(RENDERED_BYTES_MAX));
         }
-        // The output, and the copy in an array of events or in the request to the target.
+        // Reserve memory for the rendered output, and for its copy in an event array or in the request to the target.
         let _memory = self
             .host
             .memory

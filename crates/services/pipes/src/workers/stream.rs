@@ -1,4 +1,5 @@
-//! A stream or a table's stream as a pipe's source. A failing record blocks its shard until a limit of the pipe is reached.
+//! A stream or a table's stream as a pipe's source. A failing record blocks its shard until a limit of the pipe is
+//! reached.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +37,8 @@ fn parameters(pipe: &Pipe) -> Parameters {
 /// The failure count of a record that must not be retried.
 const PERMANENT_FAILURE_COUNT: u32 = u32::MAX;
 
-/// The limit that a record has exceeded. Deployment tools send an age of 0 for an unset one.
+/// Returns the age or retry limit that a record has exceeded, if any. A maximum age of 0 counts as unset, because
+/// deployment tools send it as the default.
 fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Option<DropReason> {
     let age_secs = (now_ms.saturating_sub(pending.record.sent_at) / 1_000) as i64;
     match (
@@ -253,7 +255,7 @@ impl Handler {
                 "batchSize": 1,
                 "streamArn": row.settings.source,
             },
-            // Queues reject these two characters.
+            // Omit a payload with U+FFFE or U+FFFF, which SQS rejects.
             "payload": (event.json.len() <= DEAD_LETTER_EVENT_BYTES_MAX && !event.json.contains(['\u{FFFE}', '\u{FFFF}'])).then_some(&event.json),
         });
         let mut route = row.route(arn);

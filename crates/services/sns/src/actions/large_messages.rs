@@ -1,7 +1,8 @@
 //! Restrictions on topics whose `MaximumMessageSize` exceeds 256 KiB: AWS allows only SQS, Lambda and Firehose
 //! subscriptions.
 //!
-//! Source: "Publishing large messages with Amazon SNS". The page gives only the error code; the messages are Levada's.
+//! Source: "Publishing large messages with Amazon SNS". The page gives only the error code; the error messages are
+//! Levada's.
 
 use levada_broker::{Broker, Topic};
 use levada_types::limits::{SNS_LIST_RESULTS, TOPIC_MESSAGE_BYTES_DEFAULT};

@@ -41,7 +41,7 @@ pub(super) async fn list_opted_out(
     Ok(ListPhoneNumbersOptedOutResponse::default())
 }
 
-/// No phone number has opted out, so there is nothing to change.
+/// Handles `OptInPhoneNumber`. It changes nothing, because Levada stores no opt-outs.
 pub(super) async fn opt_in(
     _: &Context<'_>,
     _: OptInPhoneNumberInput,

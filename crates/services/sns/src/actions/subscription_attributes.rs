@@ -75,7 +75,7 @@ pub(super) async fn set(
         }
         let had_policy = row.attributes.contains_key(replay_policy);
         if is_about_replays && (had_policy || attributes.replay_policy.is_some()) {
-            // Incrementing the counter starts a new replay, or ends the current one.
+            // Incrementing the replay counter starts a new archive replay, or ends the current one.
             row.replay += 1;
         }
         row.attributes = attributes.verbatim;

@@ -20,7 +20,7 @@ use crate::filters::Sample;
 /// Maximum number of topics and subscriptions that `topics/failing` scans.
 const SCANNED_ROWS_MAX: usize = 20_000;
 
-/// A page of topics.
+/// Lists one page of topics.
 pub(super) fn list(scope: &Scope, request: &Request) -> Value {
     let after = request.after.as_deref();
     let topics = scope
@@ -35,7 +35,7 @@ pub(super) fn list(scope: &Scope, request: &Request) -> Value {
     })
 }
 
-/// One topic, and a page of its subscriptions.
+/// Describes one topic, with one page of its subscriptions.
 pub(super) async fn show(
     host: &Host,
     scope: &Scope,

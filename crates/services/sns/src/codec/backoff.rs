@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn each_backoff_function_gives_expected_delays() {
+    fn backoff_functions_grow_from_minimum_to_maximum_delay() {
         for (function, backoff_retries) in [
             (BackoffFunction::Linear, [1000, 4750, 8500, 12_250, 16_000]),
             (

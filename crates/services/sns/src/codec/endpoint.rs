@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn phone_numbers_are_normalized_and_validated() {
+    fn phone_numbers_lose_separators_and_must_be_e164() {
         assert_eq!(
             phone_number("+15/55-123.4567").as_deref(),
             Some("+15551234567")

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn attribute_names_are_validated() {
+    fn invalid_attribute_names_return_aws_error_messages() {
         let s = || string("String", "x");
         for good in ["a", "A-b_c.9", "AWS.SNS.SMS.SMSType", &"a".repeat(256)] {
             let map = MessageAttributeMap::from([(good.to_owned(), s())]);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn attribute_values_are_validated_by_type() {
+    fn attribute_value_must_match_its_data_type() {
         for good in [
             string("String", "x"),
             string("String.custom", "x"),

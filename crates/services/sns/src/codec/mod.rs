@@ -84,7 +84,7 @@ pub const API_VERSION: &str = "2010-03-31";
 
 pub use levada_wire::sns::sequence_number;
 
-/// The API.
+/// How the gateway recognizes SNS requests.
 pub static API: Api = Api {
     query: Some(Query::ByVersion(API_VERSION)),
     xmlns: "http://sns.amazonaws.com/doc/2010-03-31/",
@@ -97,7 +97,7 @@ pub static API: Api = Api {
     ..Api::new("sns", Action::NAMES)
 };
 
-/// A request.
+/// A decoded SNS request.
 #[derive(Debug)]
 pub enum Request {
     /// `Publish`.
@@ -137,7 +137,7 @@ impl Request {
     }
 }
 
-/// A response.
+/// An SNS response.
 #[derive(Debug)]
 pub enum Response {
     /// The response to `Publish`.

@@ -5,7 +5,8 @@ use levada_wire::message::{Md5, StoredAttribute, StoredMessage, StoredNotificati
 
 use super::Outgoing;
 
-/// The stored form of a published message, with `text` as its body. `ReceiveMessage` returns `sender_id` and `deduplication_id` as system attributes.
+/// The stored form of a published message, with `text` as its body. `ReceiveMessage` returns `sender_id` and
+/// `deduplication_id` as system attributes.
 pub fn published(
     outgoing: &Outgoing<'_>,
     text: &str,

@@ -78,7 +78,7 @@ mod tests {
     use crate::codec::timestamp;
 
     #[test]
-    fn valid_timestamps_are_parsed() {
+    fn formatted_timestamps_round_trip() {
         for millis in [
             0,
             951_782_400_001,

@@ -65,10 +65,10 @@ impl TopicAttributeName {
 /// The scope within which deduplication IDs must be unique.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FifoThroughputScope {
-    /// The topic.
+    /// Deduplication IDs are unique within the topic.
     #[default]
     Topic,
-    /// A message group.
+    /// Deduplication IDs are unique within a message group.
     MessageGroup,
 }
 

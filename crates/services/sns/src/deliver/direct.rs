@@ -44,7 +44,7 @@ pub(crate) enum PhoneMessage {
     },
 }
 
-/// The result of an attempt.
+/// The result of an attempt to send an SMS message or push notification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PushOutcome {
     /// The SMS gateway or push platform accepted the message.

@@ -19,7 +19,7 @@ const NO_SMS: Reason = "no SMS gateway is configured: set [delivery.sms]";
 const NO_PLATFORM: Reason =
     "the platform application has no valid push service credentials: set its PlatformCredential";
 
-/// The senders of this node, and the outbox for messages that have none.
+/// Sends messages through this node's transports, or stores them in the outbox if their transport is not configured.
 #[derive(Clone)]
 pub(super) struct Egress {
     broker: Broker,
@@ -118,7 +118,7 @@ impl Egress {
             EndpointAction::ReplaceToken(token) => EndpointUpdate::Token(token.clone()),
         };
         if let Err(error) = update_platform_endpoint(&self.broker, endpoint, &change).await {
-            // The platform will report it again for the next message.
+            // Not retried, because the push platform reports the same update for the next message.
             warn!(%error, endpoint = %endpoint.arn, "failed to update a platform endpoint from the push service's response");
         }
     }

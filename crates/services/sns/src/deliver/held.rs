@@ -1,5 +1,5 @@
-//! Forwards the message copies that `admission.rs` diverted from a blocked subscribed queue, once that queue accepts
-//! messages again.
+//! Forwards the message copies that `admission.rs` diverted because a subscribed queue was blocked (unavailable or over
+//! quota), once that queue accepts messages again.
 //!
 //! A move goes through the partition's outbox, so the queue still gets each copy exactly once.
 
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::recipients;
 
-/// How often a blocked queue is checked.
+/// How often an unavailable or over-quota destination queue is checked again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of messages per receive.
 const BATCH_MESSAGES_MAX: usize = 10;
@@ -60,7 +60,7 @@ impl HeldCopies<'_> {
         }
     }
 
-    /// Moves one batch. The inner error is the reason why the destination is blocked.
+    /// Moves one batch. The inner error is the reason why the destination queue cannot accept it.
     async fn forward_batch(&self, subscription: u64) -> Result<Result<(), String>, RouteError> {
         let broker = self.host.broker();
         let find = async || {
@@ -71,7 +71,7 @@ impl HeldCopies<'_> {
         };
         let row = find().await?;
         let topic = broker.topic(row.topic).ok_or(RouteError::NoSuchTopic)?;
-        // Checked before the receive, so that a blocked queue causes no writes.
+        // Check the destination before receiving, so that an unavailable queue causes no writes.
         if let Some(to) = recipients::queue_of(self.host, &topic, &row, 0)
             && let Err(reason) = self.available_partitions(&topic, &to)
         {

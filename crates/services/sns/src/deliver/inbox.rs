@@ -65,7 +65,7 @@ impl CachedRows {
     }
 }
 
-/// One claim on a message.
+/// A worker's exclusive right to deliver a message, until its visibility timeout expires.
 #[derive(Clone, Debug)]
 pub(super) struct Claim {
     receipt: Receipt,
@@ -343,7 +343,7 @@ impl Inbox for PartitionInbox {
             let Some(rows) = self.current().await.map_err(failed)? else {
                 match self.stop_worker().await {}
             };
-            // Enabled before the claim, so that a concurrent wakeup is not missed.
+            // Register for notification before claiming messages, so that a concurrent wakeup is not missed.
             let mut woken = std::pin::pin!(self.wake.messages.notified());
             woken.as_mut().enable();
             match self.receive(max).await {

@@ -159,7 +159,7 @@ pub(crate) fn redacted_endpoint(endpoint: &str) -> String {
     }
 }
 
-/// Stores this node's certificate for all nodes. Until that succeeds only this node can provide it.
+/// Puts this node's signing certificate in the shared store. Until that succeeds, only this node can serve it.
 pub(crate) async fn share_certificate(broker: &Broker, signer: &dyn MessageSigner) {
     let name = signer.certificate_name();
     loop {

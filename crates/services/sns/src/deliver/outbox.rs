@@ -60,7 +60,7 @@ pub(super) struct Outbox {
     broker: Broker,
     /// Serializes the capacity check and the eviction.
     eviction_lock: Arc<Semaphore>,
-    /// Reasons that were logged already.
+    /// The reasons for unsent messages that have already been logged.
     logged: Arc<Mutex<BTreeSet<&'static str>>>,
 }
 
@@ -171,7 +171,7 @@ fn entry(
     }
 }
 
-/// The first characters of a text.
+/// Truncates a text to `PREVIEW_CHARS_MAX` characters.
 fn preview(text: &[u8]) -> String {
     let bytes_max = PREVIEW_CHARS_MAX * char::MAX.len_utf8();
     let first = text.get(..bytes_max).unwrap_or(text);

@@ -27,7 +27,7 @@ pub(super) enum GiveUp {
 }
 
 impl GiveUp {
-    /// One word, for dead letters and logs.
+    /// The reason as one word, for dead letters and logs.
     pub(super) const fn as_str(self) -> &'static str {
         match self {
             Self::Rejected => "refused",
@@ -102,7 +102,7 @@ impl Schedule {
     }
 }
 
-/// The schedule of a protocol's subscriptions, by their effective policy.
+/// Builds the retry schedule for a subscription with this protocol and effective retry policy.
 pub(super) fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Schedule {
     Schedule {
         retry,

@@ -24,7 +24,7 @@ pub(super) struct DeliveryStats {
 /// The last attempt that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LastError {
-    /// When it failed.
+    /// The time of the failure.
     pub at: SystemTime,
     /// The status code of the response, if there was one.
     pub status: Option<u16>,
@@ -32,7 +32,7 @@ pub(super) struct LastError {
     pub detail: String,
 }
 
-/// The counters at one moment.
+/// A snapshot of the delivery counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct StatsSnapshot {
     /// Messages delivered.

@@ -40,11 +40,11 @@ pub(super) struct InboxError(pub String);
 pub(super) struct Claimed<C, M> {
     /// Identifies the claim.
     pub claim: C,
-    /// How often it was claimed, this time included.
+    /// The number of times that the message was claimed, including this time.
     pub attempt: u32,
-    /// When it was claimed for the first time.
+    /// When the message was first claimed.
     pub first_claimed_at: SystemTime,
-    /// When it was published.
+    /// When the message was published.
     pub published_at: SystemTime,
     /// The message.
     pub message: M,
@@ -107,7 +107,8 @@ pub(super) trait Transport: Send + Sync + 'static {
     /// The message that is delivered.
     type Message: Send + Sync + 'static;
 
-    /// Makes one attempt, within its own time limit. It may be dropped at any time.
+    /// Makes one delivery attempt. The implementation enforces its own timeout, and the future may be dropped at any
+    /// time.
     fn deliver(
         &self,
         message: &Self::Message,
@@ -314,7 +315,7 @@ struct AttemptOutcome {
     wait: Option<Duration>,
 }
 
-/// One attempt, which reports its outcome to the inbox.
+/// One delivery attempt, which records its outcome in the delivery queue.
 struct Attempt<I: Inbox, C> {
     inbox: Arc<I>,
     transport: Arc<C>,

@@ -172,7 +172,7 @@ async fn work(
             queue: &queue,
             partition,
         };
-        // Boxed, so that it does not enlarge every push worker.
+        // Boxed, so that forwarding does not enlarge the future of every push worker.
         return Box::pin(held.forward(number, &stop)).await;
     }
     let clock = host.broker().clock();

@@ -18,7 +18,7 @@ use crate::admission::admit;
 use crate::topic::attributes_for_publishing;
 use crate::{codec, filters};
 
-/// Everything in a request that affects a subscriber's copy.
+/// The fields of a publish request that are stored for a later fan-out, because they affect subscribers' copies.
 #[derive(prost::Message)]
 struct StoredRequest {
     #[prost(string, tag = "1")]

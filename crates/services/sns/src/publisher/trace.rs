@@ -1,5 +1,4 @@
-//! Records the trace steps of sampled messages in a topic. The core records the step in which a copy arrives in a
-//! queue.
+//! Records trace spans for sampled messages in a topic. The core records the span for a copy's arrival in a queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +13,7 @@ use crate::{filters, recipients};
 
 const DUPLICATE: &str = "Not delivered: a message with the same MessageDeduplicationId, or the same body, was published in the last 5 minutes. The sender received that message's ID.";
 
-/// Maximum number of filter match steps, and of failure steps, that are recorded for one message.
+/// Maximum number of filter match spans, and of failure spans, that are recorded for one message.
 const STEPS_PER_MESSAGE_MAX: usize = 100;
 /// Maximum number of subscriptions that are checked for a higher sampling rate than the topic's.
 const SAMPLED_SUBSCRIPTIONS_MAX: usize = 1_024;
@@ -29,8 +28,8 @@ pub(super) struct Routing<'a> {
 }
 
 impl Publisher<'_> {
-    /// Returns a span or `None` for each message, or nothing if the topic is not traced. The highest rate among the topic and its
-    /// subscribers applies, because a subscribed queue cannot start a trace for its copy.
+    /// Returns a span or `None` for each message, or nothing if the topic is not traced. The highest rate among the
+    /// topic and its subscribers applies, because a subscribed queue cannot start a trace for its copy.
     pub(super) fn sample(
         &self,
         topic: &Topic,

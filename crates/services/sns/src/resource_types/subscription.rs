@@ -96,7 +96,8 @@ fn physical(arn: String) -> Physical {
     Physical::new(&arn).with("Arn", arn)
 }
 
-/// The ARN of the account's subscription. Reads the catalog, because no action lists the ARN of an unconfirmed subscription.
+/// The ARN of the account's subscription. Reads the catalog, because no action lists the ARN of an unconfirmed
+/// subscription.
 pub(super) async fn find(
     cx: &StackContext<'_>,
     topic_arn: &str,

@@ -15,15 +15,15 @@ pub(crate) struct FunctionEvent<'a> {
     pub topic_arn: &'a str,
     /// The subject, if it has one.
     pub subject: Option<&'a str>,
-    /// The text for functions.
+    /// The message text for the `lambda` protocol.
     pub message: &'a str,
-    /// When it was published.
+    /// When the message was published.
     pub time: levada_types::Timestamp,
-    /// The same signature as for other protocols.
+    /// The notification's signature, which is the same for all protocols.
     pub signature: Signature<'a>,
     /// The link that ends the subscription.
     pub unsubscribe_url: &'a str,
-    /// Its attributes.
+    /// The message attributes.
     pub attributes: &'a MessageAttributeMap,
 }
 

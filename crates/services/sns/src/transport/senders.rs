@@ -40,12 +40,12 @@ pub struct Senders {
     pub mailer: Option<Mailer>,
     /// The gateway for text messages.
     pub sms: Option<SmsGateway>,
-    /// The platforms.
+    /// The sender of mobile push notifications.
     pub push: Push,
 }
 
 impl Senders {
-    /// Makes one attempt.
+    /// Makes one delivery attempt.
     pub(crate) async fn deliver(&self, message: &Outbound, health: EndpointHealth) -> Report {
         let in_doubt = InDoubtFlag::current();
         let report = in_doubt.scope(self.attempt(message, health)).await;
@@ -82,7 +82,7 @@ impl Senders {
                 }
                 None => Report::permanent_failure(None, FUNCTION_NOT_FOUND),
             },
-            // The dispatcher passes these to the shared delivery path.
+            // Not reached: the dispatcher sends HTTP and Firehose messages through `Host::deliver`.
             Outbound::Http(_) | Outbound::Firehose { .. } => missing("transport"),
         }
     }

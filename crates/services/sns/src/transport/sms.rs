@@ -29,7 +29,7 @@ pub enum SmsBody {
     Json(Value),
 }
 
-/// A gateway, as configured.
+/// The configuration of an SMS gateway.
 #[derive(Clone, PartialEq)]
 pub struct SmsSettings {
     /// The URL. A user name and a password in it are sent as basic authentication.
@@ -160,7 +160,7 @@ impl std::fmt::Debug for SmsGateway {
 }
 
 impl SmsGateway {
-    /// Checks the settings.
+    /// Validates the settings and creates the gateway client.
     pub fn new(settings: &SmsSettings) -> Result<Self, SmsSettingsError> {
         let url = fill_url(&settings.url, &|_| "0".to_owned());
         let endpoint = Endpoint::parse(&url).map_err(|_| SmsSettingsError::Url)?;

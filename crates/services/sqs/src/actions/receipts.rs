@@ -72,7 +72,7 @@ pub(super) fn decode_for_queue(
     Ok(receipt)
 }
 
-/// Converts the result of one delete.
+/// Converts the engine's result for one message deletion to an SQS result.
 pub(super) fn deleted(result: DeleteResult, handle: &str) -> Result<(), SqsError> {
     match result {
         // Only stream-backed queues return `NotFound`.

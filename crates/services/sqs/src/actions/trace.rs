@@ -1,4 +1,4 @@
-//! Records the steps of traced messages in a queue.
+//! Records trace spans for sampled messages in a queue.
 
 use std::sync::Arc;
 

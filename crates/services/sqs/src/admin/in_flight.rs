@@ -35,7 +35,8 @@ fn check_format(broker: &Broker) -> Result<(), ViewError> {
         .ok_or_else(|| ViewError::Malformed(UPGRADE_INCOMPLETE.to_owned()))
 }
 
-/// Up to `max` blocked groups in the available partitions, oldest first.
+/// Lists up to `max` FIFO groups whose messages wait behind an in-flight message, oldest first. Skips unavailable
+/// partitions.
 pub(super) async fn blocked_groups(
     broker: &Broker,
     queue: &Queue,

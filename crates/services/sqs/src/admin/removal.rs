@@ -1,7 +1,7 @@
 //! `queues/delete-messages` and `queues/redrive-messages`: remove chosen messages without receiving any others.
 //!
-//! The caller needs the SQS and KMS permissions to receive, delete and send the messages. Every message is validated before the
-//! first one is removed.
+//! The caller needs the SQS and KMS permissions to receive, delete and send the messages. Every message is validated
+//! before the first one is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -49,20 +49,20 @@ const MAXIMUM_MESSAGE_SIZE_BYTES_MAX: u32 = MESSAGE_BYTES_MAX as u32;
 /// The scope within which deduplication IDs must be unique.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeduplicationScope {
-    /// The queue.
+    /// Deduplication IDs are unique within the queue.
     #[default]
     Queue,
-    /// A message group.
+    /// Deduplication IDs are unique within a message group.
     MessageGroup,
 }
 
 /// The scope of a FIFO queue's throughput quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FifoThroughputLimit {
-    /// The queue.
+    /// The quota applies to the whole queue.
     #[default]
     PerQueue,
-    /// A message group.
+    /// The quota applies to each message group.
     PerMessageGroupId,
 }
 

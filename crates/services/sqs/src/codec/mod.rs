@@ -5,9 +5,9 @@
 //! of `model.toml`, and validated here. The response to `GetQueueAttributes` is hand-written, because it lists the
 //! attributes in the order of the request.
 //!
-//! SQS does not use `levada-shapes`, which would change its behavior. SQS converts JSON numbers and booleans to strings,
-//! words type errors differently, flattens Query lists and maps, writes absent members as `null` in a Query response in
-//! JSON, and returns an empty body from an action without output.
+//! SQS does not use `levada-shapes`, which would change its behavior. SQS converts JSON numbers and booleans to
+//! strings, words type errors differently, flattens Query lists and maps, writes absent members as `null` in a Query
+//! response in JSON, and returns an empty body from an action without output.
 
 mod attributes;
 mod batch;
@@ -94,7 +94,7 @@ impl Output for Empty {
     fn write_xml(&self, _: &mut XmlWriter) {}
 }
 
-/// The API.
+/// How the gateway recognizes SQS requests.
 pub static API: Api = Api {
     target_prefix: Some("AmazonSQS"),
     query: Some(Query::ByAction),
@@ -119,7 +119,7 @@ macro_rules! actions {
             }
         }
 
-        /// A request.
+        /// A decoded SQS request, with one variant per action.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Request {
             $(#[doc = concat!("`", stringify!($name), "`")] $name($request),)*
@@ -147,7 +147,7 @@ macro_rules! actions {
             }
         }
 
-        /// A response.
+        /// An SQS response, with one variant per action.
         #[derive(Clone, Debug)]
         pub enum Response {
             $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*

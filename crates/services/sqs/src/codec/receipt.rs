@@ -35,11 +35,11 @@ pub type Mac<'a> = &'a dyn Fn(&[u8]) -> [u8; MAC_LEN];
 /// How a handle is verified.
 #[derive(Clone, Copy)]
 pub enum Verification<'a> {
-    /// By its checksum, because the cluster has no secret yet.
+    /// Requires a valid checksum, because the cluster has no secret yet.
     Checksum,
-    /// By its MAC.
+    /// Requires a valid MAC.
     Mac(Mac<'a>),
-    /// By either, because the handle may predate the cluster's secret.
+    /// Accepts a checksum or a MAC, because the handle may predate the cluster's secret.
     Either(Mac<'a>),
 }
 

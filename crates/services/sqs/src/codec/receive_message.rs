@@ -228,11 +228,11 @@ pub struct MessageFacts {
     pub message_id: String,
     /// The receipt handle; see [`super::receipt`].
     pub receipt_handle: String,
-    /// When it was sent.
+    /// When the message was sent.
     pub sent_at: Timestamp,
-    /// How often it was received, this time included.
+    /// The number of times that the message was received, including this time.
     pub receive_count: u32,
-    /// When it was first received.
+    /// When the message was first received.
     pub first_received_at: Timestamp,
     /// FIFO only: the message's position in the queue.
     pub sequence: Option<u64>,
@@ -295,8 +295,8 @@ impl ReceivedMessage {
         }
     }
 
-    /// Replaces the characters that XML cannot represent, which only a topic's raw delivery can store. Clients verify the
-    /// digests, so these cover the replaced text.
+    /// Replaces the characters that XML cannot represent, which only a topic's raw delivery can store. Clients verify
+    /// the digests, so these cover the replaced text.
     fn for_xml(&self) -> Cow<'_, Self> {
         let is_valid = |bytes: &Bytes| is_message_text(text(bytes));
         let mut attributes = self.message_attributes.iter();

@@ -1,5 +1,5 @@
-//! The receipt handle of a traced message. It ends with the span context and a checksum, in hexadecimal, so that any node can record
-//! the message's deletion. The suffix grants no access.
+//! The receipt handle of a traced message. It ends with the span context and a checksum, in hexadecimal, so that any
+//! node can record the message's deletion. The suffix grants no access.
 
 use levada_types::{SpanContext, from_hex, hex};
 

@@ -248,19 +248,19 @@ fn path_of(operand: &Operand) -> String {
 /// A query's comparison on the range key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RangeTest {
-    /// Equal.
+    /// The range key equals the value.
     Eq,
-    /// Less.
+    /// The range key is less than the value.
     Lt,
-    /// Less or equal.
+    /// The range key is less than or equal to the value.
     Le,
-    /// Greater.
+    /// The range key is greater than the value.
     Gt,
-    /// Greater or equal.
+    /// The range key is greater than or equal to the value.
     Ge,
-    /// Within bounds, both included.
+    /// The range key is between two values, inclusive.
     Between,
-    /// Has this prefix.
+    /// The range key starts with the value.
     BeginsWith,
 }
 

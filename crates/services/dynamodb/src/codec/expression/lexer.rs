@@ -13,9 +13,9 @@ pub(super) struct Token<'a> {
 pub(super) enum Kind {
     /// A name, a keyword or a function.
     Word,
-    /// `#name`.
+    /// A `#name` placeholder.
     Name,
-    /// `:value`.
+    /// A `:value` placeholder.
     Value,
     /// A list index.
     Number,

@@ -25,7 +25,7 @@ pub use legacy::{
 };
 use parser::Parser;
 
-/// A step of a path.
+/// One component of an attribute path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PathStep {
     /// A map key.
@@ -72,7 +72,7 @@ impl fmt::Display for Path {
 pub enum Operand {
     /// The item's value at a path.
     Path(Path),
-    /// A value of the request.
+    /// A literal value, such as that of a `:value` placeholder.
     Value(AttributeValue),
     /// The size of the item's value at a path.
     Size(Path),
@@ -98,11 +98,11 @@ pub enum Comparator {
 /// A step of a condition for a stack machine. Tests push a result; `And`, `Or` and `Not` pop their operands.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ConditionStep {
-    /// Two values compared.
+    /// Compares two operands.
     Compare(Comparator, Operand, Operand),
-    /// Within bounds, both included.
+    /// `BETWEEN`: the first operand is between the other two, inclusive.
     Between(Operand, Operand, Operand),
-    /// `IN`.
+    /// `IN`: the operand equals one of the listed operands.
     AnyOf(Operand, Vec<Operand>),
     /// `attribute_exists`.
     Exists(Path),
@@ -114,20 +114,20 @@ pub enum ConditionStep {
     BeginsWith(Operand, Operand),
     /// `contains`, on a string, set or list.
     Contains(Operand, Operand),
-    /// True if both of the top two results are.
+    /// Pops two results and pushes their logical AND.
     And,
-    /// True if either of the top two results is.
+    /// Pops two results and pushes their logical OR.
     Or,
     /// Negates the top result.
     Not,
 }
 
-/// A step of a `SET` value for a stack machine.
+/// A stack machine instruction that computes the new value in a `SET` action.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SetStep {
     /// Pushes the item's value at a path.
     Path(Path),
-    /// Pushes a value of the request.
+    /// Pushes a literal value.
     Value(AttributeValue),
     /// Replaces the top value with the item's value at a path, if that exists.
     IfNotExists(Path),

@@ -11,7 +11,7 @@ use crate::codec::DynamoDbError;
 /// How deep an expression's parentheses and functions may be nested.
 const NESTING_DEPTH_MAX: usize = 128;
 
-/// Reads one expression.
+/// A recursive descent parser for one expression.
 pub(super) struct Parser<'v, 'a> {
     what: &'static str,
     text: &'v str,

@@ -71,7 +71,7 @@ fn conditions_parse_into_stack_machine_steps() {
 }
 
 #[test]
-fn lock_client_expressions_are_parsed() {
+fn dynamodb_lock_client_expressions_are_accepted() {
     for text in [
         "attribute_not_exists(#pk)",
         "attribute_exists(#pk) AND #a = :s",

@@ -9,7 +9,8 @@ use crate::limits::{EMPTY_GROUP_TTL, HOST_TAKEOVER_DELAY};
 
 /// The group that serves every version without dedicated workers.
 const SHARED_GROUP: &str = "";
-/// The group of function hosts, which replaces the shared group while that is empty. It is not a valid alias.
+/// The worker group of function hosts, which gets the jobs while the shared group is empty. No alias can have this
+/// name.
 pub(crate) const HOSTED_GROUP: &str = "#hosted";
 
 #[derive(Debug, Default)]
@@ -99,7 +100,7 @@ impl Groups {
         eligible.map(|(_, group)| group.idle.len()).sum()
     }
 
-    /// The number of supervisors' workers, each of which is a process.
+    /// The number of workers that belong to supervisors rather than function hosts. Each is one process.
     pub(super) fn supervised(&self) -> usize {
         self.0
             .iter()

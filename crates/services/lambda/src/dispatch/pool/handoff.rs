@@ -15,10 +15,10 @@ use crate::limits::WORKERS_MAX;
 
 /// How long after its creation a pool retains outcomes whose handoff has not arrived.
 const EARLY_RESULTS_PERIOD: Duration = Duration::from_secs(30);
-/// The memory for such outcomes in all pools, in KiB.
+/// The memory budget, in KiB and across all pools, for outcomes whose handoff has not arrived.
 static EARLY_RESULTS_KIB: Semaphore = Semaphore::const_new(128 * 1024);
 
-/// A running job. Nodes of other versions read it: never reuse a field number.
+/// Identifies a running job to the function's next owner. Nodes of other versions read it: never reuse a field number.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Handoff {
     #[prost(string, tag = "1")]
@@ -62,7 +62,7 @@ impl EarlyResults {
 }
 
 impl Pool {
-    /// Called periodically while this node owns the function.
+    /// Updates the heartbeat setting and discards expired early outcomes. Called periodically on the function's owner.
     pub(crate) fn maintain(&self, expects_heartbeats: bool) {
         let mut state = self.lock();
         state.expects_heartbeats = expects_heartbeats;

@@ -1,4 +1,5 @@
-//! The processes that function hosts report. A host polls with a fixed number of workers, but starts processes on demand.
+//! The processes that function hosts report. A host polls with a fixed number of workers, but starts processes on
+//! demand.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use tokio::time::Instant;
 const REPORT_TTL: Duration = Duration::from_secs(25);
 const HOSTS_MAX: usize = 1_024;
 
-/// The last report, by connection.
+/// The latest process count of each function host and its time, by connection ID.
 #[derive(Debug, Default)]
 pub(super) struct HostedProcesses(BTreeMap<u64, (u32, Instant)>);
 

@@ -15,7 +15,7 @@ use crate::limits::{MISSED_HEARTBEATS_MAX, TIMEOUT_GRACE, WORKER_HEARTBEAT_INTER
 #[derive(Debug)]
 pub(crate) struct Reservation {
     pub(super) pool: Arc<Pool>,
-    /// `None` for the external endpoint, and once a job is assigned.
+    /// The reserved worker's ID. `None` for the external endpoint, and once a job is assigned.
     pub(super) worker: Option<String>,
     pub(super) is_external: bool,
 }

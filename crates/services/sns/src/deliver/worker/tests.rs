@@ -68,7 +68,7 @@ impl MemoryInbox {
         Ok(())
     }
 
-    /// Waits until the state is as the test expects it.
+    /// Waits until the inbox state satisfies a condition.
     async fn until(&self, is_so: impl Fn(&State) -> bool) {
         loop {
             let changed = self.changed.notified();
@@ -332,7 +332,7 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rate_limit_is_enforced() {
+async fn deliveries_stay_within_max_receives_per_second() {
     let inbox = MemoryInbox::with(10_000);
     let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
     let slow = WorkerSettings {

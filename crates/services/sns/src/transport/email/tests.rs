@@ -225,7 +225,7 @@ async fn notification_email_arrives_intact_without_injected_headers() {
 }
 
 #[test]
-fn confirmation_and_json_emails_have_expected_text() {
+fn confirmation_email_has_topic_and_link_and_json_email_is_verbatim() {
     let confirmation = Mail::confirmation("a@b.c", None, "arn:t", "https://broker/?Token=1");
     assert!(confirmation.text.contains("arn:t\n"));
     assert!(confirmation.text.contains("\nhttps://broker/?Token=1\n"));

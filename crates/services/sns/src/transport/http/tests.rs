@@ -244,7 +244,7 @@ async fn redirects_are_not_followed() {
 }
 
 #[tokio::test]
-async fn server_certificates_are_verified() {
+async fn untrusted_or_mismatched_server_certificate_fails_delivery() {
     let (ours, theirs) = (Identity::new(), Identity::new());
     let server = MockServer::tls(HttpVersion::Http1, &ours, None, |_| Reply::status(200)).await;
     let rejected = send(&client(&[&theirs]), server.tls_url("/")).await;

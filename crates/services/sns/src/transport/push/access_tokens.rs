@@ -84,7 +84,7 @@ impl AccessTokens {
 
 /// The request for an access token.
 pub(super) struct Grant<'a> {
-    /// The URL.
+    /// The URL of the OAuth token endpoint.
     pub(super) endpoint: &'a Endpoint,
     /// Builds the form. It is called only when a token is needed, because the form may have to be signed.
     pub(super) form: &'a (dyn Fn() -> Result<Vec<(&'static str, String)>, Report> + Sync),
@@ -108,7 +108,7 @@ impl Grant<'_> {
             headers,
             body,
         };
-        // Uses a separate flag, because a failure of this request does not put the message in doubt.
+        // Use a separate `InDoubtFlag`: a failed token request cannot have delivered the message.
         let called = InDoubtFlag::default().scope(client.call(call)).await;
         let last_response = called.map_err(Report::from)?;
         if !last_response.status.is_success() {

@@ -33,7 +33,7 @@ mod tests {
     use crate::transport::push::{PushCredentials, PushText};
 
     #[test]
-    fn credentials_are_recognized_by_format() {
+    fn only_credentials_in_the_platform_format_are_accepted() {
         let key = "-----BEGIN PRIVATE KEY-----\nMIG";
         let account = r#"{"private_key":"-----BEGIN PRIVATE KEY-----\nMII"}"#;
         for (platform, principal, credential, is_issued) in [

@@ -116,7 +116,7 @@ pub struct PushMessage {
     pub attributes: Arc<MessageAttributeMap>,
     /// The message's id.
     pub message_id: String,
-    /// When it was published, from which its time to live counts.
+    /// When the message was published. Its time to live starts then.
     pub time: Timestamp,
 }
 
@@ -151,7 +151,7 @@ struct Inner {
 }
 
 impl Push {
-    /// Sends to platforms at these addresses.
+    /// Creates a sender that reaches the push platforms at `addresses`.
     pub fn new(client: Client, addresses: &PushAddresses) -> Result<Self, BadUrl> {
         Ok(Self(Arc::new(Inner {
             fcm: Endpoint::parse(&addresses.fcm)?,

@@ -132,7 +132,7 @@ async fn success_pattern_detects_rejection_in_200_response() {
 }
 
 #[test]
-fn invalid_settings_are_rejected() {
+fn invalid_sms_gateway_settings_are_rejected() {
     let complete = || SmsBody::Form(vec![("a".to_owned(), "{to}{message}".to_owned())]);
     let new = |settings: SmsSettings| SmsGateway::new(&settings).map(drop);
     let url = || "https://gateway.example/".to_owned();

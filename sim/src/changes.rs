@@ -143,8 +143,8 @@ impl Changes {
                         match what {
                             0 => operator.set_draining(&name, true).await.map(|_| ()),
                             1 => operator.set_draining(&name, false).await.map(|_| ()),
-                            2 => operator.transfer(partition, &name).await.map(|_| ()),
-                            _ => operator.rebalance().await,
+                            2 => operator.transfer_leader(partition, &name).await.map(|_| ()),
+                            _ => operator.rebalance_leaders().await,
                         }
                     }
                 };
@@ -157,7 +157,7 @@ impl Changes {
                     let name = address(machine).to_string();
                     self.submit(world, 20, &done, move |operator: Operator, tries| {
                         let name = name.clone();
-                        async move { accept_if_in_progress(operator.add(&name).await, tries) }
+                        async move { accept_if_in_progress(operator.add_member(&name).await, tries) }
                     });
                     Step::Add(machine)
                 }
@@ -167,7 +167,10 @@ impl Changes {
                     self.submit(world, 20, &done, move |operator: Operator, tries| {
                         let name = name.clone();
                         async move {
-                            accept_if_in_progress(operator.remove(&name).await.map(|_| ()), tries)
+                            accept_if_in_progress(
+                                operator.remove_member(&name).await.map(|_| ()),
+                                tries,
+                            )
                         }
                     });
                     Step::Remove

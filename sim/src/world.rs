@@ -480,7 +480,7 @@ impl World {
                 let groups = node.replicas().groups();
                 groups
                     .iter()
-                    .all(|group| group.read(|partition| partition.outbox_waiting()) == 0)
+                    .all(|group| group.read(|partition| partition.outbox_item_count()) == 0)
             })
         })
     }

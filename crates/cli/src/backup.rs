@@ -15,8 +15,8 @@ use levada_client::Client;
 use levada_server::BACKUP_TOKEN;
 
 use levada_server::backup::{
-    BackupError, Captures, Cipher, Completion, FileSummary, Kind, Manifest, NO_CUT_WARNING,
-    TransferWatermarks, WrappedKey,
+    BackupError, Captures, Cipher, CompletedBackup, FileSummary, Kind, Manifest,
+    NO_CONSISTENT_CUT_WARNING, TransferWatermarks, WrappedKey,
 };
 use levada_server::config::member_address;
 use levada_server::master::MasterKeys;
@@ -159,7 +159,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         response => response?,
     })?;
     if begin_response.cut.is_none() {
-        warn(NO_CUT_WARNING);
+        warn(NO_CONSISTENT_CUT_WARNING);
     }
     let (cipher, wrapped) = begin_response
         .encryption
@@ -177,7 +177,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         cipher.as_ref(),
     )
     .await;
-    if captures.is_repeating() {
+    if captures.is_recapturing() {
         hold_acks(&client, false).await;
     }
     let mut manifest = Manifest::new(begin_response.cluster, started_ms, wrapped);
@@ -237,7 +237,7 @@ async fn record(
     interval: Option<Duration>,
     gaps: u64,
 ) {
-    let completion = Completion {
+    let completion = CompletedBackup {
         kind,
         gaps,
         age_ms: started.elapsed().as_millis() as u64,
@@ -265,13 +265,13 @@ async fn fetch_all(
     let mut files = BTreeMap::new();
     loop {
         while let Some(numbers) = captures.next_pass()? {
-            if captures.is_repeating() {
+            if captures.is_recapturing() {
                 log(
                     "messages moved or functions were deployed during the backup; copying the affected partitions again",
                 );
             }
             for (done, number) in numbers.iter().enumerate() {
-                if captures.is_repeating() {
+                if captures.is_recapturing() {
                     hold_acks(client, true).await;
                 }
                 log(&format!(

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use levada_server::backup::{Origin, Recovered, RecoveredPartition, recover};
+use levada_server::backup::{RecoveredPartition, RecoveryReport, ReplicaRole, recover};
 use levada_types::calendar::utc;
 
 use crate::backup::peers_address;
@@ -65,8 +65,8 @@ pub(crate) async fn run(options: Options) -> Result<(), Error> {
         .map_err(std::io::Error::other)?
 }
 
-fn render(report: &Recovered, dir: &str, address: &str) -> String {
-    let Recovered {
+fn render(report: &RecoveryReport, dir: &str, address: &str) -> String {
+    let RecoveryReport {
         cluster,
         node,
         queues,
@@ -88,7 +88,9 @@ fn render(report: &Recovered, dir: &str, address: &str) -> String {
             warnings.map(|text| format!("warning: partition {}: {text}", partition.partition)),
         );
     }
-    let missing = partitions.iter().filter(|p| p.replica == Origin::Missing);
+    let missing = partitions
+        .iter()
+        .filter(|p| p.replica == ReplicaRole::Missing);
     let affected: BTreeSet<_> = missing.flat_map(|p| &p.resources).collect();
     if !affected.is_empty() {
         lines.push("warning: these resources lost their data in the missing partitions; if another node survived, specify its directory too:".into());
@@ -112,9 +114,9 @@ fn render(report: &Recovered, dir: &str, address: &str) -> String {
 
 fn row(partition: &RecoveredPartition) -> [String; 6] {
     let (replica, missing) = match partition.replica {
-        Origin::Leader => ("leader", "writes under a later leader"),
-        Origin::Follower => ("follower", "later writes"),
-        Origin::Missing => ("missing", "everything"),
+        ReplicaRole::Leader => ("leader", "writes under a later leader"),
+        ReplicaRole::Follower => ("follower", "later writes"),
+        ReplicaRole::Missing => ("missing", "everything"),
     };
     let time = |ms: u64| utc(ms.cast_signed()).to_string();
     [

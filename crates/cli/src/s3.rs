@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_client::root_cause;
 use levada_firehose::{RetryPolicy, open_bucket_with};
-use levada_server::backup::{Cipher, FileSummary, Framer, MANIFEST_FILE, Source};
+use levada_server::backup::{Cipher, FileSummary, FrameEncoder, MANIFEST_FILE, Source};
 use object_store::aws::AmazonS3Builder;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
@@ -69,7 +69,7 @@ struct Location {
 
 /// A partition's file that is being uploaded.
 pub(crate) struct Upload {
-    framer: Framer,
+    framer: FrameEncoder,
     writer: BufWriter,
     location: Location,
 }
@@ -161,7 +161,7 @@ impl Bucket {
         let file = format!("partition-{partition}.{:08x}.backup", self.tag);
         let key = self.key(&file);
         Upload {
-            framer: Framer::new(file, partition, applied_index, cipher),
+            framer: FrameEncoder::new(file, partition, applied_index, cipher),
             writer: BufWriter::with_capacity(self.store.clone(), key, PART_BYTES)
                 .with_max_concurrency(CONCURRENT_PARTS),
             location: self.location.clone(),

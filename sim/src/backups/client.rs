@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_cluster::backup::{FileSummary, Framer};
+use levada_cluster::backup::{FileSummary, FrameEncoder};
 use levada_types::PartitionId;
 
 use crate::net::MachineId;
@@ -95,7 +95,7 @@ impl Client {
                     .await
                     .ok()?;
                 let mut framer =
-                    Framer::new(partition.to_string(), partition, opened.applied_index, None);
+                    FrameEncoder::new(partition.to_string(), partition, opened.applied_index, None);
                 let mut file = Vec::new();
                 loop {
                     let (rows, blocks) = (framer.summary().rows, framer.summary().blocks);

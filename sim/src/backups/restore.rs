@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use levada_broker::Queue;
-use levada_cluster::backup::{Manifest, Target, restore};
+use levada_cluster::backup::{Manifest, RestoreTarget, restore};
 
 use super::client::Backup;
 use super::relay;
@@ -81,7 +81,7 @@ fn start_restored_node(world: &mut World, backup: &Backup) -> io::Result<()> {
         manifest.partitions.push(summary.clone());
     }
     manifest.write(&source).map_err(io::Error::other)?;
-    let target = Target {
+    let target = RestoreTarget {
         dir: &machine.dir,
         peers_address: &address(MACHINE).to_string(),
         keys: None,

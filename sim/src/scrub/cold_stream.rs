@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Put, Stream, StreamRecord};
+use levada_broker::{Broker, RecordOutcome, Stream, StreamRecord};
 use levada_engine::proto::StreamRow;
 use levada_types::{AccountId, Region};
 
@@ -64,7 +64,7 @@ async fn put(broker: Broker, number: u64) -> Option<u64> {
     };
     let put = broker.put_records(&stream, vec![record]).await.ok()?.pop();
     let log = stream.shards().next()?.log;
-    matches!(put, Some(Put::Stored { .. })).then_some(log)
+    matches!(put, Some(RecordOutcome::Stored { .. })).then_some(log)
 }
 
 /// Returns when every node has returned every record intact.

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use futures::future::join_all;
-use levada_broker::{Put, StreamRecord};
+use levada_broker::{RecordOutcome, StreamRecord};
 use levada_types::{AccountId, Region};
 use serde_json::{Value, json};
 
@@ -153,8 +153,9 @@ impl Clients {
                         };
                         broker.put_records(&stream, vec![record]).await.ok()?.pop()
                     });
-            acknowledged
-                .extend(matches!(put.await, Some(Some(Put::Stored { .. }))).then_some(number));
+            acknowledged.extend(
+                matches!(put.await, Some(Some(RecordOutcome::Stored { .. }))).then_some(number),
+            );
             client.sleep(10..=100).await;
         }
         acknowledged
@@ -260,12 +261,12 @@ impl Clients {
             let (account, region) = (AccountId::DEFAULT, Region::us_east_1());
             Some(if is_topic {
                 broker
-                    .known_topic(account, &region, NAME)?
+                    .find_local_topic(account, &region, NAME)?
                     .partitions()
                     .len()
             } else {
                 broker
-                    .known_queue(&(account, region, NAME.parse().ok()?))?
+                    .find_local_queue(&(account, region, NAME.parse().ok()?))?
                     .partitions
                     .len()
             })

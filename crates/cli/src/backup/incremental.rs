@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use levada_client::Client;
-use levada_server::backup::incremental::{Context, Node, Options, Summary, Writer};
+use levada_server::backup::incremental::{Context, NodeClient, Options, Summary, Writer};
 use levada_server::backup::{BackupError, Kind};
 use levada_types::Backoff;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Blocking access to a node.
 struct AdminApi(Client);
 
-impl Node for AdminApi {
+impl NodeClient for AdminApi {
     fn call(&self, operation: &str, request: &Value) -> Result<Bytes, BackupError> {
         let error = match Handle::current().block_on(self.0.admin_response(operation, request)) {
             Ok(response) => return Ok(response.body),

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use levada_server::backup::incremental::{self, Listed, is_backup_set};
-use levada_server::backup::{MANIFEST_FILE, Manifest, Restored, Target, restore};
+use levada_server::backup::incremental::{self, BackupListEntry, is_backup_set};
+use levada_server::backup::{MANIFEST_FILE, Manifest, RestoreSummary, RestoreTarget, restore};
 use levada_server::config::Config;
 use serde_json::json;
 use tokio::task::block_in_place;
@@ -104,7 +104,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
         .as_ref()
         .map(|tiering| tiering.open(&config.s3));
     let keys = master_keys(encryption()?.as_ref())?;
-    let target = Target {
+    let target = RestoreTarget {
         dir: &data,
         peers_address: options.peers_address.as_deref().unwrap_or_default(),
         keys: keys.as_ref(),
@@ -190,9 +190,9 @@ async fn list(
     place: &BackupLocation,
     layout: Layout,
     aws: &ProfileArgs,
-) -> Result<Vec<Listed>, Error> {
+) -> Result<Vec<BackupListEntry>, Error> {
     let describe = |place: &BackupLocation, id: &str| {
-        block_in_place(|| Manifest::read(place.store())).map(|manifest| Listed {
+        block_in_place(|| Manifest::read(place.store())).map(|manifest| BackupListEntry {
             id: id.to_owned(),
             started_ms: Some(manifest.started_ms),
             bytes: Some(manifest.partitions.iter().map(|file| file.bytes).sum()),
@@ -208,16 +208,18 @@ async fn list(
     let mut backups = Vec::new();
     for id in names {
         let place = BackupLocation::new(&place.store().location().join(&id), aws).await?;
-        backups.push(describe(&place, &id).unwrap_or_else(|error| Listed {
-            id,
-            error: Some(error.to_string()),
-            ..Listed::default()
-        }));
+        backups.push(
+            describe(&place, &id).unwrap_or_else(|error| BackupListEntry {
+                id,
+                error: Some(error.to_string()),
+                ..BackupListEntry::default()
+            }),
+        );
     }
     Ok(backups)
 }
 
-fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
+fn print_list(backups: &[BackupListEntry], as_json: bool) -> Result<(), Error> {
     if as_json {
         return Ok(print(&format!("{:#}\n", json!({ "backups": backups })))?);
     }
@@ -241,7 +243,7 @@ fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
     Ok(())
 }
 
-fn print_restored(data: &Path, address: &str, restored: &Restored) -> Result<(), Error> {
+fn print_restored(data: &Path, address: &str, restored: &RestoreSummary) -> Result<(), Error> {
     let next = if address.is_empty() {
         format!("levada serve --data {}", data.display())
     } else {

@@ -6,7 +6,7 @@ use levada_router::{RouteError, Router, Supervisor};
 use levada_types::boxed;
 use levada_types::clock::Clock;
 
-use crate::state::metadata_quota::Admission;
+use crate::state::metadata_quota::QuotaMode;
 use crate::state::metric_samples::{SampleKind, SampleSource, Samples};
 use crate::state::shutdown::Shutdown;
 use crate::state::{ArrivalObserver, State};
@@ -16,7 +16,7 @@ use crate::state::{ArrivalObserver, State};
 pub struct Broker {
     pub(crate) router: Router,
     pub(crate) state: Arc<State>,
-    pub(crate) admission: Admission,
+    pub(crate) quota_mode: QuotaMode,
 }
 
 impl Broker {
@@ -25,7 +25,7 @@ impl Broker {
         Self {
             router,
             state,
-            admission: Admission::Quota,
+            quota_mode: QuotaMode::Enforced,
         }
     }
 
@@ -70,18 +70,23 @@ impl Broker {
 
     /// Records a metric sample for the queue, topic or stream with this ID.
     pub fn count(&self, kind: SampleKind, id: u64, value: usize) {
-        self.count_each(kind, id, [value]);
+        self.count_samples(kind, id, [value]);
     }
 
     /// Records several metric samples for the queue, topic or stream with this ID.
-    pub fn count_each(&self, kind: SampleKind, id: u64, values: impl IntoIterator<Item = usize>) {
+    pub fn count_samples(
+        &self,
+        kind: SampleKind,
+        id: u64,
+        values: impl IntoIterator<Item = usize>,
+    ) {
         let values = values.into_iter().map(|value| value as u64);
         let counts = &self.state.counts;
         counts.add(kind, SampleSource::Id(id), values);
     }
 
     /// Records a metric sample for a resource that has a name but no ID.
-    pub fn count_by_name(&self, kind: SampleKind, name: &impl ToString, value: u64) {
+    pub fn count_sample_by_name(&self, kind: SampleKind, name: &impl ToString, value: u64) {
         let counts = &self.state.counts;
         counts.add(kind, SampleSource::Name(name.to_string()), [value]);
     }
@@ -103,7 +108,7 @@ impl Broker {
     }
 
     /// Drains the metric samples that were recorded since the previous call.
-    pub fn take_counts(&self) -> Vec<((SampleKind, SampleSource), Samples)> {
+    pub fn drain_samples(&self) -> Vec<((SampleKind, SampleSource), Samples)> {
         self.state.counts.take()
     }
 }

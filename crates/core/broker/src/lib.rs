@@ -37,29 +37,31 @@ mod topics;
 
 pub use broker::Broker;
 pub use catalog::{
-    CatalogFeed, Changes, Document, DocumentError, MembershipView, MetadataStatus, decode_row,
+    CatalogChangeFeed, CatalogChanges, Document, DocumentError, MembershipView, MetadataStatus,
+    decode_row,
 };
 pub use internal_tables::{InternalTable, InternalWrite, Precondition, PutResult};
 pub use levada_engine::Selection;
 pub use levada_replica::{RowKey, RowWatch};
 pub use levada_router::{
-    Change, ClaimGuard, DropReason, Dropped, NO_RELEASE_CANARY, RouteError, tier, with_write_expiry,
+    CatalogResult, ClaimGuard, DropReason, Dropped, NO_RELEASE_CANARY, RouteError, tier,
+    with_write_expiry,
 };
 pub use model::{
     Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage, Stream, Table,
-    Topic, hash_of,
+    Topic, decode_hash_key,
 };
 pub use queues::{
-    DeadLetters, GuardedReceive, MessageState, PEEKED_MAX, PartitionStats, Peek, PeekedMessage,
-    QueuePartition,
+    DeadLetters, GuardedReceive, MessageState, PEEK_MESSAGES_MAX, PartitionStats, Peek,
+    PeekedMessage, QueuePartition,
 };
 pub use resources::PolicyEdit;
 pub use resources::dropped_records::{
     EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
 };
 pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
-pub use state::metadata_quota::Admission;
-pub use state::metric_samples::{DeliveredTo, SampleKind, SampleSource, Samples};
+pub use state::metadata_quota::QuotaMode;
+pub use state::metric_samples::{DestinationKind, SampleKind, SampleSource, Samples};
 pub use state::peer_handlers::{
     Channel, Listener, OwnerHandler, OwnerKind, QueryHandler, QueryKind,
 };
@@ -71,8 +73,8 @@ pub use state::topics::subscribers::{Subscribers, Subscription};
 pub use state::usage::StoredBytes;
 pub use state::{ArrivalObserver, State};
 pub use streams::{
-    Put, RecordSet, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue, StreamReceipt,
-    StreamRecord, StreamWatch, run_stream_reconciler,
+    RecordOutcome, RecordSet, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue,
+    StreamReceipt, StreamRecord, StreamWatch, run_stream_reconciler,
 };
 pub use tables::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 pub use tiering::{TIERING_TASK, TieringStatus, run_tiering, scrub_tiered};

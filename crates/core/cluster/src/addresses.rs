@@ -10,7 +10,7 @@ use levada_types::{NodeId, boxed};
 use tokio::time::Instant;
 
 use crate::StartError;
-use crate::bootstrap::{Bootstrap, identify};
+use crate::bootstrap::{Bootstrap, request_identity};
 use crate::stored_membership::Membership;
 
 /// If the configured address differs from the stored one, the node tries for this long to connect to itself at the
@@ -18,7 +18,7 @@ use crate::stored_membership::Membership;
 const SELF_DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 const SELF_DIAL_INTERVAL: Duration = Duration::from_millis(100);
 
-const COPY_ADVICE: &str = "To run a copy as a separate cluster, use `levada recover`; see docs/operations/moving-and-copying.md";
+const COPIED_DIRECTORY_ADVICE: &str = "To run a copy as a separate cluster, use `levada recover`; see docs/operations/moving-and-copying.md";
 
 impl Bootstrap {
     /// Checks that this process is the member that owns the data directory. A configured address that differs from the
@@ -39,7 +39,7 @@ impl Bootstrap {
             if configured.is_empty() {
                 return Ok(membership);
             }
-            let changed = self.update(|membership| {
+            let changed = self.update_membership(|membership| {
                 membership.members.insert(node.0, configured.clone());
                 membership.moved.insert(node.0, configured.clone());
             });
@@ -47,7 +47,7 @@ impl Bootstrap {
         }
         let deadline = Instant::now() + SELF_DIAL_TIMEOUT;
         while !configured.is_empty() && Instant::now() < deadline {
-            match identify(&anonymous.get(stored)).await {
+            match request_identity(&anonymous.get(stored)).await {
                 Some(reply) if reply.process == self.process => return Ok(membership),
                 Some(_) => break,
                 None => tokio::time::sleep(SELF_DIAL_INTERVAL).await,
@@ -58,21 +58,21 @@ impl Bootstrap {
             address => format!("is configured as {address}"),
         };
         Err(StartError::Address(format!(
-            "the data directory belongs to the cluster member at {stored}, but this node {setting}. If this is that member, set peers.address to {stored}. If the addresses have changed, stop all nodes and run `levada cluster readdress` on each. {COPY_ADVICE}"
+            "the data directory belongs to the cluster member at {stored}, but this node {setting}. If this is that member, set peers.address to {stored}. If the addresses have changed, stop all nodes and run `levada cluster readdress` on each. {COPIED_DIRECTORY_ADVICE}"
         )))
     }
 
     /// Returns an error if another process with this node's ID responds at this node's address. Otherwise it never
     /// completes.
     #[boxed]
-    pub async fn find_duplicate(&self, anonymous: &Peers) -> StartError {
+    pub async fn detect_duplicate_node(&self, anonymous: &Peers) -> StartError {
         let (node, address) = (self.node(), &self.address);
-        let reply = identify(&anonymous.get(address)).await;
+        let reply = request_identity(&anonymous.get(address)).await;
         if !reply.is_some_and(|reply| reply.node == node.0 && reply.process != self.process) {
             std::future::pending::<()>().await;
         }
         StartError::Address(format!(
-            "{node} is already running at {address}, so this data directory is a copy. {COPY_ADVICE}"
+            "{node} is already running at {address}, so this data directory is a copy. {COPIED_DIRECTORY_ADVICE}"
         ))
     }
 }

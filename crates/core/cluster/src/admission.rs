@@ -23,7 +23,7 @@ pub async fn handle_join(
 ) -> Result<Bytes, RemoteError> {
     let request = proto::JoinRequest::decode(body).map_err(malformed)?;
     let reply = match router {
-        Some(router) => admit(bootstrap, router, request).await,
+        Some(router) => admit_node(bootstrap, router, request).await,
         None => rejected("the node that received the join request is still starting"),
     };
     Ok(reply.encode_to_vec().into())
@@ -31,7 +31,7 @@ pub async fn handle_join(
 
 /// Admits a node with an empty data directory, either as the replacement of the member that had its address, or as the
 /// new member that an operator has announced there.
-async fn admit(
+async fn admit_node(
     bootstrap: &Bootstrap,
     router: &Router,
     request: proto::JoinRequest,
@@ -53,7 +53,7 @@ async fn admit(
             "the cluster's metadata partition has no leader; check that a majority of the nodes are running",
         );
     }
-    if !router.is_created() {
+    if !router.is_cluster_created() {
         return rejected(
             "the cluster is still being created; if an initial member lost its data directory during the first start, erase the data directories of all members and start them again",
         );
@@ -65,7 +65,10 @@ async fn admit(
         .filter(|(node, address)| **address == request.address && **node != new)
         .map(|(n, _)| *n)
         .collect();
-    if old.is_empty() && !members.contains_key(&new) && !is_expected(router, &request.address) {
+    if old.is_empty()
+        && !members.contains_key(&new)
+        && !is_address_announced(router, &request.address)
+    {
         return rejected(&format!(
             "the joining node's address has not been added to the cluster; run `levada cluster add {}` on an existing member",
             request.address
@@ -84,7 +87,7 @@ async fn admit(
             .map(|node| catalog::Kind::RemoveMember(RemoveMember { node: node.0 })),
     );
     for change in changes {
-        if router.change(change).await.is_err() {
+        if router.change_catalog(change).await.is_err() {
             return rejected("the membership change was not confirmed by a majority of the nodes");
         }
     }
@@ -107,7 +110,7 @@ async fn admit(
 }
 
 /// Whether an operator has announced a new member at this address.
-fn is_expected(router: &Router, address: &str) -> bool {
+fn is_address_announced(router: &Router, address: &str) -> bool {
     router.catalog().read(|catalog| {
         catalog.members_change().is_some_and(|change| {
             change.kind() == MembersChangeKind::Add && change.address == address

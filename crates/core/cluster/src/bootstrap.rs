@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 
 use crate::stored_membership::Membership;
 
-/// Timeout of a bootstrap request (`HELLO` or `ADOPT`) to another node.
+/// Timeout of a bootstrap request (`HELLO` or `ADOPT_MEMBER`) to another node.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between attempts to reach the other initial members. Polling is the only way to learn that another process has
 /// started to listen.
@@ -88,7 +88,7 @@ impl Bootstrap {
     }
 
     /// Changes the stored membership atomically, and returns the result.
-    pub(crate) fn update(
+    pub(crate) fn update_membership(
         &self,
         change: impl FnOnce(&mut Membership),
     ) -> Result<Membership, String> {
@@ -123,8 +123,8 @@ impl Bootstrap {
         let mut last_error = String::new();
         loop {
             match self.discover(initial_members).await {
-                Discovery::AlreadyMember => {}
-                Discovery::ListedAsMember(reply) => {
+                DiscoveryResult::AlreadyMember => {}
+                DiscoveryResult::ListedAsMember(reply) => {
                     self.adopt(proto::AdoptRequest {
                         cluster: reply.cluster,
                         members: reply.members,
@@ -132,13 +132,13 @@ impl Bootstrap {
                         initial_format: reply.initial_format,
                     })?;
                 }
-                Discovery::Cluster(address) => self.join(&address, &mut last_error).await?,
-                Discovery::AllEmpty(members, format)
+                DiscoveryResult::Cluster(address) => self.join(&address, &mut last_error).await?,
+                DiscoveryResult::AllEmpty(members, format)
                     if initial_members.iter().min() == Some(&self.address) =>
                 {
                     return self.create_cluster(members, partitions, format);
                 }
-                Discovery::AllEmpty(..) | Discovery::Incomplete => {}
+                DiscoveryResult::AllEmpty(..) | DiscoveryResult::Incomplete => {}
             }
             if let Some(found) = self.membership()? {
                 return Ok(found);
@@ -171,7 +171,7 @@ impl Bootstrap {
         Ok((cluster, membership))
     }
 
-    async fn discover(&self, initial_members: &[String]) -> Discovery {
+    async fn discover(&self, initial_members: &[String]) -> DiscoveryResult {
         let mut members = BTreeMap::from([(self.node.0, self.address.clone())]);
         let others = initial_members
             .iter()
@@ -185,9 +185,11 @@ impl Bootstrap {
                 Some(reply)
                     if only_member_at(&reply.members, &self.address) == Some(self.node.0) =>
                 {
-                    return Discovery::ListedAsMember(reply);
+                    return DiscoveryResult::ListedAsMember(reply);
                 }
-                Some(reply) if reply.cluster != 0 => return Discovery::Cluster(address.clone()),
+                Some(reply) if reply.cluster != 0 => {
+                    return DiscoveryResult::Cluster(address.clone());
+                }
                 Some(reply) => {
                     members.insert(reply.node, address.clone());
                     // `None` sorts first, so if one node does not report its format, the common format is unknown.
@@ -197,14 +199,14 @@ impl Bootstrap {
             }
         }
         match self.membership() {
-            Ok(Some(_)) => Discovery::AlreadyMember,
-            _ if complete => Discovery::AllEmpty(members, format),
-            _ => Discovery::Incomplete,
+            Ok(Some(_)) => DiscoveryResult::AlreadyMember,
+            _ if complete => DiscoveryResult::AllEmpty(members, format),
+            _ => DiscoveryResult::Incomplete,
         }
     }
 
     pub(crate) async fn hello(&self, address: &str) -> Option<proto::HelloReply> {
-        let reply = identify(&self.peers.get(address)).await?;
+        let reply = request_identity(&self.peers.get(address)).await?;
         // A host name may still resolve to an old IP address that another node now uses.
         if reply.address.is_empty() || reply.address == address {
             return Some(reply);
@@ -277,7 +279,7 @@ impl Bootstrap {
     }
 
     /// On the founder: tells the other initial members to join the new cluster, and retries until each has responded.
-    pub(crate) async fn adopt_others(&self, cluster: u64, membership: &Membership) {
+    pub(crate) async fn send_adopt_requests(&self, cluster: u64, membership: &Membership) {
         let request = proto::AdoptRequest {
             cluster,
             members: members_to_proto(&membership.members),
@@ -293,7 +295,13 @@ impl Bootstrap {
             let (peer, body) = (self.peers.get(address), body.clone());
             async move {
                 while peer
-                    .call(Class::Request, method::ADOPT, 0, body.clone(), RPC_TIMEOUT)
+                    .call(
+                        Class::Request,
+                        method::ADOPT_MEMBER,
+                        0,
+                        body.clone(),
+                        RPC_TIMEOUT,
+                    )
                     .await
                     .is_err()
                 {
@@ -365,12 +373,12 @@ impl Bootstrap {
 }
 
 /// Sends a hello request, and returns the peer's identity. The body is empty, because no version reads it.
-pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
+pub(crate) async fn request_identity(peer: &Peer) -> Option<proto::HelloReply> {
     let reply = peer.call(Class::Request, method::HELLO, 0, Bytes::new(), RPC_TIMEOUT);
     proto::HelloReply::decode(reply.await.ok()?).ok()
 }
 
-enum Discovery {
+enum DiscoveryResult {
     /// The founder has meanwhile made this node a member.
     AlreadyMember,
     /// A member of a cluster lists this node as a member.

@@ -32,7 +32,7 @@ pub async fn compare_clocks(cluster: Cluster) {
     let clock = router.replicas().clock();
     loop {
         let was_skewed = clock.is_skewed();
-        sample_members(&router, &state.health).await;
+        sample_member_clocks(&router, &state.health).await;
         match (was_skewed, clock.is_skewed()) {
             (false, true) => tracing::error!(
                 offset_ms = clock.offset_ms(),
@@ -43,7 +43,7 @@ pub async fn compare_clocks(cluster: Cluster) {
         }
         tokio::time::sleep(SAMPLE_INTERVAL_MIN).await;
         // If the skew status has just changed, sample again immediately: the samples may predate a jump of all clocks.
-        if clock.verified().is_some() && clock.is_skewed() == was_skewed {
+        if clock.verified_now().is_some() && clock.is_skewed() == was_skewed {
             let interval = match state.health.has_unconfirmed_suspect() {
                 true => ISOLATION_CONFIRMATION_DELAY,
                 false => SAMPLE_INTERVAL,
@@ -56,7 +56,7 @@ pub async fn compare_clocks(cluster: Cluster) {
 
 /// Samples every member's clock once. Cluster time is adjusted after each response, so that an unresponsive member
 /// causes no delay.
-async fn sample_members(router: &Router, health: &Health) {
+async fn sample_member_clocks(router: &Router, health: &Health) {
     let clock = router.replicas().clock();
     let mut others = router.members().all();
     others.remove(&router.node());
@@ -99,13 +99,19 @@ async fn sample_members(router: &Router, health: &Health) {
     health.record_probes(router, &gossip);
 }
 
-/// Reads one member's clock. Uses the `REPORT` request, because every released version includes its wall clock in that
+/// Reads one member's clock. Uses the `MEMBER_REPORT` request, because every released version includes its wall clock in that
 /// response.
 async fn sample_clock(router: &Router, node: NodeId) -> Option<(proto::ReportReply, ClockSample)> {
     let peer = router.members().peer(node)?;
     let body = proto::ReportRequest { clock_only: true }.encode_to_vec();
     let sent = Instant::now();
-    let reply = peer.call(Class::Raft, method::REPORT, 0, body.into(), SAMPLE_TIMEOUT);
+    let reply = peer.call(
+        Class::Raft,
+        method::MEMBER_REPORT,
+        0,
+        body.into(),
+        SAMPLE_TIMEOUT,
+    );
     let reply = proto::ReportReply::decode(reply.await.ok()?).ok()?;
     let disk = match (reply.disk_stalled, reply.disk_slow) {
         (true, _) => DiskHealth::Stalled,

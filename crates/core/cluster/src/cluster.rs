@@ -12,15 +12,15 @@ use levada_types::{NodeId, PartitionId};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::{self, Cuts, Sessions, incremental};
+use crate::backup::{self, CutRegistry, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
 /// A callback that returns how long each account's message deliveries have waited for memory, in milliseconds.
-pub type ReadMemoryWaits = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
+pub type MemoryWaitsCallback = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
 
 /// A callback that describes the time zone database that the node uses.
-pub type ReadTimeZones = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
+pub type TimeZonesCallback = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
 
 /// A node's handle to its cluster; cheap to clone.
 #[derive(Clone)]
@@ -42,15 +42,15 @@ pub struct State {
     /// The open sessions of full backups, one for each partition that is being read.
     pub(crate) backups: Sessions,
     /// The consistent cuts of full and incremental backups.
-    pub(crate) cuts: Cuts,
+    pub(crate) cuts: CutRegistry,
     /// Incremental backups that use this node.
-    pub(crate) backup_runs: incremental::Runs,
+    pub(crate) backup_runs: incremental::BackupRuns,
     /// The node was started with its service workers paused.
     pub(crate) workers_paused: AtomicBool,
     /// A callback that returns the utilization of the node's SNS signing threads, in percent.
     pub(crate) signing_percent: OnceLock<Box<dyn Fn() -> u32 + Send + Sync>>,
-    pub(crate) memory_waits: OnceLock<ReadMemoryWaits>,
-    pub(crate) time_zones: OnceLock<ReadTimeZones>,
+    pub(crate) memory_waits: OnceLock<MemoryWaitsCallback>,
+    pub(crate) time_zones: OnceLock<TimeZonesCallback>,
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
     /// Returns the free space of the data directory's file system.
@@ -72,8 +72,8 @@ impl State {
             removed: watch::Sender::new(None),
             removal_stored: CancellationToken::new(),
             backups: Sessions::default(),
-            cuts: Cuts::default(),
-            backup_runs: incremental::Runs::default(),
+            cuts: CutRegistry::default(),
+            backup_runs: incremental::BackupRuns::default(),
             workers_paused: AtomicBool::new(false),
             signing_percent: OnceLock::new(),
             memory_waits: OnceLock::new(),
@@ -87,12 +87,20 @@ impl State {
     /// The request handlers and the catalog watcher that every member runs.
     pub fn hooks(self: &Arc<Self>) -> Hooks {
         let mut hooks = Hooks::default();
-        hooks.register_handler(method::REPORT, self, |router, state, request| async move {
-            report::handle_request(&Cluster { router, state }, request.body)
-        });
-        hooks.register_handler(method::RELEASE, self, |router, _, request| async move {
-            local_replicas::handle_release(&router, request).await
-        });
+        hooks.register_handler(
+            method::MEMBER_REPORT,
+            self,
+            |router, state, request| async move {
+                report::handle_request(&Cluster { router, state }, request.body)
+            },
+        );
+        hooks.register_handler(
+            method::RELEASE_REPLICA,
+            self,
+            |router, _, request| async move {
+                local_replicas::handle_replica_release(&router, request).await
+            },
+        );
         hooks.register_handler(
             method::TRANSFER_LEADER,
             self,
@@ -125,7 +133,7 @@ impl State {
 impl Watcher for State {
     fn catalog_changed(&self, router: &Router, change: CatalogChange) {
         if change.members {
-            membership::adopt_members(router, self);
+            membership::sync_members_from_catalog(router, self);
         }
         if change.placement {
             self.placement_changed.notify_one();
@@ -145,12 +153,12 @@ impl Cluster {
     }
 
     /// Registers a callback for how long each account's deliveries have waited for memory, which `levada doctor` shows.
-    pub fn report_memory_waits(&self, read: ReadMemoryWaits) {
+    pub fn report_memory_waits(&self, read: MemoryWaitsCallback) {
         self.state.memory_waits.get_or_init(|| read);
     }
 
     /// Registers a callback that describes the time zone database, for `levada doctor`.
-    pub fn report_time_zones(&self, read: ReadTimeZones) {
+    pub fn report_time_zones(&self, read: TimeZonesCallback) {
         self.state.time_zones.get_or_init(|| read);
     }
 
@@ -182,7 +190,7 @@ impl Cluster {
     /// Scans for quarantined data directories with acknowledged writes that the cluster lacks or may lack. Returns
     /// whether there are any, or true if the scan fails. Blocks the thread.
     pub fn find_diverged_data(&self) -> bool {
-        match rejoin::find_diverged(&self.state.data_dir) {
+        match rejoin::find_diverged_dirs(&self.state.data_dir) {
             Ok(diverged) => {
                 let is_found = !diverged.is_empty();
                 self.state.health.local_health().diverged = diverged;

@@ -77,7 +77,7 @@ pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
         let (was_stalled, is_stalled) = (router.is_disk_stalled(), health == DiskHealth::Stalled);
         router.members().set_disk(router.node(), health);
         if is_stalled != was_stalled {
-            router.refresh_gossip_need();
+            router.update_needs_gossip();
             for route in router.routes() {
                 route.set_stalled(is_stalled);
             }
@@ -105,7 +105,7 @@ fn mark_replaced_leaders(router: &Router) {
         if leadership.leader == Some(router.node())
             && route.leader().is_some_and(|leader| leader != router.node())
         {
-            group.mark_replaced(leadership.term);
+            group.mark_deposed(leadership.term);
         }
     }
 }
@@ -116,7 +116,7 @@ mod tests {
 
     /// Runs the detector. In `checks`, `s` is a check after a sync and `.` one without. In the result, `w` is slow and
     /// `X` is stalled.
-    fn states(checks: &str) -> String {
+    fn disk_health_after(checks: &str) -> String {
         let mut detector = StallDetector::default();
         let state = |check| match detector.check(check == 's') {
             DiskHealth::Healthy => '-',
@@ -128,19 +128,19 @@ mod tests {
 
     #[test]
     fn idle_disk_that_syncs_every_second_check_is_healthy() {
-        assert_eq!(states("s.s.s.s.s"), "---------");
+        assert_eq!(disk_health_after("s.s.s.s.s"), "---------");
     }
 
     #[test]
     fn stalled_disk_recovers_after_several_syncs() {
-        assert_eq!(states("s.......ssss"), "--wwwwXXXX--");
-        assert_eq!(states("......s..s..s..s"), "-wwwwXXXXXXXwwww");
+        assert_eq!(disk_health_after("s.......ssss"), "--wwwwXXXX--");
+        assert_eq!(disk_health_after("......s..s..s..s"), "-wwwwXXXXXXXwwww");
     }
 
     #[test]
     fn occasional_sync_does_not_end_a_disk_stall() {
         assert!(
-            states(&"......s".repeat(9))[5..]
+            disk_health_after(&"......s".repeat(9))[5..]
                 .chars()
                 .all(|state| state == 'X')
         );

@@ -34,14 +34,14 @@ pub async fn upgrade_formats(cluster: Cluster) {
         let catalog = router.catalog().group();
         // A full catalog in an old format may reject even IAM changes. Skip the rollback window then, because revoking
         // access keys is more urgent.
-        let is_frozen = catalog.read(|partition| partition.is_catalog_frozen());
+        let is_frozen = catalog.read(|partition| partition.is_legacy_catalog_full());
         if format_of(catalog) >= FORMAT || !catalog.is_leader() {
             supported_since = None;
         } else if is_frozen
             || queried_at.is_none_or(|queried_at| queried_at.elapsed() >= FORMAT_QUERY_INTERVAL)
         {
             queried_at = Some(Instant::now());
-            let format = common_format(&report::gather(&cluster).await);
+            let format = common_format(&report::collect_reports(&cluster).await);
             let newer = format.filter(|format| *format > format_of(catalog));
             supported_since = newer.map(|_| supported_since.unwrap_or_else(Instant::now));
             if let (Some(format), Some(since)) = (newer, supported_since)
@@ -50,12 +50,12 @@ pub async fn upgrade_formats(cluster: Cluster) {
                 raise_format(&router, vec![PartitionId::CATALOG], format).await;
             }
         }
-        follow_catalog_format(&router).await;
+        upgrade_to_catalog_format(&router).await;
     }
 }
 
 /// Upgrades the partitions that this node leads to the catalog's format.
-async fn follow_catalog_format(router: &Router) {
+async fn upgrade_to_catalog_format(router: &Router) {
     let format = format_of(router.catalog().group());
     let mut behind = router.local_groups();
     behind.retain(|group| group.is_leader() && format_of(group) < format);
@@ -73,7 +73,7 @@ fn format_of(group: &Arc<Group>) -> u32 {
     group.read(|partition| partition.format())
 }
 
-/// Upgrades the format of partitions. After a failure, the partition's leader retries in [`follow_catalog_format`].
+/// Upgrades the format of partitions. After a failure, the partition's leader retries in [`upgrade_to_catalog_format`].
 async fn raise_format(router: &Router, partitions: Vec<PartitionId>, format: u32) {
     let raised = partitions.into_iter().map(|partition| async move {
         let command = command::Kind::RaiseFormat(RaiseFormat { format });

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_engine::VALUES_FORMAT;
+use levada_engine::KEY_VALUE_FORMAT;
 use levada_engine::proto::{
     Catalog, MemberRow, RaiseFormat, SetMember, SetValues, ValueWrite, catalog, command,
 };
@@ -16,7 +16,7 @@ use levada_types::PartitionId;
 
 use crate::Cluster;
 use crate::bootstrap::Bootstrap;
-use crate::membership::adopt_members;
+use crate::membership::sync_members_from_catalog;
 use crate::stored_membership::Membership;
 use crate::{formats, report};
 
@@ -42,7 +42,7 @@ pub async fn register_node(
     initial_values: Vec<ValueWrite>,
 ) {
     let router = &cluster.router;
-    adopt_members(router, &cluster.state);
+    sync_members_from_catalog(router, &cluster.state);
     let register = async {
         loop {
             let generation = router.catalog().generation();
@@ -62,7 +62,7 @@ pub async fn register_node(
 async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membership) {
     if membership.founder {
         bootstrap
-            .adopt_others(router.members().cluster(), membership)
+            .send_adopt_requests(router.members().cluster(), membership)
             .await;
         let members = membership.members();
         for group in router.local_groups() {
@@ -102,14 +102,15 @@ async fn try_register(
 ) -> Result<bool, RouteError> {
     let router = &cluster.router;
     router.catch_up_catalog().await?;
-    if !router.is_created() && (membership.founder || router.catalog().group().is_leader()) {
+    if !router.is_cluster_created() && (membership.founder || router.catalog().group().is_leader())
+    {
         create_cluster(cluster, membership, initial_values).await?;
     }
     for (node, address) in router.members().moved() {
         let listed = router.catalog().read(|c| c.member(*node).cloned());
         if let Some(mut row) = listed.filter(|row| row.peer_address != *address) {
             row.peer_address.clone_from(address);
-            if router.change(set_member(row)).await?.is_err() {
+            if router.change_catalog(set_member(row)).await?.is_err() {
                 return Ok(false);
             }
         }
@@ -123,7 +124,7 @@ async fn try_register(
         zone: info.zone.clone(),
         ..listed.clone()
     };
-    Ok(row == listed || router.change(set_member(row)).await?.is_ok())
+    Ok(row == listed || router.change_catalog(set_member(row)).await?.is_ok())
 }
 
 async fn create_cluster(
@@ -134,9 +135,8 @@ async fn create_cluster(
     let router = &cluster.router;
     let format = match membership.initial_format {
         Some(format) => format,
-        None => {
-            formats::common_format(&report::gather(cluster).await).ok_or(RouteError::Unavailable)?
-        }
+        None => formats::common_format(&report::collect_reports(cluster).await)
+            .ok_or(RouteError::Unavailable)?,
     };
     let mut commands = Vec::new();
     // A member that supports only format 1 does not know the `RaiseFormat` command.
@@ -150,7 +150,7 @@ async fn create_cluster(
         commands.push(raise);
     }
     let mut changes = Vec::new();
-    if format >= VALUES_FORMAT && !initial_values.is_empty() {
+    if format >= KEY_VALUE_FORMAT && !initial_values.is_empty() {
         let writes = initial_values.to_vec();
         changes.push(catalog::Kind::SetValues(SetValues { writes }));
     }
@@ -166,7 +166,7 @@ async fn create_cluster(
     // Check again that the cluster does not exist yet. This node may have been suspended during the writes above, and
     // the catalog deduplicates only recent proposals.
     router.catch_up_catalog().await?;
-    if router.is_created() {
+    if router.is_cluster_created() {
         return Ok(());
     }
     let catalog = router

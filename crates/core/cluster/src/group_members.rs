@@ -9,14 +9,14 @@ use levada_replica::{Group, GroupStatus, ProposeError};
 use levada_router::{Route, Router};
 use levada_types::{NodeId, PartitionId};
 
-use crate::leader_transfer::successors;
+use crate::leader_transfer::leader_candidates;
 use crate::membership::catalog_members;
 
 /// Delay before a failed change is retried.
 const RECONCILE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// While this node leads the partition, applies catalog changes to it. Runs as long as the node has a replica.
-pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
+pub(crate) async fn reconcile_with_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
     loop {
         let pending = route.next_change().await;
         // Read from the same watch as `leader_changed`, which wakes this loop after an election.
@@ -42,14 +42,16 @@ async fn change_members(router: &Router, group: &Group) -> bool {
     let partition = group.id();
     let mut moved = router.members().moved().clone();
     moved.retain(|node, new| status.addresses.get(node).is_some_and(|old| old != new));
-    if !moved.is_empty() && !status.changing {
+    if !moved.is_empty() && !status.is_joint_consensus {
         if let Err(error) = group.set_addresses(moved).await {
             tracing::warn!(%partition, %error, "failed to update the members' addresses; will retry");
         }
         return false;
     }
-    match next_step(router, &status) {
-        Some((_, step)) if step == MembershipStep::default() && !status.changing => return true,
+    match next_membership_step(router, &status) {
+        Some((_, step)) if step == MembershipStep::default() && !status.is_joint_consensus => {
+            return true;
+        }
         Some(_) => {}
         None => return false,
     }
@@ -59,10 +61,10 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         return false;
     }
     let status = group.status();
-    let Some((members, step)) = next_step(router, &status) else {
+    let Some((members, step)) = next_membership_step(router, &status) else {
         return false;
     };
-    if step == MembershipStep::default() && !status.changing {
+    if step == MembershipStep::default() && !status.is_joint_consensus {
         return true;
     }
     if !preserves_majority(router, &status.voters, &step) {
@@ -72,13 +74,13 @@ async fn change_members(router: &Router, group: &Group) -> bool {
     }
     if step.remove_voter == Some(router.node()) {
         // The leader cannot remove itself, so another node must become the leader first.
-        if let Some(successor) = successors(router, group).into_iter().next() {
+        if let Some(successor) = leader_candidates(router, group).into_iter().next() {
             tracing::debug!(%partition, heir = %successor, "transferring leadership so that this node can be removed from the partition");
             group.transfer_leader(successor).await;
         }
         return false;
     }
-    match apply_step(router, group, &status, &members, &step).await {
+    match apply_membership_step(router, group, &status, &members, &step).await {
         Ok(()) => tracing::info!(%partition, ?step, "changed the partition's membership"),
         Err(error) => {
             tracing::warn!(%partition, %error, "failed to change the partition's membership; will retry")
@@ -90,7 +92,7 @@ async fn change_members(router: &Router, group: &Group) -> bool {
 
 /// The members in the local catalog, and the group's next membership change; `None` if the catalog's member list is not
 /// complete yet.
-fn next_step(
+fn next_membership_step(
     router: &Router,
     status: &GroupStatus,
 ) -> Option<(BTreeMap<NodeId, String>, MembershipStep)> {
@@ -228,18 +230,18 @@ fn next_catalog_learner(
 }
 
 /// Resolves when the catalog no longer assigns the partition to the node, because the move was cancelled.
-async fn move_cancelled(router: &Router, partition: PartitionId, node: NodeId) {
+async fn wait_for_move_cancellation(router: &Router, partition: PartitionId, node: NodeId) {
     while partition == PartitionId::CATALOG
         || router
             .catalog()
-            .nodes_of(partition)
+            .assigned_nodes(partition)
             .is_none_or(|set| set.contains(&node))
     {
         tokio::time::sleep(RECONCILE_RETRY_DELAY).await;
     }
 }
 
-async fn apply_step(
+async fn apply_membership_step(
     router: &Router,
     group: &Group,
     status: &GroupStatus,
@@ -257,7 +259,7 @@ async fn apply_step(
             tokio::select! {
                 biased;
                 learned = group.add_learner(*new, address) => learned?,
-                () = move_cancelled(router, partition, *new) => return Ok(()),
+                () = wait_for_move_cancellation(router, partition, *new) => return Ok(()),
             }
         }
     }
@@ -266,7 +268,7 @@ async fn apply_step(
     if let Some(remove_voter) = step.remove_voter {
         voters.remove(&remove_voter);
     }
-    if voters == status.voters && !status.changing {
+    if voters == status.voters && !status.is_joint_consensus {
         return Ok(());
     }
     // Check the majority again: replicating to the learner may have taken hours, in which another voter can have

@@ -12,7 +12,7 @@ use levada_router::{Router, proto};
 use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use crate::isolation::Isolation;
+use crate::isolation::IsolationDetector;
 use crate::local_health::{LocalHealth, serving_applied_indexes};
 
 /// The state of automatic repair, as one node sees it.
@@ -47,7 +47,7 @@ struct ProbeState {
     remote_under_replicated: BTreeSet<u32>,
     /// What the peers reported about themselves.
     peers: BTreeMap<NodeId, proto::MemberHealth>,
-    isolation: Isolation,
+    isolation: IsolationDetector,
 }
 
 impl Health {
@@ -58,7 +58,7 @@ impl Health {
             local_under_replicated: Vec::new(),
             remote_under_replicated: BTreeSet::new(),
             peers: BTreeMap::new(),
-            isolation: Isolation::default(),
+            isolation: IsolationDetector::default(),
         });
         Self {
             repair_after,

@@ -117,7 +117,7 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
         Err(error) => return vec![Finding::problem(error.to_string())],
     };
     let mut findings = vec![check_node(&node), check_encryption(&node)];
-    for diverged in rejoin::find_diverged(dir).unwrap_or_default() {
+    for diverged in rejoin::find_diverged_dirs(dir).unwrap_or_default() {
         findings.push(Finding::problem(format!(
             "{} has acknowledged writes that the cluster lacks or may lack; see docs/operations/disk-faults.md to recover them",
             diverged.path
@@ -167,7 +167,7 @@ fn check_node(node: &NodeFile) -> Finding {
         Ok(Membership {
             fenced: Some(fenced),
             ..
-        }) => Finding::problem(rejoin::waiting_message(&fenced)),
+        }) => Finding::problem(rejoin::fenced_node_message(&fenced)),
         Ok(membership) => Finding::ok(format!(
             "{id} of cluster {cluster:016x}, {} members, {} partitions",
             membership.members.len(),
@@ -182,7 +182,7 @@ fn check_node(node: &NodeFile) -> Finding {
 /// Times synced writes like those that a node performs for every message. The test file is deleted afterwards.
 fn check_sync_latency(dir: &Path) -> Finding {
     let path = dir.join(format!("doctor-{}.tmp", std::process::id()));
-    let timed = time_syncs(&path);
+    let timed = measure_sync_latencies(&path);
     // A failure only leaves a small unused file behind.
     let _ = std::fs::remove_file(&path);
     match timed {
@@ -211,7 +211,7 @@ fn check_sync_latency(dir: &Path) -> Finding {
     }
 }
 
-fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
+fn measure_sync_latencies(path: &Path) -> io::Result<Vec<Duration>> {
     let mut file = std::fs::File::create(path)?;
     let bytes = [0x5a; SYNC_SAMPLE_BYTES];
     (0..SYNC_SAMPLES)
@@ -237,7 +237,7 @@ impl TemporaryCopies {
             let Some(name) = store_dir.file_name() else {
                 continue;
             };
-            copy_all(store_dir, &copies.0.join(name))?;
+            copy_dir_recursive(store_dir, &copies.0.join(name))?;
         }
         Ok(copies)
     }
@@ -251,13 +251,13 @@ impl Drop for TemporaryCopies {
     }
 }
 
-fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_dir_recursive(from: &Path, to: &Path) -> io::Result<()> {
     std::fs::create_dir(to)?;
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            copy_all(&entry.path(), &target)?;
+            copy_dir_recursive(&entry.path(), &target)?;
         } else {
             std::fs::copy(entry.path(), target)?;
         }

@@ -14,9 +14,9 @@ pub(crate) const ISOLATION_CONFIRMATION_DELAY: Duration = Duration::from_millis(
 
 /// The members suspected of being isolated, each with the time at which it was first suspected.
 #[derive(Default)]
-pub(crate) struct Isolation(BTreeMap<NodeId, Instant>);
+pub(crate) struct IsolationDetector(BTreeMap<NodeId, Instant>);
 
-impl Isolation {
+impl IsolationDetector {
     /// Records the responses of one probe cycle, and returns the isolated members.
     pub(crate) fn record_probes(
         &mut self,
@@ -63,7 +63,7 @@ mod tests {
             ..HealthGossip::default()
         };
         let responses = responses.iter().map(|(n, u)| (NodeId(*n), gossip(u)));
-        let (mut isolation, responses) = (Isolation::default(), responses.collect());
+        let (mut isolation, responses) = (IsolationDetector::default(), responses.collect());
         assert!(isolation.record_probes(NodeId(1), 3, &responses).is_empty());
         tokio::time::advance(ISOLATION_CONFIRMATION_DELAY).await;
         let found = isolation.record_probes(NodeId(1), 3, &responses);

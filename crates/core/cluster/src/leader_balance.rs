@@ -14,7 +14,7 @@ use crate::leader_transfer;
 /// Interval between two checks for partitions that should have another leader.
 const BALANCE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A preferred leader regains its partitions after it has been up for this many consecutive balance checks.
-const CHECKS_UP_BEFORE_LEADING: u32 = 3;
+const HEALTHY_CHECKS_BEFORE_LEADING: u32 = 3;
 /// A new leader retains a partition for at least this many balance checks.
 const CHECKS_AS_LEADER_MIN: u32 = 2;
 /// Maximum number of leadership transfers per balance check, because each briefly interrupts a partition's clients.
@@ -37,10 +37,12 @@ pub async fn balance_leaders(router: Router) {
             *checks = if up { checks.saturating_add(1) } else { 0 };
         }
 
-        if router.is_leaving() {
+        if router.is_shutting_down() {
             return;
         }
-        router.replicas().set_passive(router.ineligible_leaders());
+        router
+            .replicas()
+            .set_ineligible_leaders(router.ineligible_leaders());
         let mut leader_groups = router.local_groups();
         leader_groups.retain(|group| group.is_leader());
         checks_as_leader = leader_groups
@@ -67,7 +69,7 @@ pub async fn balance_leaders(router: Router) {
         };
         let due = leader_groups
             .iter()
-            .filter_map(|group| Some((group, successor(&router, group, &checks_up)?)));
+            .filter_map(|group| Some((group, ready_successor(&router, group, &checks_up)?)));
         for (group, successor) in due.take(limit) {
             tracing::debug!(partition = %group.id(), heir = %successor, "transferring leadership to rebalance the cluster");
             group.transfer_leader(successor).await;
@@ -76,14 +78,18 @@ pub async fn balance_leaders(router: Router) {
 }
 
 /// The node that should lead instead of this one, if it is ready to take over.
-fn successor(router: &Router, group: &Group, checks_up: &BTreeMap<NodeId, u32>) -> Option<NodeId> {
+fn ready_successor(
+    router: &Router,
+    group: &Group,
+    checks_up: &BTreeMap<NodeId, u32>,
+) -> Option<NodeId> {
     let preferred = router.preferred_leader(group.id())?;
     if preferred == router.node() {
         return None;
     }
     let is_healthy = checks_up
         .get(&preferred)
-        .is_some_and(|checks| *checks >= CHECKS_UP_BEFORE_LEADING);
+        .is_some_and(|checks| *checks >= HEALTHY_CHECKS_BEFORE_LEADING);
     if is_healthy && leader_transfer::can_lead(router, group, preferred).is_ok() {
         return Some(preferred);
     }
@@ -97,7 +103,7 @@ fn successor(router: &Router, group: &Group, checks_up: &BTreeMap<NodeId, u32>) 
     // and the membership change would never finish.
     let set = router.replica_set(group.id());
     let may_lead = |node: &NodeId| !ineligible.contains(node) && set.contains(node);
-    leader_transfer::successors(router, group)
+    leader_transfer::leader_candidates(router, group)
         .into_iter()
         .find(|node| may_lead(node) && leader_transfer::can_lead(router, group, *node).is_ok())
 }

@@ -63,10 +63,10 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
 
 /// On the leader: the other voters that are up, best candidates first. Nodes in the replica set rank highest, then
 /// eligible leaders, then those with the least lag.
-pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
+pub(crate) fn leader_candidates(router: &Router, group: &Group) -> Vec<NodeId> {
     let status = group.status();
     let ineligible = router.ineligible_leaders();
-    let mut successors: Vec<NodeId> = status
+    let mut leader_candidates: Vec<NodeId> = status
         .voters
         .iter()
         .copied()
@@ -75,7 +75,7 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
     // Voters outside the replica set rank last: they are about to be removed, and would have to transfer the leadership
     // again.
     let set = router.replica_set(group.id());
-    successors.sort_by_key(|n| {
+    leader_candidates.sort_by_key(|n| {
         let matched = status.matched.get(n).copied().unwrap_or(0);
         (
             !set.contains(n),
@@ -83,7 +83,7 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
             std::cmp::Reverse(matched),
         )
     });
-    successors
+    leader_candidates
 }
 
 /// Transfers all of this node's leaderships to members that are up. Returns the number of partitions whose leader has
@@ -92,7 +92,7 @@ pub async fn transfer_all_leadership(router: &Router) -> usize {
     let local_groups = router.local_groups();
     let leader_groups = local_groups.iter().filter(|group| group.is_leader());
     let transfers = leader_groups.map(|group| async move {
-        let Some(successor) = successors(router, group).into_iter().next() else {
+        let Some(successor) = leader_candidates(router, group).into_iter().next() else {
             return false;
         };
         group.transfer_leader(successor).await;

@@ -39,7 +39,7 @@ pub use addresses::readdress;
 pub use admission::handle_join;
 pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
-pub use cluster::{Cluster, ReadMemoryWaits, ReadTimeZones, State};
+pub use cluster::{Cluster, MemoryWaitsCallback, State, TimeZonesCallback};
 pub use disk_watch::watch_disk;
 pub use formats::upgrade_formats;
 pub use founding::{NodeInfo, register_node};
@@ -53,8 +53,10 @@ pub use links::watch_members;
 pub use local_replicas::{reconcile_replicas, start_replica_tasks};
 pub use membership::drive_membership_changes;
 pub use operations::{OperationError, Operator};
-pub use removal::{empty_directory, handle_membership_status, removal_message, watch_for_removal};
+pub use removal::{
+    clear_removed_node_dir, handle_membership_status, removal_message, watch_for_removal,
+};
 pub use report::{ClusterReport, NodeReport, PartitionReport};
 pub use start_error::StartError;
 pub use stored_membership::{Fenced, Membership};
-pub use timelines::{start_timeline, store_timelines, wait_for_verdicts};
+pub use timelines::{start_timeline, store_timelines, wait_for_peer_verification};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_router::{Router, follow_leaders};
+use levada_router::{Router, poll_peer_leadership};
 use levada_rpc::PeerState;
 use tokio_util::sync::DropGuard;
 
@@ -40,7 +40,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
                 router.spawn_until(
                     &left,
                     supervisor.run("leader-gossip", link, |(router, address)| {
-                        follow_leaders(router, address)
+                        poll_peer_leadership(router, address)
                     }),
                 );
                 watched.insert(address.clone(), left.drop_guard());
@@ -48,7 +48,8 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
         }
         watched.retain(|address, _| {
             // A removed node may still have to vote on its own removal in some groups.
-            let stays = members.values().any(|at| at == address) || is_in_a_group(&router, address);
+            let stays =
+                members.values().any(|at| at == address) || is_raft_group_member(&router, address);
             if !stays {
                 router.members().peers().remove(address);
             }
@@ -56,7 +57,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
         });
         let now: BTreeMap<u64, String> = members.iter().map(|(n, a)| (n.0, a.clone())).collect();
         let partitions = u32::try_from(router.partition_count()).unwrap_or(u32::MAX);
-        let stored = bootstrap.update(|membership| {
+        let stored = bootstrap.update_membership(|membership| {
             membership.members = now;
             membership.partitions = partitions;
         });
@@ -77,7 +78,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
     }
 }
 
-fn is_in_a_group(router: &Router, address: &str) -> bool {
+fn is_raft_group_member(router: &Router, address: &str) -> bool {
     router
         .local_groups()
         .iter()

@@ -26,11 +26,11 @@ pub(crate) struct LocalHealth {
     lagging_replicas: BTreeMap<PartitionId, (u64, Instant)>,
     /// The applied index of each local replica at the last health probe, by partition.
     pub(crate) applied: BTreeMap<u32, u64>,
-    unready: Option<Unready>,
+    unready: Option<ReadinessFailure>,
     pub(crate) diverged: Vec<proto::DivergedData>,
 }
 
-struct Unready {
+struct ReadinessFailure {
     reason: String,
     since: Instant,
     warnings: u32,
@@ -89,7 +89,7 @@ impl LocalHealth {
             let secs = since.elapsed().as_secs();
             tracing::warn!(secs, reason, "this node is not ready");
         }
-        self.unready = Some(Unready {
+        self.unready = Some(ReadinessFailure {
             reason,
             since,
             warnings,
@@ -111,7 +111,7 @@ impl LocalHealth {
                 .iter()
                 .map(|partition| partition.0)
                 .collect(),
-            relayed: select(|peer| peer.relayed_for() >= Some(REPORT_RELAY_AFTER)),
+            relayed: select(|peer| peer.relayed_duration() >= Some(REPORT_RELAY_AFTER)),
             reverted: select(Peer::is_reverted),
             diverged: self.diverged.clone(),
         }

@@ -21,7 +21,7 @@ use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
 use crate::Cluster;
-use crate::group_members::follow_catalog;
+use crate::group_members::reconcile_with_catalog;
 
 /// Interval at which pending work on replicas is retried, such as querying the leader whether a replica may be deleted.
 const REPLICA_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -49,7 +49,7 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
     spawn(supervisor.run(
         "partition-configuration",
         task_input(),
-        |(router, route, group)| follow_catalog(router, route, group),
+        |(router, route, group)| reconcile_with_catalog(router, route, group),
     ));
     spawn(
         supervisor.run("transfers", task_input(), |(router, route, group)| {
@@ -66,14 +66,14 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
     if may_be_stale {
         spawn(
             supervisor.run("catch-up", task_input(), |(router, route, group)| {
-                serve_when_current(router, route, group)
+                enable_reads_when_caught_up(router, route, group)
             }),
         );
     }
 }
 
 /// Lets a replica serve reads once it has caught up with its leader.
-async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>) {
+async fn enable_reads_when_caught_up(router: Router, route: Arc<Route>, group: Arc<Group>) {
     while !group.status().voters.contains(&router.node()) || router.catch_up(&group).await.is_err()
     {
         tokio::time::sleep(REPLICA_CHECK_INTERVAL).await;
@@ -116,7 +116,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
         // `node.json` includes the number of partitions, so it must be stored again.
         cluster.state.members_changed.notify_one();
     }
-    router.refresh_gossip_need();
+    router.update_needs_gossip();
     let mut settled = true;
     for route in router.routes() {
         let partition = route.partition();
@@ -127,7 +127,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
             _ => true,
         };
     }
-    router.refresh_gossip_need();
+    router.update_needs_gossip();
     settled
 }
 
@@ -213,7 +213,7 @@ async fn leader_confirms_removal(router: &Router, route: &Route) -> bool {
     let reply = peer
         .call(
             Class::Request,
-            method::RELEASE,
+            method::RELEASE_REPLICA,
             partition,
             body,
             RPC_TIMEOUT,
@@ -226,7 +226,7 @@ async fn leader_confirms_removal(router: &Router, route: &Route) -> bool {
 }
 
 /// Handles a member's query whether it may delete its replica.
-pub(crate) async fn handle_release(
+pub(crate) async fn handle_replica_release(
     router: &Router,
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {

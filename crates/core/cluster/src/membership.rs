@@ -69,15 +69,15 @@ pub async fn drive_membership_changes(cluster: Cluster) {
             last_idle_inputs = inputs;
             continue;
         }
-        let report = report::gather(&cluster).await;
+        let report = report::collect_reports(&cluster).await;
         last_idle_inputs = inputs.filter(|_| report.pending_work().is_none());
         if let Some(plan) = plan.filter(|_| last_idle_inputs.is_none()) {
-            replica_placement::step(&router, plan, &report).await;
+            replica_placement::advance_plan(&router, plan, &report).await;
         }
         let Some((change, version)) = found else {
             continue;
         };
-        let Some(step) = next_step(&change, &report) else {
+        let Some(step) = next_membership_command(&change, &report) else {
             tracing::debug!(left = ?report.pending_work(), members = ?report.members.keys(), "waiting to continue the membership change");
             continue;
         };
@@ -87,7 +87,7 @@ pub async fn drive_membership_changes(cluster: Cluster) {
             kind: Some(step),
         });
         // After a timeout, or a rejection because the members have changed, the next iteration retries.
-        if let Err(error) = router.change(kind).await {
+        if let Err(error) = router.change_catalog(kind).await {
             tracing::warn!(%error, "a step of the membership change failed; will retry");
         }
     }
@@ -112,7 +112,7 @@ pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String
 }
 
 /// Updates the router's member list from the catalog, or records that this node was removed.
-pub(crate) fn adopt_members(router: &Router, state: &State) {
+pub(crate) fn sync_members_from_catalog(router: &Router, state: &State) {
     let removed_at = router
         .catalog()
         .read(|catalog| catalog.former_member(router.node()).map(|me| me.removed_at));
@@ -129,7 +129,10 @@ pub(crate) fn adopt_members(router: &Router, state: &State) {
 }
 
 /// The catalog command that advances the membership change; `None` while partitions are still changing their voters.
-fn next_step(change: &MembersChange, report: &ClusterReport) -> Option<change_members::Kind> {
+fn next_membership_command(
+    change: &MembersChange,
+    report: &ClusterReport,
+) -> Option<change_members::Kind> {
     let node = NodeId(change.node);
     let finish = || Some(change_members::Kind::Finish(Done {}));
     match change.kind() {
@@ -195,29 +198,41 @@ mod tests {
     fn removed_node_leaves_data_partitions_before_the_catalog() {
         let removing = change(Kind::Remove, 3, false);
         let all: &[u64] = &[1, 2, 3];
-        assert_eq!(next_step(&removing, &report(all, [all, all])), None);
         assert_eq!(
-            next_step(&removing, &report(all, [all, &[1, 2]])),
+            next_membership_command(&removing, &report(all, [all, all])),
+            None
+        );
+        assert_eq!(
+            next_membership_command(&removing, &report(all, [all, &[1, 2]])),
             Some(change_members::Kind::Removed(3))
         );
         let taken = change(Kind::Remove, 3, true);
-        assert_eq!(next_step(&taken, &report(&[1, 2], [all, &[1, 2]])), None);
-        assert!(next_step(&taken, &report(&[1, 2], [&[1, 2], &[1, 2]])).is_some());
+        assert_eq!(
+            next_membership_command(&taken, &report(&[1, 2], [all, &[1, 2]])),
+            None
+        );
+        assert!(next_membership_command(&taken, &report(&[1, 2], [&[1, 2], &[1, 2]])).is_some());
     }
 
     #[test]
     fn add_or_replace_finishes_when_new_member_votes_in_every_partition() {
         let two: &[u64] = &[1, 2];
         assert_eq!(
-            next_step(&change(Kind::Add, 0, false), &report(two, [two, two])),
+            next_membership_command(&change(Kind::Add, 0, false), &report(two, [two, two])),
             None
         );
         let joined = change(Kind::Add, 2, false);
-        assert_eq!(next_step(&joined, &report(two, [two, &[1]])), None);
-        assert!(next_step(&joined, &report(two, [two, two])).is_some());
+        assert_eq!(
+            next_membership_command(&joined, &report(two, [two, &[1]])),
+            None
+        );
+        assert!(next_membership_command(&joined, &report(two, [two, two])).is_some());
         let replaced = change(Kind::Replace, 2, false);
-        assert_eq!(next_step(&replaced, &report(two, [two, two])), None);
+        assert_eq!(
+            next_membership_command(&replaced, &report(two, [two, two])),
+            None
+        );
         let three: &[u64] = &[1, 3];
-        assert!(next_step(&replaced, &report(three, [three, three])).is_some());
+        assert!(next_membership_command(&replaced, &report(three, [three, three])).is_some());
     }
 }

@@ -48,7 +48,7 @@ pub enum OperationError {
     Conflict,
     /// The operation refers to something that does not exist.
     #[error("{0}")]
-    Unknown(String),
+    NotFound(String),
     /// The catalog did not respond. The operation may still take effect.
     #[error(
         "{0}: the operation may or may not take effect; check `levada cluster status` before you retry"
@@ -74,21 +74,25 @@ impl Operator {
     /// Collects the status of every member and partition.
     #[boxed]
     pub async fn report(&self) -> ClusterReport {
-        report::gather(&self.cluster).await
+        report::collect_reports(&self.cluster).await
     }
 
-    /// Transfers a partition's leadership to a member, which remains its preferred leader until `rebalance`.
+    /// Transfers a partition's leadership to a member, which remains its preferred leader until `rebalance_leaders`.
     #[boxed]
-    pub async fn transfer(&self, partition: PartitionId, to: &str) -> OperationResult<NodeId> {
+    pub async fn transfer_leader(
+        &self,
+        partition: PartitionId,
+        to: &str,
+    ) -> OperationResult<NodeId> {
         let router = &self.cluster.router;
         let route = router.route(partition).ok_or_else(|| {
-            OperationError::Unknown(format!(
+            OperationError::NotFound(format!(
                 "{partition} does not exist; this cluster has partitions 0 to {}",
                 router.partition_count().saturating_sub(1)
             ))
         })?;
         let version = self.members_version().await?;
-        let to = self.member(to)?;
+        let to = self.find_member(to)?;
         if router.members().skewed().contains(&to) {
             return rejected(format!(
                 "the clock of {to} disagrees with the majority; correct it first, or choose another node"
@@ -117,17 +121,17 @@ impl Operator {
         leader_transfer::transfer_leadership(router, &route, to)
             .await
             .map_err(OperationError::Rejected)?;
-        self.change(version, change_members::Kind::SetLeader(preference))
+        self.change_members(version, change_members::Kind::SetLeader(preference))
             .await?;
         Ok(to)
     }
 
-    /// Clears the preferences that `transfer` has set. Leadership then moves back to the default leaders, a few
+    /// Clears the preferences that `transfer_leader` has set. Leadership then moves back to the default leaders, a few
     /// partitions per second.
     #[boxed]
-    pub async fn rebalance(&self) -> OperationResult<()> {
+    pub async fn rebalance_leaders(&self) -> OperationResult<()> {
         let version = self.members_version().await?;
-        self.change(version, change_members::Kind::ClearLeaders(Done {}))
+        self.change_members(version, change_members::Kind::ClearLeaders(Done {}))
             .await
     }
 
@@ -142,7 +146,7 @@ impl Operator {
     #[boxed]
     pub async fn set_draining(&self, node: &str, draining: bool) -> OperationResult<NodeId> {
         let version = self.members_version().await?;
-        let node = self.member(node)?;
+        let node = self.find_member(node)?;
         let router = &self.cluster.router;
         if draining {
             let ineligible = router.ineligible_leaders();
@@ -157,14 +161,14 @@ impl Operator {
             node: node.0,
             draining,
         };
-        self.change(version, change_members::Kind::SetDraining(change))
+        self.change_members(version, change_members::Kind::SetDraining(change))
             .await?;
         Ok(node)
     }
 
     /// Announces a new member at an address, so that an empty node that starts there can join.
     #[boxed]
-    pub async fn add(&self, address: &str) -> OperationResult<()> {
+    pub async fn add_member(&self, address: &str) -> OperationResult<()> {
         let version = self.members_version().await?;
         let router = &self.cluster.router;
         let members = router.members().all();
@@ -201,18 +205,18 @@ impl Operator {
             };
             return rejected(format!("the node at {address} already belongs to {owner}"));
         }
-        self.ensure_no_change(&self.settled_report().await)?;
-        self.change(version, change_members::Kind::Expect(address.to_owned()))
+        self.ensure_cluster_stable(&self.wait_for_stable_report().await)?;
+        self.change_members(version, change_members::Kind::Expect(address.to_owned()))
             .await
     }
 
     /// Starts to remove a member: first its leaderships are transferred, then it leaves the Raft groups, and finally
     /// its catalog row is deleted.
     #[boxed]
-    pub async fn remove(&self, node: &str) -> OperationResult<NodeId> {
+    pub async fn remove_member(&self, node: &str) -> OperationResult<NodeId> {
         let version = self.members_version().await?;
-        let node = self.member(node)?;
-        let report = self.settled_report().await;
+        let node = self.find_member(node)?;
+        let report = self.wait_for_stable_report().await;
         if report.members.len() == 1 {
             return rejected(format!(
                 "cannot remove {node}: it is the only member and has the only replica of all data; to shut down the cluster, stop its process"
@@ -227,7 +231,7 @@ impl Operator {
         if !self.is_joining(node) {
             self.ensure_removable(&report, node)?;
         }
-        self.change(version, change_members::Kind::StartRemoval(node.0))
+        self.change_members(version, change_members::Kind::StartRemoval(node.0))
             .await?;
         Ok(node)
     }
@@ -235,10 +239,10 @@ impl Operator {
     /// Records that a member's data directory is being wiped, which blocks other changes until a replacement node has
     /// joined.
     #[boxed]
-    pub async fn replace(&self, node: &str) -> OperationResult<NodeId> {
+    pub async fn replace_member(&self, node: &str) -> OperationResult<NodeId> {
         let version = self.members_version().await?;
-        let node = self.member(node)?;
-        let report = self.settled_report().await;
+        let node = self.find_member(node)?;
+        let report = self.wait_for_stable_report().await;
         if report.members.len() == 1 {
             return rejected(format!(
                 "cannot replace {node}: it is the only member, so all data would be lost. Add a second node first, or create a backup"
@@ -246,7 +250,7 @@ impl Operator {
         }
         ensure_majority_without(&report, node)?;
         self.ensure_removable(&report, node)?;
-        self.change(version, change_members::Kind::Replace(node.0))
+        self.change_members(version, change_members::Kind::Replace(node.0))
             .await?;
         Ok(node)
     }
@@ -270,8 +274,8 @@ impl Operator {
                 PARTITIONS_MAX - 1
             ));
         }
-        self.ensure_no_change(&self.settled_report().await)?;
-        self.change(
+        self.ensure_cluster_stable(&self.wait_for_stable_report().await)?;
+        self.change_members(
             version,
             replica_placement::place_new_partitions(router, count + 1),
         )
@@ -281,9 +285,9 @@ impl Operator {
 
     /// Cancels the membership change in progress, if no node has joined or left yet.
     #[boxed]
-    pub async fn cancel(&self) -> OperationResult<()> {
+    pub async fn cancel_membership_change(&self) -> OperationResult<()> {
         let version = self.members_version().await?;
-        self.change(version, change_members::Kind::Cancel(Done {}))
+        self.change_members(version, change_members::Kind::Cancel(Done {}))
             .await
     }
 
@@ -307,7 +311,7 @@ impl Operator {
 
     /// Returns a cluster report once no partition has an election or membership change pending, or after
     /// [`SETTLE_TIMEOUT`] at the latest.
-    async fn settled_report(&self) -> ClusterReport {
+    async fn wait_for_stable_report(&self) -> ClusterReport {
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
             let report = self.report().await;
@@ -318,41 +322,41 @@ impl Operator {
         }
     }
 
-    fn current_change(&self) -> Option<MembersChange> {
+    fn current_membership_change(&self) -> Option<MembersChange> {
         let local_catalog = self.cluster.router.catalog();
         local_catalog.read(|catalog| catalog.members_change().cloned())
     }
 
     fn is_joining(&self, node: NodeId) -> bool {
-        self.current_change()
+        self.current_membership_change()
             .is_some_and(|c| c.kind() == MembersChangeKind::Add && c.node == node.0)
     }
 
     /// Fails while a membership change or an upgrade is in progress, or a partition lacks its leader or its desired
     /// voters.
-    fn ensure_no_change(&self, report: &ClusterReport) -> OperationResult<()> {
-        self.ensure_no_operation(report)?;
-        Self::ensure_settled(report)
+    fn ensure_cluster_stable(&self, report: &ClusterReport) -> OperationResult<()> {
+        self.ensure_no_change_in_progress(report)?;
+        Self::ensure_no_pending_work(report)
     }
 
-    /// Checks that `node` can be removed or replaced now. Unlike [`Self::ensure_no_change`], it accepts a dead
+    /// Checks that `node` can be removed or replaced now. Unlike [`Self::ensure_cluster_stable`], it accepts a dead
     /// member whose partitions are being repaired.
     fn ensure_removable(&self, report: &ClusterReport, node: NodeId) -> OperationResult<()> {
         let all_have_leaders = report.partitions.len() == report.partition_count;
         if all_have_leaders && self.cluster.state.health.dead().contains(&node) {
-            return self.ensure_no_operation(report);
+            return self.ensure_no_change_in_progress(report);
         }
-        self.ensure_no_change(report)
+        self.ensure_cluster_stable(report)
     }
 
-    fn ensure_no_operation(&self, report: &ClusterReport) -> OperationResult<()> {
-        if let Some(change) = self.current_change() {
+    fn ensure_no_change_in_progress(&self, report: &ClusterReport) -> OperationResult<()> {
+        if let Some(change) = self.current_membership_change() {
             return rejected(in_progress_message(&change));
         }
         ensure_same_release(report)
     }
 
-    fn ensure_settled(report: &ClusterReport) -> OperationResult<()> {
+    fn ensure_no_pending_work(report: &ClusterReport) -> OperationResult<()> {
         match report.pending_work() {
             None => Ok(()),
             Some(what) => rejected(format!(
@@ -362,7 +366,7 @@ impl Operator {
     }
 
     /// Finds a member by an operator's input: its ID, as `n17` or `17`, or its peer address.
-    fn member(&self, text: &str) -> OperationResult<NodeId> {
+    fn find_member(&self, text: &str) -> OperationResult<NodeId> {
         let members = self.cluster.router.members().all();
         let number = text.strip_prefix('n').unwrap_or(text).parse().ok();
         let found = members
@@ -378,28 +382,32 @@ impl Operator {
                     address => format!("{node} at {address}"),
                 });
             let known: Vec<String> = known.collect();
-            OperationError::Unknown(format!(
+            OperationError::NotFound(format!(
                 "unknown cluster member {text:?}; the members are {}",
                 known.join(", ")
             ))
         })
     }
 
-    async fn change(&self, version: u64, kind: change_members::Kind) -> OperationResult<()> {
+    async fn change_members(
+        &self,
+        version: u64,
+        kind: change_members::Kind,
+    ) -> OperationResult<()> {
         let change = catalog::Kind::ChangeMembers(ChangeMembers {
             if_version: version,
             kind: Some(kind),
         });
-        let Err(error) = self.cluster.router.change(change).await? else {
+        let Err(error) = self.cluster.router.change_catalog(change).await? else {
             return Ok(());
         };
         rejected(match error {
             CatalogError::Changed => return Err(OperationError::Conflict),
-            CatalogError::ChangeUnderWay => self.current_change().map_or_else(
+            CatalogError::ChangeUnderWay => self.current_membership_change().map_or_else(
                 || "another membership change is in progress; try again when it has finished".into(),
                 |change| in_progress_message(&change),
             ),
-            CatalogError::NoSuchChange => self.current_change().map_or_else(
+            CatalogError::NoSuchChange => self.current_membership_change().map_or_else(
                 || "no membership change is in progress".into(),
                 |change| format!("the membership change can no longer be cancelled because a node has already joined or left: {}", in_progress_message(&change)),
             ),

@@ -18,7 +18,7 @@ use levada_storage::disk::{dir_bytes, remove_dir};
 use levada_types::{PartitionId, boxed};
 use tokio::time::Instant;
 
-use crate::bootstrap::{Bootstrap, identify};
+use crate::bootstrap::{Bootstrap, request_identity};
 use crate::stored_membership::{Fenced, Membership};
 
 const MAJORITY_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,7 +27,7 @@ const FIRST_REMINDER_DELAY: Duration = Duration::from_secs(5);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Explains why a fenced node is waiting, and how to resolve that.
-pub fn waiting_message(fenced: &Fenced) -> String {
+pub fn fenced_node_message(fenced: &Fenced) -> String {
     format!(
         "{}. The node rejoins by itself once the other members have a majority, so start any that are down. If several nodes report this, stop all nodes and run `levada recover`; see docs/operations/disk-faults.md",
         fenced.reason
@@ -47,7 +47,7 @@ impl Bootstrap {
             },
             unverified: Vec::new(),
         };
-        self.update(|membership| membership.fenced = Some(fenced.clone()))?;
+        self.update_membership(|membership| membership.fenced = Some(fenced.clone()))?;
         Ok(fenced)
     }
 }
@@ -67,7 +67,7 @@ pub async fn wait_for_majority(
     let mut peers = Vec::new();
     loop {
         if peers.is_empty() || statuses.is_empty() || Instant::now() >= remind_at {
-            let addresses = discover(anonymous, &seeds).await;
+            let addresses = discover_addresses(anonymous, &seeds).await;
             peers = addresses.iter().map(|at| anonymous.get(at)).collect();
         }
         let missing = commits.partitions().filter(|id| !statuses.contains_key(id));
@@ -83,7 +83,7 @@ pub async fn wait_for_majority(
         }
         if Instant::now() >= remind_at {
             remind_at = Instant::now() + REMINDER_INTERVAL;
-            let message = waiting_message(fenced);
+            let message = fenced_node_message(fenced);
             tracing::error!(partitions_without_majority = missing, "{message}");
         }
         tokio::time::sleep(MAJORITY_POLL_INTERVAL).await;
@@ -103,10 +103,10 @@ pub async fn wait_for_majority(
 
 /// Returns the seed addresses, plus those of the members that the seeds know. An old directory may not list the current
 /// leaders.
-async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<String> {
+async fn discover_addresses(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<String> {
     let replies = seeds
         .iter()
-        .map(|address| async move { identify(&anonymous.get(address)).await });
+        .map(|address| async move { request_identity(&anonymous.get(address)).await });
     let replies = join_all(replies).await.into_iter().flatten();
     let members = replies.flat_map(|reply| reply.members);
     let addresses = members.map(|member| member.address);
@@ -153,7 +153,7 @@ fn discard_if_low_on_space(quarantine_dir: &Path, space: &DiskSpaceProbe) -> io:
 }
 
 /// The quarantined directories in `data_dir` that have entries that the cluster lacks or may lack.
-pub(crate) fn find_diverged(data_dir: &Path) -> io::Result<Vec<proto::DivergedData>> {
+pub(crate) fn find_diverged_dirs(data_dir: &Path) -> io::Result<Vec<proto::DivergedData>> {
     let diverged = |(path, node): (PathBuf, _)| {
         let (_, membership) = Membership::from_node_file(&node).ok()??;
         let Fenced {
@@ -192,7 +192,10 @@ mod tests {
         };
         quarantine_fenced_data(dir, fenced, &space).unwrap();
         let retained = DataDir::list_quarantined(root.path()).unwrap();
-        (retained.len(), find_diverged(root.path()).unwrap().len())
+        (
+            retained.len(),
+            find_diverged_dirs(root.path()).unwrap().len(),
+        )
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub fn removal_message(node: NodeId, removed_at: u64) -> String {
 ///
 /// # Errors
 /// Fails if the directory is in use, cannot be read or written, or does not belong to a removed node.
-pub fn empty_directory(path: &Path) -> Result<(), StartError> {
+pub fn clear_removed_node_dir(path: &Path) -> Result<(), StartError> {
     let failed = |e: &dyn std::fmt::Display| StartError::DataDir(e.to_string());
     let dir = DataDir::open(path).map_err(|e| failed(&e))?;
     let is_removed = serde_json::from_str::<Membership>(&dir.node().members)
@@ -103,7 +103,7 @@ pub async fn watch_for_removal(
     let at = poll_until_removed(&cluster, &configured).await;
     state.removed.send_replace(Some(at));
     tracing::warn!("{}", removal_message(router.node(), at));
-    let stored = bootstrap.update(|membership| {
+    let stored = bootstrap.update_membership(|membership| {
         membership.removed_at = Some(at);
         let members = router.members().all().into_iter();
         membership.members = members.map(|(node, at)| (node.0, at)).collect();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_engine::proto::{CatalogError, ChangeMembers, PartitionRow, catalog, change_members};
 use levada_placement::{
-    Candidate, LeaderSwap, LoadBalancer, Plan, REPLICATION_FACTOR, ReplicaSets, RowVersions,
+    Candidate, CatalogVersions, LeaderSwap, LoadBalancer, Plan, REPLICATION_FACTOR, ReplicaSets,
     Workload, plan, plan_leaders, replica_set,
 };
 use levada_router::Router;
@@ -24,7 +24,7 @@ pub(crate) fn placement_plan(cluster: &Cluster) -> Option<Plan> {
         .catalog()
         .read(|catalog| Plan::from_catalog(catalog, &partitions))?
         .with_unhealthy(cluster.state.health.unhealthy());
-    Some(plan.with_leaders(|partition| router.default_leader(partition)))
+    Some(plan.with_default_leaders(|partition| router.default_leader(partition)))
 }
 
 /// The updated rows of two partitions that should swap leaders because one node is overloaded; `None` if no swap is
@@ -32,7 +32,7 @@ pub(crate) fn placement_plan(cluster: &Cluster) -> Option<Plan> {
 fn leader_swap(
     router: &Router,
     balancer: &mut LoadBalancer,
-) -> Option<(RowVersions, Vec<PartitionRow>)> {
+) -> Option<(CatalogVersions, Vec<PartitionRow>)> {
     let ineligible = router.ineligible_leaders();
     let (versions, rows, may_lead) = router.catalog().read(|catalog| {
         let rows = catalog.placements().filter(|row| row.started);
@@ -41,7 +41,7 @@ fn leader_swap(
             .collect();
         let members = catalog.members().map(|m| NodeId(m.node));
         let may_lead: BTreeSet<NodeId> = members.filter(|n| !ineligible.contains(n)).collect();
-        (RowVersions::from_catalog(catalog), rows, may_lead)
+        (CatalogVersions::from_catalog(catalog), rows, may_lead)
     });
     let workload = Workload {
         leaders: &rows
@@ -89,7 +89,7 @@ pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_member
                 },
             );
         }
-        RowVersions::from_catalog(catalog)
+        CatalogVersions::from_catalog(catalog)
     });
     let mut leaders = BTreeMap::new();
     for route in router.routes() {
@@ -129,21 +129,21 @@ pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_member
 
 /// Writes the plan's next placement rows to the catalog. Returns false if there are none, they must wait, or the write
 /// fails.
-pub(crate) async fn step(router: &Router, plan: Plan, report: &ClusterReport) -> bool {
+pub(crate) async fn advance_plan(router: &Router, plan: Plan, report: &ClusterReport) -> bool {
     let observed = report.observed_state();
-    let plan = plan.with_report(&observed);
+    let plan = plan.with_observed_state(&observed);
     // Missing placement rows are created only once all live members run this version, because another version may apply
     // the commands differently.
     let local_version = node_version();
     let has_same_version =
         |r: &Result<NodeReport, String>| r.as_ref().is_ok_and(|r| r.version == local_version);
     let mut members = report.members.iter();
-    if plan.lacks_rows()
+    if plan.lacks_placement_rows()
         && !members.all(|(node, r)| has_same_version(r) || plan.is_dead(*node, &observed))
     {
         return false;
     }
-    let rows = plan.next_rows(&observed);
+    let rows = plan.next_placement_rows(&observed);
     if rows.is_empty() {
         return false;
     }
@@ -151,13 +151,17 @@ pub(crate) async fn step(router: &Router, plan: Plan, report: &ClusterReport) ->
     write_placement(router, plan.versions, rows).await
 }
 
-async fn write_placement(router: &Router, versions: RowVersions, rows: Vec<PartitionRow>) -> bool {
+async fn write_placement(
+    router: &Router,
+    versions: CatalogVersions,
+    rows: Vec<PartitionRow>,
+) -> bool {
     let change = catalog::Kind::ChangeMembers(ChangeMembers {
         if_version: versions.members,
         kind: Some(versions.placement_command(rows)),
     });
     // After a timeout, or a rejection because the members have changed, the next iteration plans again.
-    match router.change(change).await {
+    match router.change_catalog(change).await {
         Ok(Ok(_) | Err(CatalogError::Changed)) => true,
         Ok(Err(rejection)) => {
             tracing::error!(refusal = ?rejection, "the replica placement update was rejected");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::proto::PartitionRow;
-use levada_placement::{Blocked, ObservedState, VoterStatus};
+use levada_placement::{ObservedState, RepairError, VoterStatus};
 use levada_router::{DiskHealth, FREE_SPACE_RESERVE_BYTES, Router, method, proto};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
@@ -36,7 +36,7 @@ pub struct ClusterReport {
     /// A description of the replica moves that remain, if any.
     pub pending_placement: Option<String>,
     /// The partitions whose replica set includes a dead member, and whether it can be replaced.
-    pub repairs: BTreeMap<PartitionId, Result<(), Blocked>>,
+    pub repairs: BTreeMap<PartitionId, Result<(), RepairError>>,
 }
 
 /// One member's report.
@@ -206,7 +206,7 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
         disk_total_bytes: space.map_or(0, |s| s.total_bytes),
         leader_partitions: leader_groups.collect(),
         format: levada_engine::FORMAT,
-        dropped: recently_dropped(router),
+        dropped: recent_drop_counters(router),
         failed_tasks: router
             .supervisor()
             .failures()
@@ -226,7 +226,7 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
     }
 }
 
-fn recently_dropped(router: &Router) -> Vec<proto::DroppedRecords> {
+fn recent_drop_counters(router: &Router) -> Vec<proto::DroppedRecords> {
     let now_ms = router.replicas().clock().now_or_wall().as_millis();
     let mut all = router.dropped().all();
     all.sort_by_key(|dropped| std::cmp::Reverse(dropped.last_at_ms));
@@ -254,7 +254,7 @@ fn local_clock_report(router: &Router) -> proto::ReportReply {
     proto::ReportReply {
         node: router.node().0,
         now_ms: clock.wall().as_millis(),
-        cluster_time_ms: clock.verified().map(|now| now.as_millis()),
+        cluster_time_ms: clock.verified_now().map(|now| now.as_millis()),
         clock_skewed: clock.is_skewed(),
         disk_slow: router.members().disk(router.node()) == DiskHealth::Slow,
         disk_stalled: router.is_disk_stalled(),
@@ -277,7 +277,7 @@ pub(crate) fn handle_request(cluster: &Cluster, body: Bytes) -> Result<Bytes, Re
 }
 
 /// Requests a report from every member.
-pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
+pub(crate) async fn collect_reports(cluster: &Cluster) -> ClusterReport {
     let router = &cluster.router;
     let dead = &cluster.state.health.dead();
     let requests = router.members().all().into_keys().map(|node| async move {
@@ -307,14 +307,15 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     };
     let plan = placement_plan(cluster);
     for (node, reply) in futures::future::join_all(requests).await {
-        let reply = reply
-            .map(|(reply, ahead, error)| add_reply(&mut report.partitions, reply, ahead, error));
+        let reply = reply.map(|(reply, ahead, error)| {
+            merge_node_report(&mut report.partitions, reply, ahead, error)
+        });
         report.members.insert(node, reply);
     }
     if let Some(plan) = plan {
         let observed = report.observed_state();
         report.repairs = plan.repairs(&observed);
-        report.pending_placement = plan.with_report(&observed).pending_work();
+        report.pending_placement = plan.with_observed_state(&observed).pending_work();
     }
     report
 }
@@ -331,7 +332,7 @@ async fn request_report(
     let started = Instant::now();
     let body = proto::ReportRequest::default().encode_to_vec().into();
     let reply = peer
-        .call(Class::Request, method::REPORT, 0, body, RPC_TIMEOUT)
+        .call(Class::Request, method::MEMBER_REPORT, 0, body, RPC_TIMEOUT)
         .await
         .map_err(|e| e.to_string())?;
     let half_ms = u64::try_from(started.elapsed().as_millis() / 2).unwrap_or(u64::MAX);
@@ -346,7 +347,7 @@ async fn request_report(
     Ok((reply, i64::try_from(ahead).unwrap_or(i64::MAX), half_ms + 1))
 }
 
-fn add_reply(
+fn merge_node_report(
     partitions: &mut BTreeMap<PartitionId, PartitionReport>,
     reply: proto::ReportReply,
     clock_ahead_ms: i64,

@@ -26,8 +26,13 @@ const PEER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub async fn start_timeline(me: Identity, log: &LogStore) -> Result<Roster, StartError> {
     let stored = log.state(NODE_STATE, StateKey::TIMELINES);
     let run = rand::random::<u64>().max(1);
-    let roster = Roster::start(me, stored.unwrap_or_default(), run, log.count_writes())
-        .map_err(|e| StartError::Damaged(format!("failed to read the stored timelines: {e}")))?;
+    let roster = Roster::start(
+        me,
+        stored.unwrap_or_default(),
+        run,
+        log.enable_write_counter(),
+    )
+    .map_err(|e| StartError::Damaged(format!("failed to read the stored timelines: {e}")))?;
     let (sender, result) = oneshot::channel();
     let done = Box::new(move |result| drop(sender.send(result)));
     log.put_state(NODE_STATE, StateKey::TIMELINES, roster.encode(), done);
@@ -59,7 +64,7 @@ pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
 /// Returns when every member that responds has accepted this node's timeline, or when the node is fenced. It does not
 /// return while a member has a conflicting history, because this node's replicas could overwrite that member's data.
 #[boxed]
-pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync)) {
+pub async fn wait_for_peer_verification(peers: &Peers, on_divergence: &(dyn Fn() + Sync)) {
     let deadline = Instant::now() + PEER_WAIT_TIMEOUT;
     let mut has_reported = false;
     while peers.roster().fence_reason().is_none() {

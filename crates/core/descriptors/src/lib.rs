@@ -18,7 +18,7 @@ pub const CACHED_FILES_MAX: usize = 512;
 /// outbound deliveries and health checks, even if all of them reach their own limits.
 pub const RESERVED_DESCRIPTORS_MAX: usize = 3_072;
 /// Descriptors for the Raft log, the checkpoints, the listeners and the runtime.
-const FIXED_FILES: usize = 64;
+const BASE_DESCRIPTORS: usize = 64;
 /// Number of files that one storage operation has open at the same time.
 const FILES_PER_OPERATION: usize = 4;
 /// How long storage waits for free descriptors. After that, the operation fails and the node restarts, which closes all
@@ -49,7 +49,7 @@ impl Budget {
     }
 
     fn for_limit(limit: usize) -> Self {
-        let reserve = (limit / 2 + FIXED_FILES).min(RESERVED_DESCRIPTORS_MAX);
+        let reserve = (limit / 2 + BASE_DESCRIPTORS).min(RESERVED_DESCRIPTORS_MAX);
         Self {
             limit,
             clients: limit.saturating_sub(reserve).max(limit / 8),
@@ -60,8 +60,8 @@ impl Budget {
     }
 
     /// The lowest descriptor number that sockets may not use. It and all higher numbers are reserved for storage.
-    fn socket_ceiling(self) -> usize {
-        self.limit - (self.cached_files + FIXED_FILES).min(self.limit / 6)
+    fn socket_fd_limit(self) -> usize {
+        self.limit - (self.cached_files + BASE_DESCRIPTORS).min(self.limit / 6)
     }
 }
 
@@ -80,7 +80,7 @@ pub fn is_exhausted(error: &io::Error) -> bool {
 /// If the socket has a descriptor that is reserved for storage. The caller must close it.
 pub fn check_socket(socket: &impl AsRawFd) -> io::Result<()> {
     let budget = Budget::current();
-    if usize::try_from(socket.as_raw_fd()).is_ok_and(|n| n < budget.socket_ceiling()) {
+    if usize::try_from(socket.as_raw_fd()).is_ok_and(|n| n < budget.socket_fd_limit()) {
         return Ok(());
     }
     Err(io::Error::other(format!(
@@ -130,8 +130,8 @@ mod tests {
             let budget = Budget::for_limit(limit);
             // The listeners also cap health check connections at 64, and peer connections at 1,024.
             let sockets = budget.clients + budget.health_checks.min(64) + budget.peers.min(1_024);
-            let files = budget.cached_files + FIXED_FILES;
-            assert!(sockets + files <= budget.socket_ceiling(), "{budget:?}");
+            let files = budget.cached_files + BASE_DESCRIPTORS;
+            assert!(sockets + files <= budget.socket_fd_limit(), "{budget:?}");
         }
     }
 
@@ -140,7 +140,7 @@ mod tests {
         for limit in 32..512 {
             let budget = Budget::for_limit(limit);
             assert!(budget.clients >= 4, "{budget:?}");
-            assert!(limit - budget.socket_ceiling() > FILES_PER_OPERATION);
+            assert!(limit - budget.socket_fd_limit() > FILES_PER_OPERATION);
         }
     }
 }

@@ -30,11 +30,11 @@ pub struct ChangeFeed {
     /// the ARN of a Kinesis destination; empty for the table's own stream
     #[prost(string, tag = "5")]
     pub destination: ::prost::alloc::string::String,
-    /// the precision of times at that destination
+    /// whether the Kinesis destination gets timestamps in microseconds
     #[prost(bool, tag = "6")]
     pub has_microseconds: bool,
 }
-/// The origin of a stream that a table writes. It outlives the table.
+/// Describes the change feed that writes to a stream. Stored in the stream's row, so that it outlives the table.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TableSource {
     #[prost(message, optional, tag = "1")]
@@ -128,8 +128,8 @@ pub mod operand {
         Size(super::AttributePath),
     }
 }
-/// A step in postfix order. A test pushes a boolean, AND and OR pop two, and NOT pops one. Exactly one value must
-/// remain.
+/// One element of a condition expression in postfix order. A test pushes a boolean, AND and OR pop two, and NOT pops
+/// one. Exactly one value must remain on the stack.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConditionStep {
     #[prost(oneof = "condition_step::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
@@ -216,8 +216,8 @@ pub struct SetAction {
     #[prost(message, repeated, tag = "2")]
     pub value: ::prost::alloc::vec::Vec<SetStep>,
 }
-/// A step in postfix order. An operand pushes a value, and an operator pops two and pushes one. Exactly one value must
-/// remain.
+/// One element of a SET expression in postfix order. An operand pushes a value, and an operator pops two and pushes one.
+/// Exactly one value must remain on the stack.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetStep {
     #[prost(oneof = "set_step::Kind", tags = "1, 2, 3, 4")]
@@ -357,7 +357,7 @@ pub struct FoundItem {
     /// empty if the item does not exist
     #[prost(bytes = "bytes", tag = "1")]
     pub item: ::prost::bytes::Bytes,
-    /// its size before the projection
+    /// the item's size before the projection
     #[prost(uint64, tag = "2")]
     pub item_bytes: u64,
 }
@@ -390,7 +390,7 @@ pub struct QueryTable {
     pub after: ::prost::bytes::Bytes,
     #[prost(uint32, tag = "8")]
     pub segment: u32,
-    /// 0 and 1: the whole table
+    /// the segment count of a parallel scan; 0 or 1 scans the whole table
     #[prost(uint32, tag = "9")]
     pub segments: u32,
     #[prost(message, repeated, tag = "10")]
@@ -489,7 +489,7 @@ pub struct TableRow {
     /// 0: not set
     #[prost(uint32, tag = "16")]
     pub recovery_days: u32,
-    /// empty: off
+    /// empty if TTL is disabled
     #[prost(string, tag = "17")]
     pub ttl_attribute: ::prost::alloc::string::String,
     /// empty: not set
@@ -551,11 +551,11 @@ pub struct Blob {
     pub modified_at: u64,
     #[prost(message, repeated, tag = "5")]
     pub chunks: ::prost::alloc::vec::Vec<BlobChunk>,
-    /// when its timer expires; 0 without a timer
+    /// for a blob that is a timer: when it expires; 0 otherwise
     #[prost(uint64, tag = "6")]
     pub due_at: u64,
 }
-/// A record in the table's log.
+/// A piece of a blob's data, stored as one record in the table's log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlobChunk {
     #[prost(uint64, tag = "1")]
@@ -572,7 +572,7 @@ pub struct WriteBlobs {
     pub conditions: ::prost::alloc::vec::Vec<BlobCondition>,
     #[prost(message, repeated, tag = "3")]
     pub writes: ::prost::alloc::vec::Vec<BlobWrite>,
-    /// of all blobs in the partition; 0: no limit
+    /// limits the metadata of all blobs in the partition; 0: no limit
     #[prost(uint64, tag = "4")]
     pub metadata_bytes_max: u64,
 }
@@ -602,7 +602,7 @@ pub struct BlobWrite {
     /// a new last chunk, unless empty
     #[prost(bytes = "bytes", tag = "4")]
     pub data: ::prost::bytes::Bytes,
-    /// retains the previous data under its retired key
+    /// retains the replaced or deleted data for its current readers
     #[prost(bool, tag = "5")]
     pub retire: bool,
     /// deletes all blobs with this prefix
@@ -620,7 +620,7 @@ pub struct WriteBlobsOutcome {
     pub is_full: bool,
     #[prost(uint64, tag = "3")]
     pub at: u64,
-    /// of the last blob, if its write sets a timer
+    /// the last written blob's version if that write set `due_at`; otherwise 0
     #[prost(uint64, tag = "4")]
     pub version: u64,
 }
@@ -1024,12 +1024,13 @@ pub struct Publish {
     pub version: u64,
     #[prost(message, repeated, tag = "3")]
     pub messages: ::prost::alloc::vec::Vec<PublishedMessage>,
-    /// From format 6 on, for a standard topic. If not 0, each message's first variant is stored for a fan-out to the
-    /// subscriptions up to this number, and `version` is ignored.
+    /// If not 0, fan-out is deferred: each message (`variants\[0\]`) is stored, and is sent later to the subscriptions with
+    /// IDs up to this one. `version` is then ignored. Standard topics only; requires data format 6.
     #[prost(uint64, tag = "4")]
     pub fan_out_through: u64,
 }
-/// Sends a stored message to the next subscriptions and advances its cursor. The outcome is a `PublishOutcome`.
+/// Sends a stored message to the next batch of subscriptions, and advances the fan-out's cursor (a subscription ID).
+/// Returns a `PublishOutcome`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContinueFanOut {
     #[prost(uint64, tag = "1")]
@@ -1082,7 +1083,7 @@ pub struct Destination {
     /// append the message's position in the topic to the suffix, as 8 little-endian bytes
     #[prost(bool, tag = "6")]
     pub numbered: bool,
-    /// the subscription's latest replay, which starts here if it has not yet; 0: none
+    /// the subscription's latest replay number, or 0; starts that replay if new
     #[prost(uint64, tag = "7")]
     pub replay: u64,
 }
@@ -1105,8 +1106,8 @@ pub struct Published {
     #[prost(bool, tag = "3")]
     pub duplicate: bool,
 }
-/// One step of resending the archive to a subscription. While a replay is in progress, it also delivers newly published
-/// messages. It inherits the messages that were deferred to an earlier replay and not yet sent.
+/// Resends one batch of a topic's archive to a subscription. While a replay is in progress, newly published messages are
+/// also sent through the replay. A new replay takes over such messages that an earlier replay has not yet sent.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Replay {
     #[prost(uint64, tag = "1")]
@@ -1119,7 +1120,7 @@ pub struct Replay {
     /// the start position, or the first deferred message if earlier; ignored once set
     #[prost(uint64, optional, tag = "4")]
     pub start_at: ::core::option::Option<u64>,
-    /// the expected cursor; otherwise the step is ignored
+    /// the expected cursor; otherwise the command is ignored
     #[prost(uint64, tag = "5")]
     pub after: u64,
     /// the matching messages, in position order
@@ -1136,7 +1137,7 @@ pub struct Replay {
 pub struct ReplayedMessage {
     #[prost(uint64, tag = "1")]
     pub position: u64,
-    /// always gets the first variant
+    /// always gets the archived form of the message, `variants\[0\]`
     #[prost(message, optional, tag = "2")]
     pub destination: ::core::option::Option<Destination>,
 }
@@ -1276,7 +1277,7 @@ pub struct DeliveryQueue {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// from format 6 on: use the implicit queue, which needs no row
+    /// from data format 6: created on demand, without a catalog row
     #[prost(bool, tag = "3")]
     pub is_implicit: bool,
 }
@@ -1343,9 +1344,9 @@ pub enum ReplayStatus {
     UnderWay = 0,
     /// the archive was fully scanned, and new messages are sent directly
     Done = 1,
-    /// or superseded by a newer replay, or removed
+    /// the replay has not started, was superseded by a newer one, or was removed
     NotStarted = 2,
-    /// the outboxes are full, and the step was not applied
+    /// the outboxes are full, and the command was not applied
     Full = 3,
 }
 impl ReplayStatus {
@@ -1469,8 +1470,9 @@ pub struct Sent {
     #[prost(bytes = "bytes", tag = "3")]
     pub message_id: ::prost::bytes::Bytes,
 }
-/// Looks up deduplication IDs in one partition of a FIFO queue, and fences off those that it does not have. Returns a
-/// SendOutcome with one entry per ID, which is empty unless it is a duplicate. Requires format 5.
+/// Looks up deduplication IDs in one partition of a FIFO queue. For each ID that is not found, the partition records the
+/// fencing token `token`, and from then on accepts that ID only with a higher token. Returns a SendOutcome with one
+/// entry per ID, which is empty unless the ID is a duplicate. Requires data format 5.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fence {
     #[prost(uint64, tag = "1")]
@@ -1483,7 +1485,8 @@ pub struct Fence {
     pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// A send to one of several partitions of a FIFO queue. If the deduplication scope is the queue, `token` must exceed the
-/// fences of all its IDs; 0 never does. Returns a SendOutcome or StaleToken. Requires format 5.
+/// fencing token recorded for each deduplication ID, so a token of 0 always fails. Returns a SendOutcome or StaleToken.
+/// Requires data format 5.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FencedSend {
     #[prost(message, optional, tag = "1")]
@@ -1491,7 +1494,7 @@ pub struct FencedSend {
     #[prost(uint64, tag = "2")]
     pub token: u64,
 }
-/// No message was stored. A retry needs a token above `fence`.
+/// The outcome of a FencedSend whose token was too low. No message was stored. A retry needs a token above `fence`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StaleToken {
     #[prost(uint64, tag = "1")]
@@ -1507,7 +1510,8 @@ pub struct ReceiptRef {
     #[prost(uint64, tag = "3")]
     pub log: u64,
 }
-/// Extends a short claim whose expiry would create a dead letter, so that a release can arrive first.
+/// Extends a short visibility timeout on a message's last receive before dead-lettering, so that a node that failed to
+/// deliver the message has time to release it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hold {
     /// the end of the requested visibility timeout
@@ -1516,8 +1520,8 @@ pub struct Hold {
     #[prost(uint64, tag = "2")]
     pub until: u64,
 }
-/// Format 7. Reports whether claims reached a consumer. A generation is reused after a release, so a claim must be
-/// resolved at most once. Returns Done, also for an unknown queue.
+/// Reports whether received messages reached a consumer. Each claim must be resolved at most once, because its receipt's
+/// generation number is reused after a release. Returns Done, also for an unknown queue. Requires data format 7.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResolveClaims {
     #[prost(uint64, tag = "1")]
@@ -1531,14 +1535,14 @@ pub struct ClaimResolution {
     pub receipt: ::core::option::Option<ReceiptRef>,
     #[prost(enumeration = "Resolution", tag = "2")]
     pub resolution: i32,
-    /// as the receive returned it
+    /// copied from the receive's outcome
     #[prost(message, optional, tag = "3")]
     pub hold: ::core::option::Option<Hold>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Resolution {
-    /// delivered: the hold ends
+    /// delivered: the requested visibility timeout applies, without the extension
     Confirm = 0,
     /// not delivered: the receive does not count, and the message is visible immediately
     Release = 1,
@@ -1763,7 +1767,7 @@ pub struct DropQueue {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tick {}
-/// Switches the partition to this format, for both commands and snapshots. Proposed once every member supports the
+/// Upgrades the partition to this data format, for both commands and snapshots. Proposed once every member supports the
 /// format. A lower format than the current one is ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaiseFormat {
@@ -1800,7 +1804,7 @@ pub struct ReceiveOutcome {
 pub struct Claimed {
     #[prost(uint64, tag = "1")]
     pub position: u64,
-    /// including this claim; also the receipt's generation
+    /// includes this receive; also used as the generation number in the receipt
     #[prost(uint32, tag = "2")]
     pub receive_count: u32,
     #[prost(uint64, tag = "3")]
@@ -1808,12 +1812,13 @@ pub struct Claimed {
     /// The message, if it was in memory. Otherwise the caller reads it from its block.
     #[prost(message, optional, tag = "4")]
     pub record: ::core::option::Option<Record>,
-    /// For a stream queue: the receipt's generation, which restoring a dead letter does not reset, and the shard's log.
+    /// For a stream queue: identifies this receive in the receipt. Restoring a dead letter does not reset it.
     #[prost(uint32, tag = "5")]
     pub generation: u32,
+    /// for a stream queue: the ID of the shard's log
     #[prost(uint64, tag = "6")]
     pub log: u64,
-    /// Format 7. If set, the claim lasts until `hold.until` unless it is resolved.
+    /// From data format 7. If set, the message stays invisible until `hold.until`, or until `ResolveClaims` ends the hold.
     #[prost(message, optional, tag = "7")]
     pub hold: ::core::option::Option<Hold>,
 }
@@ -1837,7 +1842,7 @@ pub struct Record {
     pub received_before: u32,
     #[prost(bytes = "bytes", tag = "8")]
     pub deduplication: ::prost::bytes::Bytes,
-    /// in a topic's log: the index of the message variant; the archive retains variant 0
+    /// in a topic's log: the index in `PublishedMessage.variants`; only 0 is archived
     #[prost(uint32, tag = "9")]
     pub variant: u32,
     /// for a dead letter: its first receive in the source queue; 0 if not recorded
@@ -1872,7 +1877,7 @@ pub struct NewVisibility {
     pub receipt: ::core::option::Option<ReceiptRef>,
     #[prost(uint64, tag = "2")]
     pub visibility_timeout_ms: u64,
-    /// Format 6. Applies only to the receipt's own claim, and not after an explicit change of that claim.
+    /// From data format 6. A renewal has no effect once the message is received again or its timeout is set explicitly.
     #[prost(bool, tag = "3")]
     pub is_renewal: bool,
 }
@@ -2007,7 +2012,7 @@ pub struct TransferItem {
     #[prost(uint64, tag = "6")]
     pub source: u64,
 }
-/// Applied at the source: `destination` has applied all items up to `through`.
+/// Acknowledges to the source partition that `destination` has applied all outbox items up to number `through`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delivered {
     #[prost(uint32, tag = "1")]
@@ -2034,7 +2039,7 @@ pub struct Move {
     pub to_partition: u32,
     #[prost(bytes = "bytes", tag = "4")]
     pub new_message_id: ::prost::bytes::Bytes,
-    /// of the claim to end; 0 for a ready message
+    /// the generation in the receipt of an in-flight message; 0 for a ready message
     #[prost(uint32, tag = "5")]
     pub generation: u32,
 }
@@ -2358,7 +2363,7 @@ pub struct StreamRow {
     pub encryption_key: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "14")]
     pub shard_metrics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// empty: none
+    /// the resource policy; empty if there is none
     #[prost(string, tag = "15")]
     pub policy: ::prost::alloc::string::String,
     #[prost(btree_map = "string, string", tag = "16")]
@@ -2366,7 +2371,7 @@ pub struct StreamRow {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// by number
+    /// sorted by shard number
     #[prost(message, repeated, tag = "17")]
     pub shards: ::prost::alloc::vec::Vec<ShardRow>,
     #[prost(uint32, tag = "18")]
@@ -2374,7 +2379,7 @@ pub struct StreamRow {
     /// The target number of open shards of an UpdateShardCount in progress; 0 if there is none.
     #[prost(uint32, tag = "19")]
     pub desired_shards: u32,
-    /// by name
+    /// sorted by name
     #[prost(message, repeated, tag = "20")]
     pub consumers: ::prost::alloc::vec::Vec<ConsumerRow>,
     /// 0: not set
@@ -2386,7 +2391,7 @@ pub struct StreamRow {
     /// On-demand mode: the peak write rate of each recent day, in order. Empty until the first measurement.
     #[prost(message, repeated, tag = "23")]
     pub peaks: ::prost::alloc::vec::Vec<DayPeak>,
-    /// by number
+    /// sorted by queue ID
     #[prost(message, repeated, tag = "24")]
     pub queues: ::prost::alloc::vec::Vec<StreamQueueRow>,
     /// set for the stream of a change feed
@@ -2395,7 +2400,7 @@ pub struct StreamRow {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DayPeak {
-    /// since the epoch
+    /// days since the Unix epoch
     #[prost(uint64, tag = "1")]
     pub day: u64,
     #[prost(uint64, tag = "2")]
@@ -2463,7 +2468,7 @@ pub struct ConsumerRow {
     #[prost(string, tag = "5")]
     pub policy: ::prost::alloc::string::String,
 }
-/// A queue on the stream.
+/// A Kinesis queue: distributes the stream's records among workers, with per-record acknowledgments.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StreamQueueRow {
     /// 0 in a command lets the catalog assign it; the next ID is the dead-letter queue's
@@ -2481,8 +2486,8 @@ pub struct StreamQueueRow {
     /// AT_TIMESTAMP: the requested timestamp
     #[prost(uint64, tag = "6")]
     pub start_at: u64,
-    /// The resolved start: its time, and the position in each shard that existed then. Later shards are read from their
-    /// first record.
+    /// When the queue's starting point was resolved, and (in `starts`) its first position in each shard that existed then.
+    /// Later shards are read from their first record.
     ///
     /// 0 until resolved
     #[prost(uint64, tag = "7")]
@@ -2545,7 +2550,7 @@ pub struct PartitionRow {
     /// the preferred leader
     #[prost(uint64, tag = "3")]
     pub leader: u64,
-    /// its Raft group exists; never reverts to false
+    /// the partition's Raft group exists; never reverts to false
     #[prost(bool, tag = "4")]
     pub started: bool,
 }
@@ -2724,7 +2729,7 @@ pub enum DeleteResult {
     Deleted = 0,
     /// FIFO: the claim has ended or was superseded
     Expired = 1,
-    /// Stream queues: the record has expired, has become or is no longer a dead letter, or was restored since.
+    /// Stream queues: since the receive, the record has expired or has moved to or from the dead-letter queue.
     NotFound = 2,
 }
 impl DeleteResult {

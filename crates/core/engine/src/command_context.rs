@@ -96,7 +96,7 @@ pub(crate) struct DeadLetter {
 
 /// The result of a receive.
 #[derive(Debug, Default)]
-pub(crate) struct Received {
+pub(crate) struct ReceiveResult {
     pub(crate) claimed: Vec<Claim>,
     pub(crate) over_limit: bool,
     pub(crate) dead: Vec<DeadLetter>,

@@ -15,7 +15,7 @@ pub const QUEUE_PARTITIONS_DEFAULT: usize = 3;
 ///
 /// Missing or invalid values fall back to their defaults. A redrive target is ignored if it does not exist or is of the
 /// other queue type (FIFO or standard).
-pub fn config_of(
+pub fn queue_config_of(
     row: &proto::QueueRow,
     catalog: &Catalog,
     partition_count: usize,
@@ -168,7 +168,7 @@ mod tests {
     fn unset_attributes_use_defaults() {
         let mut catalog = Catalog::default();
         let row = create(&mut catalog, "a", &[("DelaySeconds", "7")]);
-        let config = config_of(&row, &catalog, 7);
+        let config = queue_config_of(&row, &catalog, 7);
         assert_eq!(config.visibility_timeout_ms, 30_000);
         assert_eq!(config.delay_ms, 7_000);
         assert_eq!(config.retention_ms, 345_600_000);
@@ -182,14 +182,14 @@ mod tests {
         let policy = format!(r#"{{"deadLetterTargetArn":"{arn}","maxReceiveCount":2}}"#);
         let mut catalog = Catalog::default();
         let source = create(&mut catalog, "a", &[("RedrivePolicy", &policy)]);
-        assert_eq!(config_of(&source, &catalog, 1).redrive, None);
+        assert_eq!(queue_config_of(&source, &catalog, 1).redrive, None);
         let dead = create(&mut catalog, "dead", &[]);
         let now = catalog.queue(QueueId(source.queue)).unwrap();
         assert!(
             now.version > source.version,
             "partitions must be reconfigured with the target"
         );
-        let redrive = config_of(now, &catalog, 1).redrive.unwrap();
+        let redrive = queue_config_of(now, &catalog, 1).redrive.unwrap();
         assert_eq!(
             (redrive.receive_count_max, redrive.target_queue),
             (2, dead.queue)

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use levada_types::{LogId, PartitionId, QueueId};
 
-use crate::config::{config_of, shard_config_of, table_config_of, topic_config_of};
+use crate::config::{queue_config_of, shard_config_of, table_config_of, topic_config_of};
 use crate::proto::{
     ConfigureQueue, ConfigureShard, ConfigureTable, ConfigureTopic, DropQueue, QueueRow, ShardRow,
     StreamRow, TableRow, TopicRow, command,
@@ -15,14 +15,14 @@ use crate::proto::{
 use crate::{Catalog, Partition};
 
 /// A row of the catalog that partitions are configured from.
-enum Row<'a> {
+enum ResourceRow<'a> {
     Queue(&'a QueueRow),
     Shard(&'a StreamRow, &'a ShardRow),
     Table(&'a TableRow),
     Topic(&'a TopicRow),
 }
 
-impl Row<'_> {
+impl ResourceRow<'_> {
     fn version(&self) -> u64 {
         match self {
             Self::Queue(row) => row.version,
@@ -41,10 +41,10 @@ impl Row<'_> {
         }
     }
 
-    fn configure(&self, catalog: &Catalog) -> command::Kind {
+    fn configure_command(&self, catalog: &Catalog) -> command::Kind {
         match self {
             Self::Queue(row) => command::Kind::ConfigureQueue(ConfigureQueue {
-                config: Some(config_of(row, catalog, row.partitions.len())),
+                config: Some(queue_config_of(row, catalog, row.partitions.len())),
             }),
             Self::Shard(stream, shard) => command::Kind::ConfigureShard(ConfigureShard {
                 config: Some(shard_config_of(stream, shard)),
@@ -60,21 +60,21 @@ impl Row<'_> {
 }
 
 impl Catalog {
-    fn resource_row(&self, number: LogId) -> Option<Row<'_>> {
+    fn resource_row(&self, number: LogId) -> Option<ResourceRow<'_>> {
         let shard = || {
             self.shard_of(number)
-                .map(|(stream, shard)| Row::Shard(stream, shard))
+                .map(|(stream, shard)| ResourceRow::Shard(stream, shard))
         };
         self.queue(number)
-            .map(Row::Queue)
+            .map(ResourceRow::Queue)
             .or_else(shard)
-            .or_else(|| self.table(number.0).map(Row::Table))
-            .or_else(|| self.topic(number.0).map(Row::Topic))
+            .or_else(|| self.table(number.0).map(ResourceRow::Table))
+            .or_else(|| self.topic(number.0).map(ResourceRow::Topic))
     }
 
     /// The command that configures a partition from the row with this ID; `None` if there is no such row.
     pub fn configuration(&self, number: LogId) -> Option<command::Kind> {
-        Some(self.resource_row(number)?.configure(self))
+        Some(self.resource_row(number)?.configure_command(self))
     }
 
     /// The command that reconciles a partition with this catalog; `None` if it is up to date. `current_version` is the
@@ -89,7 +89,7 @@ impl Catalog {
             Some(row) => {
                 let is_behind =
                     current_version.is_none_or(|current_version| current_version < row.version());
-                (is_behind && row.is_stored_in(partition)).then(|| row.configure(self))
+                (is_behind && row.is_stored_in(partition)).then(|| row.configure_command(self))
             }
             // An ID that the local catalog has not assigned yet belongs to a newer resource, which must not be dropped.
             None => (current_version.is_some() && self.is_deleted(number))

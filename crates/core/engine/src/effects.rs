@@ -75,14 +75,14 @@ impl Effects {
     }
 
     /// Records that a partition's row in the catalog changed.
-    pub(crate) fn add_partition(&mut self, partition: PartitionId) {
+    pub(crate) fn add_changed_partition(&mut self, partition: PartitionId) {
         if !self.catalog_partitions.contains(&partition) {
             self.catalog_partitions.push(partition);
         }
     }
 
     /// Records that the outbox has a new item for partition `to`.
-    pub(crate) fn add_outbox(&mut self, to: PartitionId) {
+    pub(crate) fn add_outbox_destination(&mut self, to: PartitionId) {
         if !self.outbox.contains(&to) {
             self.outbox.push(to);
         }

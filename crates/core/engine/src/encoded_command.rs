@@ -16,12 +16,12 @@ const COMMANDS_FIELD: u32 = 4;
 #[derive(Clone, Debug)]
 pub struct EncodedCommand {
     bytes: Bytes,
-    summary: Summary,
+    summary: CommandSummary,
 }
 
 /// The properties that the proposal queue uses to batch a command.
 #[derive(Clone, Copy, Debug)]
-enum Summary {
+enum CommandSummary {
     Send { queue: QueueId, messages: usize },
     Receive { has_attempt: bool },
     Delete,
@@ -34,15 +34,15 @@ impl From<command::Kind> for EncodedCommand {
             command::Kind::Send(send)
             | command::Kind::FencedSend(FencedSend {
                 send: Some(send), ..
-            }) => Summary::Send {
+            }) => CommandSummary::Send {
                 queue: QueueId(send.queue),
                 messages: send.messages.len(),
             },
-            command::Kind::Receive(receive) => Summary::Receive {
+            command::Kind::Receive(receive) => CommandSummary::Receive {
                 has_attempt: !receive.attempt.is_empty(),
             },
-            command::Kind::Delete(_) => Summary::Delete,
-            _ => Summary::Other,
+            command::Kind::Delete(_) => CommandSummary::Delete,
+            _ => CommandSummary::Other,
         };
         let command = Command { kind: Some(kind) };
         let size = prost::encoding::message::encoded_len(COMMANDS_FIELD, &command);
@@ -60,26 +60,26 @@ impl EncodedCommand {
     }
 
     /// The queue and the number of messages, if the command is a send.
-    pub const fn sends(&self) -> Option<(QueueId, usize)> {
+    pub const fn as_send(&self) -> Option<(QueueId, usize)> {
         match self.summary {
-            Summary::Send { queue, messages } => Some((queue, messages)),
-            Summary::Receive { .. } | Summary::Delete | Summary::Other => None,
+            CommandSummary::Send { queue, messages } => Some((queue, messages)),
+            CommandSummary::Receive { .. } | CommandSummary::Delete | CommandSummary::Other => None,
         }
     }
 
     /// Whether the command is a receive.
     pub const fn is_receive(&self) -> bool {
-        matches!(self.summary, Summary::Receive { .. })
+        matches!(self.summary, CommandSummary::Receive { .. })
     }
 
     /// Whether the command is a receive with a `ReceiveRequestAttemptId`.
     pub const fn has_attempt(&self) -> bool {
-        matches!(self.summary, Summary::Receive { has_attempt: true })
+        matches!(self.summary, CommandSummary::Receive { has_attempt: true })
     }
 
     /// Whether the command deletes received messages.
     pub const fn is_delete(&self) -> bool {
-        matches!(self.summary, Summary::Delete)
+        matches!(self.summary, CommandSummary::Delete)
     }
 
     /// Encodes `proposal`, with `commands` appended to its own commands.

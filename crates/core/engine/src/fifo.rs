@@ -6,7 +6,7 @@
 //!   position in its group.
 //! - A claim is identified by position and receive count (the receipt's `generation`). Only a message's current claim
 //!   can delete or change it. Otherwise two consumers could work on one group.
-//! - A message that was ever claimed is in `claims` or in `returned`, until it is removed.
+//! - A message that was ever claimed is in `claims` or in `requeued`, until it is removed.
 //! - The delay is set per queue and counts from each message's send time (`delay.rs`), so it preserves order.
 //!
 //! Payloads are in the log. Called by the partition, which also puts the dead letters into outboxes.
@@ -35,7 +35,7 @@ use self::fences::Fences;
 use self::groups::{GroupNumber, Groups};
 use self::resolve::ClaimRetries;
 use crate::command_context::{
-    CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
+    CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, ReceiveResult,
     exceeds_claim_limit,
 };
 use crate::log::Log;
@@ -64,7 +64,7 @@ struct ClaimState {
 
 /// The receive history of a message that became visible again because its claim ended without a delete.
 #[derive(Clone, Copy, Debug)]
-struct Returned {
+struct RequeuedMessage {
     receive_count: u32,
     first_received_at: Timestamp,
     retries: ClaimRetries,
@@ -89,7 +89,7 @@ pub(crate) struct FifoQueue {
     claims: BTreeMap<u64, ClaimState>,
     /// (end of the claim, position) of each message in flight.
     timers: BTreeSet<(Timestamp, u64)>,
-    returned: BTreeMap<u64, Returned>,
+    requeued: BTreeMap<u64, RequeuedMessage>,
 }
 
 impl FifoQueue {
@@ -102,11 +102,11 @@ impl FifoQueue {
 
     fn append(&mut self, context: &mut CommandContext<'_>, record: Record) -> u64 {
         let position = context.log.next_position();
-        let free = self.groups.push(&record.group, position);
+        let unblocked = self.groups.push(&record.group, position);
         self.delay
             .push(position, context.at, context.config.delay_ms);
-        self.groups.set_visible_below(self.delay.visible_below());
-        if free && position < self.delay.visible_below() {
+        self.groups.set_delayed_from(self.delay.delayed_from());
+        if unblocked && position < self.delay.delayed_from() {
             context.wake(1);
         }
         context.log.append(record, context.at, context.effects)
@@ -117,23 +117,23 @@ impl FifoQueue {
         &mut self,
         context: &mut CommandContext<'_>,
         receive: &Receive,
-    ) -> Received {
+    ) -> ReceiveResult {
         self.attempts.evict_expired(context.at);
         let default_ms = context.config.visibility_timeout_ms;
         let visibility_ms = receive.visibility_timeout_ms.unwrap_or(default_ms);
         let visible_at = context.at.plus_millis(visibility_ms.min(CLAIM_MS_MAX));
         let attempt: Option<attempts::AttemptKey> = receive.attempt[..].try_into().ok();
         let received = match attempt.and_then(|key| self.retry_attempt(context, visible_at, &key)) {
-            Some(claimed) => Received {
+            Some(claimed) => ReceiveResult {
                 claimed,
-                ..Received::default()
+                ..ReceiveResult::default()
             },
             None => self.claim(context, receive.messages_max, visible_at, attempt),
         };
         if visible_at <= context.at {
             // With a timeout of 0, the messages become visible again, but not to this same receive.
             for claim in received.claimed.iter().filter(|c| c.hold.is_none()) {
-                self.return_message(context, claim.position);
+                self.requeue_message(context, claim.position);
             }
         }
         received
@@ -145,14 +145,14 @@ impl FifoQueue {
         messages_max: u32,
         visible_at: Timestamp,
         attempt: Option<attempts::AttemptKey>,
-    ) -> Received {
+    ) -> ReceiveResult {
         let capacity = context
             .config
             .in_flight_max
             .saturating_sub(self.claims.len() as u64);
         // `max` is at most 10, so the cast cannot truncate.
         let max = u64::from(messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(capacity) as usize;
-        let mut received = Received::default();
+        let mut received = ReceiveResult::default();
         while received.claimed.len() < max
             && received.dead.len() < DEAD_LETTERS_PER_RECEIVE_MAX
             && let Some(group) = self.groups.next()
@@ -181,12 +181,12 @@ impl FifoQueue {
         context: &CommandContext<'_>,
         group: GroupNumber,
         (max, visible_at, attempt): (usize, Timestamp, Option<attempts::AttemptKey>),
-        received: &mut Received,
+        received: &mut ReceiveResult,
     ) {
         let end = self
             .groups
             .claimable_end(group)
-            .min(self.delay.visible_below());
+            .min(self.delay.delayed_from());
         while received.claimed.len() < max
             && received.dead.len() < DEAD_LETTERS_PER_RECEIVE_MAX
             && let Some(position) = self
@@ -195,7 +195,7 @@ impl FifoQueue {
                 .filter(|first| *first < end)
         {
             self.delay.remove_waiting(position);
-            let before = self.returned.remove(&position);
+            let before = self.requeued.remove(&position);
             let received_before = before.map_or(0, |r| r.receive_count);
             if context
                 .receive_count_max()
@@ -229,7 +229,7 @@ impl FifoQueue {
                 has_explicit_timeout: false,
             };
             self.groups.claim_first(group);
-            received.claimed.push(claim_of(position, &claim, hold));
+            received.claimed.push(new_claim(position, &claim, hold));
             self.timers.insert((visible_at, position));
             self.claims.insert(position, claim);
         }
@@ -250,14 +250,14 @@ impl FifoQueue {
             };
             let hold = context.hold_for_claim(claim.receive_count, visible_at);
             let visible_at = Hold::claim_end(hold, visible_at);
-            if context.format.has_releases() {
+            if context.format.has_claim_releases() {
                 claim.retries.add(claim.receive_count);
             }
             self.timers.remove(&(claim.visible_at, position));
             self.timers.insert((visible_at, position));
             claim.visible_at = visible_at;
             claim.received_at = context.at;
-            claims.push(claim_of(position, claim, hold));
+            claims.push(new_claim(position, claim, hold));
         }
         Some(claims)
     }
@@ -275,7 +275,7 @@ impl FifoQueue {
                 DeleteResult::Deleted
             }
             Some(_) => DeleteResult::Expired,
-            None if self.returned.contains_key(&receipt.position) => DeleteResult::Expired,
+            None if self.requeued.contains_key(&receipt.position) => DeleteResult::Expired,
             None => DeleteResult::Deleted,
         }
     }
@@ -289,7 +289,7 @@ impl FifoQueue {
         let receipt = change.receipt.unwrap_or_default();
         let position = receipt.position;
         let Some(claim) = self.claims.get_mut(&position) else {
-            return match self.returned.contains_key(&position) {
+            return match self.requeued.contains_key(&position) {
                 true => VisibilityResult::NotInFlight,
                 false => VisibilityResult::NotFound,
             };
@@ -304,14 +304,14 @@ impl FifoQueue {
             return VisibilityResult::TooLong;
         }
         if change.visibility_timeout_ms == 0 {
-            self.return_message(context, position);
+            self.requeue_message(context, position);
             return VisibilityResult::Changed;
         }
         let visible_at = context.at.plus_millis(change.visibility_timeout_ms);
         self.timers.remove(&(claim.visible_at, position));
         self.timers.insert((visible_at, position));
         claim.visible_at = visible_at;
-        claim.has_explicit_timeout = !change.is_renewal && context.format.has_renewals();
+        claim.has_explicit_timeout = !change.is_renewal && context.format.has_claim_renewals();
         if let Some(key) = claim.attempt.take() {
             self.attempts.invalidate(&key, position);
         }
@@ -319,26 +319,26 @@ impl FifoQueue {
     }
 
     /// Ends the claim on `position` without a delete, which makes the message visible again.
-    fn return_message(&mut self, context: &mut CommandContext<'_>, position: u64) {
+    fn requeue_message(&mut self, context: &mut CommandContext<'_>, position: u64) {
         if let Some(claim) = self.claims.get(&position) {
             let after = context.requeue_position(claim.receive_count);
-            self.requeue(context, position, after);
+            self.requeue_after(context, position, after);
         }
     }
 
     /// Requeues an in-flight message in its group. If that unblocks the group, it is served after position `after`.
-    fn requeue(&mut self, context: &mut CommandContext<'_>, position: u64, after: u64) {
+    fn requeue_after(&mut self, context: &mut CommandContext<'_>, position: u64, after: u64) {
         let before = self.claimable_before(context, position);
         let Some(claim) = self.end_claim(position) else {
             return;
         };
-        let returned = Returned {
+        let requeued = RequeuedMessage {
             receive_count: claim.receive_count,
             first_received_at: claim.first_received_at,
             retries: claim.retries,
         };
-        self.returned.insert(position, returned);
-        self.groups.return_message(claim.group, position, after);
+        self.requeued.insert(position, requeued);
+        self.groups.requeue_message(claim.group, position, after);
         self.delay.add_waiting(position);
         self.wake_after_claim_end(context, Some(claim.group), before);
     }
@@ -356,7 +356,7 @@ impl FifoQueue {
 
     /// Captures the claimable count of the message's group, and whether the in-flight limit is reached.
     fn claimable_before(&self, context: &CommandContext<'_>, position: u64) -> ClaimableBefore {
-        let end = self.delay.visible_below();
+        let end = self.delay.delayed_from();
         let claim = self.claims.get(&position);
         ClaimableBefore {
             count: claim.map_or(0, |claim| self.groups.claimable_count(claim.group, end)),
@@ -372,7 +372,7 @@ impl FifoQueue {
         group: Option<GroupNumber>,
         before: ClaimableBefore,
     ) {
-        let end = self.delay.visible_below();
+        let end = self.delay.delayed_from();
         let count = group.map_or(0, |group| self.groups.claimable_count(group, end));
         let other = u32::from(before.is_at_in_flight_limit && self.has_claimable());
         context.wake(count.saturating_sub(before.count).max(other));
@@ -401,13 +401,13 @@ impl FifoQueue {
         while let Some((visible_at, position)) = self.timers.first().copied()
             && visible_at <= context.at
         {
-            self.return_message(context, position);
+            self.requeue_message(context, position);
         }
         let visible = self.delay.refresh(context.at, context.config.delay_ms);
-        self.groups.set_visible_below(self.delay.visible_below());
+        self.groups.set_delayed_from(self.delay.delayed_from());
         let end = visible.end;
         if !visible.is_empty() {
-            let groups = self.groups.free_in(visible);
+            let groups = self.groups.unblocked_groups_in(visible);
             let count = groups
                 .map(|group| self.groups.claimable_count(group, end))
                 .fold(0, u32::saturating_add);
@@ -427,7 +427,7 @@ impl FifoQueue {
             .remove_below(end, |position| removed.push(position));
         for position in &removed {
             self.delay.remove_waiting(*position);
-            self.returned.remove(position);
+            self.requeued.remove(position);
         }
         let in_flight: Vec<u64> = self
             .claims
@@ -456,7 +456,7 @@ impl FifoQueue {
     ) {
         for position in self.groups.remove_range(positions) {
             self.delay.remove_waiting(position);
-            self.returned.remove(&position);
+            self.requeued.remove(&position);
         }
         for position in positions.clone() {
             self.remove_claimed(context, position);
@@ -471,7 +471,7 @@ impl FifoQueue {
         self.attempts.clear();
         self.claims.clear();
         self.timers.clear();
-        self.returned.clear();
+        self.requeued.clear();
         context.log.purge(context.effects);
     }
 
@@ -511,13 +511,13 @@ impl FifoQueue {
     pub(crate) fn oldest_ready(&self) -> Option<u64> {
         self.groups
             .first_waiting()
-            .filter(|first| *first < self.delay.visible_below())
+            .filter(|first| *first < self.delay.delayed_from())
     }
 
     /// The positions of up to `max` ready messages, in the order in which a move task should `take` them.
     pub(crate) fn peek_ready(&self, max: usize) -> Vec<u64> {
-        let end = self.delay.visible_below();
-        let groups = self.groups.free_in(0..end);
+        let end = self.delay.delayed_from();
+        let groups = self.groups.unblocked_groups_in(0..end);
         groups
             .flat_map(|group| self.groups.claimable_below(group, end))
             .take(max)
@@ -526,10 +526,10 @@ impl FifoQueue {
 
     /// Up to `max` ready messages starting at `from`, in position order, even if they wait behind an in-flight one.
     pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<MessageView> {
-        let range = from..self.delay.visible_below();
+        let range = from..self.delay.delayed_from();
         let found = self.groups.waiting_in(range, max).into_iter();
         let waiting = found.map(|position| {
-            let before = self.returned.get(&position);
+            let before = self.requeued.get(&position);
             MessageView {
                 position,
                 receive_count: before.map_or(0, |r| r.receive_count),
@@ -559,17 +559,17 @@ impl FifoQueue {
         }
         let group = self
             .groups
-            .free_at(position)
-            .filter(|_| position < self.delay.visible_below());
+            .unblocked_group_at(position)
+            .filter(|_| position < self.delay.delayed_from());
         let Some(group) = group else { return false };
         self.delay.remove_waiting(position);
-        self.returned.remove(&position);
+        self.requeued.remove(&position);
         self.groups.remove_first(group);
         true
     }
 }
 
-fn claim_of(position: u64, claim: &ClaimState, hold: Option<Hold>) -> Claim {
+fn new_claim(position: u64, claim: &ClaimState, hold: Option<Hold>) -> Claim {
     let ClaimState {
         receive_count,
         first_received_at,

@@ -7,16 +7,16 @@
 /// The newest format that this version supports.
 pub const FORMAT: u32 = 7;
 /// The first format whose catalog has a key-value store.
-pub const VALUES_FORMAT: u32 = 3;
+pub const KEY_VALUE_FORMAT: u32 = 3;
 
 /// The first format in which workers can renew claims without overriding explicit visibility changes.
-pub const RENEWAL_FORMAT: u32 = 6;
+pub const CLAIM_RENEWAL_FORMAT: u32 = 6;
 
 /// The first format whose blocks can refer to payloads in the Raft log.
 pub const LINKED_BLOCKS_FORMAT: u32 = 6;
 
 /// The first format in which queues and topics can gain partitions.
-pub const GROWTH_FORMAT: u32 = 6;
+pub const ADD_PARTITIONS_FORMAT: u32 = 6;
 
 /// The first format with on-demand delivery queues for subscriptions, and with topic fan-outs that are stored and sent
 /// in pages.
@@ -29,7 +29,7 @@ pub const TRACE_FORMAT: u32 = 6;
 pub const TIMER_FORMAT: u32 = 6;
 
 /// The first format in which a claim can be released without counting as a receive.
-pub const RELEASE_FORMAT: u32 = 7;
+pub const CLAIM_RELEASE_FORMAT: u32 = 7;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,14 +63,14 @@ impl Format {
     }
 
     /// Whether a claim records that a client set its visibility timeout, so that automatic renewals preserve it.
-    pub(crate) fn has_renewals(self) -> bool {
-        self.0 >= RENEWAL_FORMAT
+    pub(crate) fn has_claim_renewals(self) -> bool {
+        self.0 >= CLAIM_RENEWAL_FORMAT
     }
 
     /// Whether a short claim at the receive limit is extended until its delivery is confirmed (`hold.rs`), and retried
     /// receive attempts are counted (`fifo/resolve.rs`).
-    pub(crate) fn has_releases(self) -> bool {
-        self.0 >= RELEASE_FORMAT
+    pub(crate) fn has_claim_releases(self) -> bool {
+        self.0 >= CLAIM_RELEASE_FORMAT
     }
 
     /// Whether a snapshot stores large items and messages in continuation rows.

@@ -12,7 +12,7 @@ use crate::proto::Hold;
 
 /// The duration to which a message's last claim before dead-lettering is extended. It exceeds a request's timeout.
 /// Service workers claim messages for this long, so their claims need no extension.
-const HOLD_MS: u64 = 15_000;
+const CLAIM_HOLD_MS: u64 = 15_000;
 
 impl Hold {
     /// The hold for a claim that is created at `at` and reaches the message's receive limit. `None` if the claim
@@ -22,8 +22,8 @@ impl Hold {
         at: Timestamp,
         visible_at: Timestamp,
     ) -> Option<Self> {
-        let until = at.plus_millis(HOLD_MS);
-        (format.has_releases() && visible_at < until).then(|| Self {
+        let until = at.plus_millis(CLAIM_HOLD_MS);
+        (format.has_claim_releases() && visible_at < until).then(|| Self {
             visible_at: visible_at.as_millis(),
             until: until.as_millis(),
         })
@@ -36,13 +36,13 @@ impl Hold {
 
     /// Removes the hold from a claim that lasts until `end`, and returns the end that the receive requested. Returns
     /// `end` if the visibility timeout has been changed since.
-    pub(crate) fn lift(hold: Option<Self>, end: Timestamp) -> Timestamp {
+    pub(crate) fn end_without_hold(hold: Option<Self>, end: Timestamp) -> Timestamp {
         hold.filter(|hold| hold.until == end.as_millis())
             .map_or(end, |hold| Timestamp::from_millis(hold.visible_at).min(end))
     }
 
     /// Whether the receive requested a visibility timeout of 0.
     pub const fn has_zero_timeout(&self) -> bool {
-        self.until.saturating_sub(self.visible_at) >= HOLD_MS
+        self.until.saturating_sub(self.visible_at) >= CLAIM_HOLD_MS
     }
 }

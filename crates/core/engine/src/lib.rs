@@ -34,19 +34,19 @@ mod view;
 
 pub use blobs::{RETIRED_PREFIX, retired_key};
 pub use catalog::{
-    CHANGE_FEED_REGION, Catalog, Growth, IAM_KIND_PREFIX, LOG_GROUP_REGION_SUFFIX, MetadataUsage,
-    Subscription, SubscriptionCounts, Value, log_subscriptions_max,
+    CHANGE_FEED_REGION, Catalog, IAM_KIND_PREFIX, LOG_GROUP_REGION_SUFFIX, MetadataUsage,
+    Subscription, SubscriptionCounts, UsageGrowth, Value, log_subscriptions_max,
 };
 pub use compatibility::{UnsupportedEntry, read_proposal};
 pub use config::{
-    QUEUE_PARTITIONS_DEFAULT, config_of, replaced_shards, shard_config_of, table_config_of,
+    QUEUE_PARTITIONS_DEFAULT, queue_config_of, replaced_shards, shard_config_of, table_config_of,
     topic_config_of,
 };
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
 pub use format::{
-    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RELEASE_FORMAT, RENEWAL_FORMAT,
-    TIMER_FORMAT, TRACE_FORMAT, VALUES_FORMAT,
+    ADD_PARTITIONS_FORMAT, CLAIM_RELEASE_FORMAT, CLAIM_RENEWAL_FORMAT, FAN_OUT_FORMAT, FORMAT,
+    KEY_VALUE_FORMAT, LINKED_BLOCKS_FORMAT, TIMER_FORMAT, TRACE_FORMAT,
 };
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};

@@ -33,7 +33,7 @@ const TAIL_BYTES_MAX: usize = 256 * 1024;
 /// deleted ones.
 const TAIL_SPAN_MAX: usize = 16 * 1024;
 /// Messages appended within this time expire together.
-const EXPIRY_QUANTUM_MS: u64 = 1_000;
+const EXPIRY_INTERVAL_MS: u64 = 1_000;
 
 /// An upper bound on positions that no real log reaches. A snapshot row with a higher position is corrupt.
 const POSITION_MAX: u64 = 1 << 56;
@@ -45,17 +45,17 @@ pub(crate) const SECTION_TIMES: u8 = 0x04;
 pub(crate) const SECTION_TAIL: u8 = 0x05;
 
 /// The second (since the epoch) that contains `at`.
-pub(crate) fn quantum_of(at: Timestamp) -> u64 {
-    at.as_millis() / EXPIRY_QUANTUM_MS
+pub(crate) fn epoch_second(at: Timestamp) -> u64 {
+    at.as_millis() / EXPIRY_INTERVAL_MS
 }
 
-/// When the messages appended in epoch second `quantum` expire: `retention_ms` after that second ends.
-pub(crate) fn expiry(quantum: u64, retention_ms: u64) -> Timestamp {
-    quantum_end(quantum, EXPIRY_QUANTUM_MS).plus_millis(retention_ms)
+/// When the messages appended in epoch second `interval` expire: `retention_ms` after that second ends.
+pub(crate) fn expiry(interval: u64, retention_ms: u64) -> Timestamp {
+    interval_end(interval, EXPIRY_INTERVAL_MS).plus_millis(retention_ms)
 }
 
-fn quantum_end(quantum: u64, quantum_ms: u64) -> Timestamp {
-    Timestamp::from_millis(quantum.saturating_add(1).saturating_mul(quantum_ms))
+fn interval_end(interval: u64, interval_ms: u64) -> Timestamp {
+    Timestamp::from_millis(interval.saturating_add(1).saturating_mul(interval_ms))
 }
 
 /// The metadata of a sealed block, which is keyed by its first position.
@@ -69,7 +69,7 @@ struct BlockMeta {
 pub(crate) struct Log {
     queue: QueueId,
     /// Records appended within this interval expire together.
-    quantum_ms: u64,
+    interval_ms: u64,
     /// The position that the next record gets.
     next: u64,
     /// The number of positions that `skip_to` has skipped. They do not count as appended records.
@@ -82,7 +82,7 @@ pub(crate) struct Log {
     tail_bytes: usize,
     /// Sealed blocks with at least one live record, by first position.
     blocks: BTreeMap<u64, BlockMeta>,
-    /// The time index: (first position, interval number) for each `quantum_ms` with an append, both increasing.
+    /// The time index: (first position, interval number) for each `interval_ms` with an append, both increasing.
     /// Leading entries are trimmed once all their positions are dead.
     time_index: VecDeque<(u64, u64)>,
     /// Reference counts of the live positions that outboxes refer to.
@@ -91,14 +91,14 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn new(queue: QueueId) -> Self {
-        Self::with_quantum(queue, EXPIRY_QUANTUM_MS)
+        Self::with_expiry_interval(queue, EXPIRY_INTERVAL_MS)
     }
 
-    /// Creates a log whose records expire in batches of `quantum_ms`. A longer interval shrinks the time index.
-    pub(crate) fn with_quantum(queue: QueueId, quantum_ms: u64) -> Self {
+    /// Creates a log whose records expire in batches of `interval_ms`. A longer interval shrinks the time index.
+    pub(crate) fn with_expiry_interval(queue: QueueId, interval_ms: u64) -> Self {
         Self {
             queue,
-            quantum_ms,
+            interval_ms,
             next: 1,
             skipped: 0,
             tail_first: 1,
@@ -124,7 +124,7 @@ impl Log {
                     .and_then(|slot| self.tail.get(slot));
                 slot.is_some_and(Option::is_some)
             }
-            None => self.block_of(position).is_some(),
+            None => self.block_start_of(position).is_some(),
         }
     }
 
@@ -143,9 +143,9 @@ impl Log {
         let position = self.next;
         record.position = position;
         let encoded = Bytes::from(record.encode_to_vec());
-        let quantum = at.as_millis() / self.quantum_ms;
-        if self.time_index.back().is_none_or(|(_, q)| *q < quantum) {
-            self.time_index.push_back((position, quantum));
+        let interval = at.as_millis() / self.interval_ms;
+        if self.time_index.back().is_none_or(|(_, q)| *q < interval) {
+            self.time_index.push_back((position, interval));
         }
         self.next += 1;
         self.tail_bytes += encoded.len();
@@ -207,12 +207,12 @@ impl Log {
         if position >= self.tail_first {
             return self.record(position).map(Location::Tail);
         }
-        let first = self.block_of(position)?;
+        let first = self.block_start_of(position)?;
         Some(Location::Block(self.block(first)))
     }
 
     /// The first position of the block that spans `position`.
-    fn block_of(&self, position: u64) -> Option<u64> {
+    fn block_start_of(&self, position: u64) -> Option<u64> {
         let (first, meta) = self.blocks.range(..=position).next_back()?;
         (meta.last >= position).then_some(*first)
     }
@@ -221,8 +221,8 @@ impl Log {
     pub(crate) fn mark_dead(&mut self, position: u64, effects: &mut Effects) {
         if position >= self.tail_first {
             self.remove_from_tail(position);
-            self.pop_dead_front();
-        } else if let Some(first) = self.block_of(position)
+            self.pop_dead_slots();
+        } else if let Some(first) = self.block_start_of(position)
             && let Some(meta) = self.blocks.get_mut(&first)
         {
             meta.live = meta.live.saturating_sub(1);
@@ -240,7 +240,7 @@ impl Log {
         }
     }
 
-    fn pop_dead_front(&mut self) {
+    fn pop_dead_slots(&mut self) {
         while let Some(None) = self.tail.front() {
             self.tail.pop_front();
             self.tail_first += 1;
@@ -254,7 +254,7 @@ impl Log {
 
     /// Drops the time index entries that lie entirely before the first live position.
     fn trim_time_index(&mut self) {
-        let live_from = self.first_live_from();
+        let live_from = self.live_lower_bound();
         if live_from == self.next {
             self.time_index.clear();
         }
@@ -268,7 +268,7 @@ impl Log {
     }
 
     /// A position below which all records have been removed.
-    pub(crate) fn first_live_from(&self) -> u64 {
+    pub(crate) fn live_lower_bound(&self) -> u64 {
         self.blocks
             .keys()
             .next()
@@ -323,25 +323,25 @@ impl Log {
 
     /// The earliest time at which `expired_through` returns a position.
     pub(crate) fn next_expiry(&self, retention_ms: u64) -> Option<Timestamp> {
-        let (_, quantum) = self.time_index.front()?;
-        Some(self.expiry(*quantum, retention_ms))
+        let (_, interval) = self.time_index.front()?;
+        Some(self.expiry(*interval, retention_ms))
     }
 
-    fn expiry(&self, quantum: u64, retention_ms: u64) -> Timestamp {
-        quantum_end(quantum, self.quantum_ms).plus_millis(retention_ms)
+    fn expiry(&self, interval: u64, retention_ms: u64) -> Timestamp {
+        interval_end(interval, self.interval_ms).plus_millis(retention_ms)
     }
 
     /// Inclusive lower and upper bounds for the position of the first record that was appended at or after `at`.
     pub(crate) fn position_bounds_at(&self, at: Timestamp) -> (u64, u64) {
-        let quantum = at.as_millis() / self.quantum_ms;
-        let index = self.time_index.partition_point(|(_, q)| *q < quantum);
+        let interval = at.as_millis() / self.interval_ms;
+        let index = self.time_index.partition_point(|(_, q)| *q < interval);
         let first = |index: usize| {
             self.time_index
                 .get(index)
                 .map_or(self.next, |(first, _)| *first)
         };
         match self.time_index.get(index) {
-            Some((_, q)) if *q == quantum => (first(index), first(index + 1)),
+            Some((_, q)) if *q == interval => (first(index), first(index + 1)),
             _ => (first(index), first(index)),
         }
     }
@@ -364,7 +364,7 @@ impl Log {
 
     /// Reads from `position` on, skipping gaps. Returns in-memory records, or the block that has the next record.
     pub(crate) fn slice(&self, position: u64, max: usize, bytes_max: usize) -> LogSlice {
-        let begins_in = self.block_of(position).map(|first| self.block(first));
+        let begins_in = self.block_start_of(position).map(|first| self.block(first));
         match begins_in.or_else(|| self.block_after(position)) {
             Some(block) => LogSlice::Block(block),
             None => LogSlice::Tail(self.tail_from(position, max, bytes_max)),
@@ -420,7 +420,7 @@ impl Log {
                 self.remove_from_tail(expired);
             }
         }
-        self.pop_dead_front();
+        self.pop_dead_slots();
         while self.time_index.front().is_some() {
             let end = self
                 .time_index
@@ -448,14 +448,14 @@ impl Log {
         effects.dropped.extend(self.blocks());
     }
 
-    /// When the record at `position` was appended, rounded down to `quantum_ms`; `None` if not in the time index.
-    pub(crate) fn time_of(&self, position: u64) -> Option<Timestamp> {
+    /// When the record at `position` was appended, rounded down to `interval_ms`; `None` if not in the time index.
+    pub(crate) fn append_time_of(&self, position: u64) -> Option<Timestamp> {
         let after = self
             .time_index
             .partition_point(|(first, _)| *first <= position);
-        let (_, quantum) = self.time_index.get(after.checked_sub(1)?)?;
+        let (_, interval) = self.time_index.get(after.checked_sub(1)?)?;
         Some(Timestamp::from_millis(
-            quantum.saturating_mul(self.quantum_ms),
+            interval.saturating_mul(self.interval_ms),
         ))
     }
 
@@ -489,9 +489,9 @@ impl Log {
             w.u64(meta.last);
             w.u64(u64::from(meta.live));
         });
-        rows.put_all(SECTION_TIMES, &self.time_index, |w, (first, quantum)| {
+        rows.put_all(SECTION_TIMES, &self.time_index, |w, (first, interval)| {
             w.u64(*first);
-            w.u64(*quantum);
+            w.u64(*interval);
         });
         for (position, record) in (self.tail_first..).zip(&self.tail) {
             if let Some(record) = record {
@@ -522,7 +522,7 @@ impl Log {
             }
             SECTION_TIMES => {
                 while !r.is_empty() {
-                    self.load_time(r.u64()?, r.u64()?)?;
+                    self.load_time_index_entry(r.u64()?, r.u64()?)?;
                 }
             }
             SECTION_TAIL => self.load_tail(suffix, value)?,
@@ -543,21 +543,21 @@ impl Log {
         Ok(())
     }
 
-    fn load_time(&mut self, first: u64, quantum: u64) -> Result<(), RestoreError> {
+    fn load_time_index_entry(&mut self, first: u64, interval: u64) -> Result<(), RestoreError> {
         let rises = self
             .time_index
             .back()
-            .is_none_or(|(f, q)| *f < first && *q < quantum);
+            .is_none_or(|(f, q)| *f < first && *q < interval);
         if !(rises && (1..self.next).contains(&first)) {
             return Err(RestoreError::Row("time"));
         }
-        self.time_index.push_back((first, quantum));
+        self.time_index.push_back((first, interval));
         Ok(())
     }
 
     fn load_tail(&mut self, position: u64, record: &Bytes) -> Result<(), RestoreError> {
         if self.tail.is_empty() {
-            if self.block_of(position).is_some() {
+            if self.block_start_of(position).is_some() {
                 return Err(RestoreError::Row("tail"));
             }
             self.tail_first = position;

@@ -179,11 +179,11 @@ mod tests {
     use super::*;
     use crate::proto::{Claimed, Done, Record};
 
-    fn t(ms: u64) -> Timestamp {
+    fn millis(ms: u64) -> Timestamp {
         Timestamp::from_millis(ms)
     }
 
-    fn done() -> Outcome {
+    fn done_outcome() -> Outcome {
         Outcome {
             kind: Some(outcome::Kind::Done(Done {})),
         }
@@ -197,17 +197,17 @@ mod tests {
     fn reordered_proposals_are_each_applied_once() {
         let mut r = ProposalDedup::default();
         for sequence in [2, 1, 3] {
-            assert!(is_new(&r.lookup(t(1), 9, sequence, 0)));
-            r.cache_outcomes(9, sequence, &[done()]);
+            assert!(is_new(&r.lookup(millis(1), 9, sequence, 0)));
+            r.cache_outcomes(9, sequence, &[done_outcome()]);
         }
         for sequence in [1, 2, 3] {
-            let ProposalStatus::Duplicate(outcomes) = r.lookup(t(2), 9, sequence, 0) else {
+            let ProposalStatus::Duplicate(outcomes) = r.lookup(millis(2), 9, sequence, 0) else {
                 panic!()
             };
-            assert_eq!(outcomes, [done()]);
+            assert_eq!(outcomes, [done_outcome()]);
         }
-        assert!(is_new(&r.lookup(t(3), 9, 4, 2)));
-        let ProposalStatus::Duplicate(outcomes) = r.lookup(t(3), 9, 2, 2) else {
+        assert!(is_new(&r.lookup(millis(3), 9, 4, 2)));
+        let ProposalStatus::Duplicate(outcomes) = r.lookup(millis(3), 9, 2, 2) else {
             panic!()
         };
         assert!(outcomes.is_empty(), "already acknowledged");
@@ -216,14 +216,14 @@ mod tests {
     #[test]
     fn only_idle_proposers_are_evicted() {
         let mut r = ProposalDedup::default();
-        r.lookup(t(0), 1, 1, 0);
-        r.cache_outcomes(1, 1, &[done()]);
-        r.lookup(t(0), 2, 1, 0);
-        r.cache_outcomes(2, 1, &[done()]);
-        r.lookup(t(5), 2, 2, 0);
-        r.advance(t(PROPOSER_IDLE_MS_MAX - 1));
+        r.lookup(millis(0), 1, 1, 0);
+        r.cache_outcomes(1, 1, &[done_outcome()]);
+        r.lookup(millis(0), 2, 1, 0);
+        r.cache_outcomes(2, 1, &[done_outcome()]);
+        r.lookup(millis(5), 2, 2, 0);
+        r.advance(millis(PROPOSER_IDLE_MS_MAX - 1));
         assert_eq!(r.proposers.len(), 2);
-        r.advance(t(PROPOSER_IDLE_MS_MAX));
+        r.advance(millis(PROPOSER_IDLE_MS_MAX));
         assert_eq!(r.proposers.keys().collect::<Vec<_>>(), [&2]);
     }
 

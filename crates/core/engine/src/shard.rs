@@ -22,7 +22,7 @@ use queue::{ShardQueue, Side};
 
 /// Records that arrive within this interval expire together. A year of retention needs half a million time index
 /// entries.
-const EXPIRY_QUANTUM_MS: u64 = 60_000;
+const EXPIRY_INTERVAL_MS: u64 = 60_000;
 
 /// Key prefixes (sections) that identify the kinds of a shard's snapshot rows, in addition to those of its log.
 pub(crate) const SECTION_SHARD: u8 = 0x01;
@@ -59,7 +59,7 @@ impl Shard {
         let queues = config.queues.iter();
         let queues = queues.map(|queue| (queue.queue, ShardQueue::new(*queue)));
         Self {
-            log: Log::with_quantum(QueueId(config.log), EXPIRY_QUANTUM_MS),
+            log: Log::with_expiry_interval(QueueId(config.log), EXPIRY_INTERVAL_MS),
             queues: queues.collect(),
             config,
             tier: ShardTier::default(),
@@ -132,7 +132,7 @@ impl Shard {
         let mut stored = 0;
         for new in records {
             let bytes = (new.data.len() + new.partition_key.len()) as u64;
-            if !self.try_admit(bytes) {
+            if !self.try_acquire_capacity(bytes) {
                 positions.push(0);
                 continue;
             }
@@ -173,7 +173,7 @@ impl Shard {
         }
     }
 
-    fn try_admit(&mut self, bytes: u64) -> bool {
+    fn try_acquire_capacity(&mut self, bytes: u64) -> bool {
         let (records_max, bytes_max) = (self.config.records_per_s, self.config.bytes_per_s);
         if records_max == 0 && bytes_max == 0 {
             return true;
@@ -280,7 +280,7 @@ mod tests {
 
     const DAY_MS: u64 = 86_400_000;
 
-    fn t(ms: u64) -> Timestamp {
+    fn millis(ms: u64) -> Timestamp {
         Timestamp::from_millis(ms)
     }
 
@@ -302,7 +302,7 @@ mod tests {
             data: vec![7; bytes - 1].into(),
             trace: Default::default(),
         });
-        shard.put(t(at_ms), records.collect(), fx).positions
+        shard.put(millis(at_ms), records.collect(), fx).positions
     }
 
     #[test]
@@ -316,15 +316,15 @@ mod tests {
             closed: true,
             ..shard.config.clone()
         };
-        shard.configure(t(6), closing.clone(), &mut fx);
-        let rejected = shard.put(t(7), vec![NewRecord::default()], &mut fx);
+        shard.configure(millis(6), closing.clone(), &mut fx);
+        let rejected = shard.put(millis(7), vec![NewRecord::default()], &mut fx);
         assert!(rejected.closed && rejected.positions.is_empty());
         let opening = ShardConfig {
             version: 3,
             closed: false,
             ..closing
         };
-        shard.configure(t(8), opening, &mut fx);
+        shard.configure(millis(8), opening, &mut fx);
         assert!(shard.view().closed, "a closed shard stays closed");
         assert_eq!(shard.view().next, 3);
     }
@@ -352,17 +352,17 @@ mod tests {
         put(&mut shard, 1_000, &[200_000, 100_000], &mut fx);
         put(&mut shard, 61_000, &[10], &mut fx);
         assert_eq!(fx.sealed.len(), 1);
-        shard.advance(t(60_000 + DAY_MS - 1), &mut fx);
+        shard.advance(millis(60_000 + DAY_MS - 1), &mut fx);
         assert_eq!(shard.view().horizon, 1);
-        assert_eq!(shard.next_due(), Some(t(60_000 + DAY_MS)));
-        shard.advance(t(60_000 + DAY_MS), &mut fx);
+        assert_eq!(shard.next_due(), Some(millis(60_000 + DAY_MS)));
+        shard.advance(millis(60_000 + DAY_MS), &mut fx);
         assert_eq!((shard.view().horizon, shard.view().next), (3, 4));
         let block = BlockRef {
             queue: QueueId(3),
             first: 1,
         };
         assert_eq!(fx.dropped, [block]);
-        shard.advance(t(120_000 + DAY_MS), &mut fx);
+        shard.advance(millis(120_000 + DAY_MS), &mut fx);
         assert_eq!((shard.view().horizon, shard.next_due()), (4, None));
     }
 
@@ -371,11 +371,11 @@ mod tests {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         put(&mut shard, 1_000, &[10, 10], &mut fx);
         put(&mut shard, 130_000, &[10], &mut fx);
-        assert_eq!(shard.log.position_bounds_at(t(0)), (1, 3));
-        assert_eq!(shard.log.position_bounds_at(t(59_999)), (1, 3));
-        assert_eq!(shard.log.position_bounds_at(t(60_000)), (3, 3));
-        assert_eq!(shard.log.position_bounds_at(t(125_000)), (3, 4));
-        assert_eq!(shard.log.position_bounds_at(t(200_000)), (4, 4));
+        assert_eq!(shard.log.position_bounds_at(millis(0)), (1, 3));
+        assert_eq!(shard.log.position_bounds_at(millis(59_999)), (1, 3));
+        assert_eq!(shard.log.position_bounds_at(millis(60_000)), (3, 3));
+        assert_eq!(shard.log.position_bounds_at(millis(125_000)), (3, 4));
+        assert_eq!(shard.log.position_bounds_at(millis(200_000)), (4, 4));
     }
 
     #[test]

@@ -15,8 +15,8 @@ mod hidden;
 #[cfg(test)]
 mod invariants;
 mod ready;
+mod requeued;
 mod resolve;
-mod returned;
 mod rows;
 mod send_times;
 mod tenants;
@@ -28,21 +28,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use levada_types::{Timestamp, limits};
 
 use crate::command_context::{
-    CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
+    CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, ReceiveResult,
     exceeds_claim_limit,
 };
-use crate::log::{Log, quantum_of};
+use crate::log::{Log, epoch_second};
 use crate::proto::{
     DeleteResult, Hold, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
     VisibilityResult,
 };
 use crate::transfer::hash_u64;
 use crate::view::{Counts, MessageView};
-use delayed::Delayed;
-use returned::Returned;
+use delayed::DelayedMessages;
+use requeued::RequeuedMessages;
 use send_times::OriginalSendTimes;
 
-pub(crate) use ready::Ranges;
+pub(crate) use ready::PositionRanges;
 use ready::{PickedMessage, ReceiveHistory};
 use tenants::{TenantId, TenantQueues};
 
@@ -68,7 +68,7 @@ pub(crate) struct StandardQueue {
     claims: BTreeMap<u64, ClaimState>,
     /// (visibility deadline, position) of each in-flight message, earliest first.
     timers: BTreeSet<(Timestamp, u64)>,
-    delayed: Delayed,
+    delayed: DelayedMessages,
     /// The original send times of dead letters, which determine their expiry.
     send_times: OriginalSendTimes,
 }
@@ -116,9 +116,10 @@ impl StandardQueue {
         let tenant = self.tenants.tenant_of(&record.group);
         let position = context.log.append(record, context.at, context.effects);
         self.tenants.add(tenant, position, position + 1);
-        if quantum_of(sent_at) < quantum_of(context.at) {
-            self.send_times.trim(context.log.first_live_from());
-            self.send_times.push(quantum_of(sent_at), position, tenant);
+        if epoch_second(sent_at) < epoch_second(context.at) {
+            self.send_times.trim(context.log.live_lower_bound());
+            self.send_times
+                .push(epoch_second(sent_at), position, tenant);
         }
         context.wake(1);
     }
@@ -128,8 +129,8 @@ impl StandardQueue {
         &mut self,
         context: &mut CommandContext<'_>,
         receive: &Receive,
-    ) -> Received {
-        let mut received = Received::default();
+    ) -> ReceiveResult {
+        let mut received = ReceiveResult::default();
         let timeout_ms = receive
             .visibility_timeout_ms
             .unwrap_or(context.config.visibility_timeout_ms);
@@ -194,7 +195,7 @@ impl StandardQueue {
         for (position, claim) in &zero_timeout {
             let after = context.requeue_position(claim.history.receive_count);
             self.tenants
-                .return_message(claim.tenant, *position, claim.history, after);
+                .requeue_message(claim.tenant, *position, claim.history, after);
         }
         // A receive claims at most 10 messages, so the cast cannot truncate.
         context.wake(zero_timeout.len() as u32);
@@ -208,7 +209,7 @@ impl StandardQueue {
         receipt: &ReceiptRef,
     ) -> DeleteResult {
         let position = receipt.position;
-        if self.end_claim(context, position) || self.tenants.remove_returned(position) {
+        if self.end_claim(context, position) || self.tenants.remove_requeued(position) {
             context.mark_dead(position);
         }
         DeleteResult::Deleted
@@ -246,12 +247,12 @@ impl StandardQueue {
         self.timers.remove(&(claim.visible_at, position));
         if visible_at > context.at {
             claim.visible_at = visible_at;
-            claim.has_explicit_timeout = !change.is_renewal && context.format.has_renewals();
+            claim.has_explicit_timeout = !change.is_renewal && context.format.has_claim_renewals();
             self.timers.insert((visible_at, position));
         } else {
             let (tenant, history) = (claim.tenant, claim.history);
             self.claims.remove(&position);
-            self.tenants.return_message(
+            self.tenants.requeue_message(
                 tenant,
                 position,
                 history,
@@ -272,13 +273,13 @@ impl StandardQueue {
             if let Some(claim) = self.claims.remove(&position) {
                 let after = context.requeue_position(claim.history.receive_count);
                 self.tenants
-                    .return_message(claim.tenant, position, claim.history, after);
+                    .requeue_message(claim.tenant, position, claim.history, after);
                 woken += 1;
             }
         }
-        while let Some(run) = self.delayed.pop_due(context.at) {
-            self.tenants.end_delay(run.tenant, run.first, run.end);
-            woken += run.end - run.first;
+        while let Some(range) = self.delayed.pop_due(context.at) {
+            self.tenants.end_delay(range.tenant, range.first, range.end);
+            woken += range.end - range.first;
         }
         self.expire(context);
         context.wake(u32::try_from(woken).unwrap_or(u32::MAX));
@@ -292,12 +293,12 @@ impl StandardQueue {
             let from = context.log.expire_through(through, context.effects);
             self.remove_through(context, through, from);
         }
-        while let Some(run) = self.send_times.pop_expired(context.at, retention_ms) {
-            for position in run.first..run.end {
-                self.remove_message(context, position, run.tenant);
+        while let Some(range) = self.send_times.pop_expired(context.at, retention_ms) {
+            for position in range.first..range.end {
+                self.remove_message(context, position, range.tenant);
             }
         }
-        self.send_times.trim(context.log.first_live_from());
+        self.send_times.trim(context.log.live_lower_bound());
         let expired = before.saturating_sub(total(self.counts()));
         context.effects.add_expired(context.queue, expired);
     }
@@ -317,9 +318,10 @@ impl StandardQueue {
                 removed.push((position, position + 1));
             }
         }
-        for run in self.delayed.remove_through(through) {
-            self.tenants.remove_delayed(run.tenant, run.end - run.first);
-            removed.push((run.first, run.end));
+        for range in self.delayed.remove_through(through) {
+            self.tenants
+                .remove_delayed(range.tenant, range.end - range.first);
+            removed.push((range.first, range.end));
         }
         let Some(from) = from else { return };
         for (first, end) in removed {
@@ -347,11 +349,11 @@ impl StandardQueue {
         context: &mut CommandContext<'_>,
         positions: &std::ops::Range<u64>,
     ) {
-        for (due, run) in std::mem::take(&mut self.delayed).iter() {
-            if run.first < positions.end && positions.start < run.end {
-                self.tenants.end_delay(run.tenant, run.first, run.end);
+        for (due, range) in std::mem::take(&mut self.delayed).iter() {
+            if range.first < positions.end && positions.start < range.end {
+                self.tenants.end_delay(range.tenant, range.first, range.end);
             } else {
-                self.delayed.insert(due, run);
+                self.delayed.insert(due, range);
             }
         }
         for position in positions.clone() {

@@ -31,7 +31,7 @@ use crate::transfer::{OutboxKind, Transfers};
 use crate::view::ShardView;
 
 /// Messages that are published within this interval expire from the archive together, like the records of a shard.
-const EXPIRY_QUANTUM_MS: u64 = 60_000;
+const EXPIRY_INTERVAL_MS: u64 = 60_000;
 /// Publishes are rejected once a partition's outboxes hold this many items, which take about 100 bytes each on every
 /// replica. A single command may exceed the limit.
 pub(crate) const OUTBOX_ITEMS_MAX: usize = 500_000;
@@ -42,7 +42,7 @@ pub(crate) const SECTION_STATE: u8 = 0x01;
 pub(crate) const SECTION_REPLAYS: u8 = 0x06;
 pub(crate) const SECTION_DEDUPLICATION: u8 = 0x07;
 /// Replaces `SECTION_DEDUPLICATION` if any deduplication ID is stored with a hash of its group (format 6).
-const SECTION_TAGGED_DEDUPLICATION: u8 = 0x08;
+const SECTION_DEDUP_WITH_GROUPS: u8 = 0x08;
 const SECTION_FAN_OUTS: u8 = 0x09;
 
 /// The progress of a replay.
@@ -97,7 +97,7 @@ pub(crate) struct OutboxContext<'a> {
 impl Topic {
     pub(crate) fn new(config: TopicConfig) -> Self {
         Self {
-            log: Log::with_quantum(QueueId(config.topic), EXPIRY_QUANTUM_MS),
+            log: Log::with_expiry_interval(QueueId(config.topic), EXPIRY_INTERVAL_MS),
             config,
             archive_from: 1,
             deduplication: Deduplication::default(),
@@ -145,11 +145,11 @@ impl Topic {
     ) -> Published {
         self.deduplication.evict_expired(at);
         let scope = self.config.deduplicate_by_group.then_some(&*message.group);
-        let key = dedup::key_of(&message.deduplication, scope).filter(|_| self.config.fifo);
+        let key = dedup::dedup_key(&message.deduplication, scope).filter(|_| self.config.fifo);
         let across_scopes = format.deduplicates_topics_across_scopes();
         let mut first = key.and_then(|key| self.deduplication.first(&key));
         if first.is_none() && across_scopes {
-            first = self.deduplication.first_in_other_scope(
+            first = self.deduplication.find_in_other_scope(
                 &message.deduplication,
                 &message.group,
                 scope.is_some(),
@@ -174,7 +174,7 @@ impl Topic {
             };
             if across_scopes && scope.is_none() {
                 self.deduplication
-                    .insert_tagged(at, key, first, &message.group);
+                    .insert_with_group(at, key, first, &message.group);
             } else {
                 self.deduplication.insert(at, key, first);
             }
@@ -384,12 +384,12 @@ impl Topic {
             w.u64(u64::from(of.is_done));
         });
         let ids = &self.deduplication;
-        if ids.has_tags() {
+        if ids.has_group_hashes() {
             rows.put_all(
-                SECTION_TAGGED_DEDUPLICATION,
-                ids.tags().zip(ids.iter()),
-                |w, (tag, entry)| {
-                    w.u64(tag);
+                SECTION_DEDUP_WITH_GROUPS,
+                ids.group_hashes().zip(ids.iter()),
+                |w, (group_hash, entry)| {
+                    w.u64(group_hash);
                     Deduplication::write(w, entry);
                 },
             );
@@ -430,9 +430,10 @@ impl Topic {
                     self.deduplication.restore(&mut r)?;
                 }
             }
-            SECTION_TAGGED_DEDUPLICATION => {
+            SECTION_DEDUP_WITH_GROUPS => {
                 while !r.is_empty() {
-                    self.deduplication.restore_tagged(r.u64()?, &mut r)?;
+                    self.deduplication
+                        .restore_with_group_hash(r.u64()?, &mut r)?;
                 }
             }
             SECTION_FAN_OUTS => {
@@ -488,5 +489,5 @@ fn push_to_outbox(
     };
     let from = (log.queue(), position);
     out.transfers.push(partition, QueueId(to.queue), from, kind);
-    out.effects.add_outbox(partition);
+    out.effects.add_outbox_destination(partition);
 }

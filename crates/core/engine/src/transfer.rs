@@ -63,7 +63,7 @@ pub struct Shipment {
     /// The 1-based index of each published record in `deliver.shared`, by source log and position.
     shared: BTreeMap<(QueueId, u64), u32>,
     payload_bytes: usize,
-    arriving_bytes: usize,
+    destination_bytes: usize,
 }
 
 impl Shipment {
@@ -143,7 +143,7 @@ impl Shipment {
                 });
             }
         }
-        self.arriving_bytes += match transfer.shared.checked_sub(1) {
+        self.destination_bytes += match transfer.shared.checked_sub(1) {
             Some(index) => {
                 let shared = self.deliver.shared.get(index as usize);
                 shared.map_or(0, |record| record.payload.len()) + transfer.suffix.len()
@@ -168,8 +168,8 @@ impl Shipment {
     }
 
     /// The payload bytes that the destination will store. A shared record counts once for each item that refers to it.
-    pub fn arriving_bytes(&self) -> usize {
-        self.arriving_bytes
+    pub fn destination_bytes(&self) -> usize {
+        self.destination_bytes
     }
 
     /// The sequence number of the last outbox item in the shipment; 0 if it is empty.
@@ -191,7 +191,7 @@ pub(crate) fn queue_copy_of_published(record: &Record, queue: u64, suffix: &Byte
         [&record.payload[..], suffix].concat().into()
     };
     Record {
-        message_id: id_of_copy(&record.message_id, queue),
+        message_id: message_id_of_copy(&record.message_id, queue),
         payload,
         group: record.group.clone(),
         deduplication: record.deduplication.clone(),
@@ -202,7 +202,7 @@ pub(crate) fn queue_copy_of_published(record: &Record, queue: u64, suffix: &Byte
 
 /// The ID of a published message's copy in a queue. It has the form of a version 4 UUID, and is the same for every
 /// retry.
-fn id_of_copy(message_id: &[u8], queue: u64) -> Bytes {
+fn message_id_of_copy(message_id: &[u8], queue: u64) -> Bytes {
     let hash = Sha256::new()
         .chain_update(message_id)
         .chain_update(queue.to_be_bytes())
@@ -301,17 +301,17 @@ impl Transfers {
     }
 
     /// Drops every item whose record is in the log of `queue`.
-    pub(crate) fn drop_source(&mut self, queue: QueueId) {
-        self.drop_records(queue, &(0..u64::MAX));
+    pub(crate) fn drop_items_from(&mut self, queue: QueueId) {
+        self.drop_items_at(queue, &(0..u64::MAX));
     }
 
     /// The sequence number of the last item that was added to the outbox for partition `to`.
-    pub(crate) fn last_number(&self, to: PartitionId) -> u64 {
+    pub(crate) fn last_item_number(&self, to: PartitionId) -> u64 {
         self.outboxes.get(&to).map_or(0, |outbox| outbox.last)
     }
 
     /// Drops the items whose records are at these positions.
-    pub(crate) fn drop_records(&mut self, queue: QueueId, positions: &Range<u64>) {
+    pub(crate) fn drop_items_at(&mut self, queue: QueueId, positions: &Range<u64>) {
         for outbox in self.outboxes.values_mut() {
             let before = outbox.items.len();
             outbox
@@ -350,13 +350,13 @@ impl Transfers {
     }
 
     /// The log and position of every item's record.
-    pub(crate) fn sources(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+    pub(crate) fn record_positions(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
         let items = self.outboxes.values().flat_map(|o| &o.items);
         items.map(|item| (item.from_queue, item.position))
     }
 
     /// For each destination, the number up to which all items have been removed from the outbox.
-    pub(crate) fn acknowledged(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
+    pub(crate) fn acknowledged_through(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
         self.outboxes.iter().map(|(to, outbox)| {
             let first = outbox.items.front();
             (

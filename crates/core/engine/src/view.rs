@@ -30,7 +30,7 @@ pub struct QueueView {
     /// Total messages ever accepted. The difference between two readings gives the send rate.
     pub accepted: u64,
     /// Whether the in-flight limit is reached. A receive then returns `over_limit` (standard) or no messages (FIFO).
-    pub in_flight_full: bool,
+    pub at_in_flight_limit: bool,
     pub(crate) claimable: bool,
 }
 

@@ -38,7 +38,7 @@ const CATCH_UP_DELAY_MAX: Duration = Duration::from_millis(100);
 /// The first delay between attempts to catch up. It is short, because a single node elects itself within milliseconds.
 const CATCH_UP_DELAY_MIN: Duration = Duration::from_millis(2);
 /// The interval at which the node checks its own readiness.
-const READINESS_INTERVAL: Duration = Duration::from_secs(1);
+const READINESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between checks for diverged data: a quarantined directory with writes that the cluster lacks.
 const DIVERGED_DATA_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -55,7 +55,7 @@ pub(crate) fn start(
     router.supervise("disk-health", &disk, |(router, log)| {
         watch_disk(router, log)
     });
-    if router.members().peers().roster().is_checked() {
+    if router.members().peers().roster().has_timeline() {
         router.supervise("timelines", &disk, |(router, log)| {
             store_timelines(router.members().peers().clone(), log)
         });
@@ -132,7 +132,7 @@ fn start_scrubbers(options: &NodeOptions, node: &Node) {
 async fn check_readiness((cluster, readiness): (Cluster, Readiness)) {
     loop {
         cluster.record_readiness(readiness.ready());
-        tokio::time::sleep(READINESS_INTERVAL).await;
+        tokio::time::sleep(READINESS_CHECK_INTERVAL).await;
     }
 }
 
@@ -177,7 +177,10 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
     }
     // The node serves clients from now on, so replicas that move here later are limited to the repair rate.
     let bytes_per_s = u64::from(repair.mib_per_sec) << 20;
-    router.replicas().receive_limit.limit_moves(bytes_per_s);
+    router
+        .replicas()
+        .receive_limit
+        .set_move_rate_limit(bytes_per_s);
     caught_up.store(true, Ordering::Relaxed);
 }
 

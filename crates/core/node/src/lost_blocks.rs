@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use levada_broker::{PEEKED_MAX, Queue};
+use levada_broker::{PEEK_MESSAGES_MAX, Queue};
 use levada_engine::Selection;
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_types::AccountId;
@@ -44,13 +44,13 @@ async fn peek_marks_only_the_messages_of_a_lost_block_as_unreadable() {
     assert_eq!(blocks.len(), 1, "{blocks:?}");
     let none = BTreeMap::new();
     let whole = broker
-        .peek(&queue, Selection::Available, &none, PEEKED_MAX)
+        .peek(&queue, Selection::Available, &none, PEEK_MESSAGES_MAX)
         .await
         .unwrap();
     assert!(whole.messages.iter().all(|m| m.record.is_some()));
     node.storage.blocks.drop_block(blocks[0]);
     let peek = broker
-        .peek(&queue, Selection::Available, &none, PEEKED_MAX)
+        .peek(&queue, Selection::Available, &none, PEEK_MESSAGES_MAX)
         .await
         .unwrap();
     let positions: Vec<u64> = peek.messages.iter().map(|m| m.position).collect();

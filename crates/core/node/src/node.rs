@@ -73,12 +73,12 @@ impl Node {
     }
 
     /// Registers a callback for how long each account's deliveries have waited for memory, which `levada doctor` shows.
-    pub fn report_memory_waits(&self, read: levada_cluster::ReadMemoryWaits) {
+    pub fn report_memory_waits(&self, read: levada_cluster::MemoryWaitsCallback) {
         self.cluster.report_memory_waits(read);
     }
 
     /// Registers a callback that describes the time zone database, for `levada doctor`.
-    pub fn report_time_zones(&self, read: levada_cluster::ReadTimeZones) {
+    pub fn report_time_zones(&self, read: levada_cluster::TimeZonesCallback) {
         self.cluster.report_time_zones(read);
     }
 
@@ -140,7 +140,7 @@ impl Node {
             let _ = route.health().wait_for(|healthy| *healthy).await;
         }
         self.replicas().clock().wait_until_known().await;
-        self.broker.wait_created().await;
+        self.broker.wait_cluster_created().await;
         while self.router.catch_up_catalog().await.is_err() {
             tracing::info!("waiting for the metadata partition (catalog) to have a leader");
         }
@@ -164,9 +164,9 @@ impl Node {
     /// Transfers leadership to other nodes, then stops. Acknowledged writes are already on disk.
     #[boxed]
     pub async fn shutdown(self) {
-        self.router.leave();
+        self.router.begin_shutdown();
         self.router.waiters().wake_all();
-        self.router.finish_releases().await;
+        self.router.wait_for_claim_releases().await;
         transfer_all_leadership(&self.router).await;
         self.router.replicas().shutdown().await;
         self.stop.cancel();

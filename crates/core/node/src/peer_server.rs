@@ -14,13 +14,13 @@ use levada_types::PartitionId;
 
 /// Dispatches peer requests. Until the node belongs to a cluster, `router` is empty and only the bootstrap methods are
 /// served.
-pub(crate) struct Handler {
+pub(crate) struct PeerDispatcher {
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) peers: Peers,
     pub(crate) router: OnceLock<Router>,
 }
 
-impl Handler {
+impl PeerDispatcher {
     fn router_for_caller(&self, from: Caller) -> Result<Router, RemoteError> {
         let router = self
             .router
@@ -40,7 +40,7 @@ impl Handler {
     }
 }
 
-impl PeerHandler for Handler {
+impl PeerHandler for PeerDispatcher {
     fn peers(&self) -> Option<Peers> {
         Some(self.peers.clone())
     }
@@ -54,13 +54,13 @@ impl PeerHandler for Handler {
     ) -> BoxFuture<'static, Result<Bytes, RemoteError>> {
         if matches!(
             method,
-            method::HELLO | method::ADOPT | method::JOIN | method::MEMBERSHIP_STATUS
+            method::HELLO | method::ADOPT_MEMBER | method::JOIN | method::MEMBERSHIP_STATUS
         ) {
             let (bootstrap, router) = (self.bootstrap.clone(), self.router.get().cloned());
             return async move {
                 match method {
                     method::HELLO => bootstrap.handle_hello(),
-                    method::ADOPT => bootstrap.handle_adopt(body),
+                    method::ADOPT_MEMBER => bootstrap.handle_adopt(body),
                     method::MEMBERSHIP_STATUS => handle_membership_status(router.as_ref(), body),
                     _ => handle_join(&bootstrap, router.as_ref(), body).await,
                 }

@@ -61,7 +61,7 @@ impl Readiness {
             .iter()
             .filter(|r| !r.is_healthy() || self.leads_without_quorum(r));
         let leaderless: Vec<PartitionId> = leaderless.map(|r| r.partition()).collect();
-        if self.router.is_leaving() {
+        if self.router.is_shutting_down() {
             return Err("this node is shutting down".into());
         }
         self.check_local_faults()?;

@@ -49,13 +49,15 @@ pub(crate) fn anonymous_peers(environment: &Environment, cluster: u64) -> Peers 
 
 /// Waits for the other members to have a majority, and then quarantines a fenced node's data. There is no timeout,
 /// because members may be down for long.
-pub(crate) async fn replace_fenced(
+pub(crate) async fn replace_fenced_data(
     environment: &Environment,
     options: &NodeOptions,
     mut node: FencedNode,
 ) -> Result<(), StartError> {
     tracing::error!("{}", node.fenced.reason);
-    (environment.on_start_phase)(StartPhase::Fenced(rejoin::waiting_message(&node.fenced)));
+    (environment.on_start_phase)(StartPhase::Fenced(rejoin::fenced_node_message(
+        &node.fenced,
+    )));
     let dir = reopen_data_dir(&options.data_dir).await;
     let dir = dir.ok_or_else(|| StartError::DataDir(CANNOT_OPEN_MESSAGE.to_owned()))?;
     let peers = anonymous_peers(environment, node.cluster);
@@ -73,7 +75,7 @@ pub(crate) async fn replace_fenced(
     result.map_err(|e| StartError::DataDir(format!("failed to move the outdated data aside: {e}")))
 }
 
-pub(crate) async fn replace_damaged(
+pub(crate) async fn replace_damaged_data(
     environment: &Environment,
     options: &NodeOptions,
     damage: String,

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use levada_broker::Broker;
 use levada_cluster::{
-    Bootstrap, Cluster, Membership, StartError, removal_message, start_timeline, wait_for_verdicts,
+    Bootstrap, Cluster, Membership, StartError, removal_message, start_timeline,
+    wait_for_peer_verification,
 };
 use levada_placement::REPLICATION_FACTOR;
 use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
@@ -25,9 +26,9 @@ use crate::background;
 use crate::environment::{Environment, StorePaths, Stores, storage_error};
 use crate::node::{Node, Storage};
 use crate::options::NodeOptions;
-use crate::peer_server::Handler;
+use crate::peer_server::PeerDispatcher;
 use crate::readiness::Readiness;
-use crate::replace_data::{FencedNode, anonymous_peers, replace_damaged, replace_fenced};
+use crate::replace_data::{FencedNode, anonymous_peers, replace_damaged_data, replace_fenced_data};
 use crate::start_phase::StartPhase;
 
 /// A leader that sends nothing for this long is suspected to have failed. The timeout is shorter than the leader lease,
@@ -53,9 +54,11 @@ pub(crate) async fn start(
 ) -> Result<Node, StartError> {
     match start_once(environment, &options).await {
         Ok(node) => return Ok(node),
-        Err(StartFailure::Fenced(node)) => replace_fenced(environment, &options, *node).await?,
+        Err(StartFailure::Fenced(node)) => {
+            replace_fenced_data(environment, &options, *node).await?
+        }
         Err(StartFailure::Failed(StartError::Damaged(damage))) if !options.members.is_empty() => {
-            replace_damaged(environment, &options, damage).await?;
+            replace_damaged_data(environment, &options, damage).await?;
         }
         Err(StartFailure::Failed(error)) => return Err(error),
     }
@@ -67,9 +70,9 @@ pub(crate) async fn start(
 }
 
 /// The components that a node needs before it belongs to a cluster.
-struct EarlyComponents {
+struct BootstrapComponents {
     bootstrap: Arc<Bootstrap>,
-    handler: Arc<Handler>,
+    handler: Arc<PeerDispatcher>,
     peers: Peers,
     stores: Stores,
     is_encrypted: bool,
@@ -83,7 +86,7 @@ async fn start_once(
     environment: &Environment,
     options: &NodeOptions,
 ) -> Result<Node, StartFailure> {
-    let early = open_early_components(environment, options).await?;
+    let early = open_bootstrap_components(environment, options).await?;
     let open = async {
         let (cluster, membership) = become_member(environment, options, &early).await?;
         let opened = open_node(environment, &early, cluster, &membership, options).await?;
@@ -91,7 +94,7 @@ async fn start_once(
     };
     let (opened, membership) = match open.await {
         Ok(opened) => opened,
-        Err(error) => return Err(close(early, error).await),
+        Err(error) => return Err(abort_start(early, error).await),
     };
     let (broker, cluster, router) = &opened;
     // Cannot fail: the router is set only here.
@@ -116,7 +119,7 @@ async fn start_once(
 async fn become_member(
     environment: &Environment,
     options: &NodeOptions,
-    early: &EarlyComponents,
+    early: &BootstrapComponents,
 ) -> Result<(u64, Membership), StartFailure> {
     let (bootstrap, roster) = (&early.bootstrap, early.peers.roster());
     let on_phase = &environment.on_start_phase;
@@ -130,7 +133,7 @@ async fn become_member(
     if membership.fenced.is_none() || options.members.is_empty() {
         membership = bootstrap.check_address(membership, &anonymous).await?;
     }
-    if membership.fenced.is_none() && roster.is_checked() {
+    if membership.fenced.is_none() && roster.has_timeline() {
         roster.set_members(membership.members());
         let on_divergence = || {
             tracing::error!("{}", StartPhase::Diverged);
@@ -138,8 +141,8 @@ async fn become_member(
         };
         tokio::select! {
             biased;
-            error = bootstrap.find_duplicate(&anonymous) => return Err(error.into()),
-            () = wait_for_verdicts(&early.peers, &on_divergence) => {}
+            error = bootstrap.detect_duplicate_node(&anonymous) => return Err(error.into()),
+            () = wait_for_peer_verification(&early.peers, &on_divergence) => {}
         }
         if let Some(reason) = roster.fence_reason() {
             let fenced = bootstrap.record_fence(reason);
@@ -161,7 +164,7 @@ async fn become_member(
 }
 
 /// Cleans up after a failed start: releases the peer port and the data directory, and returns `error` unchanged.
-async fn close(early: EarlyComponents, error: StartFailure) -> StartFailure {
+async fn abort_start(early: BootstrapComponents, error: StartFailure) -> StartFailure {
     early.stop.cancel();
     if early.server.await.is_err() {
         tracing::warn!("the peer listener did not stop cleanly");
@@ -190,10 +193,10 @@ async fn open_directory(
 
 /// Opens the directory, the stores and then the peer port. The order matters, because every peer handshake includes
 /// this node's timeline, which is read from the log.
-async fn open_early_components(
+async fn open_bootstrap_components(
     environment: &Environment,
     options: &NodeOptions,
-) -> Result<EarlyComponents, StartError> {
+) -> Result<BootstrapComponents, StartError> {
     let dir = open_directory(environment, options).await?;
     let stored = Membership::from_node_file(dir.node())
         .map_err(|e| StartError::DataDir(format!("{}: {e}", dir.path().display())))?;
@@ -231,7 +234,7 @@ async fn open_early_components(
     let peers = Peers::with_roster(roster, peer_options);
     let address = options.peers_address.clone();
     let bootstrap = Arc::new(Bootstrap::new(address, peers.clone(), dir, identity));
-    let handler = Arc::new(Handler {
+    let handler = Arc::new(PeerDispatcher {
         bootstrap: bootstrap.clone(),
         peers: peers.clone(),
         router: OnceLock::new(),
@@ -239,7 +242,7 @@ async fn open_early_components(
     let stop = CancellationToken::new();
     let address = options.peers_listen.filter(|_| membership.fenced.is_none());
     let server = listen(environment, address, handler.clone(), stop.clone()).await?;
-    Ok(EarlyComponents {
+    Ok(BootstrapComponents {
         bootstrap,
         handler,
         peers,
@@ -254,7 +257,7 @@ async fn open_early_components(
 async fn listen(
     environment: &Environment,
     address: Option<SocketAddr>,
-    handler: Arc<Handler>,
+    handler: Arc<PeerDispatcher>,
     stop: CancellationToken,
 ) -> Result<JoinHandle<()>, StartError> {
     let Some(address) = address else {
@@ -275,7 +278,7 @@ async fn listen(
 
 async fn open_node(
     environment: &Environment,
-    early: &EarlyComponents,
+    early: &BootstrapComponents,
     cluster: u64,
     membership: &Membership,
     options: &NodeOptions,
@@ -357,7 +360,7 @@ async fn open_replicas(
     membership: &Membership,
     is_new: bool,
 ) -> Result<(), StartError> {
-    let is_known = router.is_created();
+    let is_known = router.is_cluster_created();
     let is_initial_member = membership.founder || is_new;
     let uses_replica_sets = membership.joined && membership.members.len() > REPLICATION_FACTOR;
     let all = !is_known && is_initial_member && !uses_replica_sets;

@@ -30,7 +30,7 @@ pub fn preferred_leader(
 
 /// The preferred leader among a partition's replica set (`nodes`): the node that an operator chose, else the default
 /// leader (`first`), else another eligible node.
-pub fn leader_of_set(
+pub fn preferred_leader_in_set(
     nodes: &[NodeId],
     first: NodeId,
     ineligible: &BTreeSet<NodeId>,
@@ -76,7 +76,7 @@ mod tests {
         let nodes = [1, 2, 3].map(NodeId);
         let leader = |ineligible: &[u64], requested_leader: Option<u64>| {
             let ineligible = ineligible.iter().copied().map(NodeId).collect();
-            let leader = leader_of_set(
+            let leader = preferred_leader_in_set(
                 &nodes,
                 NodeId(2),
                 &ineligible,

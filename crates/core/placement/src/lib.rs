@@ -11,10 +11,10 @@ mod plan;
 mod replica_sets;
 mod replication;
 
-pub use leaders::{leader_of_set, preferred_leader};
+pub use leaders::{preferred_leader, preferred_leader_in_set};
 pub use liveness::{FailureDetector, Liveness, Observation, Observations};
 pub use load_balance::{LeaderSwap, LoadBalancer, Workload};
 pub use partition_choice::{AvailablePartition, choose_partitions};
-pub use plan::{Blocked, ObservedState, Plan, RowVersions, VoterStatus, replica_set};
+pub use plan::{CatalogVersions, ObservedState, Plan, RepairError, VoterStatus, replica_set};
 pub use replica_sets::{Candidate, ReplicaSets, plan, plan_leaders};
 pub use replication::{CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR};

@@ -177,14 +177,14 @@ fn downtime(observer: &Observations, node: NodeId) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    const DELAY: Option<Duration> = Some(Duration::from_secs(60));
+    const REPAIR_DELAY: Option<Duration> = Some(Duration::from_secs(60));
 
     struct Cluster([FailureDetector; 5]);
 
     impl Cluster {
         fn new(delay: Option<Duration>) -> Self {
             let mut cluster = Self(std::array::from_fn(|_| FailureDetector::new(delay)));
-            cluster.run_without(1, &[]);
+            cluster.run_with_nodes_down(1, &[]);
             cluster
         }
 
@@ -199,7 +199,7 @@ mod tests {
             }
         }
 
-        fn run_without(&mut self, secs: u64, down: &[u64]) {
+        fn run_with_nodes_down(&mut self, secs: u64, down: &[u64]) {
             for _ in 0..secs {
                 self.probe_all(1, &|a, b| !down.contains(&a) && !down.contains(&b));
             }
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn unreachable_member_goes_through_down_dead_and_returning_states() {
-        let mut cluster = Cluster::new(DELAY);
+        let mut cluster = Cluster::new(REPAIR_DELAY);
         let steps: [(u64, &[u64], _); 7] = [
             (5, &[4], None),
             (55, &[4], Some(Liveness::Down)),
@@ -223,7 +223,7 @@ mod tests {
             (15, &[], None),
         ];
         for (secs, down, expected) in steps {
-            cluster.run_without(secs, down);
+            cluster.run_with_nodes_down(secs, down);
             assert_eq!(
                 cluster.last_member_liveness(),
                 expected,
@@ -234,17 +234,17 @@ mod tests {
 
     #[test]
     fn repeated_short_outages_do_not_make_a_member_dead() {
-        let mut cluster = Cluster::new(DELAY);
+        let mut cluster = Cluster::new(REPAIR_DELAY);
         for _ in 0..5 {
-            cluster.run_without(50, &[4]);
+            cluster.run_with_nodes_down(50, &[4]);
             assert_eq!(cluster.last_member_liveness(), Some(Liveness::Down));
-            cluster.run_without(1, &[]);
+            cluster.run_with_nodes_down(1, &[]);
         }
     }
 
     #[test]
     fn minority_cannot_declare_a_member_dead() {
-        let mut cluster = Cluster::new(DELAY);
+        let mut cluster = Cluster::new(REPAIR_DELAY);
         for _ in 0..200 {
             cluster.probe_all(1, &|a, b| a.max(b) != 4 || a.min(b) > 1);
         }
@@ -253,28 +253,28 @@ mod tests {
 
     #[test]
     fn time_while_observer_is_isolated_or_suspended_is_not_counted_as_downtime() {
-        let mut cluster = Cluster::new(DELAY);
-        cluster.run_without(200, &[0, 1, 2, 3, 4]);
+        let mut cluster = Cluster::new(REPAIR_DELAY);
+        cluster.run_with_nodes_down(200, &[0, 1, 2, 3, 4]);
         cluster.probe_all(3_600, &|a, b| a.max(b) != 4);
-        cluster.run_without(2, &[4]);
+        cluster.run_with_nodes_down(2, &[4]);
         assert_eq!(cluster.last_member_liveness(), None);
     }
 
     #[test]
     fn rolling_restart_of_observers_does_not_reset_the_repair_delay() {
-        let mut cluster = Cluster::new(DELAY);
+        let mut cluster = Cluster::new(REPAIR_DELAY);
         for node in 0..4 {
-            cluster.run_without(15, &[4]);
-            cluster.0[node] = FailureDetector::new(DELAY);
+            cluster.run_with_nodes_down(15, &[4]);
+            cluster.0[node] = FailureDetector::new(REPAIR_DELAY);
         }
-        cluster.run_without(6, &[4]);
+        cluster.run_with_nodes_down(6, &[4]);
         assert_eq!(cluster.last_member_liveness(), Some(Liveness::Dead));
     }
 
     #[test]
     fn no_member_is_dead_while_repair_is_disabled() {
         let mut cluster = Cluster::new(None);
-        cluster.run_without(1_000, &[4]);
+        cluster.run_with_nodes_down(1_000, &[4]);
         assert_eq!(cluster.last_member_liveness(), Some(Liveness::Down));
     }
 }

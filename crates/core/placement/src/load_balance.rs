@@ -46,14 +46,14 @@ pub struct LeaderSwap {
 pub struct LoadBalancer {
     overloaded_node: Option<NodeId>,
     busy_checks: u32,
-    cooldown: u32,
+    cooldown_checks_left: u32,
 }
 
 impl LoadBalancer {
     /// Checks the load once. Returns a swap if one is due.
     pub fn check(&mut self, workload: &Workload<'_>) -> Option<LeaderSwap> {
-        if self.cooldown > 0 {
-            self.cooldown -= 1;
+        if self.cooldown_checks_left > 0 {
+            self.cooldown_checks_left -= 1;
             return None;
         }
         let busiest = workload.overloaded_node();
@@ -67,7 +67,7 @@ impl LoadBalancer {
             .filter(|_| self.busy_checks >= BUSY_CHECKS_MIN)
             .and_then(|node| workload.best_swap(node))?;
         *self = Self {
-            cooldown: COOLDOWN_CHECKS,
+            cooldown_checks_left: COOLDOWN_CHECKS,
             ..Self::default()
         };
         Some(swap)
@@ -79,7 +79,7 @@ impl Workload<'_> {
         self.loads.get(&partition).copied().unwrap_or(0)
     }
 
-    fn load_of(&self, node: NodeId) -> u64 {
+    fn node_load(&self, node: NodeId) -> u64 {
         let partitions = self.leaders.iter().filter(|(_, leader)| **leader == node);
         partitions.map(|(partition, _)| self.load(*partition)).sum()
     }
@@ -89,9 +89,9 @@ impl Workload<'_> {
         let loads = self
             .may_lead
             .iter()
-            .map(|node| (self.load_of(*node), *node));
+            .map(|node| (self.node_load(*node), *node));
         let (load, node) = loads.max()?;
-        let sum: u64 = self.may_lead.iter().map(|node| self.load_of(*node)).sum();
+        let sum: u64 = self.may_lead.iter().map(|node| self.node_load(*node)).sum();
         let mean = sum.checked_div(self.may_lead.len() as u64)?;
         (load >= BUSY_BYTES_PER_S_MIN && load > BUSY_LOAD_FACTOR * mean).then_some(node)
     }
@@ -99,7 +99,7 @@ impl Workload<'_> {
     /// The swap that minimizes the higher load of its two nodes, if the result is at least a quarter below the current
     /// load of `node`.
     fn best_swap(&self, node: NodeId) -> Option<LeaderSwap> {
-        let before = self.load_of(node);
+        let before = self.node_load(node);
         let can_lead = |partition: PartitionId, node: NodeId| {
             self.sets
                 .get(&partition)
@@ -120,7 +120,7 @@ impl Workload<'_> {
                 };
                 let (gives, gets) = (self.load(*busy), self.load(*quiet));
                 let mine = (before + gets).saturating_sub(gives);
-                let theirs = (self.load_of(*other) + gives).saturating_sub(gets);
+                let theirs = (self.node_load(*other) + gives).saturating_sub(gets);
                 (mine.max(theirs), swap)
             })
         });

@@ -12,7 +12,7 @@ use levada_engine::Catalog;
 use levada_engine::proto::{MembersChangeKind, PartitionRow, PlacePartitions, change_members};
 use levada_types::{NodeId, PartitionId};
 
-pub use self::repair::Blocked;
+pub use self::repair::RepairError;
 use crate::Liveness;
 use crate::replica_sets::{Candidate, ReplicaSets, plan, plan_leaders};
 use crate::replication::{CATALOG_VOTERS_MAX, REPLICATION_FACTOR};
@@ -23,13 +23,13 @@ const CONCURRENT_MOVES_MAX: usize = 2;
 /// The catalog versions that a plan was computed from. The catalog accepts the plan's rows only while these are
 /// current, because a stale row could name a node that has left.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct RowVersions {
+pub struct CatalogVersions {
     /// The version of the catalog's member list.
     pub members: u64,
     placement: u64,
 }
 
-impl RowVersions {
+impl CatalogVersions {
     /// The catalog's current versions.
     pub fn from_catalog(catalog: &Catalog) -> Self {
         Self {
@@ -73,7 +73,7 @@ pub struct ObservedState {
 #[derive(Clone)]
 pub struct Plan {
     /// The catalog versions that the plan was computed from.
-    pub versions: RowVersions,
+    pub versions: CatalogVersions,
     /// All cluster members. A placement row may list only these nodes.
     members: BTreeSet<NodeId>,
     /// The members that may have replicas.
@@ -120,7 +120,7 @@ impl Plan {
         let rows = partitions.iter().filter(|p| needs_row(p));
         let rows = rows.map(|p| (*p, catalog.placement_of(*p).cloned()));
         Some(Self {
-            versions: RowVersions::from_catalog(catalog),
+            versions: CatalogVersions::from_catalog(catalog),
             members: catalog.members().map(|m| NodeId(m.node)).collect(),
             candidates: candidates.collect(),
             rows: rows.collect(),
@@ -134,7 +134,7 @@ impl Plan {
     }
 
     /// Sets the default leaders of the partitions that have no row.
-    pub fn with_leaders(mut self, leader: impl Fn(PartitionId) -> Option<NodeId>) -> Self {
+    pub fn with_default_leaders(mut self, leader: impl Fn(PartitionId) -> Option<NodeId>) -> Self {
         let missing = self.rows.iter().filter(|(_, row)| row.is_none());
         self.default_leaders = missing
             .filter_map(|(p, _)| Some((*p, leader(*p)?)))
@@ -143,7 +143,7 @@ impl Plan {
     }
 
     /// Whether some partition has no placement row in the catalog yet.
-    pub fn lacks_rows(&self) -> bool {
+    pub fn lacks_placement_rows(&self) -> bool {
         self.rows.values().any(Option::is_none)
     }
 
@@ -195,8 +195,8 @@ impl Plan {
     }
 
     /// The placement rows to write next; empty if the plan is complete, or if replica moves must finish first.
-    pub fn next_rows(&self, report: &ObservedState) -> Vec<PartitionRow> {
-        let sets = if self.lacks_rows() {
+    pub fn next_placement_rows(&self, report: &ObservedState) -> Vec<PartitionRow> {
+        let sets = if self.lacks_placement_rows() {
             match self.initial_sets(report) {
                 Some(sets) => sets,
                 None => return Vec::new(),
@@ -347,7 +347,7 @@ mod tests {
             (partition, row)
         };
         Plan {
-            versions: RowVersions::default(),
+            versions: CatalogVersions::default(),
             members: (1..=members).map(NodeId).collect(),
             candidates: (1..=members).map(|n| (NodeId(n), candidate())).collect(),
             rows: rows.iter().enumerate().map(row).collect(),
@@ -375,7 +375,7 @@ mod tests {
     #[test]
     fn new_member_receives_one_replica_at_a_time() {
         let old: &[u64] = &[1, 2, 3];
-        let first = plan_of(4, &[None; 8]).next_rows(&report(4, &[old; 8]));
+        let first = plan_of(4, &[None; 8]).next_placement_rows(&report(4, &[old; 8]));
         assert_eq!(first.len(), 8);
         assert!(first.iter().all(|row| row.nodes == old && row.started));
         let target = plan_of(4, &[Some(old); 8]);
@@ -385,7 +385,7 @@ mod tests {
                 .unwrap_or_default()
                 .contains("replicas of 6")
         );
-        let next = target.next_rows(&report(4, &[old; 8]));
+        let next = target.next_placement_rows(&report(4, &[old; 8]));
         let moved: Vec<_> = next.iter().filter(|row| row.nodes != old).collect();
         assert_eq!(
             moved.len(),
@@ -398,7 +398,7 @@ mod tests {
     #[test]
     fn initial_placement_assigns_a_former_members_replicas_to_current_members() {
         let removed: &[u64] = &[1, 2, 9];
-        let first = plan_of(4, &[None; 4]).next_rows(&report(4, &[removed; 4]));
+        let first = plan_of(4, &[None; 4]).next_placement_rows(&report(4, &[removed; 4]));
         assert_eq!(first.len(), 4);
         for row in first {
             assert_eq!(row.nodes.len(), 3, "{row:?}");
@@ -416,7 +416,7 @@ mod tests {
         rows[..3].fill(Some(late));
         let plan = plan_of(3, &rows);
         assert!(plan.pending_work().is_some());
-        let next = plan.next_rows(&report(3, &[all; 5]));
+        let next = plan.next_placement_rows(&report(3, &[all; 5]));
         let was_late = |row: &&PartitionRow| row.partition <= 3;
         let repaired = next.iter().filter(was_late).filter(|row| row.nodes == all);
         assert_eq!(
@@ -431,7 +431,7 @@ mod tests {
         let old: &[u64] = &[1, 2, 3];
         let mut rows = [Some(old); 8];
         rows[0] = Some(&[1, 2, 4]);
-        let during_move = plan_of(4, &rows).next_rows(&report(4, &[old; 8]));
+        let during_move = plan_of(4, &rows).next_placement_rows(&report(4, &[old; 8]));
         assert!(
             during_move
                 .iter()
@@ -439,17 +439,17 @@ mod tests {
         );
         let mut down = report(4, &[old; 8]);
         down.up.remove(&NodeId(4));
-        let next = plan_of(4, &[Some(old); 8]).next_rows(&down);
+        let next = plan_of(4, &[Some(old); 8]).next_placement_rows(&down);
         assert!(next.iter().all(|row| row.nodes == old));
     }
 
     #[test]
     fn shrinking_replica_sets_is_not_limited_by_concurrent_moves() {
         let all: &[u64] = &[1, 2, 3, 4, 5];
-        let first = plan_of(5, &[None; 8]).next_rows(&report(5, &[all; 8]));
+        let first = plan_of(5, &[None; 8]).next_placement_rows(&report(5, &[all; 8]));
         assert!(first.iter().all(|row| row.nodes.len() == 3));
         let old: &[u64] = &[1, 2, 3];
-        let next = plan_of(2, &[Some(old); 8]).next_rows(&report(2, &[old; 8]));
+        let next = plan_of(2, &[Some(old); 8]).next_placement_rows(&report(2, &[old; 8]));
         assert_eq!(next.iter().filter(|row| row.nodes == [1, 2]).count(), 8);
     }
 
@@ -465,7 +465,7 @@ mod tests {
                 .unwrap_or_default()
                 .contains("is being created")
         );
-        assert!(plan.next_rows(&report(3, &[])).is_empty());
-        assert!(plan.next_rows(&report(3, &[set]))[0].started);
+        assert!(plan.next_placement_rows(&report(3, &[])).is_empty());
+        assert!(plan.next_placement_rows(&report(3, &[set]))[0].started);
     }
 }

@@ -34,14 +34,17 @@ pub fn plan(
             *counts.entry(*node).or_default() += 1;
         }
     }
-    let crowding = |set: &BTreeSet<NodeId>| crowding(candidates, set);
+    let zone_concentration = |set: &BTreeSet<NodeId>| zone_concentration(candidates, set);
     for set in sets.values_mut() {
         while set.len() > replica_count {
             let worst = set.iter().copied().min_by_key(|node| {
                 let mut without = set.clone();
                 without.remove(node);
                 let count = counts.get(node).copied().unwrap_or(0);
-                (crowding(&without), std::cmp::Reverse((count, *node)))
+                (
+                    zone_concentration(&without),
+                    std::cmp::Reverse((count, *node)),
+                )
             });
             let Some(worst) = worst else { break };
             set.remove(&worst);
@@ -55,7 +58,12 @@ pub fn plan(
                     let mut with = set.clone();
                     with.insert(**node);
                     let count = counts.get(node).copied();
-                    (!candidate.accepts_replicas, crowding(&with), count, **node)
+                    (
+                        !candidate.accepts_replicas,
+                        zone_concentration(&with),
+                        count,
+                        **node,
+                    )
                 })
                 .map(|(node, _)| *node);
             let Some(best) = best else { break };
@@ -66,8 +74,8 @@ pub fn plan(
     }
     let nodes: Vec<NodeId> = accepting_nodes(candidates).collect();
     balance_counts(&mut sets, &nodes, |set, from, to| {
-        let swapped = swap(set, from, to);
-        crowding(&swapped) <= crowding(set)
+        let swapped = replace_node(set, from, to);
+        zone_concentration(&swapped) <= zone_concentration(set)
     });
     sets
 }
@@ -124,7 +132,10 @@ fn accepting_nodes(candidates: &BTreeMap<NodeId, Candidate>) -> impl Iterator<It
 }
 
 /// How concentrated a replica set is in few zones: the sum of the squared replica counts per zone.
-pub(crate) fn crowding(candidates: &BTreeMap<NodeId, Candidate>, set: &BTreeSet<NodeId>) -> usize {
+pub(crate) fn zone_concentration(
+    candidates: &BTreeMap<NodeId, Candidate>,
+    set: &BTreeSet<NodeId>,
+) -> usize {
     let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
     for candidate in set.iter().filter_map(|node| candidates.get(node)) {
         *zones.entry(&candidate.zone).or_default() += 1;
@@ -132,7 +143,7 @@ pub(crate) fn crowding(candidates: &BTreeMap<NodeId, Candidate>, set: &BTreeSet<
     zones.values().map(|count| count * count).sum()
 }
 
-pub(crate) fn swap(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet<NodeId> {
+pub(crate) fn replace_node(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet<NodeId> {
     let mut swapped = set.clone();
     swapped.remove(&from);
     swapped.insert(to);
@@ -146,7 +157,7 @@ fn spread_across_zones(
     counts: &mut BTreeMap<NodeId, usize>,
 ) {
     loop {
-        let current = crowding(candidates, set);
+        let current = zone_concentration(candidates, set);
         let count = |node: &NodeId| counts.get(node).copied().unwrap_or(0);
         let best = set
             .iter()
@@ -155,7 +166,13 @@ fn spread_across_zones(
                     .filter(|to| !set.contains(to))
                     .map(|to| (*from, to))
             })
-            .map(|(from, to)| (crowding(candidates, &swap(set, from, to)), from, to))
+            .map(|(from, to)| {
+                (
+                    zone_concentration(candidates, &replace_node(set, from, to)),
+                    from,
+                    to,
+                )
+            })
             .filter(|(updated, ..)| *updated < current)
             .min_by_key(|(updated, from, to)| {
                 (
@@ -167,7 +184,7 @@ fn spread_across_zones(
                 )
             });
         let Some((_, from, to)) = best else { return };
-        *set = swap(set, from, to);
+        *set = replace_node(set, from, to);
         *counts.entry(from).or_default() -= 1;
         *counts.entry(to).or_default() += 1;
     }
@@ -233,7 +250,7 @@ fn balance_counts_once(
             }
             for (partition, from, to) in path {
                 if let Some(set) = sets.get_mut(&partition) {
-                    *set = swap(set, from, to);
+                    *set = replace_node(set, from, to);
                 }
             }
             return true;
@@ -303,12 +320,15 @@ mod tests {
             .collect()
     }
 
-    fn is_even(counts: &[usize]) -> bool {
+    fn is_balanced(counts: &[usize]) -> bool {
         counts.iter().max().unwrap_or(&0) - counts.iter().min().unwrap_or(&0) <= 1
     }
 
-    /// The lowest [`crowding`] that a replica set of these members can have.
-    fn least_crowding(members: &BTreeMap<NodeId, Candidate>, replica_count: usize) -> usize {
+    /// The lowest [`zone_concentration`] that a replica set of these members can have.
+    fn min_zone_concentration(
+        members: &BTreeMap<NodeId, Candidate>,
+        replica_count: usize,
+    ) -> usize {
         let mut free: BTreeMap<&str, usize> = BTreeMap::new();
         for member in members.values().filter(|member| member.accepts_replicas) {
             *free.entry(&member.zone).or_default() += 1;
@@ -335,12 +355,12 @@ mod tests {
 
     fn assert_optimal_placement(members: &BTreeMap<NodeId, Candidate>, sets: &ReplicaSets) {
         let replica_count = members.len().min(3);
-        let least = least_crowding(members, replica_count);
+        let least = min_zone_concentration(members, replica_count);
         for (partition, set) in sets {
             assert_eq!(set.len(), replica_count, "{partition}: {set:?}");
             assert!(set.iter().all(|node| members.contains_key(node)));
             assert_eq!(
-                crowding(members, set),
+                zone_concentration(members, set),
                 least,
                 "{partition}: {set:?} of {members:?}"
             );
@@ -350,7 +370,7 @@ mod tests {
         for zone in zones {
             let nodes = members.iter().filter(|(_, m)| m.zone == *zone);
             let counts = counts(sets, nodes.map(|(node, _)| *node));
-            assert!(is_even(&counts), "{zone}: {counts:?}");
+            assert!(is_balanced(&counts), "{zone}: {counts:?}");
         }
         assert_eq!(plan(members, sets, 3), *sets, "planning is idempotent");
     }
@@ -396,17 +416,17 @@ mod tests {
         ) {
             let mut members = members(&vec![0; count]);
             let before = plan(&members, &empty_sets(partitions), 3);
-            prop_assert!(is_even(&counts(&before, members.keys().copied())));
+            prop_assert!(is_balanced(&counts(&before, members.keys().copied())));
             members.insert(NodeId(99), Candidate { zone: "z0".into(), accepts_replicas: true });
             let joined = plan(&members, &before, 3);
-            prop_assert!(is_even(&counts(&joined, members.keys().copied())));
+            prop_assert!(is_balanced(&counts(&joined, members.keys().copied())));
             let newcomers = counts(&joined, std::iter::once(NodeId(99)))[0];
             prop_assert_eq!(move_count(&before, &joined), newcomers, "replicas move only to the new member");
             let removed = NodeId(left as u64 % count as u64 + 1);
             members.remove(&removed);
             let lost = counts(&joined, std::iter::once(removed))[0];
             let after = plan(&members, &joined, 3);
-            prop_assert!(is_even(&counts(&after, members.keys().copied())));
+            prop_assert!(is_balanced(&counts(&after, members.keys().copied())));
             if members.len() > 3 {
                 // The removed node's replicas move, and occasionally a few more to rebalance the rest.
                 prop_assert!(move_count(&joined, &after) <= lost + count, "{} of {}", move_count(&joined, &after), lost);
@@ -419,7 +439,7 @@ mod tests {
             let members = members(&labels);
             let sets = plan(&members, &empty_sets(partitions), 3);
             assert_optimal_placement(&members, &sets);
-            prop_assert!(is_even(&counts(&sets, members.keys().copied())));
+            prop_assert!(is_balanced(&counts(&sets, members.keys().copied())));
         }
 
         #[test]
@@ -434,7 +454,7 @@ mod tests {
                 leaders.values().filter(|leader| **leader == node).count()
             };
             let leader_counts: Vec<usize> = all.iter().map(|node| leader_count(&leaders, *node)).collect();
-            prop_assert!(is_even(&leader_counts), "{:?}", leader_counts);
+            prop_assert!(is_balanced(&leader_counts), "{:?}", leader_counts);
             prop_assert!(leaders.iter().all(|(p, leader)| sets[p].contains(leader)));
             prop_assert_eq!(&plan_leaders(&sets, &leaders, &all), &leaders);
             members.insert(NodeId(99), Candidate { zone: "z0".into(), accepts_replicas: true });

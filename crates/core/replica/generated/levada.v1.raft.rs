@@ -19,7 +19,7 @@ pub struct Vote {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Membership {
-    /// More than one during joint consensus.
+    /// The voter sets. There is more than one during joint consensus.
     #[prost(message, repeated, tag = "1")]
     pub configs: ::prost::alloc::vec::Vec<Voters>,
     /// the peer addresses of the voters and learners
@@ -140,7 +140,8 @@ pub struct TransferReply {
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
 }
-/// With `committed`, the leader ignores its lease, and reports whether its log has that entry.
+/// Requests the leader's read index. If `committed` is set, the leader does not rely on its lease, and also reports
+/// whether its log contains that entry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadIndexRequest {
     #[prost(message, optional, tag = "1")]

@@ -16,7 +16,7 @@ use prost::Message as _;
 use crate::proto;
 
 /// The term of a restored partition's last entry and vote. The first election starts a higher term.
-const FIRST_TERM: u64 = 1;
+const RESTORED_TERM: u64 = 1;
 
 /// The state of a partition at one applied entry. Its blocks stay pinned until this value is dropped.
 pub struct FrozenState {
@@ -51,7 +51,7 @@ pub fn write_restored_partition(
     checkpoints: &CheckpointStore,
 ) -> io::Result<()> {
     let last = proto::LogId {
-        term: FIRST_TERM,
+        term: RESTORED_TERM,
         node: node.0,
         index: applied_index,
     };
@@ -77,17 +77,22 @@ pub fn write_restored_partition(
         .save(partition, meta, &rows)
         .map_err(io::Error::other)?;
     let vote = proto::Vote {
-        term: FIRST_TERM,
+        term: RESTORED_TERM,
         node: node.0,
         committed: true,
     };
-    put(log, partition, StateKey::VOTE, vote.encode_to_vec())?;
-    put(log, partition, StateKey::PURGED, last.encode_to_vec())?;
+    put_log_state(log, partition, StateKey::VOTE, vote.encode_to_vec())?;
+    put_log_state(log, partition, StateKey::PURGED, last.encode_to_vec())?;
     log.purge_through(partition, applied_index + 1);
     Ok(())
 }
 
-fn put(log: &LogStore, partition: PartitionId, key: StateKey, value: Vec<u8>) -> io::Result<()> {
+fn put_log_state(
+    log: &LogStore,
+    partition: PartitionId,
+    key: StateKey,
+    value: Vec<u8>,
+) -> io::Result<()> {
     let (tx, rx) = sync_channel(1);
     let done = move |result| {
         // Cannot fail: the receiver waits below.

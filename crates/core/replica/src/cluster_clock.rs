@@ -36,7 +36,7 @@ pub struct ClockSample {
 
 /// Cluster time, wall clock and monotonic clock, as read at the latest adjustment.
 #[derive(Clone, Copy, Debug)]
-struct Anchor {
+struct LastAdjustment {
     cluster: Timestamp,
     wall: Timestamp,
     monotonic: Instant,
@@ -45,13 +45,13 @@ struct Anchor {
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
     /// None until this node has learned the cluster time.
-    anchor: Option<Anchor>,
+    last_adjustment: Option<LastAdjustment>,
     /// A single node is its own majority, and follows its wall clock immediately.
     is_single_node: bool,
     is_skewed: bool,
 }
 
-enum Reading {
+enum ClockReading {
     Unknown,
     /// The wall clock has jumped. Either the wall clock is wrong, or the machine was suspended and the contained
     /// cluster time is stale.
@@ -87,21 +87,21 @@ impl ClusterClock {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read(&self) -> Reading {
+    fn read(&self) -> ClockReading {
         let state = *self.lock();
         let wall = self.wall();
         if state.is_single_node {
-            return Reading::Verified(wall);
+            return ClockReading::Verified(wall);
         }
-        let Some(anchor) = state.anchor else {
-            return Reading::Unknown;
+        let Some(last_adjustment) = state.last_adjustment else {
+            return ClockReading::Unknown;
         };
-        let elapsed = anchor.monotonic.elapsed();
-        if distance_ms(wall, anchor.wall + elapsed) > CLOCK_JUMP_MS_MIN {
+        let elapsed = last_adjustment.monotonic.elapsed();
+        if distance_ms(wall, last_adjustment.wall + elapsed) > CLOCK_JUMP_MS_MIN {
             self.jumped.notify_one();
-            return Reading::Unverified(anchor.cluster + elapsed);
+            return ClockReading::Unverified(last_adjustment.cluster + elapsed);
         }
-        Reading::Verified(anchor.cluster + (wall - anchor.wall))
+        ClockReading::Verified(last_adjustment.cluster + (wall - last_adjustment.wall))
     }
 
     /// The machine's wall clock. It may be wrong, and it may jump.
@@ -112,8 +112,8 @@ impl ClusterClock {
     /// Cluster time; None until this node has learned it.
     pub fn now(&self) -> Option<Timestamp> {
         match self.read() {
-            Reading::Unknown => None,
-            Reading::Unverified(now) | Reading::Verified(now) => Some(now),
+            ClockReading::Unknown => None,
+            ClockReading::Unverified(now) | ClockReading::Verified(now) => Some(now),
         }
     }
 
@@ -124,10 +124,10 @@ impl ClusterClock {
 
     /// Cluster time for timestamping an entry. After a jump of the wall clock, returns `None` until a majority has been
     /// sampled.
-    pub fn verified(&self) -> Option<Timestamp> {
+    pub fn verified_now(&self) -> Option<Timestamp> {
         match self.read() {
-            Reading::Unknown | Reading::Unverified(_) => None,
-            Reading::Verified(now) => Some(now),
+            ClockReading::Unknown | ClockReading::Unverified(_) => None,
+            ClockReading::Verified(now) => Some(now),
         }
     }
 
@@ -166,15 +166,17 @@ impl ClusterClock {
     pub fn adjust(&self, members: usize, samples: &[ClockSample]) {
         let mut state = self.lock();
         let (wall, mut monotonic) = (self.wall(), Instant::now());
-        if let Some(anchor) = state.anchor {
+        if let Some(last_adjustment) = state.last_adjustment {
             // Timestamps are whole milliseconds. Carry the fraction over, so that rounding errors do not accumulate.
-            let remainder = (monotonic - anchor.monotonic).subsec_nanos() % 1_000_000;
+            let remainder = (monotonic - last_adjustment.monotonic).subsec_nanos() % 1_000_000;
             monotonic -= Duration::from_nanos(remainder.into());
         }
         let peer_time =
             |sample: &ClockSample| Some(sample.cluster_time? + sample.received.elapsed());
-        let current = match state.anchor {
-            Some(anchor) => Some(anchor.cluster + (monotonic - anchor.monotonic)),
+        let current = match state.last_adjustment {
+            Some(last_adjustment) => {
+                Some(last_adjustment.cluster + (monotonic - last_adjustment.monotonic))
+            }
             None if state.is_single_node => Some(wall),
             None => samples.iter().filter_map(peer_time).min(),
         };
@@ -187,12 +189,12 @@ impl ClusterClock {
             }
             (Some((from, to)), Some(current)) => current.min(to).max(from),
             (Some((from, to)), None) if to.millis_since(from) <= START_SPREAD_MS_MAX => from,
-            (None, Some(current)) if state.anchor.is_none() => current,
+            (None, Some(current)) if state.last_adjustment.is_none() => current,
             _ => return,
         };
         let tolerance_ms = SKEW_MS_MAX / if state.is_skewed { 2 } else { 1 };
         *state = State {
-            anchor: Some(Anchor {
+            last_adjustment: Some(LastAdjustment {
                 cluster,
                 wall,
                 monotonic,
@@ -212,14 +214,14 @@ fn majority_range(
     samples: &[ClockSample],
 ) -> Option<(Timestamp, Timestamp)> {
     /// Allows for the rounding of two timestamps down to milliseconds.
-    const ROUNDING: Duration = Duration::from_millis(2);
+    const ROUNDING_MARGIN: Duration = Duration::from_millis(2);
     let sorted = |bound: fn(&ClockSample) -> Timestamp| {
         let mut times: Vec<_> = samples.iter().map(bound).chain([own]).collect();
         times.sort_unstable();
         times.into_iter()
     };
     let from = sorted(|s| s.wall + s.received.elapsed()).nth_back(members / 2)?;
-    let to = sorted(|s| s.wall + s.sent.elapsed() + ROUNDING).nth(members / 2)?;
+    let to = sorted(|s| s.wall + s.sent.elapsed() + ROUNDING_MARGIN).nth(members / 2)?;
     Some((from, to))
 }
 
@@ -233,8 +235,8 @@ mod tests {
 
     use super::*;
 
-    const WEEK: u64 = 7 * 86_400_000;
-    const TRUE_TIME: u64 = 3_000 * WEEK;
+    const WEEK_MS: u64 = 7 * 86_400_000;
+    const TRUE_TIME_MS: u64 = 3_000 * WEEK_MS;
 
     fn clock(wall_ms: u64, members: usize) -> (ClusterClock, Arc<AtomicU64>) {
         let wall = Arc::new(AtomicU64::new(wall_ms));
@@ -254,7 +256,7 @@ mod tests {
 
     #[track_caller]
     fn assert_time(clock: &ClusterClock, expected_ms: u64) {
-        let timestamp = clock.verified().unwrap().as_millis();
+        let timestamp = clock.verified_now().unwrap().as_millis();
         assert!(
             timestamp.abs_diff(expected_ms) <= 2,
             "{timestamp} != {expected_ms}"
@@ -263,36 +265,36 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn local_clock_jump_suspends_timestamps_until_majority_is_sampled() {
-        for wrong in [TRUE_TIME + WEEK, TRUE_TIME - WEEK] {
-            let (clock, wall) = clock(TRUE_TIME, 3);
-            clock.adjust(3, &[sample(TRUE_TIME)]);
+        for wrong in [TRUE_TIME_MS + WEEK_MS, TRUE_TIME_MS - WEEK_MS] {
+            let (clock, wall) = clock(TRUE_TIME_MS, 3);
+            clock.adjust(3, &[sample(TRUE_TIME_MS)]);
             wall.store(wrong, Relaxed);
             clock.adjust(3, &[]);
-            assert_eq!(clock.verified(), None);
-            assert_eq!(clock.now(), Some(Timestamp::from_millis(TRUE_TIME)));
-            clock.adjust(3, &[sample(TRUE_TIME)]);
-            assert_time(&clock, TRUE_TIME);
+            assert_eq!(clock.verified_now(), None);
+            assert_eq!(clock.now(), Some(Timestamp::from_millis(TRUE_TIME_MS)));
+            clock.adjust(3, &[sample(TRUE_TIME_MS)]);
+            assert_time(&clock, TRUE_TIME_MS);
             assert!(clock.is_skewed());
-            wall.store(TRUE_TIME, Relaxed);
-            clock.adjust(3, &[sample(TRUE_TIME)]);
+            wall.store(TRUE_TIME_MS, Relaxed);
+            clock.adjust(3, &[sample(TRUE_TIME_MS)]);
             assert!(!clock.is_skewed());
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn minority_cannot_move_cluster_time() {
-        let (clock, _) = clock(TRUE_TIME, 5);
-        clock.adjust(5, &[sample(TRUE_TIME); 2]);
-        for wrong in [0, TRUE_TIME + WEEK, u64::MAX] {
+        let (clock, _) = clock(TRUE_TIME_MS, 5);
+        clock.adjust(5, &[sample(TRUE_TIME_MS); 2]);
+        for wrong in [0, TRUE_TIME_MS + WEEK_MS, u64::MAX] {
             clock.adjust(5, &[sample(wrong); 2]);
-            assert_time(&clock, TRUE_TIME);
+            assert_time(&clock, TRUE_TIME_MS);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn majority_moves_cluster_time_in_both_directions() {
-        let (clock, _) = clock(TRUE_TIME, 3);
-        for time in [TRUE_TIME, TRUE_TIME + WEEK, TRUE_TIME - WEEK] {
+        let (clock, _) = clock(TRUE_TIME_MS, 3);
+        for time in [TRUE_TIME_MS, TRUE_TIME_MS + WEEK_MS, TRUE_TIME_MS - WEEK_MS] {
             clock.adjust(3, &[sample(time); 2]);
             assert_time(&clock, time);
         }
@@ -300,46 +302,46 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn starting_node_learns_cluster_time_only_from_agreeing_majority_or_running_peer() {
-        let (clock, _) = clock(TRUE_TIME + WEEK, 3);
-        clock.adjust(3, &[sample(TRUE_TIME)]);
+        let (clock, _) = clock(TRUE_TIME_MS + WEEK_MS, 3);
+        clock.adjust(3, &[sample(TRUE_TIME_MS)]);
         assert!(!clock.is_known() && clock.now().is_none());
         let running = ClockSample {
-            cluster_time: Some(Timestamp::from_millis(TRUE_TIME)),
-            ..sample(TRUE_TIME)
+            cluster_time: Some(Timestamp::from_millis(TRUE_TIME_MS)),
+            ..sample(TRUE_TIME_MS)
         };
         clock.adjust(3, &[running]);
-        assert_time(&clock, TRUE_TIME);
+        assert_time(&clock, TRUE_TIME_MS);
     }
 
     #[tokio::test(start_paused = true)]
     async fn slow_clock_sample_responses_do_not_move_cluster_time() {
-        let (clock, wall) = clock(TRUE_TIME, 3);
-        let mut slow = sample(TRUE_TIME);
+        let (clock, wall) = clock(TRUE_TIME_MS, 3);
+        let mut slow = sample(TRUE_TIME_MS);
         clock.adjust(3, &[slow]);
         tokio::time::advance(Duration::from_secs(5)).await;
-        wall.store(TRUE_TIME + 5_000, Relaxed);
+        wall.store(TRUE_TIME_MS + 5_000, Relaxed);
         slow.received = Instant::now();
         clock.adjust(3, &[slow; 2]);
-        assert_time(&clock, TRUE_TIME + 5_000);
+        assert_time(&clock, TRUE_TIME_MS + 5_000);
     }
 
     #[tokio::test(start_paused = true)]
     async fn repeated_adjustments_do_not_accumulate_rounding_error() {
-        let (clock, wall) = clock(TRUE_TIME, 3);
-        clock.adjust(3, &[sample(TRUE_TIME)]);
-        wall.store(TRUE_TIME + WEEK, Relaxed);
+        let (clock, wall) = clock(TRUE_TIME_MS, 3);
+        clock.adjust(3, &[sample(TRUE_TIME_MS)]);
+        wall.store(TRUE_TIME_MS + WEEK_MS, Relaxed);
         for _ in 0..1_000 {
             tokio::time::advance(Duration::from_micros(1_500)).await;
             clock.adjust(3, &[sample(0)]);
         }
-        assert_time(&clock, TRUE_TIME + 1_500);
+        assert_time(&clock, TRUE_TIME_MS + 1_500);
     }
 
     #[tokio::test(start_paused = true)]
     async fn single_node_follows_its_wall_clock() {
-        let (clock, wall) = clock(TRUE_TIME, 1);
+        let (clock, wall) = clock(TRUE_TIME_MS, 1);
         clock.adjust(1, &[]);
-        wall.store(TRUE_TIME + WEEK, Relaxed);
-        assert_time(&clock, TRUE_TIME + WEEK);
+        wall.store(TRUE_TIME_MS + WEEK_MS, Relaxed);
+        assert_time(&clock, TRUE_TIME_MS + WEEK_MS);
     }
 }

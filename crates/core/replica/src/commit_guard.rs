@@ -59,7 +59,7 @@ impl CommitGuard {
 
     pub(crate) fn record_append(&self) {
         if !self.has_appended.swap(true, Ordering::Relaxed) {
-            self.roster.set_replicated();
+            self.roster.mark_replicated_since_start();
         }
     }
 
@@ -76,7 +76,7 @@ impl CommitGuard {
     }
 
     /// Returns false, and fences the node, if a current leader's request shows that it lacks a committed entry.
-    pub(crate) fn admits(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    pub(crate) fn accepts_append(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let committed = *self
             .committed
             .lock()
@@ -158,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    const P: PartitionId = PartitionId(1);
+    const PARTITION: PartitionId = PartitionId(1);
 
     fn id(term: u64, index: u64) -> LogId {
         let node = 1;
@@ -184,19 +184,19 @@ mod tests {
             cluster: Arc::default(),
         }));
         let vote = codec::vote_to_proto(&Vote::new_committed(6, 1)).encode_to_vec();
-        log.defer_state(P, StateKey::VOTE, vote.into());
-        CommitGuard::new(P, log.clone(), roster.clone()).record_commit(id(4, 10));
-        let guard = CommitGuard::new(P, log, roster.clone());
+        log.defer_state(PARTITION, StateKey::VOTE, vote.into());
+        CommitGuard::new(PARTITION, log.clone(), roster.clone()).record_commit(id(4, 10));
+        let guard = CommitGuard::new(PARTITION, log, roster.clone());
         let request = |term, prev| AppendEntriesRequest {
             vote: Vote::new_committed(term, 1),
             prev_log_id: Some(prev),
             entries: Vec::new(),
             leader_commit: None,
         };
-        assert!(guard.admits(&request(7, id(7, 11))));
-        assert!(guard.admits(&request(5, id(5, 10))));
+        assert!(guard.accepts_append(&request(7, id(7, 11))));
+        assert!(guard.accepts_append(&request(5, id(5, 10))));
         assert_eq!(roster.fence_reason(), None);
-        assert!(!guard.admits(&request(7, id(7, 10))));
-        assert_eq!(roster.fence_reason(), Some(Fence::Overwritten(P)));
+        assert!(!guard.accepts_append(&request(7, id(7, 10))));
+        assert_eq!(roster.fence_reason(), Some(Fence::Overwritten(PARTITION)));
     }
 }

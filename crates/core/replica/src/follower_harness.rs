@@ -28,12 +28,12 @@ use crate::{Group, Host, ReplicaOptions, Replicas, proto};
 mod lost_entries;
 mod watchdog;
 
-const P: PartitionId = PartitionId(3);
+const PARTITION: PartitionId = PartitionId(3);
 const LEADER: u64 = 1;
 const FOLLOWER: u64 = 2;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than any test, so that the replica never starts an election.
-const NO_ELECTION_MS: u64 = 3_600_000;
+const LONG_ELECTION_TIMEOUT_MS: u64 = 3_600_000;
 
 fn id(term: u64, index: u64) -> LogId {
     let node = LEADER;
@@ -114,28 +114,28 @@ struct Follower {
     replicas: Arc<Replicas>,
     group: Arc<Group>,
     /// Whether the replica has stopped unexpectedly.
-    ended: Arc<AtomicBool>,
+    has_aborted: Arc<AtomicBool>,
     transfers: Arc<AtomicU64>,
     stores: Arc<Stores>,
 }
 
 impl Follower {
     async fn start(path: &Path) -> Self {
-        Self::start_with(path, NO_ELECTION_MS).await
+        Self::start_with_timeout(path, LONG_ELECTION_TIMEOUT_MS).await
     }
 
-    async fn start_with(path: &Path, election_timeout_ms: u64) -> Self {
-        Self::start_as(path, election_timeout_ms, Roster::unchecked).await
+    async fn start_with_timeout(path: &Path, election_timeout_ms: u64) -> Self {
+        Self::start_with_roster(path, election_timeout_ms, Roster::unchecked).await
     }
 
-    async fn start_as(
+    async fn start_with_roster(
         path: &Path,
         election_timeout_ms: u64,
         roster: impl FnOnce(Identity) -> Roster,
     ) -> Self {
         let stores = Arc::new(Stores::open(path));
-        let ended = Arc::new(AtomicBool::new(false));
-        let ends = ended.clone();
+        let has_aborted = Arc::new(AtomicBool::new(false));
+        let ends = has_aborted.clone();
         let options = ReplicaOptions {
             election_timeout_min_ms: election_timeout_ms,
             election_timeout_max_ms: election_timeout_ms + 1,
@@ -157,11 +157,11 @@ impl Follower {
             stores.checkpoints.clone(),
             options,
         ));
-        let group = replicas.open(P).await.expect("the replica opens");
+        let group = replicas.open(PARTITION).await.expect("the replica opens");
         Self {
             replicas,
             group,
-            ended,
+            has_aborted,
             transfers: Arc::default(),
             stores,
         }
@@ -172,7 +172,9 @@ impl Follower {
     }
 
     async fn call(&self, method: u32, body: impl Into<Bytes>) -> Result<Bytes, RemoteError> {
-        let call = self.replicas.call(NodeId(LEADER), method, P, body.into());
+        let call = self
+            .replicas
+            .call(NodeId(LEADER), method, PARTITION, body.into());
         tokio::time::timeout(TIMEOUT, call)
             .await
             .expect("a response before the timeout")
@@ -210,7 +212,7 @@ impl Follower {
         };
         self.call(method::SNAPSHOT_BEGIN, begin.encode_to_vec())
             .await?;
-        let rows = Partition::new(P).snapshot().into_iter();
+        let rows = Partition::new(PARTITION).snapshot().into_iter();
         let chunk = proto::SnapshotChunk {
             transfer,
             rows: rows.map(|(key, value)| proto::Row { key, value }).collect(),
@@ -234,7 +236,7 @@ impl Follower {
         let applied = self.group.wait_applied(index, TIMEOUT).await;
         assert!(applied, "at {} and not {index}", self.group.applied_index());
         assert!(
-            !self.ended.load(Ordering::SeqCst),
+            !self.has_aborted.load(Ordering::SeqCst),
             "the replica has stopped"
         );
     }
@@ -254,9 +256,9 @@ async fn write_interrupted_install(path: &Path, steps: u32) {
         bytes: codec::entry_bytes(&entry(id)),
     });
     let done = Box::new(move |result| tx.send(result).expect("the receiver is alive"));
-    stores.log.append(P, entries.collect(), done);
+    stores.log.append(PARTITION, entries.collect(), done);
     rx.await.expect("a result").expect("the write succeeds");
-    let log = GroupLog::new(P, stores.log.clone());
+    let log = GroupLog::new(PARTITION, stores.log.clone());
     let vote = codec::vote_to_proto(&Vote::new_committed(1, LEADER)).encode_to_vec();
     log.put(StateKey::VOTE, vote.into()).await.expect("a vote");
     let last = codec::log_id_to_proto(&id(1, 100));
@@ -269,10 +271,10 @@ async fn write_interrupted_install(path: &Path, steps: u32) {
             applied_index: last.index + 1,
             opaque: opaque.encode_to_vec().into(),
         };
-        let rows = Partition::new(P).snapshot();
+        let rows = Partition::new(PARTITION).snapshot();
         stores
             .checkpoints
-            .save(P, meta, &rows)
+            .save(PARTITION, meta, &rows)
             .expect("a checkpoint");
     }
     if steps >= 2 {
@@ -282,7 +284,7 @@ async fn write_interrupted_install(path: &Path, steps: u32) {
             .expect("a purge marker");
     }
     if steps >= 3 {
-        stores.log.purge_through(P, last.index + 1);
+        stores.log.purge_through(PARTITION, last.index + 1);
     }
 }
 
@@ -349,7 +351,7 @@ async fn idle_replica_restarts_after_purging_its_whole_log() {
     follower.wait_purged(20).await;
     follower.group.release_log().await.expect("released");
     follower.wait_purged(40).await;
-    assert_eq!(follower.stores.log.bounds(P), None);
+    assert_eq!(follower.stores.log.bounds(PARTITION), None);
     follower.stop().await;
     let follower = Follower::start(&path).await;
     assert_eq!(follower.group.applied_index(), 40);
@@ -365,7 +367,7 @@ async fn idle_replica_restarts_after_purging_its_whole_log() {
 async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     const TIMEOUT_MS: u64 = 450;
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let follower = Follower::start_with(&dir.path().join("data"), TIMEOUT_MS).await;
+    let follower = Follower::start_with_timeout(&dir.path().join("data"), TIMEOUT_MS).await;
     // Stop the election timer first. On a slow machine, it could otherwise expire before the first tick.
     follower.group.record_heartbeat();
     follower.group.update_election_timer();
@@ -436,7 +438,7 @@ impl Leader {
         }
     }
 
-    fn step(&mut self, follower: &Follower, tasks: &mut JoinSet<()>) {
+    fn take_random_action(&mut self, follower: &Follower, tasks: &mut JoinSet<()>) {
         let (follower, term) = (follower.clone(), self.term);
         match self.random_below(20) {
             0 => {
@@ -497,7 +499,7 @@ async fn follower_converges_after_random_reordered_leader_requests() {
         };
         let mut tasks = JoinSet::new();
         for _ in 0..STEPS {
-            leader.step(&follower, &mut tasks);
+            leader.take_random_action(&follower, &mut tasks);
             while tasks.len() > 8 {
                 tasks.join_next().await.expect("a task").expect("no panic");
             }

@@ -31,8 +31,8 @@ use crate::commit_guard::CommitGuard;
 use crate::config::{Command, TypeConfig};
 use crate::detail::GroupDetail;
 use crate::host::Host;
-use crate::machine::{Applied, Machine};
-use batching::{BATCHED_PROPOSAL_BYTES_MAX, Batches};
+use crate::machine::{AppliedState, StateMachine};
+use batching::{BATCHED_PROPOSAL_BYTES_MAX, ProposalBatcher};
 use members::LEARNER_STALL_TIMEOUT;
 
 pub use cut::WriteBarrier;
@@ -80,7 +80,7 @@ pub struct GroupStatus {
     /// The address of each member.
     pub addresses: BTreeMap<NodeId, String>,
     /// Whether the group is in joint consensus.
-    pub changing: bool,
+    pub is_joint_consensus: bool,
     /// Whether no membership change is in progress: the group is not in joint consensus, and this replica has applied
     /// the latest membership entry, which is therefore committed.
     pub settled: bool,
@@ -119,15 +119,15 @@ pub(crate) fn leader_of(id: u64, voted_leader: Option<u64>, state: ServerState) 
 /// One partition's replica.
 pub struct Group {
     id: PartitionId,
-    raft: Raft<TypeConfig, Machine>,
+    raft: Raft<TypeConfig, StateMachine>,
     log: Arc<LogStore>,
     pub(crate) guard: Arc<CommitGuard>,
-    pub(crate) applied: Arc<Applied>,
+    pub(crate) applied: Arc<AppliedState>,
     clock: Arc<ClusterClock>,
     events: Arc<Events>,
     /// Number of snapshot chunks that this replica has delivered. Used to detect a stalled learner.
     snapshot_chunks_sent: Arc<AtomicU64>,
-    batches: Batches,
+    batcher: ProposalBatcher,
     /// Each write in flight holds this lock in shared mode. A [`WriteBarrier`] holds it exclusively to pause writes.
     writes: Arc<RwLock<()>>,
     /// One permit: snapshots are installed one at a time.
@@ -137,17 +137,17 @@ pub struct Group {
     /// Whether a leader's heartbeat was accepted since this node's last heartbeat tick.
     received_heartbeat: AtomicBool,
     /// A term in which this node is known to have been deposed as leader; 0 for none.
-    replaced_term: AtomicU64,
-    replaced: Notify,
+    deposed_term: AtomicU64,
+    deposed: Notify,
     stopping: AtomicBool,
 }
 
 impl Group {
     pub(crate) fn new(
         id: PartitionId,
-        raft: Raft<TypeConfig, Machine>,
+        raft: Raft<TypeConfig, StateMachine>,
         (log, guard): (Arc<LogStore>, Arc<CommitGuard>),
-        applied: Arc<Applied>,
+        applied: Arc<AppliedState>,
         clock: Arc<ClusterClock>,
         events: Arc<Events>,
         snapshot_chunks_sent: Arc<AtomicU64>,
@@ -161,19 +161,19 @@ impl Group {
             clock,
             events,
             snapshot_chunks_sent,
-            batches: Batches::default(),
+            batcher: ProposalBatcher::default(),
             writes: Arc::default(),
             installs: Semaphore::new(1),
             commits: AtomicU64::new(0),
             commit_us_sum: AtomicU64::new(0),
             received_heartbeat: AtomicBool::new(false),
-            replaced_term: AtomicU64::new(0),
-            replaced: Notify::new(),
+            deposed_term: AtomicU64::new(0),
+            deposed: Notify::new(),
             stopping: AtomicBool::new(false),
         }
     }
 
-    pub(crate) fn raft(&self) -> &Raft<TypeConfig, Machine> {
+    pub(crate) fn raft(&self) -> &Raft<TypeConfig, StateMachine> {
         &self.raft
     }
 
@@ -220,7 +220,7 @@ impl Group {
     /// per entry, so that the next entry can reuse the freed memory while it is still in the CPU cache.
     pub(crate) fn release_replicated_entries(&self) {
         // A log store index is the Raft index plus one, so this call leaves the last replicated entry in the cache.
-        self.log.release_through(self.id, self.replicated_index());
+        self.log.evict_through(self.id, self.replicated_index());
     }
 
     /// Index of the last entry that is known to be committed.
@@ -244,27 +244,27 @@ impl Group {
     /// Whether this node considers itself the partition's leader.
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
-            && (self.replaced_term.load(Ordering::Acquire) == 0
-                || !self.is_replaced(self.leadership().term))
+            && (self.deposed_term.load(Ordering::Acquire) == 0
+                || !self.is_deposed(self.leadership().term))
     }
 
     /// Stops reporting this node as the leader of `term`. Used when the replica cannot persist a later term's vote, and
     /// so cannot step down normally.
-    pub fn mark_replaced(&self, term: u64) {
-        self.replaced_term.store(term, Ordering::Release);
-        self.replaced.notify_waiters();
+    pub fn mark_deposed(&self, term: u64) {
+        self.deposed_term.store(term, Ordering::Release);
+        self.deposed.notify_waiters();
     }
 
-    fn is_replaced(&self, term: u64) -> bool {
-        term != 0 && term == self.replaced_term.load(Ordering::Acquire)
+    fn is_deposed(&self, term: u64) -> bool {
+        term != 0 && term == self.deposed_term.load(Ordering::Acquire)
     }
 
-    fn leadership_in(&self, metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
+    fn leadership_from(&self, metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
         let term = metrics.vote.leader_id.term;
         let leader = leader_of(metrics.id, metrics.current_leader, metrics.state);
         // Ignore the leader only if it is this deposed node: another node may win an election in the same term.
         Leadership {
-            leader: leader.filter(|leader| leader.0 != metrics.id || !self.is_replaced(term)),
+            leader: leader.filter(|leader| leader.0 != metrics.id || !self.is_deposed(term)),
             term,
         }
     }
@@ -274,7 +274,7 @@ impl Group {
     pub fn is_caught_up_leader(&self) -> bool {
         let own = self.leader_vote();
         // Compares the whole vote, because another node may have been the leader earlier in the same term.
-        own.is_some() && self.applied.last_vote() == own
+        own.is_some() && self.applied.last_entry_leader() == own
     }
 
     /// Whether every entry in the log has been applied. A follower can apply an entry before its leader does, so a
@@ -292,7 +292,7 @@ impl Group {
     /// The leader and the term, as known to this replica.
     pub fn leadership(&self) -> Leadership {
         // Reads the same watch channel as `leadership_changed`, so that a caller that it wakes sees the new leader.
-        self.leadership_in(&self.raft.server_metrics().borrow_watched())
+        self.leadership_from(&self.raft.server_metrics().borrow_watched())
     }
 
     /// Waits until the known leader differs from `previous`, and returns it.
@@ -313,14 +313,14 @@ impl Group {
     async fn wait_for_leadership(&self, is_other: impl Fn(Leadership) -> bool) -> Leadership {
         let mut metrics = self.raft.server_metrics();
         loop {
-            let replaced = self.replaced.notified();
-            let now = self.leadership_in(&metrics.borrow_watched());
+            let deposed = self.deposed.notified();
+            let now = self.leadership_from(&metrics.borrow_watched());
             if is_other(now) {
                 return now;
             }
             let changed = tokio::select! {
                 changed = metrics.changed() => changed,
-                () = replaced => Ok(()),
+                () = deposed => Ok(()),
             };
             if changed.is_err() {
                 // The replica has stopped, so nothing changes any more. `abort_on_unexpected_exit` handles that case.
@@ -355,12 +355,12 @@ impl Group {
         self: &Arc<Self>,
         proposal: Bytes,
     ) -> Result<Vec<Outcome>, ProposeError> {
-        let (outcomes, must_run) = self.batches.push(proposal)?;
+        let (outcomes, must_run) = self.batcher.push(proposal)?;
         if must_run {
             // Runs in a separate task, because the caller may be cancelled.
             let group = self.clone();
             tokio::spawn(async move {
-                group.batches.run(|proposals| group.write(proposals)).await;
+                group.batcher.run(|proposals| group.write(proposals)).await;
             });
         }
         // The sender is dropped without a reply only when the process exits.
@@ -371,7 +371,10 @@ impl Group {
     async fn write(&self, proposals: Vec<Bytes>) -> Result<Vec<Vec<Outcome>>, ProposeError> {
         let _in_flight = self.writes.read().await;
         self.release_replicated_entries();
-        let cluster_time = self.clock.verified().ok_or(ProposeError::ClockUnverified)?;
+        let cluster_time = self
+            .clock
+            .verified_now()
+            .ok_or(ProposeError::ClockUnverified)?;
         let command = Command {
             timestamp: self.applied.now(cluster_time),
             proposals,
@@ -510,7 +513,7 @@ impl Group {
                 .nodes()
                 .map(|(id, node)| (NodeId(*id), node.addr.clone()))
                 .collect(),
-            changing: membership.get_joint_config().len() > 1,
+            is_joint_consensus: membership.get_joint_config().len() > 1,
             settled: membership.get_joint_config().len() == 1
                 && m.membership_config.log_id().map(|id| id.index)
                     <= m.last_applied.map(|id| id.index),

@@ -58,24 +58,27 @@ impl Blocking {
     }
 
     /// Starts the work. It runs to completion even if its result is never awaited.
-    pub fn start<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Started<T> {
+    pub fn start<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> BlockingTask<T> {
         match self {
-            Self::OnThreads => Started::OnThread(tokio::task::spawn_blocking(work)),
-            Self::Inline => Started::Done(work()),
+            Self::OnThreads => BlockingTask::OnThread(tokio::task::spawn_blocking(work)),
+            Self::Inline => BlockingTask::Done(work()),
         }
     }
 }
 
 /// A handle to blocking work that has been started.
 #[derive(Debug)]
-pub enum Started<T> {
+pub enum BlockingTask<T> {
     /// The work ran inline and has finished.
     Done(T),
     /// The work runs on a blocking thread.
     OnThread(JoinHandle<T>),
 }
 
-impl<T> Started<T> {
+impl<T> BlockingTask<T> {
     /// Waits for the result of the work.
     ///
     /// # Errors

@@ -47,7 +47,7 @@ pub use group::{
     Events, Group, GroupStatus, Leadership, PendingEvents, ProposeError, RowChanges, RowKey,
     RowWatch, WriteBarrier,
 };
-pub use host::{Blocking, Host, Started};
+pub use host::{Blocking, BlockingTask, Host};
 pub use machine::block_id;
 pub use receive_limit::{ReceiveLimit, SpaceLimit};
 pub use removed_replicas::is_tombstone;

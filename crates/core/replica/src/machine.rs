@@ -36,14 +36,14 @@ type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
 
 /// The applied state of one group, shared between openraft's worker and the group's readers.
-pub(crate) struct Applied {
+pub(crate) struct AppliedState {
     id: PartitionId,
     state: Mutex<State>,
     events: Arc<Events>,
     log: Arc<LogStore>,
     blocks: Arc<BlockStore>,
     checkpoints: Arc<CheckpointStore>,
-    saved: watch::Sender<CheckpointIndexes>,
+    checkpoint_indexes: watch::Sender<CheckpointIndexes>,
     bytes_since_checkpoint: AtomicU64,
     applied_bytes: AtomicU64,
     host: Host,
@@ -69,7 +69,7 @@ struct State {
     cut_points: Vec<Weak<CutPoint>>,
 }
 
-impl Applied {
+impl AppliedState {
     /// Loads the newest intact checkpoint, or starts with an empty state.
     pub(crate) fn load(
         id: PartitionId,
@@ -110,13 +110,13 @@ impl Applied {
             .map(|b| block_id(id, b))
             .collect();
         blocks.retain(id, &live);
-        let saved = watch::Sender::new(CheckpointIndexes {
+        let checkpoint_indexes = watch::Sender::new(CheckpointIndexes {
             newest: state.last.map(|id| id.index),
             previous: None,
         });
         Ok(Self {
             id,
-            saved,
+            checkpoint_indexes,
             state: Mutex::new(state),
             events,
             log,
@@ -148,8 +148,8 @@ impl Applied {
         self.lock().last.map(|id| id.index)
     }
 
-    pub(crate) fn saved(&self) -> watch::Receiver<CheckpointIndexes> {
-        self.saved.subscribe()
+    pub(crate) fn checkpoint_indexes(&self) -> watch::Receiver<CheckpointIndexes> {
+        self.checkpoint_indexes.subscribe()
     }
 
     pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
@@ -161,7 +161,7 @@ impl Applied {
     }
 
     /// The term and node of the leader that wrote the last applied entry.
-    pub(crate) fn last_vote(&self) -> Option<(u64, NodeId)> {
+    pub(crate) fn last_entry_leader(&self) -> Option<(u64, NodeId)> {
         let leader = self.lock().last.map(|id| id.leader_id);
         leader.map(|leader| (leader.term, NodeId(leader.node_id)))
     }
@@ -201,7 +201,7 @@ impl Applied {
         for sealed in std::mem::take(&mut effects.sealed) {
             let origins = state.origins.take(&sealed);
             self.blocks
-                .put_logged(block_id(self.id, sealed.block), sealed.records, origins);
+                .put_with_origins(block_id(self.id, sealed.block), sealed.records, origins);
         }
         if !effects.tiered.is_empty() {
             let ids: Vec<_> = effects
@@ -285,10 +285,10 @@ impl Applied {
             .checkpoints
             .save(self.id, meta, &captured.snapshot.rows)
             .map_err(io::Error::other)?;
-        self.saved.send_modify(|saved| {
+        self.checkpoint_indexes.send_modify(|checkpoint_indexes| {
             // Do not record a checkpoint that is older than an installed snapshot: the store has skipped it.
-            if Some(last.index) >= saved.newest {
-                saved.previous = saved.newest.replace(last.index);
+            if Some(last.index) >= checkpoint_indexes.newest {
+                checkpoint_indexes.previous = checkpoint_indexes.newest.replace(last.index);
             }
         });
         tracing::debug!(partition = %self.id, index = last.index, ?report, "wrote a checkpoint");
@@ -315,7 +315,7 @@ impl Applied {
         state.membership = meta.last_membership.clone();
         drop(state);
         self.blocks.retain(self.id, &live);
-        self.events.replaced();
+        self.events.snapshot_installed();
         Ok(())
     }
 }
@@ -331,12 +331,12 @@ pub fn block_id(partition: PartitionId, block: BlockRef) -> BlockId {
 
 /// openraft's handle on the applied state.
 #[derive(Clone)]
-pub(crate) struct Machine {
-    applied: Arc<Applied>,
+pub(crate) struct StateMachine {
+    applied: Arc<AppliedState>,
 }
 
-impl Machine {
-    pub(crate) fn new(applied: Arc<Applied>) -> Self {
+impl StateMachine {
+    pub(crate) fn new(applied: Arc<AppliedState>) -> Self {
         Self { applied }
     }
 }
@@ -351,7 +351,7 @@ fn raft_snapshot(captured: CapturedState) -> RaftSnapshot {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = PartitionSnapshot;
     type SnapshotBuilder = Self;
 
@@ -413,7 +413,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Machine {
+impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = PartitionSnapshot;
 
     async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {

@@ -38,7 +38,7 @@ pub(crate) mod method {
     pub(crate) const HEARTBEAT: u32 = 2;
     pub(crate) const VOTE: u32 = 3;
     pub(crate) const PRE_VOTE: u32 = 4;
-    pub(crate) const TRANSFER: u32 = 5;
+    pub(crate) const TRANSFER_LEADER: u32 = 5;
     pub(crate) const SNAPSHOT_BEGIN: u32 = 6;
     pub(crate) const SNAPSHOT_CHUNK: u32 = 7;
     pub(crate) const SNAPSHOT_END: u32 = 8;
@@ -66,7 +66,7 @@ const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// learner as stalled.
 const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a snapshot is retried for a node with a full disk. Each attempt serializes the partition's state.
-const DISK_FULL_DELAY: Duration = Duration::from_secs(4);
+const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(4);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
@@ -300,7 +300,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let result = self.send_snapshot(vote, snapshot).await;
             // Back off if the member's disk is full. The snapshot has been dropped, so no blocks stay pinned meanwhile.
             if self.is_disk_full.swap(false, Ordering::Relaxed) {
-                tokio::time::sleep(DISK_FULL_DELAY).await;
+                tokio::time::sleep(DISK_FULL_RETRY_DELAY).await;
             }
             result
         };
@@ -327,7 +327,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         let reply = self
             .call(
                 Class::Raft,
-                method::TRANSFER,
+                method::TRANSFER_LEADER,
                 body.encode_to_vec().into(),
                 option.hard_ttl(),
             )

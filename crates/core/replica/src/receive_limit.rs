@@ -93,7 +93,7 @@ impl ReceiveLimit {
 
     /// Sets the replication rate limit for replicas that are opened from now on, which are being moved here. Only the
     /// first call has an effect.
-    pub fn limit_moves(&self, bytes_per_s: u64) {
+    pub fn set_move_rate_limit(&self, bytes_per_s: u64) {
         self.moves.get_or_init(|| Throttle::new(bytes_per_s.max(1)));
     }
 
@@ -113,7 +113,7 @@ impl ReceiveLimit {
     pub(crate) async fn throttle_snapshot(&self, partition: PartitionId, bytes: usize) {
         let is_moving = self.moving().contains_key(&partition);
         if is_moving {
-            self.delay_move(bytes).await;
+            self.throttle_move(bytes).await;
         } else {
             self.resync.acquire(bytes).await;
         }
@@ -129,7 +129,7 @@ impl ReceiveLimit {
 
     /// Decodes a leader's AppendEntries requests to `node`, whose log ends at `log_end`. For a replica that is being
     /// moved here, throttles the entries that were committed before the move.
-    pub(crate) fn append_requests(
+    pub(crate) fn decode_append_stream(
         self: Arc<Self>,
         node: NodeId,
         partition: PartitionId,
@@ -162,27 +162,27 @@ impl ReceiveLimit {
                 if !limit.wait_for_space(partition, is_catching_up).await {
                     return None;
                 }
-                if commit.is_some_and(|commit| limit.is_history(partition, last, commit.index)) {
-                    limit.delay_move(bytes).await;
+                if commit.is_some_and(|commit| limit.predates_move(partition, last, commit.index)) {
+                    limit.throttle_move(bytes).await;
                 }
             }
             Some((request, (limit, inbound, log_end)))
         })
     }
 
-    fn is_history(&self, partition: PartitionId, index: u64, commit_index: u64) -> bool {
+    fn predates_move(&self, partition: PartitionId, index: u64, commit_index: u64) -> bool {
         let mut moving = self.moving();
         let Some(history_end) = moving.get_mut(&partition) else {
             return false;
         };
-        let is_history = index <= *history_end.get_or_insert(commit_index);
-        if !is_history {
+        let predates_move = index <= *history_end.get_or_insert(commit_index);
+        if !predates_move {
             moving.remove(&partition);
         }
-        is_history
+        predates_move
     }
 
-    async fn delay_move(&self, bytes: usize) {
+    async fn throttle_move(&self, bytes: usize) {
         if let Some(moves) = self.moves.get() {
             // After a timeout the bytes still count against the rate limit, and delay the next requests.
             let _ = tokio::time::timeout(MESSAGE_DELAY_MAX, moves.acquire(bytes)).await;
@@ -212,25 +212,25 @@ mod tests {
     #[test]
     fn move_rate_limit_ends_after_first_snapshot() {
         let (limit, moved) = (ReceiveLimit::new(), PartitionId(1));
-        limit.limit_moves(1_000);
+        limit.set_move_rate_limit(1_000);
         limit.record_replica_opened(moved);
-        assert!(limit.is_history(moved, 5, 100));
+        assert!(limit.predates_move(moved, 5, 100));
         limit.record_snapshot_installed(moved);
-        assert!(!limit.is_history(moved, 5, 100));
+        assert!(!limit.predates_move(moved, 5, 100));
     }
 
     #[tokio::test(start_paused = true)]
     async fn move_rate_limit_applies_only_to_entries_committed_before_the_move() {
         let (limit, existing, moved) = (ReceiveLimit::new(), PartitionId(1), PartitionId(2));
         limit.record_replica_opened(existing);
-        limit.limit_moves(1_000);
+        limit.set_move_rate_limit(1_000);
         limit.record_replica_opened(moved);
         let started = Instant::now();
         limit.throttle_snapshot(existing, 2_000).await;
         limit.throttle_snapshot(moved, 2_000).await;
         assert_eq!(started.elapsed().as_secs(), 2);
-        assert!(!limit.is_history(existing, 5, 100));
-        assert!(limit.is_history(moved, 5, 100) && limit.is_history(moved, 100, 200));
-        assert!(!limit.is_history(moved, 101, 300) && !limit.is_history(moved, 102, 400));
+        assert!(!limit.predates_move(existing, 5, 100));
+        assert!(limit.predates_move(moved, 5, 100) && limit.predates_move(moved, 100, 200));
+        assert!(!limit.predates_move(moved, 101, 300) && !limit.predates_move(moved, 102, 400));
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 use crate::codec::{self, LogId};
 use crate::config::TypeConfig;
 use crate::log_store::GroupLog;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::proto;
 
 /// Set in the ID of a tombstone, and never in the ID of a partition.
@@ -84,10 +84,10 @@ pub(crate) fn log_reaches(
 }
 
 /// Waits until the log reaches this entry. Returns false if the replica stops first.
-pub(crate) async fn wait_until_reached(
+pub(crate) async fn wait_until_log_reaches(
     partition: PartitionId,
     required_log_id: LogId,
-    raft: &Raft<TypeConfig, Machine>,
+    raft: &Raft<TypeConfig, StateMachine>,
     log: Arc<LogStore>,
 ) -> bool {
     let mut metrics = raft.data_metrics();
@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    const P: PartitionId = PartitionId(7);
+    const PARTITION: PartitionId = PartitionId(7);
 
     fn id(term: u64, index: u64) -> LogId {
         let id = proto::LogId {
@@ -162,37 +162,47 @@ mod tests {
         let log = Arc::new(open("log").unwrap());
         let blocks = BlockStore::open(&dir.path().join("blocks"), BlockOptions::default()).unwrap();
         let checkpoints = CheckpointStore::open(&dir.path().join("checkpoints")).unwrap();
-        assert_eq!(restore_vote(P, &log, &checkpoints).await.unwrap(), None);
-        assert!(!has_replica(P, &log));
+        assert_eq!(
+            restore_vote(PARTITION, &log, &checkpoints).await.unwrap(),
+            None
+        );
+        assert!(!has_replica(PARTITION, &log));
         let vote = proto::Vote {
             term: 3,
             node: 2,
             committed: true,
         };
-        let group = GroupLog::new(P, log.clone());
+        let group = GroupLog::new(PARTITION, log.clone());
         let bytes: bytes::Bytes = vote.encode_to_vec().into();
         group.put(StateKey::VOTE, bytes.clone()).await.unwrap();
         let purged = codec::log_id_to_proto(&id(2, 40)).encode_to_vec();
         group.put(StateKey::PURGED, purged.into()).await.unwrap();
-        assert!(has_replica(P, &log));
+        assert!(has_replica(PARTITION, &log));
 
-        remove_replica(P, Some(id(1, 90)), &log, &blocks, &checkpoints)
+        remove_replica(PARTITION, Some(id(1, 90)), &log, &blocks, &checkpoints)
             .await
             .unwrap();
-        assert!(!has_replica(P, &log));
+        assert!(!has_replica(PARTITION, &log));
         drop(group);
         drop(log);
         let log = Arc::new(open("log").unwrap());
-        assert!(!has_replica(P, &log), "still removed after a restart");
-        assert!(log.partitions().iter().all(|p| is_tombstone(*p) || *p != P));
-        let required_log_id = restore_vote(P, &log, &checkpoints).await.unwrap();
+        assert!(
+            !has_replica(PARTITION, &log),
+            "still removed after a restart"
+        );
+        assert!(
+            log.partitions()
+                .iter()
+                .all(|p| is_tombstone(*p) || *p != PARTITION)
+        );
+        let required_log_id = restore_vote(PARTITION, &log, &checkpoints).await.unwrap();
         assert_eq!(required_log_id, Some(id(2, 40)), "the later of the two");
-        assert_eq!(log.state(P, StateKey::VOTE), Some(bytes));
+        assert_eq!(log.state(PARTITION, StateKey::VOTE), Some(bytes));
         // The replica is removed again before it has caught up.
-        remove_replica(P, required_log_id, &log, &blocks, &checkpoints)
+        remove_replica(PARTITION, required_log_id, &log, &blocks, &checkpoints)
             .await
             .unwrap();
-        let required_log_id = restore_vote(P, &log, &checkpoints).await.unwrap();
+        let required_log_id = restore_vote(PARTITION, &log, &checkpoints).await.unwrap();
         assert_eq!(required_log_id, Some(id(2, 40)));
     }
 }

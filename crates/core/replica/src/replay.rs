@@ -66,7 +66,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Applies the next few entries and returns their effects, or `None` after the last entry.
-    pub fn step(&mut self) -> io::Result<Option<Effects>> {
+    pub fn apply_next_entries(&mut self) -> io::Result<Option<Effects>> {
         let next = self.applied.map_or(0, |id| id.index + 1);
         if next > self.last.2 {
             return Ok(None);

@@ -28,7 +28,7 @@ use crate::config::{ReplicaOptions, TypeConfig};
 use crate::group::{Events, Group};
 use crate::incoming_snapshots::IncomingSnapshots;
 use crate::log_store::GroupLog;
-use crate::machine::{Applied, Machine};
+use crate::machine::{AppliedState, StateMachine};
 use crate::network::{Network, method};
 use crate::receive_limit::ReceiveLimit;
 use crate::session::BatchingSlot;
@@ -53,8 +53,8 @@ pub struct Replicas {
     required_log_id: RwLock<BTreeMap<PartitionId, LogId>>,
     /// Nodes whose process is known to have exited; see [`Replicas::peer_died`].
     dead: watch::Sender<BTreeSet<NodeId>>,
-    /// Nodes that should not become leaders; see [`Replicas::set_passive`].
-    passive: RwLock<BTreeSet<NodeId>>,
+    /// Nodes that should not become leaders; see [`Replicas::set_ineligible_leaders`].
+    ineligible_leaders: RwLock<BTreeSet<NodeId>>,
     incoming: IncomingSnapshots,
     /// Limits the rate at which replicas are copied to this node.
     pub receive_limit: Arc<ReceiveLimit>,
@@ -85,7 +85,7 @@ impl Replicas {
             groups: RwLock::default(),
             required_log_id: RwLock::default(),
             dead: watch::Sender::new(BTreeSet::new()),
-            passive: RwLock::default(),
+            ineligible_leaders: RwLock::default(),
             incoming,
             receive_limit: Arc::new(ReceiveLimit::new()),
         }
@@ -103,7 +103,7 @@ impl Replicas {
         let roster = self.peers.roster().clone();
         let guard = Arc::new(CommitGuard::new(partition, self.log.clone(), roster));
         let log = GroupLog::new(partition, self.log.clone()).with_guard(guard.clone());
-        // Must happen before `Applied::load` checks that the checkpoint reaches the start of the log.
+        // Must happen before `AppliedState::load` checks that the checkpoint reaches the start of the log.
         log.finish_purge()?;
         let events = Arc::new(Events::default());
         let (blocks, checkpoints) = (self.blocks.clone(), self.checkpoints.clone());
@@ -111,7 +111,7 @@ impl Replicas {
         let host = self.options.host.clone();
         let blocking = host.blocking;
         let applied = blocking
-            .run(move || Applied::load(partition, loading, blocks, checkpoints, store, host))
+            .run(move || AppliedState::load(partition, loading, blocks, checkpoints, store, host))
             .await??;
         let applied = Arc::new(applied);
         let config = self
@@ -129,12 +129,12 @@ impl Replicas {
             snapshot_chunks_sent: snapshot_chunks_sent.clone(),
             batching_slot: BatchingSlot::new(self.log.slow_disk()),
         };
-        let raft = Raft::<TypeConfig, Machine>::new(
+        let raft = Raft::<TypeConfig, StateMachine>::new(
             self.node.0,
             Arc::new(config),
             network,
             log,
-            Machine::new(applied.clone()),
+            StateMachine::new(applied.clone()),
         )
         .await
         .map_err(|error| crate::codec::load_error(!is_system_error(&error.to_string()), error))?;
@@ -144,7 +144,7 @@ impl Replicas {
             raft.runtime_config().elect(false);
             let (raft, log) = (raft.clone(), self.log.clone());
             tokio::spawn(async move {
-                if removed_replicas::wait_until_reached(partition, required_log_id, &raft, log)
+                if removed_replicas::wait_until_log_reaches(partition, required_log_id, &raft, log)
                     .await
                 {
                     raft.runtime_config().elect(true);
@@ -310,8 +310,11 @@ impl Replicas {
     }
 
     /// Sets the nodes that do not start an election after a leader fails, unless no other voter can.
-    pub fn set_passive(&self, nodes: BTreeSet<NodeId>) {
-        *self.passive.write().unwrap_or_else(|e| e.into_inner()) = nodes;
+    pub fn set_ineligible_leaders(&self, nodes: BTreeSet<NodeId>) {
+        *self
+            .ineligible_leaders
+            .write()
+            .unwrap_or_else(|e| e.into_inner()) = nodes;
     }
 
     /// Whether this node is the voter that should start the election in this attempt.
@@ -331,9 +334,12 @@ impl Replicas {
             .copied()
             .filter(|n| *n != dead && !dead_nodes.contains(n))
             .collect();
-        let passive = self.passive.read().unwrap_or_else(|e| e.into_inner());
-        if alive.iter().any(|n| !passive.contains(n)) {
-            alive.retain(|n| !passive.contains(n));
+        let ineligible_leaders = self
+            .ineligible_leaders
+            .read()
+            .unwrap_or_else(|e| e.into_inner());
+        if alive.iter().any(|n| !ineligible_leaders.contains(n)) {
+            alive.retain(|n| !ineligible_leaders.contains(n));
         }
         if alive.is_empty() {
             return false;

@@ -132,7 +132,7 @@ impl Session {
             flow: FlowControl::new(batching_slot),
             ..InFlight::default()
         }));
-        let sending = send_all(requests, target, sender, in_flight.clone());
+        let sending = send_requests(requests, target, sender, in_flight.clone());
         Self {
             replies,
             in_flight,
@@ -184,7 +184,7 @@ impl Session {
     }
 }
 
-async fn send_all<S>(
+async fn send_requests<S>(
     requests: S,
     target: u64,
     sender: StreamSender,
@@ -269,7 +269,7 @@ mod tests {
         }
     }
 
-    fn busy() -> Option<Duration> {
+    fn busy_group_linger() -> Option<Duration> {
         Some(Duration::from_millis(1))
     }
 
@@ -313,9 +313,15 @@ mod tests {
     async fn commit_only_request_is_superseded_by_next_request_in_busy_group() {
         let follow = futures::stream::iter([request(1, 0), request(2, 1), request(3, 0)]);
         let mut requests = follow.chain(futures::stream::pending()).boxed();
-        assert_eq!(committed(next_request(&mut requests, busy).await), Some(2));
+        assert_eq!(
+            committed(next_request(&mut requests, busy_group_linger).await),
+            Some(2)
+        );
         // No request follows, so the commit is sent after the linger time.
-        assert_eq!(committed(next_request(&mut requests, busy).await), Some(3));
+        assert_eq!(
+            committed(next_request(&mut requests, busy_group_linger).await),
+            Some(3)
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -325,10 +331,19 @@ mod tests {
             committed(next_request(&mut requests, || None).await),
             Some(1)
         );
-        assert_eq!(committed(next_request(&mut requests, busy).await), Some(2));
+        assert_eq!(
+            committed(next_request(&mut requests, busy_group_linger).await),
+            Some(2)
+        );
         let mut last = futures::stream::iter([request(4, 0)]);
-        assert_eq!(committed(next_request(&mut last, busy).await), Some(4));
-        assert_eq!(committed(next_request(&mut last, busy).await), None);
+        assert_eq!(
+            committed(next_request(&mut last, busy_group_linger).await),
+            Some(4)
+        );
+        assert_eq!(
+            committed(next_request(&mut last, busy_group_linger).await),
+            None
+        );
     }
 
     #[tokio::test(start_paused = true)]

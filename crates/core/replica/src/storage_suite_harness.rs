@@ -16,18 +16,20 @@ use crate::config::TypeConfig;
 use crate::group::Events;
 use crate::host::Host;
 use crate::log_store::GroupLog;
-use crate::machine::{Applied, Machine};
+use crate::machine::{AppliedState, StateMachine};
 
 struct Builder;
 
 /// Owns the temporary directory for the duration of a test.
-struct Guard {
+struct TempDirGuard {
     _dir: DataDir,
     _temp: TempDir,
 }
 
-impl StoreBuilder<TypeConfig, GroupLog, Machine, Guard> for Builder {
-    async fn build(&self) -> Result<(Guard, GroupLog, Machine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, GroupLog, StateMachine, TempDirGuard> for Builder {
+    async fn build(
+        &self,
+    ) -> Result<(TempDirGuard, GroupLog, StateMachine), StorageError<TypeConfig>> {
         let temp = tempfile::tempdir().expect("a temporary directory");
         let dir = DataDir::open(&temp.path().join("data")).expect("a new data directory");
         let log = LogStore::open(&dir.log_path(), LogOptions::default()).expect("a new log");
@@ -36,7 +38,7 @@ impl StoreBuilder<TypeConfig, GroupLog, Machine, Guard> for Builder {
         let checkpoints =
             CheckpointStore::open(&dir.checkpoints_path()).expect("a new checkpoint store");
         let (partition, log) = (PartitionId(3), Arc::new(log));
-        let applied = Applied::load(
+        let applied = AppliedState::load(
             partition,
             Arc::new(Events::default()),
             Arc::new(blocks),
@@ -47,12 +49,12 @@ impl StoreBuilder<TypeConfig, GroupLog, Machine, Guard> for Builder {
         .expect("an empty state");
         let log = GroupLog::new(partition, log);
         Ok((
-            Guard {
+            TempDirGuard {
                 _dir: dir,
                 _temp: temp,
             },
             log,
-            Machine::new(Arc::new(applied)),
+            StateMachine::new(Arc::new(applied)),
         ))
     }
 }

@@ -109,7 +109,8 @@ pub struct ShardEndsReply {
     #[prost(uint64, optional, tag = "5")]
     pub newest_at: ::core::option::Option<u64>,
 }
-/// Announces a new shard subscription on the sender. An existing subscription on the receiver ends, unless it is recent.
+/// Announces a consumer's new SubscribeToShard call on the sender. The receiver ends that consumer's existing
+/// subscription to the shard, or replies `too_soon` if that subscription is recent.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubscribeRequest {
     #[prost(uint64, tag = "1")]
@@ -140,20 +141,20 @@ pub struct HelloRequest {
 pub struct HelloReply {
     #[prost(uint64, tag = "1")]
     pub node: u64,
-    /// 0 if it has no cluster yet and its data directory is empty
+    /// 0 if the node has no cluster yet and its data directory is empty
     #[prost(uint64, tag = "2")]
     pub cluster: u64,
     #[prost(message, repeated, tag = "3")]
     pub members: ::prost::alloc::vec::Vec<Member>,
     #[prost(uint32, tag = "4")]
     pub partitions: u32,
-    /// its configured address; empty in older versions
+    /// the node's configured address; empty in older versions
     #[prost(string, tag = "5")]
     pub address: ::prost::alloc::string::String,
-    /// the newest partition format that it supports
+    /// the newest data format that the node supports
     #[prost(uint32, optional, tag = "6")]
     pub format: ::core::option::Option<u32>,
-    /// the format in which its cluster is created
+    /// the data format in which the node's cluster is created
     #[prost(uint32, optional, tag = "7")]
     pub initial_format: ::core::option::Option<u32>,
     /// random; distinguishes processes that have the same node ID
@@ -219,7 +220,7 @@ pub struct ReportReply {
     pub node: u64,
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    /// its clock, in milliseconds since the epoch
+    /// the node's clock, in milliseconds since the epoch
     #[prost(uint64, tag = "3")]
     pub now_ms: u64,
     #[prost(uint64, tag = "4")]
@@ -228,10 +229,10 @@ pub struct ReportReply {
     pub disk_total_bytes: u64,
     #[prost(message, repeated, tag = "6")]
     pub leader_partitions: ::prost::alloc::vec::Vec<LeaderReport>,
-    /// the newest partition format that it supports; 0 means format 1
+    /// the newest data format that the node supports; 0 means format 1
     #[prost(uint32, tag = "7")]
     pub format: u32,
-    /// absent while it is not verified
+    /// absent until the node has verified the cluster time
     #[prost(uint64, optional, tag = "8")]
     pub cluster_time_ms: ::core::option::Option<u64>,
     #[prost(bool, tag = "9")]
@@ -251,7 +252,7 @@ pub struct ReportReply {
     pub failed_tasks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "20")]
     pub health: ::core::option::Option<HealthGossip>,
-    /// By account: the age of the oldest request of a route that waits for memory.
+    /// By account: how long the oldest delivery has been waiting for memory.
     #[prost(btree_map = "uint64, uint64", tag = "21")]
     pub memory_wait_ms: ::prost::alloc::collections::BTreeMap<u64, u64>,
     #[prost(message, optional, tag = "30")]
@@ -279,10 +280,10 @@ pub struct HealthGossip {
     pub disk_full: bool,
     #[prost(bool, tag = "4")]
     pub is_stopping: bool,
-    /// members to which it has no connection now
+    /// members to which the sender has no connection now
     #[prost(uint64, repeated, tag = "5")]
     pub unreachable: ::prost::alloc::vec::Vec<u64>,
-    /// the last applied entry of each of its replicas
+    /// by partition: the last log index that the sender has applied
     #[prost(btree_map = "uint32, uint64", tag = "6")]
     pub applied: ::prost::alloc::collections::BTreeMap<u32, u64>,
     #[prost(message, optional, tag = "7")]
@@ -291,16 +292,16 @@ pub struct HealthGossip {
 /// What a member reports about itself.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MemberHealth {
-    /// empty unless it has been unready for several seconds
+    /// empty unless the member has been unready for several seconds
     #[prost(string, tag = "1")]
     pub unready_reason: ::prost::alloc::string::String,
     /// partitions whose replica is behind and makes no progress
     #[prost(uint32, repeated, tag = "2")]
     pub stuck: ::prost::alloc::vec::Vec<u32>,
-    /// members that it reaches only through another member
+    /// peers that this member reaches only through another member
     #[prost(uint64, repeated, tag = "3")]
     pub relayed: ::prost::alloc::vec::Vec<u64>,
-    /// members that it rejects because their data was rolled back
+    /// peers that this member rejects because their data was rolled back
     #[prost(uint64, repeated, tag = "4")]
     pub reverted: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "5")]
@@ -316,7 +317,7 @@ pub struct DivergedData {
     #[prost(uint32, repeated, tag = "3")]
     pub unverified: ::prost::alloc::vec::Vec<u32>,
 }
-/// A member that has been unreachable, or has responded again after being dead, for this long.
+/// A member that has been unreachable for `duration_ms`. If `returning`, it was dead and has been reachable that long.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Suspect {
     #[prost(uint64, tag = "1")]
@@ -576,23 +577,23 @@ pub struct Peeked {
     /// an encoded levada.v1.Record; absent if currently unreadable
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub record: ::core::option::Option<::prost::bytes::Bytes>,
-    /// in flight, or delayed if receive_count is 0
+    /// the end of the visibility timeout, or of the delay if receive_count is 0
     #[prost(uint64, optional, tag = "5")]
     pub visible_at: ::core::option::Option<u64>,
-    /// FIFO: the messages of its group that wait for it
+    /// FIFO: how many messages of the same group wait for this one
     #[prost(uint64, tag = "6")]
     pub blocked_messages: u64,
-    /// FIFO: the position of the in-flight message that it waits for
+    /// FIFO: the position of the in-flight message that this one waits for
     #[prost(uint64, optional, tag = "7")]
     pub blocked_by: ::core::option::Option<u64>,
 }
-/// From a paused replica to its leader.
+/// Requests the number of records that the leader stores in each block. Sent by a paused replica.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BlockCountsRequest {
     #[prost(message, repeated, tag = "1")]
     pub blocks: ::prost::alloc::vec::Vec<FetchBlockRequest>,
 }
-/// In the order of the request: 0 for a dropped block, and the maximum if the number is unknown.
+/// The record count of each requested block, in order: 0 for a dropped block, and `u32::MAX` if the count is unknown.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockCountsReply {
     #[prost(uint32, repeated, tag = "1")]

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use levada_engine::QUEUE_PARTITIONS_DEFAULT;
 use levada_placement::{
     AvailablePartition, CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR, choose_partitions,
-    leader_of_set, preferred_leader,
+    preferred_leader, preferred_leader_in_set,
 };
 use levada_types::{NodeId, PartitionId};
 
@@ -42,7 +42,7 @@ impl Router {
 
     /// The members that should have a replica of the partition.
     pub fn replica_set(&self, partition: PartitionId) -> Vec<NodeId> {
-        let named = self.catalog().nodes_of(partition);
+        let named = self.catalog().assigned_nodes(partition);
         named.unwrap_or_else(|| self.members().all().into_keys().collect())
     }
 
@@ -71,7 +71,7 @@ impl Router {
         } else {
             REPLICATION_FACTOR
         };
-        match self.catalog().nodes_of(partition) {
+        match self.catalog().assigned_nodes(partition) {
             Some(nodes) => {
                 let replica_count = nodes.len();
                 let nodes = nodes.into_iter().filter(|n| members.contains_key(n));
@@ -104,7 +104,7 @@ impl Router {
         if let Some(row) = self.catalog().read(|c| c.placement_of(partition).cloned()) {
             let nodes: Vec<NodeId> = row.nodes.into_iter().map(NodeId).collect();
             let first = NodeId(row.leader);
-            return leader_of_set(
+            return preferred_leader_in_set(
                 &nodes,
                 first,
                 &self.ineligible_leaders(),
@@ -137,7 +137,7 @@ impl Router {
 
     /// Chooses one of `partitions` for a request: a healthy one that this node leads, else any healthy one, else the
     /// first.
-    pub fn nearest(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
+    pub fn nearest_partition(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = partitions {
             return Some(*only);
         }

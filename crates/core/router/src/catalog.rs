@@ -66,7 +66,7 @@ impl LocalCatalog {
     }
 
     /// The members that should have a replica of a partition, if the catalog has a placement row for it.
-    pub fn nodes_of(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
+    pub fn assigned_nodes(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
         self.read(|c| {
             let row = c.placement_of(partition)?;
             Some(row.nodes.iter().copied().map(NodeId).collect())

@@ -55,7 +55,7 @@ impl ClaimGuard {
         let Some((resolver, mut report)) = self.0.take() else {
             return;
         };
-        report.set(Resolution::Confirm);
+        report.set_resolution(Resolution::Confirm);
         let mut holds = report.claims.iter().filter_map(|claim| claim.hold);
         if !holds.any(|hold| hold.has_zero_timeout()) {
             return resolver.report(report, None);
@@ -82,7 +82,7 @@ impl ClaimGuard {
             queue: rest.queue,
             has_attempt: rest.has_attempt,
         };
-        report.set(resolution);
+        report.set_resolution(resolution);
         resolver.report(report, None);
     }
 }

@@ -24,9 +24,9 @@ const COMPACTION_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between compaction passes while disk space is low.
 const URGENT_COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of blocks that one pass reads: about 500 MiB.
-const PASS_BLOCKS_MAX: usize = 2_048;
+const BLOCKS_PER_PASS_MAX: usize = 2_048;
 /// The maximum number of bytes that one pass writes before any space is released.
-const PASS_BYTES_MAX: u64 = 32 << 20;
+const BYTES_PER_PASS_MAX: u64 = 32 << 20;
 
 /// A stored block with deleted records. Blocks sort by their location on disk, so that compaction empties one segment
 /// after another.
@@ -57,12 +57,12 @@ pub async fn compact_blocks(router: Router) {
             continue;
         }
         let mut current = BTreeMap::new();
-        let (mut blocks, mut bytes, bytes_max) = (0, 0, pass_bytes_max(&router));
+        let (mut blocks, mut bytes, bytes_max) = (0, 0, compaction_budget_bytes(&router));
         for candidate in blocks_to_compact(&router, pressure) {
             let seen = previous.get(&candidate).copied();
             let mut rejected_at = seen.flatten();
             let is_due = seen.is_some() && rejected_at != Some(pressure);
-            if is_due && blocks < PASS_BLOCKS_MAX && bytes < bytes_max {
+            if is_due && blocks < BLOCKS_PER_PASS_MAX && bytes < bytes_max {
                 blocks += 1;
                 match compact(&router, candidate, pressure).await {
                     Some(0) => rejected_at = Some(pressure),
@@ -79,8 +79,8 @@ pub async fn compact_blocks(router: Router) {
 }
 
 /// The number of bytes that a pass may write, given the current free space.
-pub(crate) fn pass_bytes_max(router: &Router) -> u64 {
-    PASS_BYTES_MAX.min(router.spare_bytes() / 2)
+pub(crate) fn compaction_budget_bytes(router: &Router) -> u64 {
+    BYTES_PER_PASS_MAX.min(router.spare_bytes() / 2)
 }
 
 fn blocks_to_compact(router: &Router, pressure: Pressure) -> BTreeSet<SparseBlock> {
@@ -129,7 +129,7 @@ async fn compact(router: &Router, candidate: SparseBlock, pressure: Pressure) ->
     let mut retained = stored.to_vec();
     retained.retain(|(position, _)| live.binary_search(position).is_ok());
     let (before, bytes) = (total_bytes(&stored), total_bytes(&retained));
-    if !candidate.is_half_empty() && !pressure.justifies(before - bytes, before) {
+    if !candidate.is_half_empty() && !pressure.justifies_compaction(before - bytes, before) {
         return Some(0);
     }
     records.blocks.shrink(id, retained);

@@ -11,7 +11,7 @@ use crate::route::PendingChanges;
 use crate::{RouteError, Router};
 
 /// Maximum number of configuration commands that are proposed concurrently, so that they share a log entry and a sync.
-const CORRECTIONS_IN_FLIGHT_MAX: usize = 64;
+const CONFIG_COMMANDS_IN_FLIGHT_MAX: usize = 64;
 
 impl Router {
     /// On the leader: reconciles the partition with the catalog, either fully or only for the changed resources.
@@ -25,7 +25,7 @@ impl Router {
         };
         let mut done = true;
         let ids = Vec::from_iter(ids);
-        for chunk in ids.chunks(CORRECTIONS_IN_FLIGHT_MAX) {
+        for chunk in ids.chunks(CONFIG_COMMANDS_IN_FLIGHT_MAX) {
             let results =
                 join_all(chunk.iter().map(|id| self.reconcile_resource(group, *id))).await;
             done &= !results.contains(&false);
@@ -59,7 +59,11 @@ impl Router {
     /// # Errors
     /// [`RouteError::NoSuchQueue`] if no resource has this ID.
     #[boxed]
-    pub async fn configure(&self, id: QueueId, partition: PartitionId) -> Result<(), RouteError> {
+    pub async fn configure_resource(
+        &self,
+        id: QueueId,
+        partition: PartitionId,
+    ) -> Result<(), RouteError> {
         let command = self.catalog().read(|catalog| catalog.configuration(id));
         let command = command.ok_or(RouteError::NoSuchQueue)?;
         self.write(partition, command).await.map(|_| ())

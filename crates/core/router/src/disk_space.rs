@@ -25,7 +25,7 @@ const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// space within a second.
 const LOW_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The last bytes of the free space reserve, which only deletes, checkpoints and the catalog may use.
-const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
+const CRITICAL_FREE_SPACE_BYTES: u64 = 64 * 1024 * 1024;
 /// The free space that compaction must leave for the Raft log and the checkpoints.
 const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// The first partition format in which every member pauses replication when its disk is full.
@@ -93,11 +93,15 @@ impl Router {
         &self,
         partitions: &[PartitionId],
     ) -> Result<PartitionId, RouteError> {
-        let mut partition = self.nearest(partitions).ok_or(RouteError::Unavailable)?;
+        let mut partition = self
+            .nearest_partition(partitions)
+            .ok_or(RouteError::Unavailable)?;
         if !self.has_space(partition) {
             let mut others = partitions.to_vec();
             others.retain(|other| self.has_space(*other));
-            partition = self.nearest(&others).ok_or(RouteError::DiskFull)?;
+            partition = self
+                .nearest_partition(&others)
+                .ok_or(RouteError::DiskFull)?;
         }
         self.check_capacity(partition).map(|()| partition)
     }
@@ -129,7 +133,7 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
                 let was_full = router.shared.disk_full.swap(!has_space, Ordering::Relaxed);
                 let unwritten = router.records().blocks.unwritten_bytes() as u64;
                 router.limit_replication(
-                    !has_space && found.free_bytes < LAST_RESERVE_BYTES + unwritten,
+                    !has_space && found.free_bytes < CRITICAL_FREE_SPACE_BYTES + unwritten,
                 );
                 let pressure = match (has_space, found.free_bytes < LOW_SPACE_BYTES) {
                     (false, _) => Pressure::Full,

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The maximum number of per-resource counters. Further resources share [`OTHER_RESOURCES`].
+/// The maximum number of per-resource counters. Further resources share [`OTHER_RESOURCES_LABEL`].
 const COUNTERS_MAX: usize = 1_000;
 /// The per-account limit on counters that applies once half of all counters are in use, so that one account cannot
 /// exhaust them.
 const GUARANTEED_ACCOUNT_COUNTERS: usize = 10;
 /// The `resource` label of the shared counter for resources that exceed the limits on counters.
-const OTHER_RESOURCES: &str = "other";
+const OTHER_RESOURCES_LABEL: &str = "other";
 
 /// Why a record was discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,7 +98,7 @@ impl DropCounters {
         let key = |dropped: &Dropped| (dropped.service, dropped.resource.clone(), dropped.reason);
         let mut counters = self.lock();
         if !counters.all.contains_key(&key(&dropped)) && !counters.reserve(dropped.account()) {
-            dropped.resource = OTHER_RESOURCES.to_owned();
+            dropped.resource = OTHER_RESOURCES_LABEL.to_owned();
         }
         let before = counters
             .all
@@ -153,7 +153,11 @@ mod tests {
         let count = |resource: &str| all.iter().find(|d| d.resource == resource).unwrap().count;
         assert_eq!(all.len(), COUNTERS_MAX + 1);
         assert_eq!(
-            (count(&arn(0, 0)), count(&arn(1, 1)), count(OTHER_RESOURCES)),
+            (
+                count(&arn(0, 0)),
+                count(&arn(1, 1)),
+                count(OTHER_RESOURCES_LABEL)
+            ),
             (4, 2, 10)
         );
     }

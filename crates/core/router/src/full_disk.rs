@@ -13,15 +13,15 @@ use levada_rpc::RemoteError;
 use levada_types::QueueId;
 use prost::Message as _;
 
-use crate::compaction::{free_replaced_blocks, pass_bytes_max, total_bytes};
+use crate::compaction::{compaction_budget_bytes, free_replaced_blocks, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{PeerRequest, Route, RouteError, Router, method};
 
-const RECOVERY_INTERVAL: Duration = Duration::from_secs(2);
+const PAUSED_REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of blocks whose record counts are requested from the leader at a time.
 const BLOCKS_PER_REQUEST: usize = 4_096;
 /// Delay between two requests for record counts, which limits the leader to about 80,000 block lookups per second.
-const PAGE_DELAY: Duration = Duration::from_millis(50);
+const BLOCK_COUNTS_REQUEST_DELAY: Duration = Duration::from_millis(50);
 
 impl Router {
     /// Pauses the replicas that their partitions do not need for a majority, or resumes them.
@@ -70,7 +70,7 @@ impl Router {
 /// Frees the space of paused replicas, and lets them serve reads once they have caught up. Runs until the node stops.
 pub async fn recover_paused_replicas(router: Router) {
     loop {
-        tokio::time::sleep(RECOVERY_INTERVAL).await;
+        tokio::time::sleep(PAUSED_REPLICA_CHECK_INTERVAL).await;
         let mut written = 0;
         for route in router.routes() {
             let Some(group) = route
@@ -128,7 +128,7 @@ async fn trim_paused_replica(
                 .blocks
                 .stored(id)
                 .is_some_and(|local| count < local.records)
-                && *written < pass_bytes_max(router)
+                && *written < compaction_budget_bytes(router)
                 && let Some(leader) = route.leader()
                 && let Ok(compacted) = records.fetch(leader, id).await
             {
@@ -136,7 +136,7 @@ async fn trim_paused_replica(
                 records.blocks.shrink(id, compacted);
             }
         }
-        tokio::time::sleep(PAGE_DELAY).await;
+        tokio::time::sleep(BLOCK_COUNTS_REQUEST_DELAY).await;
     }
     Ok(())
 }

@@ -18,10 +18,14 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts the task that updates `route.healthy`.
 pub fn watch_health(router: &Router, route: Arc<Route>) {
-    router.supervise("partition-health", &(router.clone(), route), run);
+    router.supervise(
+        "partition-health",
+        &(router.clone(), route),
+        track_route_health,
+    );
 }
 
-async fn run((router, route): (Router, Arc<Route>)) {
+async fn track_route_health((router, route): (Router, Arc<Route>)) {
     let is_alive = |leader| {
         router.is_healthy(leader) && router.has_majority(&router.voters_of(route.partition()))
     };

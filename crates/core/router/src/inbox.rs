@@ -124,9 +124,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Wakes(AtomicUsize);
+    struct WakeCounter(AtomicUsize);
 
-    impl Wake for Wakes {
+    impl Wake for WakeCounter {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, SeqCst);
         }
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn receiver_is_woken_only_at_requested_length_or_on_sender_drop() {
         let (sender, mut inbox) = bounded(8);
-        let wakes = Arc::new(Wakes::default());
+        let wakes = Arc::new(WakeCounter::default());
         let waker = Waker::from(wakes.clone());
         let mut poll_len =
             |count| pin!(inbox.wait_for_len(count)).poll(&mut Context::from_waker(&waker));

@@ -21,7 +21,7 @@ const POLL_DELAY: Duration = Duration::from_millis(20);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Tracks which partitions the member at `address` leads, until this node stops or the member leaves.
-pub async fn follow_leaders(router: Router, address: String) {
+pub async fn poll_peer_leadership(router: Router, address: String) {
     let mut needs_gossip = router.needs_leader_gossip();
     let mut known_version = 0;
     loop {
@@ -32,7 +32,13 @@ pub async fn follow_leaders(router: Router, address: String) {
             .into();
         let peer = router.members().peers().get(&address);
         let reply = peer
-            .call(Class::Request, method::LEADERSHIP, 0, body, RPC_TIMEOUT)
+            .call(
+                Class::Request,
+                method::POLL_LEADERSHIP,
+                0,
+                body,
+                RPC_TIMEOUT,
+            )
             .await;
         match reply.map(proto::LeadershipReply::decode) {
             Ok(Ok(reply)) => {

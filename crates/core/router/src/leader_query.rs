@@ -87,7 +87,7 @@ impl Router {
                 },
                 None => None,
             };
-            if let Some(error) = failure.and_then(final_error) {
+            if let Some(error) = failure.and_then(non_retryable_error) {
                 return Err(error);
             }
             let delay = if leader.is_none() {
@@ -126,7 +126,7 @@ impl Router {
 }
 
 /// The error to return to the caller; `None` if a retry may succeed.
-fn final_error(error: CallError) -> Option<RouteError> {
+fn non_retryable_error(error: CallError) -> Option<RouteError> {
     match error {
         CallError::Remote(remote) => match remote.code {
             NOT_LEADER | OUTCOME_UNKNOWN | NO_REPLICA => None,

@@ -35,7 +35,7 @@ const DECAY_DIVISOR: u8 = 16;
 /// additional entry.
 const LIGHT_LOAD_COMMANDS: usize = 8;
 /// Maximum number of proposals that are sent without lingering after a wait has timed out.
-const SKIPPED_WAITS_MAX: u32 = 255;
+const SKIPPED_LINGERS_MAX: u32 = 255;
 
 /// A proposal is sent when it has `commands` commands, or at the deadline `until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Backoff {
             self.length -= self.length.div_ceil(4);
         } else if wait.is_light_load() {
             self.remaining = self.length;
-            self.length = (2 * self.length + 3).min(SKIPPED_WAITS_MAX);
+            self.length = (2 * self.length + 3).min(SKIPPED_LINGERS_MAX);
         }
     }
 }

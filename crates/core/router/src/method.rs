@@ -1,16 +1,16 @@
 //! The method numbers and error codes of RPCs between nodes. Nodes of different versions exchange them during an
-//! upgrade, so a number must never be reused. Methods below 64 belong to Raft.
+//! upgrade, so a number must never be reused. Methods below 64 are reserved for lower layers.
 
 use levada_rpc::RemoteError;
 
 /// Forwards a proposal to the leader, and returns its outcomes.
 pub const PROPOSE: u32 = 64;
 /// Returns a queue's message counts.
-pub const COUNTS: u32 = 65;
+pub const QUEUE_COUNTS: u32 = 65;
 /// Identifies a node, even before it belongs to a cluster.
 pub const HELLO: u32 = 66;
 /// Adds the called node to the new cluster that the caller is creating.
-pub const ADOPT: u32 = 67;
+pub const ADOPT_MEMBER: u32 = 67;
 /// A node with an empty data directory requests to join the cluster.
 pub const JOIN: u32 = 68;
 /// Returns a block of records.
@@ -18,15 +18,15 @@ pub const FETCH_BLOCK: u32 = 69;
 /// Returns when the member's local catalog has caught up, which also proves that a majority is available.
 pub const CATCH_UP_CATALOG: u32 = 70;
 /// Returns a member's report about itself and the partitions that it leads.
-pub const REPORT: u32 = 71;
+pub const MEMBER_REPORT: u32 = 71;
 /// Transfers a partition's leadership to another node.
 pub const TRANSFER_LEADER: u32 = 72;
 /// Returns whether a node is still a member.
 pub const MEMBERSHIP_STATUS: u32 = 73;
 /// A long poll for the partitions that a member leads.
-pub const LEADERSHIP: u32 = 74;
+pub const POLL_LEADERSHIP: u32 = 74;
 /// Returns whether the caller may delete its replica of a partition.
-pub const RELEASE: u32 = 75;
+pub const RELEASE_REPLICA: u32 = 75;
 /// Waits until a queue has messages.
 pub const AWAIT_MESSAGES: u32 = 76;
 /// Runs one operation of a backup session on a member.
@@ -40,7 +40,7 @@ pub const READ_SHARD: u32 = 80;
 /// Returns the first and next positions of a shard.
 pub const SHARD_ENDS: u32 = 81;
 /// Ends a consumer's older subscription to a shard, because the consumer has subscribed again on the calling node.
-pub const SUBSCRIBE: u32 = 82;
+pub const SHARD_SUBSCRIBED: u32 = 82;
 /// Runs one phase of choosing a backup's consistent cut: the log index at which each partition is captured.
 pub const BACKUP_CUT: u32 = 83;
 /// Returns the number of records that the leader stores in each of the given blocks.
@@ -64,7 +64,7 @@ pub const MEASURE_BLOBS: u32 = 102;
 /// Returns the bytes that each account stores in the partitions that a member leads.
 pub const STORED_BYTES: u32 = 110;
 /// Reports a member's recent traffic by account.
-pub const TRAFFIC: u32 = 111;
+pub const REPORT_TRAFFIC: u32 = 111;
 /// Reports the destinations to which deliveries are failing or have recovered.
 pub const DELIVERY_STATUS: u32 = 112;
 /// Searches the message trace events that a member has recorded.

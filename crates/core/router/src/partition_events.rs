@@ -39,7 +39,7 @@ pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: A
         // channel, and nothing would wake this loop when it catches up.
         let leading = group.leader() == Some(router.node());
         let due = leading.then(|| group.read(|p| p.next_due())).flatten();
-        group.events().arm(due);
+        group.events().set_timer_deadline(due);
         tokio::select! {
             pending = group.events().next() => {
                 for (queue, count) in &pending.wake {
@@ -73,7 +73,7 @@ pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: A
                 if partition == PartitionId::CATALOG {
                     catalog_changed(&router, &pending);
                 }
-                if pending.replaced {
+                if pending.snapshot_installed {
                     router.waiters().wake_all();
                 }
                 if !pending.unreadable.is_empty() {
@@ -122,7 +122,7 @@ async fn sleep_until_due(group: &Group, due: Option<Timestamp>, ticked: Instant)
 }
 
 fn catalog_changed(router: &Router, pending: &PendingEvents) {
-    let all = pending.catalog_other || pending.replaced;
+    let all = pending.catalog_other || pending.snapshot_installed;
     let change = CatalogChange {
         members: all,
         placement: all || !pending.catalog_partitions.is_empty(),

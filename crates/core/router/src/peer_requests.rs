@@ -26,7 +26,7 @@ impl Router {
             method::FETCH_BLOCK => fetch_block(self, peer_request).await,
             method::BLOCK_COUNTS => crate::full_disk::handle_block_counts(self, peer_request).await,
             method::CATCH_UP_CATALOG => catch_up_catalog(self).await,
-            method::LEADERSHIP => {
+            method::POLL_LEADERSHIP => {
                 leader_gossip::handle_leadership_request(self, peer_request.body).await
             }
             other => match self.shared.hooks.handlers.get(&other) {

@@ -13,24 +13,24 @@ use levada_engine::proto::{ReceiveOutcome, outcome};
 use levada_types::{PartitionId, QueueId};
 use tokio::sync::oneshot;
 
-use crate::proposal_queue::Applied;
+use crate::proposal_queue::AppliedCommand;
 use crate::{ClaimGuard, RouteError};
 
-type Response = Result<Applied, RouteError>;
+type Response = Result<AppliedCommand, RouteError>;
 
 /// A long poll's position in the order of polls that wait on one queue. Older polls are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ticket(QueueId, u64);
+pub struct PollTicket(QueueId, u64);
 
 /// The pending receives of one node: at most one for each waiting poll.
 #[derive(Default)]
 pub struct PendingReceives {
-    offers: Mutex<BTreeMap<Ticket, Offer>>,
+    offers: Mutex<BTreeMap<PollTicket, OfferedReceive>>,
     tickets: AtomicU64,
 }
 
 /// The proposal queue's side of a pending receive.
-pub(crate) struct Offer {
+pub(crate) struct OfferedReceive {
     pub(crate) command: EncodedCommand,
     pub(crate) reply: oneshot::Sender<Response>,
     messages_max: u32,
@@ -42,7 +42,7 @@ pub(crate) struct Offer {
 /// queue has taken it.
 pub struct PendingReceive<'a> {
     registry: &'a PendingReceives,
-    ticket: Ticket,
+    ticket: PollTicket,
     taken_by: Arc<OnceLock<PartitionId>>,
     receiver: oneshot::Receiver<Response>,
     response: Option<Response>,
@@ -50,21 +50,21 @@ pub struct PendingReceive<'a> {
 
 impl PendingReceives {
     /// Returns a new poll's position in line, which it uses for every receive that it offers.
-    pub fn ticket(&self, queue: QueueId) -> Ticket {
-        Ticket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
+    pub fn ticket(&self, queue: QueueId) -> PollTicket {
+        PollTicket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Offers a receive command for up to `messages_max` messages to the proposal queues of `partitions`.
     pub fn offer(
         &self,
-        ticket: Ticket,
+        ticket: PollTicket,
         command: EncodedCommand,
         messages_max: u32,
         partitions: &[PartitionId],
     ) -> PendingReceive<'_> {
         let (reply, receiver) = oneshot::channel();
         let taken_by = Arc::new(OnceLock::new());
-        let offer = Offer {
+        let offer = OfferedReceive {
             command,
             reply,
             messages_max,
@@ -89,9 +89,9 @@ impl PendingReceives {
         partition: PartitionId,
         mut messages: usize,
         claims_max: usize,
-    ) -> Vec<Offer> {
+    ) -> Vec<OfferedReceive> {
         let mut offers = self.lock();
-        let of_queue = Ticket(queue, 0)..=Ticket(queue, u64::MAX);
+        let of_queue = PollTicket(queue, 0)..=PollTicket(queue, u64::MAX);
         let mut eligible = offers
             .extract_if(of_queue, |_, offer| offer.partitions.contains(&partition))
             .take(claims_max);
@@ -107,7 +107,7 @@ impl PendingReceives {
         taken
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Ticket, Offer>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PollTicket, OfferedReceive>> {
         self.offers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -155,7 +155,7 @@ mod tests {
     const QUEUE: QueueId = QueueId(7);
     const PARTITION: PartitionId = PartitionId(1);
 
-    fn offer(claims: &PendingReceives, ticket: Ticket) -> PendingReceive<'_> {
+    fn offer(claims: &PendingReceives, ticket: PollTicket) -> PendingReceive<'_> {
         let command = command::Kind::Receive(Receive::default()).into();
         claims.offer(ticket, command, 10, &[PARTITION])
     }
@@ -193,7 +193,7 @@ mod tests {
             ..ReceiveOutcome::default()
         };
         let kind = Some(outcome::Kind::Receive(received.clone()));
-        let applied = Applied {
+        let applied = AppliedCommand {
             outcome: Outcome { kind },
             index: 1,
             claims: ClaimGuard::default(),

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::inbox::{self, Inbox};
 use crate::linger::{Backoff, BatchWait, Linger, OVERLAPPING_PROPOSALS_MAX};
-use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
+use crate::proposer::{EncodedProposal, Proposer, new_origin_id};
 use crate::resolver::{Resolver, UnresolvedProposals};
 use crate::{ClaimGuard, RouteError};
 
@@ -41,7 +41,7 @@ const BULK_IN_FLIGHT_MAX: usize = 3;
 const BACKLOG_DELETES_MIN: usize = 3;
 
 /// The result of a command.
-pub(crate) struct Applied {
+pub(crate) struct AppliedCommand {
     pub(crate) outcome: Outcome,
     /// The entry that a replica must have applied to see the command's effect.
     pub(crate) index: u64,
@@ -56,7 +56,7 @@ struct Job {
     claims_from: u64,
     deadline: Instant,
     expires_at_ms: Option<u64>,
-    reply: oneshot::Sender<Result<Applied, RouteError>>,
+    reply: oneshot::Sender<Result<AppliedCommand, RouteError>>,
 }
 
 impl Job {
@@ -81,7 +81,13 @@ impl ProposalQueue {
         commands_max: usize,
     ) -> Self {
         let (jobs, queue) = inbox::bounded(QUEUED_COMMANDS_MAX);
-        tokio::spawn(run(proposer, resolver, queue, lingers, commands_max));
+        tokio::spawn(run_proposal_queue(
+            proposer,
+            resolver,
+            queue,
+            lingers,
+            commands_max,
+        ));
         let jobs = Arc::new(jobs);
         Self { jobs }
     }
@@ -92,7 +98,7 @@ impl ProposalQueue {
         command: EncodedCommand,
         claims_from: u64,
         timeout: Duration,
-    ) -> Result<Applied, RouteError> {
+    ) -> Result<AppliedCommand, RouteError> {
         let (reply, response) = oneshot::channel();
         let job = Job {
             command,
@@ -182,14 +188,14 @@ impl Sequencer {
     }
 }
 
-async fn run(
+async fn run_proposal_queue(
     proposer: Arc<Proposer>,
     resolver: Resolver,
     mut queue: Inbox<Job>,
     lingers: bool,
     commands_max: usize,
 ) {
-    let mut sequencer = Sequencer::new(fresh_origin());
+    let mut sequencer = Sequencer::new(new_origin_id());
     let mut in_flight = FuturesUnordered::new();
     let mut linger = Linger::default();
     let mut backoff = Backoff::default();
@@ -231,7 +237,7 @@ async fn run(
                 if batch.is_empty() {
                     continue;
                 }
-                for mut jobs in split(batch) {
+                for mut jobs in split_into_proposals(batch) {
                     if !jobs.first().is_some_and(Job::can_expire) {
                         append_pending_receives(&proposer, &mut jobs);
                     }
@@ -265,7 +271,7 @@ async fn wait_for_batch<T>(
 
 /// Splits a batch into proposals of limited size. Writes with an expiry time go into separate proposals, because a
 /// proposal expires as a whole.
-fn split(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
+fn split_into_proposals(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
     // Claims go last, so that they find the messages that this batch sends or unblocks.
     jobs.sort_by_key(|job| (!job.can_expire(), job.claims_from != 0));
     let mut proposals = Vec::with_capacity(1);
@@ -289,7 +295,7 @@ fn split(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
 /// Appends the claims of long polls that wait for the messages that `jobs` send.
 fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
     let mut sent = BTreeMap::new();
-    for (queue, messages) in jobs.iter().filter_map(|job| job.command.sends()) {
+    for (queue, messages) in jobs.iter().filter_map(|job| job.command.as_send()) {
         *sent.entry(queue).or_insert(0) += messages;
     }
     // Without a leader, take no pending receives: their polls must remain available to the queue's other partitions.
@@ -370,7 +376,7 @@ fn propose(
             Ok(response) if response.outcomes.len() == replies.len() => {
                 let results = response.outcomes.into_iter().zip(attempts);
                 for (reply, (outcome, has_attempt)) in replies.into_iter().zip(results) {
-                    let applied = Applied {
+                    let applied = AppliedCommand {
                         claims: ClaimGuard::new(&resolver, &outcome, has_attempt),
                         outcome,
                         index: response.applied_index,
@@ -434,7 +440,12 @@ mod tests {
 
     #[tokio::test]
     async fn oversized_batch_is_split_into_several_proposals() {
-        let sizes = |jobs: Vec<Job>| split(jobs).iter().map(Vec::len).collect::<Vec<_>>();
+        let sizes = |jobs: Vec<Job>| {
+            split_into_proposals(jobs)
+                .iter()
+                .map(Vec::len)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(sizes(vec![job(10), job(10)]), [2]);
         assert_eq!(sizes(vec![job(PROPOSAL_BYTES_MAX), job(1), job(1)]), [1, 2]);
         assert_eq!(
@@ -449,7 +460,7 @@ mod tests {
             expires_at_ms,
             ..job(10)
         });
-        let expiries: Vec<Vec<_>> = split(jobs.into())
+        let expiries: Vec<Vec<_>> = split_into_proposals(jobs.into())
             .iter()
             .map(|jobs| jobs.iter().map(|job| job.expires_at_ms).collect())
             .collect();

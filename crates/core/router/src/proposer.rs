@@ -27,7 +27,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Maximum bytes of stream records that are read from disk into one response; the caller reads the rest itself. A
 /// single record may be this large.
-const ATTACHED_BYTES_MAX: usize = 4 * 1024 * 1024;
+const ATTACHED_RECORD_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The leader's response to a proposal.
 pub(crate) struct ProposalResponse {
@@ -117,7 +117,7 @@ impl Proposer {
                 }
                 // Wait even if the error named another leader: during a leadership transfer, the old leader names its
                 // successor before this node knows it. The wait ends as soon as this node learns of the new leader.
-                Err(NoResponse) => self.wait_for_change(leader, deadline).await,
+                Err(NoResponse) => self.wait_for_new_leader(leader, deadline).await,
             }
             if leader.is_some() {
                 encoded = &retry;
@@ -129,7 +129,7 @@ impl Proposer {
     }
 
     /// Waits briefly for a new leader. The wait is short because the same leader may have recovered.
-    async fn wait_for_change(&self, leader: Option<NodeId>, deadline: Instant) {
+    async fn wait_for_new_leader(&self, leader: Option<NodeId>, deadline: Instant) {
         let delay = if leader.is_none() {
             Duration::from_secs(1)
         } else {
@@ -192,7 +192,7 @@ impl Proposer {
 }
 
 /// Returns a unique origin ID: a random base for each process, plus a counter.
-pub(crate) fn fresh_origin() -> u64 {
+pub(crate) fn new_origin_id() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     static BASE: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
     let base = *BASE.get_or_init(|| rand::random::<u64>() & !0xffff);
@@ -237,7 +237,7 @@ fn any_claimable(group: &Group, queues: &[u64]) -> bool {
             || queues.iter().any(|q| {
                 partition
                     .view_any_queue(QueueId(*q))
-                    .is_none_or(|view| view.claimable_now() || view.in_flight_full)
+                    .is_none_or(|view| view.claimable_now() || view.at_in_flight_limit)
             })
     })
 }
@@ -262,7 +262,7 @@ async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [O
             } else {
                 received.queue
             };
-            if is_stream_record && bytes >= ATTACHED_BYTES_MAX {
+            if is_stream_record && bytes >= ATTACHED_RECORD_BYTES_MAX {
                 continue;
             }
             let record = records
@@ -271,7 +271,8 @@ async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [O
             if is_stream_record {
                 bytes += record.as_ref().map_or(0, |record| record.payload.len());
             }
-            claimed.record = record.filter(|_| !is_stream_record || bytes <= ATTACHED_BYTES_MAX);
+            claimed.record =
+                record.filter(|_| !is_stream_record || bytes <= ATTACHED_RECORD_BYTES_MAX);
         }
     }
 }

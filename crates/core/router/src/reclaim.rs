@@ -23,18 +23,18 @@ const CHECKPOINT_RECLAIM_INTERVAL: Duration = Duration::from_secs(20);
 /// How long to wait for Raft to purge its log, which it does in the background after a checkpoint.
 const PURGE_DELAY: Duration = Duration::from_millis(200);
 /// The free space needed to shrink the log, which copies the entries since the last two checkpoints out of old files.
-const COPIED_BYTES_MAX: u64 = 128 << 20;
+const LOG_SHRINK_SPACE_BYTES: u64 = 128 << 20;
 /// A replica with more unapplied entries than this is still replaying its log.
 const UNAPPLIED_ENTRIES_MAX: u64 = 32;
 
 /// Shrinks the Raft log and the checkpoints whenever disk space is low, until the node stops.
 pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
-    let (mut next_purge, mut next_review) = (Instant::now(), Instant::now());
+    let (mut next_purge, mut next_reclaim) = (Instant::now(), Instant::now());
     loop {
         sleep(PRESSURE_CHECK_INTERVAL).await;
         let (pressure, now) = (router.space_pressure(), Instant::now());
         let is_long = log.file_count() > log_files_max(pressure);
-        let is_review = pressure != Pressure::None && now >= next_review;
+        let is_reclaim_due = pressure != Pressure::None && now >= next_reclaim;
         let is_full = pressure == Pressure::Full;
         if pressure != Pressure::None {
             let log = log.clone();
@@ -42,21 +42,21 @@ pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
                 if is_long {
                     log.delete_spares();
                 }
-                router.records().blocks.find_released_files();
+                router.records().blocks.detect_files_deleted_by_log();
                 Ok(())
             })
             .await;
         }
         if now >= next_purge {
             let is_damaged = router.shared.must_purge_log.swap(false, Ordering::Relaxed);
-            if is_long || is_damaged || (is_full && is_review) {
+            if is_long || is_damaged || (is_full && is_reclaim_due) {
                 purge_and_shrink(&router, &log, is_full || is_damaged).await;
                 next_purge = Instant::now() + PURGE_INTERVAL;
             }
         }
-        if is_review {
+        if is_reclaim_due {
             run_blocking(&router, |router| router.replicas().reclaim_checkpoints()).await;
-            next_review = Instant::now() + CHECKPOINT_RECLAIM_INTERVAL;
+            next_reclaim = Instant::now() + CHECKPOINT_RECLAIM_INTERVAL;
         }
     }
 }
@@ -101,7 +101,7 @@ async fn purge_and_shrink(router: &Router, log: &LogStore, is_urgent: bool) {
         is_purged &= purged.is_ok() && is_applied;
     }
     sleep(PURGE_DELAY).await;
-    if is_purged || router.spare_bytes() >= COPIED_BYTES_MAX {
+    if is_purged || router.spare_bytes() >= LOG_SHRINK_SPACE_BYTES {
         log.shrink();
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_engine::Location;
 use levada_engine::proto::Record;
-use levada_replica::{Blocking, Group, Started, block_id};
+use levada_replica::{Blocking, BlockingTask, Group, block_id};
 use levada_rpc::{CallError, Class};
 use levada_storage::blocks::{BlockError, BlockId, BlockRecords, BlockStore};
 use levada_types::{NodeId, QueueId, boxed};
@@ -39,7 +39,7 @@ pub struct Records {
 pub struct BlockRead {
     /// The block's ID.
     pub id: BlockId,
-    read: Started<Result<BlockRecords, BlockError>>,
+    read: BlockingTask<Result<BlockRecords, BlockError>>,
 }
 
 impl Records {
@@ -101,7 +101,7 @@ impl Records {
     /// Starts reading a block in the background.
     pub fn start_read(&self, id: BlockId) -> BlockRead {
         let read = match self.blocks.resident_block(id) {
-            Some(records) => Started::Done(Ok(records)),
+            Some(records) => BlockingTask::Done(Ok(records)),
             None => {
                 let store = self.blocks.clone();
                 self.blocking.start(move || store.read_block(id))
@@ -112,7 +112,7 @@ impl Records {
 
     /// The records of a block, starting at `position`; `None` if no replica can read the block now.
     #[boxed]
-    pub async fn block_from(
+    pub async fn read_block_from(
         &self,
         group: &Group,
         block: BlockRead,
@@ -130,7 +130,7 @@ impl Records {
     /// Repairs unreadable blocks from peers. A block that has become readable meanwhile is left unchanged.
     pub(crate) async fn restore_blocks(&self, group: &Group, blocks: BTreeSet<BlockId>) {
         for id in blocks {
-            self.block_from(group, self.start_read(id), 0).await;
+            self.read_block_from(group, self.start_read(id), 0).await;
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_engine::proto::{self, ClaimResolution, Resolution, command};
-use levada_engine::{RELEASE_FORMAT, RENEWAL_FORMAT};
+use levada_engine::{CLAIM_RELEASE_FORMAT, CLAIM_RENEWAL_FORMAT};
 use levada_replica::Group;
 use prost::Message as _;
 use tokio::sync::oneshot;
@@ -20,7 +20,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::ClaimGuard;
 use crate::inbox::{self, Inbox};
-use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
+use crate::proposer::{EncodedProposal, Proposer, new_origin_id};
 
 /// Maximum number of queued claim reports for one partition. Beyond it, claims end with their visibility timeout.
 const QUEUED_REPORTS_MAX: usize = 16_384;
@@ -33,7 +33,7 @@ const OUTCOME_PROBES_MAX: usize = 256;
 /// detects duplicates.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
 /// The first partition format that supports the `UncountReceives` command.
-const UNCOUNT_FORMAT: u32 = 4;
+const UNCOUNT_RECEIVES_FORMAT: u32 = 4;
 
 /// Enables a bug that the simulator must find: undelivered claims are not released.
 #[doc(hidden)]
@@ -50,7 +50,7 @@ pub(crate) struct ClaimReport {
 impl ClaimReport {
     /// Sets the resolution of all claims. A confirmation only ends a hold (the extension of a short claim), so claims
     /// without one are omitted from it.
-    pub(crate) fn set(&mut self, resolution: Resolution) {
+    pub(crate) fn set_resolution(&mut self, resolution: Resolution) {
         self.claims.retain_mut(|claim| {
             claim.set_resolution(resolution);
             resolution != Resolution::Confirm || claim.hold.is_some()
@@ -60,9 +60,9 @@ impl ClaimReport {
     /// Converts the report to a command that the partition format `format` supports. Returns `None` if there is none.
     fn command(&self, format: u32) -> Option<command::Kind> {
         let (queue, first) = (self.queue, self.claims.first()?);
-        // Only partitions at `RELEASE_FORMAT` or later create holds, so a hold proves support even if this node's
+        // Only partitions at `CLAIM_RELEASE_FORMAT` or later create holds, so a hold proves support even if this node's
         // catalog lags.
-        if format >= RELEASE_FORMAT || self.claims.iter().any(|claim| claim.hold.is_some()) {
+        if format >= CLAIM_RELEASE_FORMAT || self.claims.iter().any(|claim| claim.hold.is_some()) {
             let claims = self.claims.clone();
             return Some(command::Kind::ResolveClaims(proto::ResolveClaims {
                 queue,
@@ -73,7 +73,8 @@ impl ClaimReport {
         if first.receipt?.log != 0 {
             let receipts = receipts.collect();
             let uncount = proto::UncountReceives { queue, receipts };
-            return (format >= UNCOUNT_FORMAT).then_some(command::Kind::UncountReceives(uncount));
+            return (format >= UNCOUNT_RECEIVES_FORMAT)
+                .then_some(command::Kind::UncountReceives(uncount));
         }
         // In older formats, the message can only be made visible, and its receive still counts. A renewal is used
         // because, unlike an ordinary change of visibility, it cannot affect a later claim.
@@ -83,7 +84,9 @@ impl ClaimReport {
             is_renewal: true,
         });
         let changes = changes.collect();
-        (format >= RENEWAL_FORMAT && !self.has_attempt && first.resolution() == Resolution::Release)
+        (format >= CLAIM_RENEWAL_FORMAT
+            && !self.has_attempt
+            && first.resolution() == Resolution::Release)
             .then_some(command::Kind::ChangeVisibility(proto::ChangeVisibility {
                 queue,
                 changes,
@@ -218,7 +221,7 @@ impl Resolver {
 }
 
 async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<QueuedReport>) {
-    let (origin, mut sequence) = (fresh_origin(), 0);
+    let (origin, mut sequence) = (new_origin_id(), 0);
     while inbox.wait_for_len(1).await {
         let batch = inbox.take(PROPOSAL_REPORTS_MAX);
         let format = catalog.read(|partition| partition.format());
@@ -307,7 +310,7 @@ mod tests {
                 has_attempt,
                 claims,
             };
-            report.set(resolution);
+            report.set_resolution(resolution);
             report.command(format).map(|kind| match kind {
                 command::Kind::ResolveClaims(_) => "resolve",
                 command::Kind::UncountReceives(_) => "uncount",

@@ -8,7 +8,7 @@ const BUCKET_PREFIX: &str = ":s3:";
 
 /// The kind, account, region and name of the resource that owns a log.
 pub fn resource_name(id: LogId, catalog: &Catalog) -> String {
-    let queue = catalog.any_queue(id);
+    let queue = catalog.queue_or_delivery_queue(id);
     let (kind, account, region, name) = if let Some(row) = &queue {
         if row.subscription != 0 {
             return format!(

@@ -33,7 +33,7 @@ use crate::waiters::Waiters;
 use crate::{ReplicaTask, RouteError, Supervisor};
 
 /// The result of a catalog change. The outer error is a routing failure; the inner error is the catalog's rejection.
-pub type Change<T> = Result<Result<T, CatalogError>, RouteError>;
+pub type CatalogResult<T> = Result<Result<T, CatalogError>, RouteError>;
 
 /// How long a request may take, leaving time for an election and a second try before an SDK gives up.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,7 +87,7 @@ pub(crate) struct Shared {
     /// Whether the Raft log must be purged because a block was repaired: the damaged file may also be a log file.
     pub(crate) must_purge_log: AtomicBool,
     /// The node is shutting down, and must not regain any leadership.
-    leaving: AtomicBool,
+    shutting_down: AtomicBool,
     stop: CancellationToken,
     tasks: TaskTracker,
     /// Counts the receives in flight and the releases of their claims.
@@ -119,7 +119,7 @@ impl Router {
             dropped: DropCounters::default(),
             disk_full: AtomicBool::new(false),
             must_purge_log: AtomicBool::new(false),
-            leaving: AtomicBool::new(false),
+            shutting_down: AtomicBool::new(false),
             stop: components.stop,
             tasks: TaskTracker::new(),
             releases: TaskTracker::new(),
@@ -286,7 +286,7 @@ impl Router {
     }
 
     /// Whether this node has applied the catalog entry that created the cluster.
-    pub fn is_created(&self) -> bool {
+    pub fn is_cluster_created(&self) -> bool {
         self.catalog().read(|c| c.members().next().is_some())
     }
 
@@ -317,7 +317,7 @@ impl Router {
     }
 
     /// Recomputes whether this node must learn leaders from its peers; see [`Self::needs_leader_gossip`].
-    pub fn refresh_gossip_need(&self) {
+    pub fn update_needs_gossip(&self) {
         self.shared.needs_gossip.send_if_modified(|needs_gossip| {
             let was = std::mem::replace(
                 needs_gossip,
@@ -328,13 +328,13 @@ impl Router {
     }
 
     /// Marks the node as shutting down.
-    pub fn leave(&self) {
-        self.shared.leaving.store(true, Ordering::Relaxed);
+    pub fn begin_shutdown(&self) {
+        self.shared.shutting_down.store(true, Ordering::Relaxed);
     }
 
     /// Waits briefly until the messages of cancelled receives are released.
     #[boxed]
-    pub async fn finish_releases(&self) {
+    pub async fn wait_for_claim_releases(&self) {
         self.shared.releases.close();
         let finished = tokio::time::timeout(RELEASE_WAIT_MAX, self.shared.releases.wait());
         if finished.await.is_err() {
@@ -345,8 +345,8 @@ impl Router {
     }
 
     /// Whether the node is shutting down, and must not regain any leadership.
-    pub fn is_leaving(&self) -> bool {
-        self.shared.leaving.load(Ordering::Relaxed)
+    pub fn is_shutting_down(&self) -> bool {
+        self.shared.shutting_down.load(Ordering::Relaxed)
     }
 
     /// The token that cancels the node's tasks.
@@ -431,7 +431,10 @@ impl Router {
 
     /// Changes the catalog, and waits until the local catalog has applied the change.
     #[boxed]
-    pub async fn change(&self, kind: catalog::Kind) -> Change<catalog_outcome::Kind> {
+    pub async fn change_catalog(
+        &self,
+        kind: catalog::Kind,
+    ) -> CatalogResult<catalog_outcome::Kind> {
         let command = command::Kind::Catalog(Box::new(Catalog { kind: Some(kind) }));
         let (outcome, applied) = self.write(PartitionId::CATALOG, command).await?;
         let catalog = self.catalog().group();
@@ -447,10 +450,10 @@ impl Router {
         })
     }
 
-    /// Changes the catalog like [`Self::change`], and discards the outcome if the change succeeds.
+    /// Changes the catalog like [`Self::change_catalog`], and discards the outcome if the change succeeds.
     #[boxed]
-    pub async fn change_without_result(&self, kind: catalog::Kind) -> Change<()> {
-        Ok(self.change(kind).await?.map(|_| ()))
+    pub async fn change_catalog_without_result(&self, kind: catalog::Kind) -> CatalogResult<()> {
+        Ok(self.change_catalog(kind).await?.map(|_| ()))
     }
 
     /// Runs a lookup in the local catalog. On a miss, catches up with the leader and tries once more.
@@ -507,7 +510,9 @@ impl Router {
 
 /// Handles a catalog outcome that the caller did not match. An error is passed through. Any other outcome has the wrong
 /// type for the command, which is a bug, and is logged.
-pub fn unexpected_outcome<T>(outcome: Result<catalog_outcome::Kind, CatalogError>) -> Change<T> {
+pub fn unexpected_outcome<T>(
+    outcome: Result<catalog_outcome::Kind, CatalogError>,
+) -> CatalogResult<T> {
     match outcome {
         Err(error) => Ok(Err(error)),
         Ok(kind) => {

@@ -18,7 +18,7 @@ use levada_types::{QueueId, boxed};
 use crate::{FREE_SPACE_RESERVE_BYTES, Router, method};
 
 /// The free space that a temporary copy of the checkpoints must leave, so that it does not cause sends to be rejected.
-const COPY_RESERVE_BYTES: u64 = 2 * FREE_SPACE_RESERVE_BYTES;
+const CHECKPOINT_COPY_RESERVE_BYTES: u64 = 2 * FREE_SPACE_RESERVE_BYTES;
 
 /// The result of scrubbing one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -199,10 +199,12 @@ impl Router {
                 }
             };
             let replicas = router.replicas();
-            let Some(damage) = replicas.verify_checkpoints(COPY_RESERVE_BYTES, &throttle)? else {
+            let Some(damage) =
+                replicas.verify_checkpoints(CHECKPOINT_COPY_RESERVE_BYTES, &throttle)?
+            else {
                 return Ok(Verdict::Intact);
             };
-            if let Err(error) = replicas.replace_checkpoints(COPY_RESERVE_BYTES) {
+            if let Err(error) = replicas.replace_checkpoints(CHECKPOINT_COPY_RESERVE_BYTES) {
                 let reason = format!("{damage}; failed to replace the checkpoints: {error}");
                 return Ok(Verdict::Damaged(reason));
             }

@@ -48,11 +48,11 @@ impl Supervisor {
     {
         // Boxing compiles the loop once for each output type, and not for each task.
         self.clone()
-            .restart(name, Box::new(move || task(input.clone()).boxed()))
+            .restart_on_panic(name, Box::new(move || task(input.clone()).boxed()))
             .boxed()
     }
 
-    async fn restart<'a, T>(
+    async fn restart_on_panic<'a, T>(
         self,
         name: &'static str,
         start: Box<dyn Fn() -> BoxFuture<'a, T> + Send + 'a>,
@@ -66,12 +66,12 @@ impl Supervisor {
                 task = name,
                 "a background task panicked and will be restarted"
             );
-            self.record(name);
+            self.record_failure(name);
             sleep(RESTART_DELAY).await;
         }
     }
 
-    fn record(&self, name: &'static str) {
+    fn record_failure(&self, name: &'static str) {
         let mut failures = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let count = failures.get(name).map_or(0, |earlier| earlier.count) + 1;
         failures.insert(

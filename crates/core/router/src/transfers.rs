@@ -22,7 +22,7 @@ use crate::{RouteError, Router};
 /// Maximum number of outbox items in one shipment (a batch for one destination partition).
 const SHIPMENT_ITEMS_MAX: usize = 4_096;
 /// Target payload size of a shipment. No more items are added once it is exceeded.
-const SHIPMENT_BYTES: usize = 512 * 1024;
+const SHIPMENT_TARGET_BYTES: usize = 512 * 1024;
 /// Limit on a shipment's payload size after fan-out: a published message is sent once, but the destination stores it
 /// once for each queue, initially in memory. No more items are added once the limit is exceeded.
 const DESTINATION_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -42,7 +42,7 @@ pub async fn run_transfers(router: Router, route: Arc<Route>, group: Arc<Group>)
         if group.leader() == Some(router.node()) {
             for destination in sorted_destinations(&router, &group) {
                 if busy.len() < CONCURRENT_DESTINATIONS_MAX && busy.insert(destination) {
-                    in_flight.push(ship_to(&router, &group, destination));
+                    in_flight.push(drain_outbox_to(&router, &group, destination));
                 }
             }
         }
@@ -66,7 +66,7 @@ fn sorted_destinations(router: &Router, group: &Group) -> Vec<PartitionId> {
 }
 
 /// Sends shipments to one destination until its outbox is empty or a shipment fails.
-async fn ship_to(router: &Router, group: &Group, destination: PartitionId) -> PartitionId {
+async fn drain_outbox_to(router: &Router, group: &Group, destination: PartitionId) -> PartitionId {
     // The last item that the destination has applied, and the last one that was acknowledged to the source.
     let (mut arrived, mut acknowledged) = (0, 0);
     while group.leader() == Some(router.node()) {
@@ -122,8 +122,8 @@ async fn build_shipment(
     let outbox = group.read(|p| p.outbox_after(destination, after, SHIPMENT_ITEMS_MAX));
     let mut shipment = Shipment::from(group.id());
     for item in outbox {
-        let is_full = shipment.payload_bytes() > SHIPMENT_BYTES
-            || shipment.arriving_bytes() > DESTINATION_BYTES_MAX;
+        let is_full = shipment.payload_bytes() > SHIPMENT_TARGET_BYTES
+            || shipment.destination_bytes() > DESTINATION_BYTES_MAX;
         if is_full {
             break;
         }
@@ -197,7 +197,7 @@ async fn configure_queue(router: &Router, destination: PartitionId, queue: Queue
     if router.catch_up_catalog().await.is_err() {
         return SendResult::Failed;
     }
-    let result = match router.configure(queue, destination).await {
+    let result = match router.configure_resource(queue, destination).await {
         Err(RouteError::NoSuchQueue) => {
             tracing::warn!(partition = %destination, %queue, "dropping messages because their destination queue was deleted");
             let drop = command::Kind::DropQueue(DropQueue { queue: queue.0 });

@@ -97,14 +97,14 @@ impl Waiters {
     }
 
     /// Whether any poll is parked on the queue.
-    pub fn any(&self, queue: QueueId) -> bool {
+    pub fn has_parked_polls(&self, queue: QueueId) -> bool {
         self.lock().get(&queue).is_some_and(|p| p.count > 0)
     }
 
-    fn leave(&self, queue: QueueId, leave: impl FnOnce(&mut WaitList)) {
+    fn unregister(&self, queue: QueueId, unregister: impl FnOnce(&mut WaitList)) {
         let mut queues = self.lock();
         if let Some(parked) = queues.get_mut(&queue) {
-            leave(parked);
+            unregister(parked);
             if parked.count == 0 && parked.listeners == 0 {
                 queues.remove(&queue);
             }
@@ -121,14 +121,15 @@ impl Drop for ParkedPoll<'_> {
         if self.is_claiming {
             self.waiters.wake_another(self.queue);
         }
-        self.waiters.leave(self.queue, |parked| parked.count -= 1);
+        self.waiters
+            .unregister(self.queue, |parked| parked.count -= 1);
     }
 }
 
 impl Drop for Listener<'_> {
     fn drop(&mut self) {
         self.waiters
-            .leave(self.queue, |parked| parked.listeners -= 1);
+            .unregister(self.queue, |parked| parked.listeners -= 1);
     }
 }
 
@@ -165,7 +166,7 @@ mod tests {
         waiters.wake(queue, 1);
         assert!(woken.now_or_never().is_some() && notified.now_or_never().is_some());
         drop(poll);
-        assert!(!waiters.any(queue) && !waiters.lock().is_empty());
+        assert!(!waiters.has_parked_polls(queue) && !waiters.lock().is_empty());
         drop(listener);
         assert!(waiters.lock().is_empty());
     }

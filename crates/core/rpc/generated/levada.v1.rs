@@ -4,7 +4,7 @@
 pub struct Frames {
     #[prost(message, repeated, tag = "1")]
     pub frames: ::prost::alloc::vec::Vec<Frame>,
-    /// The sender's count of synced log writes. It covers every write that these frames acknowledge.
+    /// The number of log writes that the sender has synced, including every write that these frames acknowledge.
     #[prost(uint64, tag = "2")]
     pub writes: u64,
 }
@@ -13,10 +13,10 @@ pub struct Frames {
 pub struct Run {
     #[prost(fixed64, tag = "1")]
     pub id: u64,
-    /// The count of synced log writes when it started.
+    /// The number of synced log writes when the process started.
     #[prost(uint64, tag = "2")]
     pub first_write: u64,
-    /// It has appended entries of an elected leader.
+    /// Whether the process has appended log entries from an elected leader.
     #[prost(bool, tag = "3")]
     pub has_replicated: bool,
 }
@@ -49,7 +49,7 @@ pub struct Greeting {
     /// The members that currently accept the sender.
     #[prost(uint64, repeated, tag = "4")]
     pub accepted_by: ::prost::alloc::vec::Vec<u64>,
-    /// The sender's verdict on `judged_run`, a run of the receiver.
+    /// Whether the sender accepts the receiver's process, which `judged_run` identifies.
     #[prost(enumeration = "Verdict", tag = "5")]
     pub verdict: i32,
     #[prost(fixed64, tag = "6")]
@@ -69,18 +69,18 @@ pub struct Frame {
     #[prost(bytes = "bytes", tag = "5")]
     pub body: ::prost::bytes::Bytes,
 }
-/// A node's decision about a run of its peer.
+/// Whether a node accepts a peer's process, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Verdict {
     Accepted = 0,
-    /// The run has not responded at the member's address yet.
+    /// The process has not responded at the member's address yet.
     Unconfirmed = 1,
-    /// A different run responds at the member's address.
+    /// A different process responds at the member's address.
     Duplicate = 2,
-    /// Its directory lacks writes that it had reported.
+    /// The peer's data directory lacks writes that the peer had reported as synced.
     Reverted = 3,
-    /// As above, and it has made progress from that state.
+    /// The peer's data directory has lost writes and has accepted new ones since.
     Diverged = 4,
 }
 impl Verdict {
@@ -112,7 +112,7 @@ impl Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum FrameKind {
-    /// Never sent. An unknown kind is decoded as this.
+    /// Never sent. A frame of an unknown kind is decoded as this value.
     Unspecified = 0,
     /// Requests one REPLY or ERROR with the same call number.
     Call = 1,
@@ -128,7 +128,7 @@ pub enum FrameKind {
     Pong = 8,
     /// The sender of this frame accepts no more items.
     StreamStop = 9,
-    /// `method` holds the units of window that the sender of this frame has consumed.
+    /// Returns flow control credit. `method` holds the number of window units that this frame's sender has consumed.
     StreamCredit = 10,
     /// The caller no longer waits for the reply to this call.
     Cancel = 11,

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Streaming;
 
 use crate::identity::Class;
-use crate::limits::{LOCAL_STALL_THRESHOLD, SILENCE_MAX};
+use crate::limits::{LOCAL_STALL_THRESHOLD, SILENT_PEER_TIMEOUT};
 use crate::link::{Link, frame};
 use crate::proto::{FrameKind, Frames, Verdict};
 use crate::roster::{Remote, Roster};
@@ -75,12 +75,12 @@ impl PeerStatus {
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = current;
     }
 
-    pub(crate) fn is(&self, state: PeerState) -> bool {
+    pub(crate) fn has_state(&self, state: PeerState) -> bool {
         *self.state.borrow() == state
     }
 
     /// Sets the peer's state, marks the first dial as finished, and notifies subscribers if the state changed.
-    pub(crate) fn publish(&self, state: PeerState) {
+    pub(crate) fn publish_state(&self, state: PeerState) {
         self.dialled.store(true, Ordering::Release);
         let changed = self
             .state
@@ -127,7 +127,7 @@ pub(crate) struct ActiveConnection {
 }
 
 /// The tasks that read the links of a connection. Each returns why its link ended.
-pub(crate) type Readers = JoinSet<String>;
+pub(crate) type LinkReaderTasks = JoinSet<String>;
 
 impl ActiveConnection {
     /// Directs new calls to this connection, and spawns a reader task for each of its links.
@@ -136,7 +136,7 @@ impl ActiveConnection {
         links: [(Arc<Link>, Streaming<Frames>); 3],
         remote: Option<Remote>,
         is_relayed: bool,
-    ) -> (Self, Readers) {
+    ) -> (Self, LinkReaderTasks) {
         let (last_received, mut readers) = (Arc::new(LastReceived::new()), JoinSet::new());
         let links = links.map(|(link, inbound)| {
             let (status, last_received) = (Arc::clone(status), Arc::clone(&last_received));
@@ -155,7 +155,7 @@ impl ActiveConnection {
             relayed_since: is_relayed.then(Instant::now),
         }));
         status.rejection.send_replace(None);
-        status.publish(PeerState::Up);
+        status.publish_state(PeerState::Up);
         let live = Self {
             status: Arc::clone(status),
             links,
@@ -199,7 +199,7 @@ impl ActiveConnection {
                     pinged = Some(now);
                 }
                 Some(_) if !silent => self.publish_silent(last_received),
-                Some(_) if now.duration_since(last_received) < SILENCE_MAX => {}
+                Some(_) if now.duration_since(last_received) < SILENT_PEER_TIMEOUT => {}
                 Some(_) => return,
             }
         }
@@ -207,10 +207,10 @@ impl ActiveConnection {
 
     fn publish_silent(&self, last_received: Instant) {
         self.last_received.silent.store(true, Ordering::SeqCst);
-        self.status.publish(PeerState::Silent);
+        self.status.publish_state(PeerState::Silent);
         // If a frame arrived just before `silent` was set, its reader task did not mark the peer as up, so do it here.
         if self.last_received.last() > last_received {
-            end_silence(&self.status, &self.last_received);
+            publish_up_if_silent(&self.status, &self.last_received);
         }
     }
 }
@@ -223,9 +223,9 @@ impl Drop for ActiveConnection {
     }
 }
 
-fn end_silence(status: &PeerStatus, last_received: &LastReceived) {
+fn publish_up_if_silent(status: &PeerStatus, last_received: &LastReceived) {
     if last_received.silent.swap(false, Ordering::SeqCst) {
-        status.publish(PeerState::Up);
+        status.publish_state(PeerState::Up);
     }
 }
 
@@ -239,13 +239,13 @@ async fn read(
 ) -> String {
     loop {
         match inbound.message().await {
-            Ok(Some(frames)) if !status.roster.observe(remote, frames.writes) => {
+            Ok(Some(frames)) if !status.roster.accept_message(remote, frames.writes) => {
                 return "the peer or this node is no longer accepted as a member".to_owned();
             }
             Ok(Some(frames)) => {
                 last_received.record();
                 if last_received.silent.load(Ordering::SeqCst) {
-                    end_silence(&status, &last_received);
+                    publish_up_if_silent(&status, &last_received);
                 }
                 for frame in frames.frames {
                     link.handle_frame(frame.kind(), frame);

@@ -12,8 +12,8 @@ use crate::active_connection::{ActiveConnection, PeerState, PeerStatus};
 use crate::dial::{self, DialError, OpenedConnection};
 use crate::handshake;
 use crate::limits::{
-    BACKOFF_MAX, BACKOFF_MIN, DIRECT_RETRY_MAX, DIRECT_RETRY_MIN, RELAY_DRAIN_TIMEOUT, SILENCE_MAX,
-    STABLE_AFTER,
+    BACKOFF_MAX, BACKOFF_MIN, DIRECT_DIAL_DELAY_MAX, DIRECT_DIAL_DELAY_MIN, RELAY_DRAIN_TIMEOUT,
+    SILENT_PEER_TIMEOUT, STABLE_CONNECTION_AGE,
 };
 use crate::peer::{PeerOptions, WeakPeers};
 use crate::proto::Verdict;
@@ -32,14 +32,14 @@ impl Drop for ConnectionManager {
     /// Wakes the callers that are waiting for a dial.
     fn drop(&mut self) {
         self.status.set_current(None);
-        self.status.publish(PeerState::Unreachable);
+        self.status.publish_state(PeerState::Unreachable);
     }
 }
 
 impl ConnectionManager {
     /// Runs until its task is aborted.
     pub(crate) async fn run(self) {
-        let (mut backoff, mut direct_retry) = (Duration::ZERO, DIRECT_RETRY_MIN);
+        let (mut backoff, mut direct_retry) = (Duration::ZERO, DIRECT_DIAL_DELAY_MIN);
         for attempt in 0.. {
             // Redial immediately after a stable connection breaks, because "connection refused" proves that the process
             // has exited.
@@ -54,7 +54,7 @@ impl ConnectionManager {
             };
             let since = Instant::now();
             let reason = self.stay_connected(opened, &mut direct_retry).await;
-            if since.elapsed() >= STABLE_AFTER {
+            if since.elapsed() >= STABLE_CONNECTION_AGE {
                 backoff = Duration::ZERO;
             }
             tracing::info!(peer = %self.status.address, why = reason, "lost the connection to a peer");
@@ -69,9 +69,9 @@ impl ConnectionManager {
         }
     }
 
-    /// Makes one attempt to connect, and publishes the peer's state if it fails. `is_overdue` means that the backoff
+    /// Makes one attempt to connect, and publishes the peer's state if it fails. `is_backoff_max` means that the backoff
     /// has reached its maximum.
-    async fn connect(&self, attempt: usize, is_overdue: bool) -> Option<OpenedConnection> {
+    async fn connect(&self, attempt: usize, is_backoff_max: bool) -> Option<OpenedConnection> {
         let relayed = async {
             sleep(self.options.silence).await;
             self.retry_relays(attempt).await
@@ -86,7 +86,7 @@ impl ConnectionManager {
         };
         let (state, has_responded) = match &error {
             // Expected after startup: the peer rejects this node until it has reached it at its member address.
-            DialError::Rejected(Verdict::Unconfirmed, _) if !is_overdue => return None,
+            DialError::Rejected(Verdict::Unconfirmed, _) if !is_backoff_max => return None,
             DialError::Rejected(..) | DialError::Reverted(..) => (PeerState::Unreachable, true),
             DialError::Refused => (PeerState::Refused, false),
             DialError::Silent => (PeerState::Silent, false),
@@ -94,10 +94,10 @@ impl ConnectionManager {
                 (PeerState::Unreachable, false)
             }
         };
-        if !self.status.is(state) {
+        if !self.status.has_state(state) {
             tracing::info!(peer = %self.status.address, %error, "cannot reach a peer");
         }
-        self.status.publish(state);
+        self.status.publish_state(state);
         if has_responded {
             return None;
         }
@@ -115,8 +115,8 @@ impl ConnectionManager {
         if let Ok(opened) = timeout(self.options.silence, &mut opening).await {
             return opened;
         }
-        self.status.publish(PeerState::Silent);
-        let opened = timeout(SILENCE_MAX, opening).await;
+        self.status.publish_state(PeerState::Silent);
+        let opened = timeout(SILENT_PEER_TIMEOUT, opening).await;
         opened.unwrap_or(Err(DialError::Silent))
     }
 
@@ -129,7 +129,7 @@ impl ConnectionManager {
         let status = &self.status;
         let rejection = *status.rejection.borrow();
         let peers = self.peers.upgrade();
-        let metadata = peers.map(|peers| handshake::greet(&peers, rejection));
+        let metadata = peers.map(|peers| handshake::greeting_metadata(&peers, rejection));
         let metadata = metadata.unwrap_or_default();
         let opened = dial::open(channel, &status.address, &status.roster, metadata).await;
         let found = match &opened {
@@ -176,7 +176,7 @@ impl ConnectionManager {
     }
 
     /// Resolves with a relayed connection, when the peer is silent on the current one but responds through a relay.
-    async fn bypass_silence(&self) -> OpenedConnection {
+    async fn relay_when_silent(&self) -> OpenedConnection {
         let mut state = self.status.state.subscribe();
         loop {
             // Cannot fail: `self` holds the sender.
@@ -190,14 +190,14 @@ impl ConnectionManager {
     }
 
     /// Waits for `delay`, then dials the peer without a relay until a connection succeeds.
-    async fn retry_directly(&self, delay: Duration) -> OpenedConnection {
+    async fn retry_direct_dial(&self, delay: Duration) -> OpenedConnection {
         sleep(delay).await;
         loop {
             let dial = async { self.open(self.connect_directly().await?).await };
             if let Ok(Ok(opened)) = timeout(self.options.dial_timeout, dial).await {
                 return opened;
             }
-            sleep(DIRECT_RETRY_MIN).await;
+            sleep(DIRECT_DIAL_DELAY_MIN).await;
         }
     }
 
@@ -206,7 +206,7 @@ impl ConnectionManager {
     async fn wait_for_restart(&self) {
         loop {
             self.redial.notified().await;
-            if self.status.is(PeerState::Silent) {
+            if self.status.has_state(PeerState::Silent) {
                 return;
             }
         }
@@ -234,11 +234,11 @@ impl ConnectionManager {
                     Err("the peer stopped responding".to_owned())
                 }
                 () = self.wait_for_restart() => Err("the peer has restarted".to_owned()),
-                opened = self.bypass_silence() => Ok(opened),
-                opened = self.retry_directly(*direct_retry), if is_relayed => Ok(opened),
+                opened = self.relay_when_silent() => Ok(opened),
+                opened = self.retry_direct_dial(*direct_retry), if is_relayed => Ok(opened),
             };
-            if !is_relayed && since.elapsed() >= DIRECT_RETRY_MAX {
-                *direct_retry = DIRECT_RETRY_MIN;
+            if !is_relayed && since.elapsed() >= DIRECT_DIAL_DELAY_MAX {
+                *direct_retry = DIRECT_DIAL_DELAY_MIN;
             }
             opened = match next {
                 Ok(opened) => opened,
@@ -249,9 +249,9 @@ impl ConnectionManager {
             };
             if !opened.is_relayed {
                 tracing::info!(%peer, "the direct connection to a peer works again");
-                *direct_retry = DIRECT_RETRY_MAX.min(*direct_retry * 2);
+                *direct_retry = DIRECT_DIAL_DELAY_MAX.min(*direct_retry * 2);
             }
-            if self.status.is(PeerState::Up) {
+            if self.status.has_state(PeerState::Up) {
                 draining.shutdown().await;
                 draining.spawn(async move {
                     // Let calls in flight on the replaced connection finish. Close it early if one of its links breaks.

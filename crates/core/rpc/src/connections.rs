@@ -56,7 +56,7 @@ impl Connections {
     }
 
     /// Registers an accepted connection. At the connection limit, waits until another connection closes.
-    pub(crate) async fn admit<C>(self: Arc<Self>, io: C) -> io::Result<Admitted<C>> {
+    pub(crate) async fn admit<C>(self: Arc<Self>, io: C) -> io::Result<AcceptedConnection<C>> {
         let permit = match Arc::clone(&self.permits).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_all_taken) => self.evict_and_acquire().await?,
@@ -65,13 +65,13 @@ impl Connections {
         let closed = CancellationToken::new();
         self.without_link().insert(number, closed.clone());
         let waited = tokio::time::timeout(self.first_link_timeout, closed.cancelled_owned());
-        Ok(Admitted {
+        Ok(AcceptedConnection {
             io,
             expiry: Some(Box::pin(async move {
                 // The connection is closed after either a timeout or a cancellation.
                 let _ = waited.await;
             })),
-            admission: Admission(Arc::new(Entry {
+            handle: ConnectionHandle(Arc::new(ConnectionEntry {
                 connections: self,
                 number,
                 has_link: AtomicBool::new(false),
@@ -90,13 +90,13 @@ impl Connections {
     }
 }
 
-struct Entry {
+struct ConnectionEntry {
     connections: Arc<Connections>,
     number: u64,
     has_link: AtomicBool,
 }
 
-impl Drop for Entry {
+impl Drop for ConnectionEntry {
     fn drop(&mut self) {
         self.connections.without_link().remove(&self.number);
     }
@@ -104,9 +104,9 @@ impl Drop for Entry {
 
 /// Lets a gRPC request record that its connection has opened a link.
 #[derive(Clone)]
-pub(crate) struct Admission(Arc<Entry>);
+pub(crate) struct ConnectionHandle(Arc<ConnectionEntry>);
 
-impl Admission {
+impl ConnectionHandle {
     /// Records that the connection has opened a link, which exempts it from the timeout and from eviction.
     pub(crate) fn mark_link_opened(&self) {
         if !self.0.has_link.swap(true, Ordering::Relaxed) {
@@ -116,20 +116,20 @@ impl Admission {
 }
 
 /// An accepted connection that counts toward the connection limit until it is dropped.
-pub(crate) struct Admitted<C> {
+pub(crate) struct AcceptedConnection<C> {
     io: C,
     /// Completes when the connection must be closed; `None` once it has opened a link.
     expiry: Option<BoxFuture<'static, ()>>,
-    admission: Admission,
+    handle: ConnectionHandle,
     _permit: OwnedSemaphorePermit,
 }
 
-impl<C> Admitted<C> {
+impl<C> AcceptedConnection<C> {
     fn is_expired(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(expiry) = &mut self.expiry else {
             return false;
         };
-        let has_link = self.admission.0.has_link.load(Ordering::Relaxed);
+        let has_link = self.handle.0.has_link.load(Ordering::Relaxed);
         if !has_link && expiry.as_mut().poll(cx).is_pending() {
             return false;
         }
@@ -138,15 +138,15 @@ impl<C> Admitted<C> {
     }
 }
 
-impl<C> Connected for Admitted<C> {
-    type ConnectInfo = Admission;
+impl<C> Connected for AcceptedConnection<C> {
+    type ConnectInfo = ConnectionHandle;
 
-    fn connect_info(&self) -> Admission {
-        self.admission.clone()
+    fn connect_info(&self) -> ConnectionHandle {
+        self.handle.clone()
     }
 }
 
-impl<C: AsyncRead + Unpin> AsyncRead for Admitted<C> {
+impl<C: AsyncRead + Unpin> AsyncRead for AcceptedConnection<C> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -159,7 +159,7 @@ impl<C: AsyncRead + Unpin> AsyncRead for Admitted<C> {
     }
 }
 
-impl<C: AsyncWrite + Unpin> AsyncWrite for Admitted<C> {
+impl<C: AsyncWrite + Unpin> AsyncWrite for AcceptedConnection<C> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -18,8 +18,8 @@ use crate::identity::Class;
 use crate::limits::{
     CONNECTION_WINDOW_BYTES, HTTP2_FRAME_BYTES_MAX, LINK_WINDOW_BYTES, MESSAGE_BYTES_MAX,
 };
-use crate::link::{Link, Outgoing};
-use crate::outbox::Source;
+use crate::link::{Link, OutgoingMessages};
+use crate::outbox::FrameSource;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{Frames, Greeting, Verdict};
 use crate::roster::{Remote, Roster};
@@ -64,7 +64,7 @@ pub(crate) async fn connect(
     timeout: Duration,
 ) -> Result<Channel, DialError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
-        .map_err(|error| DialError::Connect(describe(&error)))?
+        .map_err(|error| DialError::Connect(format_error_chain(&error)))?
         .tcp_nodelay(true)
         .initial_stream_window_size(LINK_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -78,7 +78,7 @@ pub(crate) async fn connect(
     match tokio::time::timeout(timeout, connecting).await {
         Ok(Ok(channel)) => Ok(channel),
         Ok(Err(error)) if is_connection_refused(&error) => Err(DialError::Refused),
-        Ok(Err(error)) => Err(DialError::Connect(describe(&error))),
+        Ok(Err(error)) => Err(DialError::Connect(format_error_chain(&error))),
         Err(_elapsed) => Err(DialError::TimedOut),
     }
 }
@@ -96,7 +96,7 @@ pub(crate) async fn open(
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let known_write_counts = roster.known_write_counts();
     let verify = |metadata: &MetadataMap| -> Result<Option<Greeting>, DialError> {
-        let greeting = handshake::read(metadata).map_err(DialError::Link)?;
+        let greeting = handshake::read_greeting(metadata).map_err(DialError::Link)?;
         let Some(greeting) = greeting.filter(|greeting| roster.applies_to(greeting)) else {
             return Ok(None);
         };
@@ -131,8 +131,8 @@ async fn open_link(
     metadata.insert(CLASS_KEY, MetadataValue::from_static(class.name()));
     metadata.insert(NODE_KEY, me.node.0.into());
     metadata.insert(CLUSTER_KEY, me.cluster.load(Ordering::Acquire).into());
-    let mut request = Request::new(Outgoing {
-        source: Source(Arc::clone(&link)),
+    let mut request = Request::new(OutgoingMessages {
+        source: FrameSource(Arc::clone(&link)),
         roster: Some(Arc::clone(roster)),
     });
     *request.metadata_mut() = metadata;
@@ -151,7 +151,7 @@ fn is_connection_refused(error: &tonic::transport::Error) -> bool {
     false
 }
 
-fn describe(error: &tonic::transport::Error) -> String {
+fn format_error_chain(error: &tonic::transport::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(error) = source {

@@ -12,7 +12,7 @@ use crate::roster::Remote;
 const GREETING_KEY: &str = "levada-greeting-bin";
 
 /// Reads the greeting from the metadata of a request, response or error. Older versions send none.
-pub(crate) fn read(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
+pub(crate) fn read_greeting(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
     let decode = |value: &MetadataValue<_>| {
         let greeting = value.to_bytes().ok().and_then(|b| Greeting::decode(b).ok());
         greeting.ok_or_else(|| Status::invalid_argument("the peer's greeting is invalid"))
@@ -21,7 +21,7 @@ pub(crate) fn read(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
 }
 
 /// Builds the gRPC metadata that carries this node's greeting, including whether this node accepts the receiver.
-pub(crate) fn greet(peers: &Peers, verdict: Option<(Remote, Verdict)>) -> MetadataMap {
+pub(crate) fn greeting_metadata(peers: &Peers, verdict: Option<(Remote, Verdict)>) -> MetadataMap {
     let mut metadata = MetadataMap::new();
     if let Some(mut greeting) = peers.roster().greeting() {
         greeting.accepted_by = peers.accepted_by();
@@ -49,11 +49,11 @@ pub(crate) fn admit(
     if let Some(reason) = roster.fence_reason() {
         return Err(Status::unavailable(reason.to_string()));
     }
-    let greeting = read(request)?.filter(|greeting| roster.applies_to(greeting));
+    let greeting = read_greeting(request)?.filter(|greeting| roster.applies_to(greeting));
     let remote = greeting.as_ref().map(Greeting::sender);
-    let member = roster.address_of(node).filter(|_| roster.is_checked());
+    let member = roster.address_of(node).filter(|_| roster.has_timeline());
     let member = member.map(|address| peers.get(&address));
-    let at_address = member.as_ref().and_then(Peer::connected_to);
+    let at_address = member.as_ref().and_then(Peer::connected_process);
     let rejected = member.as_ref().and_then(Peer::rejection);
     let verdict = match (&greeting, rejected) {
         _ if at_address.is_some_and(|live| live.node == node && Some(live) != remote) => {
@@ -64,10 +64,10 @@ pub(crate) fn admit(
         (Some(greeting), _) => roster.check_caller(greeting, at_address == remote),
         (None, _) => Verdict::Accepted,
     };
-    let response = greet(peers, remote.map(|remote| (remote, verdict)));
+    let response = greeting_metadata(peers, remote.map(|remote| (remote, verdict)));
     if verdict != Verdict::Accepted {
         member.inspect(Peer::redial);
-        let (code, message) = (Code::FailedPrecondition, explain(verdict));
+        let (code, message) = (Code::FailedPrecondition, describe_verdict(verdict));
         return Err(Status::with_metadata(code, message, response));
     }
     if let Some(greeting) = &greeting {
@@ -77,7 +77,7 @@ pub(crate) fn admit(
 }
 
 /// Describes the result of a handshake. The text is sent to the caller, which logs it.
-fn explain(verdict: Verdict) -> &'static str {
+fn describe_verdict(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Accepted => "the peer accepted this node",
         Verdict::Unconfirmed => {

@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::error::{CallError, RemoteError, code};
 use crate::limits::{CALLS_MAX, STREAM_WINDOW_UNITS, STREAMS_MAX};
-use crate::outbox::{Outbox, Source};
+use crate::outbox::{FrameSource, Outbox};
 use crate::proto::{Frame, FrameKind, Frames};
 use crate::roster::Roster;
 use crate::stream::{StreamReceiver, StreamSender};
@@ -253,12 +253,12 @@ impl Link {
 }
 
 /// The outgoing messages of a link. Each carries this node's current count of synced log writes.
-pub(crate) struct Outgoing {
-    pub(crate) source: Source<Link>,
+pub(crate) struct OutgoingMessages {
+    pub(crate) source: FrameSource<Link>,
     pub(crate) roster: Option<Arc<Roster>>,
 }
 
-impl futures::Stream for Outgoing {
+impl futures::Stream for OutgoingMessages {
     type Item = Frames;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
@@ -335,7 +335,7 @@ mod tests {
     #[tokio::test]
     async fn broken_link_reports_whether_each_call_was_sent() {
         let link = Link::new();
-        let source = Source(Arc::clone(&link));
+        let source = FrameSource(Arc::clone(&link));
         let (left, _left) = link.register_call(1).expect("registered");
         send(&link, 1);
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await;
@@ -355,7 +355,7 @@ mod tests {
     #[tokio::test]
     async fn only_abandoned_call_sends_a_cancel_frame() {
         let link = Link::new();
-        let source = Source(Arc::clone(&link));
+        let source = FrameSource(Arc::clone(&link));
         let (response, waiting) = link.register_call(1).expect("registered");
         link.handle_frame(FrameKind::Reply, frame(1, FrameKind::Reply));
         assert_eq!(response.await, Ok(Ok(Bytes::new())));
@@ -372,7 +372,7 @@ mod tests {
     #[tokio::test]
     async fn stream_window_is_enforced_despite_excess_credit() {
         let link = Link::new();
-        let source = Source(Arc::clone(&link));
+        let source = FrameSource(Arc::clone(&link));
         let (sender, mut receiver) = link.open_stream(5).expect("opened");
         let too_much = Frame {
             method: u32::MAX,

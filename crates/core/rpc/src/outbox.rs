@@ -12,7 +12,8 @@ use std::task::{Context, Poll, Waker};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::limits::{
-    BATCH_BYTES, BATCH_FRAMES_MAX, OUTBOX_FRAMES_MAX, OUTBOX_UNIT_BYTES, OUTBOX_UNITS,
+    BATCH_FRAMES_MAX, BATCH_TARGET_BYTES, OUTBOX_CAPACITY_UNITS, OUTBOX_FRAMES_MAX,
+    OUTBOX_UNIT_BYTES,
 };
 use crate::proto::{Frame, Frames};
 
@@ -35,7 +36,7 @@ pub(crate) struct Reservation<'a>(SemaphorePermit<'a>);
 enum State {
     Open,
     /// Queued frames are still sent, but new ones are rejected.
-    Finishing,
+    Draining,
     Ended,
 }
 
@@ -61,7 +62,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     pub(crate) fn new() -> Self {
         Self {
-            capacity: Semaphore::new(OUTBOX_UNITS),
+            capacity: Semaphore::new(OUTBOX_CAPACITY_UNITS),
             queue: Mutex::new(Queue {
                 frames: VecDeque::new(),
                 waker: None,
@@ -124,7 +125,7 @@ impl Outbox {
 
     /// Stops accepting frames. Queued frames are still sent.
     pub(crate) fn finish(&self) {
-        self.close(State::Finishing);
+        self.close(State::Draining);
     }
 
     /// Closes the queue immediately. Returns the frames that were not sent.
@@ -153,7 +154,7 @@ impl Outbox {
             return Poll::Ready(None);
         }
         if queue.frames.is_empty() {
-            if queue.state == State::Finishing {
+            if queue.state == State::Draining {
                 return Poll::Ready(None);
             }
             if !queue
@@ -167,7 +168,7 @@ impl Outbox {
         }
         let mut frames = Vec::with_capacity(queue.frames.len().min(BATCH_FRAMES_MAX));
         let (mut bytes, mut units) = (0, 0);
-        while frames.len() < BATCH_FRAMES_MAX && bytes < BATCH_BYTES {
+        while frames.len() < BATCH_FRAMES_MAX && bytes < BATCH_TARGET_BYTES {
             let Some(queued) = queue.frames.pop_front() else {
                 break;
             };
@@ -186,21 +187,21 @@ impl Outbox {
 }
 
 fn units(bytes: usize) -> u32 {
-    // A body is at most BODY_BYTES_MAX, so this is far below OUTBOX_UNITS.
+    // A body is at most BODY_BYTES_MAX, so this is far below OUTBOX_CAPACITY_UNITS.
     u32::try_from(1 + bytes / OUTBOX_UNIT_BYTES).unwrap_or(u32::MAX)
 }
 
 /// The source of a link's outgoing HTTP/2 messages. Dropping it closes the queue.
 #[derive(Debug)]
-pub(crate) struct Source<T: AsRef<Outbox>>(pub(crate) Arc<T>);
+pub(crate) struct FrameSource<T: AsRef<Outbox>>(pub(crate) Arc<T>);
 
-impl<T: AsRef<Outbox>> Source<T> {
+impl<T: AsRef<Outbox>> FrameSource<T> {
     pub(crate) fn poll_frames(&self, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
         self.0.as_ref().as_ref().poll_batch(cx)
     }
 }
 
-impl<T: AsRef<Outbox>> Drop for Source<T> {
+impl<T: AsRef<Outbox>> Drop for FrameSource<T> {
     fn drop(&mut self) {
         // Leave the frames in the queue, so that `Outbox::end` can report them as unsent.
         let outbox = self.0.as_ref().as_ref();
@@ -236,7 +237,7 @@ mod tests {
             .expect("open");
     }
 
-    async fn next_batch(source: &Source<Outbox>) -> Option<Vec<u64>> {
+    async fn next_batch(source: &FrameSource<Outbox>) -> Option<Vec<u64>> {
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await?;
         Some(frames.frames.iter().map(|frame| frame.call).collect())
     }
@@ -244,7 +245,7 @@ mod tests {
     #[tokio::test]
     async fn frames_are_batched_in_order_up_to_the_limits() {
         let outbox = Arc::new(Outbox::new());
-        let source = Source(Arc::clone(&outbox));
+        let source = FrameSource(Arc::clone(&outbox));
         for call in 0..BATCH_FRAMES_MAX as u64 + 2 {
             add(&outbox, call, 1);
         }
@@ -253,7 +254,7 @@ mod tests {
         assert_eq!(next_batch(&source).await.expect("frames").len(), 2);
 
         for call in 0..3 {
-            add(&outbox, call, BATCH_BYTES / 2 + 1);
+            add(&outbox, call, BATCH_TARGET_BYTES / 2 + 1);
         }
         assert_eq!(next_batch(&source).await, Some(vec![0, 1]));
         assert_eq!(next_batch(&source).await, Some(vec![2]));
@@ -263,10 +264,10 @@ mod tests {
     #[tokio::test]
     async fn reserved_capacity_is_released_after_frames_are_sent() {
         let outbox = Arc::new(Outbox::new());
-        let source = Source(Arc::clone(&outbox));
+        let source = FrameSource(Arc::clone(&outbox));
         for iteration in 0..3 {
             let bytes = [0, OUTBOX_UNIT_BYTES - 1, 16 * 1024 * 1024][iteration];
-            let fit = OUTBOX_UNITS / units(bytes) as usize;
+            let fit = OUTBOX_CAPACITY_UNITS / units(bytes) as usize;
             for call in 0..fit {
                 add(&outbox, call as u64, bytes);
             }
@@ -276,17 +277,17 @@ mod tests {
             while left < fit {
                 left += next_batch(&source).await.expect("frames").len();
             }
-            assert_eq!(outbox.capacity.available_permits(), OUTBOX_UNITS);
+            assert_eq!(outbox.capacity.available_permits(), OUTBOX_CAPACITY_UNITS);
         }
         // An unused reservation is released.
         drop(outbox.try_reserve(9));
-        assert_eq!(outbox.capacity.available_permits(), OUTBOX_UNITS);
+        assert_eq!(outbox.capacity.available_permits(), OUTBOX_CAPACITY_UNITS);
     }
 
     #[tokio::test]
     async fn too_many_control_frames_close_the_link() {
         let outbox = Arc::new(Outbox::new());
-        let source = Source(Arc::clone(&outbox));
+        let source = FrameSource(Arc::clone(&outbox));
         for call in 0..OUTBOX_FRAMES_MAX as u64 + 1 {
             outbox
                 .push_control(frame(call, FrameKind::Cancel))
@@ -300,7 +301,7 @@ mod tests {
     #[tokio::test]
     async fn graceful_close_sends_queued_frames_and_abort_returns_them() {
         let outbox = Arc::new(Outbox::new());
-        let source = Source(Arc::clone(&outbox));
+        let source = FrameSource(Arc::clone(&outbox));
         add(&outbox, 1, 1);
         outbox.finish();
         assert!(outbox.push_control(frame(2, FrameKind::Ping)).is_err());
@@ -308,7 +309,7 @@ mod tests {
         assert_eq!(next_batch(&source).await, None);
 
         let outbox = Arc::new(Outbox::new());
-        let source = Source(Arc::clone(&outbox));
+        let source = FrameSource(Arc::clone(&outbox));
         add(&outbox, 1, 1);
         let waiting = outbox.reserve(16 * 1024 * 1024);
         drop(source);

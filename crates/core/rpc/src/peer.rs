@@ -143,27 +143,28 @@ impl Peers {
     /// The members to which this node has a working connection.
     pub(crate) fn accepted_by(&self) -> Vec<u64> {
         let members = self.members().into_iter();
-        let up = members.filter(|(_, peer)| peer.inner.status.is(PeerState::Up));
+        let up = members.filter(|(_, peer)| peer.inner.status.has_state(PeerState::Up));
         up.map(|(node, _)| node.0).collect()
     }
 
     /// The members to which this node has a working connection without a relay.
     pub(crate) fn direct_members(&self) -> Vec<Peer> {
         let members = self.members().into_iter().map(|(_, peer)| peer);
-        let is_direct =
-            |peer: &Peer| peer.inner.status.is(PeerState::Up) && peer.relayed_for().is_none();
+        let is_direct = |peer: &Peer| {
+            peer.inner.status.has_state(PeerState::Up) && peer.relayed_duration().is_none()
+        };
         members.filter(is_direct).collect()
     }
 
     /// The members that may be able to relay to `address`.
     pub(crate) fn relays_to(&self, address: &str) -> Vec<Peer> {
         let mut relays = self.direct_members();
-        relays.retain(|peer| peer.address() != address && self.roster().is_checked());
+        relays.retain(|peer| peer.address() != address && self.roster().has_timeline());
         relays
     }
 
     pub(crate) fn may_relay_for(&self, node: NodeId) -> bool {
-        self.roster().is_checked() && self.roster().address_of(node).is_some()
+        self.roster().has_timeline() && self.roster().address_of(node).is_some()
     }
 
     pub(crate) fn relay_permit(&self) -> Option<OwnedSemaphorePermit> {
@@ -214,7 +215,7 @@ impl Peer {
     }
 
     /// How long the connection has been relayed through another member, or `None` if it is not relayed.
-    pub fn relayed_for(&self) -> Option<Duration> {
+    pub fn relayed_duration(&self) -> Option<Duration> {
         let since = self.inner.status.current(|current| current.relayed_since);
         since.flatten().map(|since| since.elapsed())
     }
@@ -235,10 +236,10 @@ impl Peer {
     }
 
     /// The identity of the process that currently responds at this address.
-    pub(crate) fn connected_to(&self) -> Option<Remote> {
+    pub(crate) fn connected_process(&self) -> Option<Remote> {
         let status = &self.inner.status;
         let remote = status.current(|current| current.remote).flatten();
-        remote.filter(|_| status.is(PeerState::Up))
+        remote.filter(|_| status.has_state(PeerState::Up))
     }
 
     /// Skips the current dial backoff. Has no effect on a working connection.

@@ -18,7 +18,7 @@ use crate::stream::{StreamReceiver, StreamSender};
 use crate::transport::{ByteStream, Connection, Incoming, Transport};
 
 /// The RPC method of a tunnel's stream. Older versions close such a stream.
-pub(crate) const METHOD: u32 = 0xffff_ff00;
+pub(crate) const TUNNEL_METHOD: u32 = 0xffff_ff00;
 
 /// A transport that connects through another member.
 #[derive(Debug)]
@@ -28,13 +28,13 @@ impl Transport for Tunnel {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>> {
         let (relay, address) = (self.0.clone(), Bytes::from(address.to_owned()));
         Box::pin(async move {
-            let opened = relay.open(Class::Request, METHOD, 0).await;
+            let opened = relay.open(Class::Request, TUNNEL_METHOD, 0).await;
             let (sender, mut receiver) = opened.map_err(io::Error::other)?;
             sender.send(address).await.map_err(io::Error::other)?;
             let confirmed = receiver.next().await;
             confirmed.ok_or_else(|| io::Error::other("the relay cannot reach the peer"))?;
             let (near, far) = tokio::io::duplex(RELAY_CHUNK_BYTES);
-            tokio::spawn(copy(far, sender, receiver));
+            tokio::spawn(copy_bidirectional(far, sender, receiver));
             Ok(Box::new(near) as Connection)
         })
     }
@@ -64,12 +64,16 @@ pub(crate) async fn serve(peers: Peers, mut inbound: StreamReceiver, outbound: S
     if let Ok(Some(connection)) = tokio::time::timeout(options.dial_timeout, connect).await
         && outbound.send(Bytes::new()).await.is_ok()
     {
-        copy(connection, outbound, inbound).await;
+        copy_bidirectional(connection, outbound, inbound).await;
     }
 }
 
 /// Copies bytes in both directions until either one ends.
-async fn copy(connection: impl ByteStream, sender: StreamSender, mut receiver: StreamReceiver) {
+async fn copy_bidirectional(
+    connection: impl ByteStream,
+    sender: StreamSender,
+    mut receiver: StreamReceiver,
+) {
     let (mut reader, mut writer) = tokio::io::split(connection);
     let send = async {
         let mut buffer = BytesMut::with_capacity(RELAY_CHUNK_BYTES);

@@ -15,9 +15,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::identity::Identity;
-use crate::limits::{SUPERSEDED_AFTER, TIMELINES_MAX};
+use crate::limits::{SUPERSEDED_FENCE_DELAY, TIMELINES_MAX};
 use crate::proto::{Greeting, Run, StoredTimelines, Timeline, Verdict};
-use crate::timeline::start_run;
+use crate::timeline::record_process_start;
 
 /// Why a node must not take part in its cluster with the data that it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -124,7 +124,7 @@ impl Roster {
         writes: Arc<AtomicU64>,
     ) -> Result<Self, prost::DecodeError> {
         let mut stored = StoredTimelines::decode(stored)?;
-        start_run(&mut stored.own_runs, run, writes.load(Ordering::Acquire));
+        record_process_start(&mut stored.own_runs, run, writes.load(Ordering::Acquire));
         let state = Mutex::new(State {
             own_runs: stored.own_runs,
             known: stored.peers,
@@ -157,7 +157,7 @@ impl Roster {
     }
 
     /// Whether this node has a timeline, and checks those of its peers.
-    pub fn is_checked(&self) -> bool {
+    pub fn has_timeline(&self) -> bool {
         !self.lock().own_runs.is_empty()
     }
 
@@ -181,7 +181,7 @@ impl Roster {
     }
 
     /// Records that this process has appended entries from an elected leader since it started.
-    pub fn set_replicated(&self) {
+    pub fn mark_replicated_since_start(&self) {
         if let Some(run) = self.lock().own_runs.last_mut() {
             run.has_replicated = true;
         }
@@ -235,7 +235,7 @@ impl Roster {
     /// rejects their calls.
     pub(crate) fn applies_to(&self, greeting: &Greeting) -> bool {
         let own = self.me.cluster.load(Ordering::Acquire);
-        self.is_checked() && (own == 0 || greeting.cluster == 0 || greeting.cluster == own)
+        self.has_timeline() && (own == 0 || greeting.cluster == 0 || greeting.cluster == own)
     }
 
     /// The highest write count that each peer has reported so far. A response to a later request must not report less.
@@ -270,7 +270,7 @@ impl Roster {
         let side = side.filter(|id| state.members.contains_key(&NodeId(**id)));
         if verdict == Verdict::Diverged && 2 * side.count() > state.members.len() {
             let since = state.superseding.entry(node).or_insert_with(Instant::now);
-            if since.elapsed() >= SUPERSEDED_AFTER {
+            if since.elapsed() >= SUPERSEDED_FENCE_DELAY {
                 self.fence(Fence::Superseded(node));
             }
         } else {
@@ -321,7 +321,7 @@ impl Roster {
     }
 
     /// Records the sender's write count from an incoming message. Returns false if the message must not be processed.
-    pub(crate) fn observe(&self, from: Option<Remote>, writes: u64) -> bool {
+    pub(crate) fn accept_message(&self, from: Option<Remote>, writes: u64) -> bool {
         if self.fence_reason().is_some() {
             return false;
         }

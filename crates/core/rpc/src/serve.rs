@@ -20,15 +20,15 @@ use crate::error::{RemoteError, code};
 use crate::handler::{Caller, PeerHandler};
 use crate::identity::Class;
 use crate::limits::{BODY_BYTES_MAX, CALLS_MAX, ERROR_BYTES_MAX, STREAMS_MAX};
-use crate::link::{Link, OpenStreamError, Outgoing, frame};
-use crate::outbox::{Ended, Source};
+use crate::link::{Link, OpenStreamError, OutgoingMessages, frame};
+use crate::outbox::{Ended, FrameSource};
 use crate::peer::Peers;
 use crate::proto::{Frame, FrameKind, Frames};
 use crate::relay;
 use crate::roster::Remote;
 
 /// The outgoing messages of a served link.
-pub(crate) type Replies = Map<Outgoing, fn(Frames) -> Result<Frames, Status>>;
+pub(crate) type ResponseStream = Map<OutgoingMessages, fn(Frames) -> Result<Frames, Status>>;
 
 pub(crate) struct ServedLink {
     from: Caller,
@@ -59,13 +59,13 @@ impl ServedLink {
         from: Caller,
         remote: Option<Remote>,
         handler: Arc<dyn PeerHandler>,
-    ) -> (Self, Replies) {
+    ) -> (Self, ResponseStream) {
         let (link, peers) = (Link::new(), handler.peers());
-        let outgoing = Outgoing {
-            source: Source(Arc::clone(&link)),
+        let outgoing = OutgoingMessages {
+            source: FrameSource(Arc::clone(&link)),
             roster: peers.as_ref().map(|peers| Arc::clone(peers.roster())),
         };
-        let replies: Replies = outgoing.map(Ok);
+        let replies: ResponseStream = outgoing.map(Ok);
         let served = Self {
             from,
             remote,
@@ -101,7 +101,7 @@ impl ServedLink {
     async fn read(&self, mut inbound: Streaming<Frames>) -> Result<(), Status> {
         while let Some(frames) = inbound.message().await? {
             let roster = self.peers.as_ref().map(Peers::roster);
-            if roster.is_some_and(|roster| !roster.observe(self.remote, frames.writes)) {
+            if roster.is_some_and(|roster| !roster.accept_message(self.remote, frames.writes)) {
                 return Ok(());
             }
             for frame in frames.frames {
@@ -150,11 +150,13 @@ impl ServedLink {
         let mut handling = AssertUnwindSafe(handling).catch_unwind();
         let polled = handling.poll_unpin(&mut Context::from_waker(Waker::noop()));
         if let Poll::Ready(result) = polled {
-            return self.send(response_frame(call, flatten(result))).await;
+            return self
+                .send(response_frame(call, panic_to_error(result)))
+                .await;
         }
         let (link, running) = (Arc::clone(&self.link), Arc::clone(&self.running));
         self.spawn(call, async move {
-            let reply = response_frame(call, flatten(handling.await));
+            let reply = response_frame(call, panic_to_error(handling.await));
             running.lock().remove(&call);
             let _ = send(&link, reply).await;
             drop(permit);
@@ -186,7 +188,9 @@ impl ServedLink {
             Err(OpenStreamError::TooMany) => return self.reject_stream(call).await,
         };
         let served = match &self.peers {
-            Some(peers) if open.method == relay::METHOD && peers.may_relay_for(self.from.node) => {
+            Some(peers)
+                if open.method == relay::TUNNEL_METHOD && peers.may_relay_for(self.from.node) =>
+            {
                 relay::serve(peers.clone(), inbound, outbound).boxed()
             }
             _ => (self.handler).stream(self.from, open.method, open.partition, inbound, outbound),
@@ -232,7 +236,7 @@ async fn send(link: &Link, frame: Frame) -> Result<(), Ended> {
     link.outbox.push(reservation, frame)
 }
 
-fn flatten(
+fn panic_to_error(
     result: Result<Result<Bytes, RemoteError>, Box<dyn std::any::Any + Send>>,
 ) -> Result<Bytes, RemoteError> {
     result.unwrap_or_else(|_panic| {

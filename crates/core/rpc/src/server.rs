@@ -17,7 +17,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::connections::{Admission, Connections};
+use crate::connections::{ConnectionHandle, Connections};
 use crate::dial::{CLASS_KEY, CLUSTER_KEY, NODE_KEY};
 use crate::handler::{Caller, PeerHandler};
 use crate::handshake;
@@ -28,7 +28,7 @@ use crate::limits::{
 };
 use crate::proto::Frames;
 use crate::proto::peer_server::{Peer, PeerServer as PeerService};
-use crate::serve::{Replies, ServedLink};
+use crate::serve::{ResponseStream, ServedLink};
 use crate::transport::{Incoming, Transport};
 
 /// A peer port that is bound but not yet serving.
@@ -174,16 +174,19 @@ struct Service {
 
 #[tonic::async_trait]
 impl Peer for Service {
-    type LinkStream = Replies;
+    type LinkStream = ResponseStream;
 
-    async fn link(&self, request: Request<Streaming<Frames>>) -> Result<Response<Replies>, Status> {
+    async fn link(
+        &self,
+        request: Request<Streaming<Frames>>,
+    ) -> Result<Response<ResponseStream>, Status> {
         let from = caller(request.metadata())?;
         let (remote, greeting) = match self.handler.peers() {
             Some(peers) => handshake::admit(&peers, from.node, request.metadata())?,
             None => (None, MetadataMap::new()),
         };
-        if let Some(admission) = request.extensions().get::<Admission>() {
-            admission.mark_link_opened();
+        if let Some(handle) = request.extensions().get::<ConnectionHandle>() {
+            handle.mark_link_opened();
         }
         let Ok(permit) = Arc::clone(&self.links).try_acquire_owned() else {
             return Err(Status::resource_exhausted(

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use crate::error::Closed;
 use crate::limits::{
-    BODY_BYTES_MAX, STREAM_CREDIT_UNITS, STREAM_ITEM_UNITS_MAX, STREAM_UNIT_BYTES,
+    BODY_BYTES_MAX, CREDIT_RETURN_UNITS, STREAM_ITEM_UNITS_MAX, STREAM_UNIT_BYTES,
 };
 use crate::link::{Link, frame};
 use crate::proto::{Frame, FrameKind};
@@ -93,7 +93,7 @@ impl StreamReceiver {
         let item = ready!(self.items.poll_recv(cx));
         if let Some(item) = &item {
             self.consumed += units(item.len());
-            if self.consumed >= STREAM_CREDIT_UNITS {
+            if self.consumed >= CREDIT_RETURN_UNITS {
                 let credit = Frame {
                     method: std::mem::take(&mut self.consumed),
                     ..frame(self.call, FrameKind::StreamCredit)

@@ -12,7 +12,7 @@ impl Timeline {
     }
 
     /// The count of synced writes when the process with this ID exited, or the current count if it is still running.
-    fn writes_at_end_of_run(&self, id: u64) -> Option<u64> {
+    fn final_write_count(&self, id: u64) -> Option<u64> {
         let position = self.runs.iter().position(|run| run.id == id)?;
         let next = self.runs.get(position + 1);
         Some(next.map_or(self.writes, |run| run.first_write))
@@ -21,13 +21,12 @@ impl Timeline {
     /// Whether this timeline contains every write of `known`, which its node reported earlier.
     pub(crate) fn compare(&self, known: &Self) -> Verdict {
         let mut known_runs = known.runs.iter().rev();
-        let Some(common) = known_runs.find(|run| self.writes_at_end_of_run(run.id).is_some())
-        else {
+        let Some(common) = known_runs.find(|run| self.final_write_count(run.id).is_some()) else {
             return self.compare_without_common_run(known);
         };
         let (end, known_end) = (
-            self.writes_at_end_of_run(common.id),
-            known.writes_at_end_of_run(common.id),
+            self.final_write_count(common.id),
+            known.final_write_count(common.id),
         );
         if common.id == known.run() && end >= known_end {
             return Verdict::Accepted;
@@ -62,7 +61,7 @@ impl Timeline {
 }
 
 /// Records that the process started at the write count `writes`, and drops the oldest records beyond the limit.
-pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
+pub(crate) fn record_process_start(runs: &mut Vec<Run>, id: u64, writes: u64) {
     runs.push(Run {
         id,
         first_write: writes,
@@ -77,14 +76,14 @@ mod tests {
 
     /// Simulates a process that starts, appends a leader's entries, and exits at the write count `writes`.
     fn run(mut timeline: Timeline, id: u64, writes: u64) -> Timeline {
-        start_run(&mut timeline.runs, id, timeline.writes);
+        record_process_start(&mut timeline.runs, id, timeline.writes);
         timeline.runs.last_mut().unwrap().has_replicated = true;
         Timeline { writes, ..timeline }
     }
 
     /// Simulates a process that writes nothing except the record of its own start.
     fn start(mut timeline: Timeline, id: u64) -> Timeline {
-        start_run(&mut timeline.runs, id, timeline.writes);
+        record_process_start(&mut timeline.runs, id, timeline.writes);
         timeline.writes += 1;
         timeline
     }

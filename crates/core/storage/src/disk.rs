@@ -24,7 +24,7 @@ pub trait DiskFile: Send + Sync {
     /// Makes everything written so far durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
     /// Advises the kernel to evict the file's synced pages from the page cache.
-    fn uncache(&self) {}
+    fn drop_page_cache(&self) {}
 }
 
 /// A file system.
@@ -139,7 +139,7 @@ impl DiskFile for RealFile {
     }
 
     #[cfg(target_os = "linux")]
-    fn uncache(&self) {
+    fn drop_page_cache(&self) {
         // A failure only wastes page cache.
         let _ignored = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }

@@ -22,7 +22,7 @@ use crate::{
 /// The subdirectory in which the encrypted copies are built.
 pub(crate) const WORK_DIR: &str = "encrypting";
 /// Bytes of log entries per read.
-const READ_BYTES: usize = 1 << 20;
+const LOG_READ_BYTES: usize = 1 << 20;
 /// Bytes of blocks that may wait in memory before they are written.
 const UNWRITTEN_BYTES_MAX: usize = 64 << 20;
 /// Interval between progress log messages.
@@ -122,7 +122,7 @@ fn copy_log(from: &Path, to: &Path, cipher: &Arc<Cipher>) -> io::Result<()> {
             continue;
         };
         while next <= last {
-            let entries = old.read(partition, next..last + 1, READ_BYTES)?;
+            let entries = old.read(partition, next..last + 1, LOG_READ_BYTES)?;
             next = entries.last().map_or(last, |entry| entry.index) + 1;
             new.append(partition, entries, done());
         }

@@ -37,18 +37,18 @@ pub enum Fault {
 
 impl Fault {
     /// Whether the fault can occur in this kind of call.
-    fn applies_to(self, call: Call) -> bool {
+    fn applies_to(self, call: IoKind) -> bool {
         match self {
-            Self::PowerCut => call != Call::Read,
-            Self::SyncError => call == Call::Sync,
-            Self::DiskFull => call == Call::Write,
-            Self::ShortRead | Self::FlippedRead | Self::ReadError => call == Call::Read,
+            Self::PowerCut => call != IoKind::Read,
+            Self::SyncError => call == IoKind::Sync,
+            Self::DiskFull => call == IoKind::Write,
+            Self::ShortRead | Self::FlippedRead | Self::ReadError => call == IoKind::Read,
         }
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Call {
+enum IoKind {
     Read,
     Write,
     Resize,
@@ -65,7 +65,7 @@ enum Power {
 }
 
 /// An unsynced change to a file, with the bytes that it replaced.
-struct Change {
+struct UnsyncedChange {
     offset: u64,
     new: Vec<u8>,
     /// The replaced bytes from `offset`, up to the old end of the file.
@@ -74,7 +74,7 @@ struct Change {
     new_len: u64,
 }
 
-impl Change {
+impl UnsyncedChange {
     /// Splits the change into byte ranges, each with the number of its sector.
     fn sectors(&self) -> impl Iterator<Item = (Range<usize>, u64)> {
         let (start, end) = (self.offset, self.offset + self.new.len() as u64);
@@ -99,7 +99,7 @@ struct State {
 
 struct TrackedFile {
     file: Arc<dyn DiskFile>,
-    unsynced: Vec<Change>,
+    unsynced: Vec<UnsyncedChange>,
 }
 
 /// A fault-injecting disk. Shared by `Arc`; only one store may use it at a time.
@@ -255,7 +255,7 @@ impl State {
 
     /// Reapplies a random selection of the unsynced changes, to simulate those that reached the disk before the power
     /// cut.
-    fn replay(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
+    fn replay(&mut self, file: &dyn DiskFile, changes: &[UnsyncedChange]) -> io::Result<()> {
         match self.random_below(3) {
             0 => Ok(()),
             1 => self.replay_in_order(file, changes),
@@ -264,7 +264,11 @@ impl State {
     }
 
     /// Redoes a random prefix of the changes, tears the next one, and loses the rest.
-    fn replay_in_order(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
+    fn replay_in_order(
+        &mut self,
+        file: &dyn DiskFile,
+        changes: &[UnsyncedChange],
+    ) -> io::Result<()> {
         let whole = self.random_below(changes.len() as u64 + 1) as usize;
         for change in &changes[..whole] {
             file.write_at(&change.new, change.offset)?;
@@ -279,7 +283,11 @@ impl State {
     }
 
     /// Restores each sector, and the file length, to an independently chosen version.
-    fn replay_sectors(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
+    fn replay_sectors(
+        &mut self,
+        file: &dyn DiskFile,
+        changes: &[UnsyncedChange],
+    ) -> io::Result<()> {
         let versions = changes.len() as u64 + 1;
         let len = match self.random_below(versions) {
             0 => file.size()?,
@@ -301,7 +309,7 @@ impl State {
     }
 
     /// Counts one disk operation toward the scheduled fault, and returns the fault if it must be injected now.
-    fn take_due_fault(&mut self, call: Call) -> Option<Fault> {
+    fn take_due_fault(&mut self, call: IoKind) -> Option<Fault> {
         let (fault, calls) = self.armed?;
         if !fault.applies_to(call) {
             return None;
@@ -394,7 +402,7 @@ impl Disk for FaultDisk {
 
 impl FaultFile {
     /// Applies a change and adds it to the journal, unless a fault prevents it.
-    fn change(&self, call: Call, offset: u64, new: Vec<u8>, new_len: u64) -> io::Result<()> {
+    fn change(&self, call: IoKind, offset: u64, new: Vec<u8>, new_len: u64) -> io::Result<()> {
         let mut state = lock(&self.state);
         match state.power {
             Power::On => {}
@@ -419,7 +427,7 @@ impl FaultFile {
             self.file.truncate(new_len)?;
         }
         if let Some(tracked) = state.files.get_mut(&self.id) {
-            tracked.unsynced.push(Change {
+            tracked.unsynced.push(UnsyncedChange {
                 offset,
                 new,
                 old,
@@ -441,7 +449,7 @@ impl DiskFile for FaultFile {
         if state.power != Power::On {
             return Err(power_off_error());
         }
-        let fault = state.take_due_fault(Call::Read);
+        let fault = state.take_due_fault(IoKind::Read);
         let read = self.file.read_at(buf, offset)?;
         match fault {
             Some(Fault::ShortRead) => Ok(read / 2),
@@ -457,16 +465,16 @@ impl DiskFile for FaultFile {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let len = self.file.size()?.max(offset + bytes.len() as u64);
-        self.change(Call::Write, offset, bytes.to_owned(), len)
+        self.change(IoKind::Write, offset, bytes.to_owned(), len)
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.change(Call::Resize, len, Vec::new(), len)
+        self.change(IoKind::Resize, len, Vec::new(), len)
     }
 
     fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
         let len = self.file.size()?.max(offset + len);
-        self.change(Call::Resize, len, Vec::new(), len)
+        self.change(IoKind::Resize, len, Vec::new(), len)
     }
 
     fn size(&self) -> io::Result<u64> {
@@ -482,7 +490,7 @@ impl DiskFile for FaultFile {
             Power::Off => return Err(power_off_error()),
             Power::Discarding => return Ok(()),
         }
-        match state.take_due_fault(Call::Sync) {
+        match state.take_due_fault(IoKind::Sync) {
             Some(Fault::PowerCut) => {
                 state.power = Power::Off;
                 return Err(power_off_error());

@@ -157,10 +157,10 @@ impl DataDir {
         };
         private::create_dir_all(path).map_err(io(path))?;
         let lock = take_lock(path)?;
-        let node = if set_aside::is_started(path, NODE_FILE).map_err(io(path))? {
+        let node = if set_aside::is_in_progress(path, NODE_FILE).map_err(io(path))? {
             finish_quarantine(path)?.0
         } else {
-            match owner(path)? {
+            match read_node_file(path)? {
                 Some(node) => node,
                 None => create_node(&path.join(NODE_FILE))?,
             }
@@ -239,12 +239,16 @@ impl DataDir {
     /// if the directory is missing or empty.
     pub fn peek(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
         let started =
-            set_aside::is_started(path, NODE_FILE).map_err(|source| DataDirError::Io {
+            set_aside::is_in_progress(path, NODE_FILE).map_err(|source| DataDirError::Io {
                 path: path.to_owned(),
                 source,
             })?;
         // While its contents are being quarantined, the directory belongs to no node.
-        if started { Ok(None) } else { owner(path) }
+        if started {
+            Ok(None)
+        } else {
+            read_node_file(path)
+        }
     }
 
     /// The subdirectories that [`Self::quarantine`] has created, each with its `node.json`. Those without a readable
@@ -254,7 +258,7 @@ impl DataDir {
         for entry in std::fs::read_dir(path)? {
             let entry = entry?;
             if set_aside::is_quarantine_dir(&entry.file_name())
-                && let Ok(Some(node)) = owner(&entry.path())
+                && let Ok(Some(node)) = read_node_file(&entry.path())
             {
                 found.push((entry.path(), node));
             }
@@ -392,14 +396,14 @@ fn take_lock(path: &Path) -> Result<File, DataDirError> {
 const TLS_DIR: &str = "tls";
 
 /// Operator credentials, which outlive the node: the cluster's root key and the operator token.
-const KEY_FILES: [&str; 2] = ["root-key", "operator-token"];
+const CREDENTIAL_FILES: [&str; 2] = ["root-key", "operator-token"];
 
 /// Whether a directory entry outlives the node: the lock file, the certificate, operator credentials, or `lost+found`.
-fn is_unowned(name: &OsStr) -> bool {
+fn is_node_independent(name: &OsStr) -> bool {
     name == LOCK_FILE
         || name == TLS_DIR
         || name == "lost+found"
-        || KEY_FILES.iter().any(|file| name == *file)
+        || CREDENTIAL_FILES.iter().any(|file| name == *file)
 }
 
 /// Whether the directory contains anything except entries that outlive the node, leftovers of an interrupted first
@@ -407,7 +411,8 @@ fn is_unowned(name: &OsStr) -> bool {
 fn has_unexpected_entries(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let name = entry?.file_name();
-        if !is_unowned(&name) && name != "node.tmp" && !set_aside::is_quarantine_dir(&name) {
+        if !is_node_independent(&name) && name != "node.tmp" && !set_aside::is_quarantine_dir(&name)
+        {
             return Ok(true);
         }
     }
@@ -415,7 +420,7 @@ fn has_unexpected_entries(path: &Path) -> io::Result<bool> {
 }
 
 /// Reads the directory's `node.json`. Returns `None` if the directory is missing or empty.
-fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
+fn read_node_file(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
     let io = |path: &Path, source| DataDirError::Io {
         path: path.to_owned(),
         source,
@@ -446,7 +451,7 @@ fn finish_quarantine(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
     let node = match std::fs::read(&node_path) {
         Ok(bytes) => parse(&node_path, &bytes)?,
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            set_aside::move_all(path, &is_unowned).map_err(failed)?;
+            set_aside::move_all(path, &is_node_independent).map_err(failed)?;
             create_node(&node_path)?
         }
         Err(e) => return Err(failed(e)),

@@ -44,7 +44,7 @@ pub use blocks::{
     BlockError, BlockId, BlockOptions, BlockRecords, BlockStats, BlockStore, PinGuard,
 };
 pub use checkpoint::{
-    Checkpoint, CheckpointError, CheckpointMeta, CheckpointStore, Generation, SaveReport,
+    Checkpoint, CheckpointError, CheckpointMeta, CheckpointStore, CheckpointWriteStats, Generation,
 };
 pub use cipher::Cipher;
 pub use fatal::{FatalHook, abort_process};

@@ -165,9 +165,9 @@ pub struct LocalKey {
 /// The associated data for wrapping a data key.
 const WRAP_AAD: &[u8] = b"levada data key";
 /// Length of a key in hexadecimal digits.
-const HEX_CHARS: usize = 2 * KEY_BYTES;
+const KEY_HEX_DIGITS: usize = 2 * KEY_BYTES;
 /// Length of a key's name in hexadecimal digits.
-const NAME_DIGITS: usize = 16;
+const KEY_NAME_HEX_DIGITS: usize = 16;
 
 impl LocalKey {
     /// Creates a key from 32 bytes. Its name is a one-way fingerprint of them.
@@ -175,7 +175,7 @@ impl LocalKey {
         let cipher = Cipher::new(key);
         let (fingerprint, _) = cipher.encrypt_row(0, (b"levada master key", b""));
         let mut name = levada_types::hex(&fingerprint);
-        name.truncate(NAME_DIGITS);
+        name.truncate(KEY_NAME_HEX_DIGITS);
         Self { name, cipher }
     }
 
@@ -187,7 +187,7 @@ impl LocalKey {
             _ if bytes.len() == KEY_BYTES && !bytes.iter().all(u8::is_ascii_graphic) => {
                 Some(bytes.to_vec())
             }
-            HEX_CHARS => from_hex(text),
+            KEY_HEX_DIGITS => from_hex(text),
             _ => BASE64_STANDARD.decode(text).ok(),
         };
         let bytes = Zeroizing::new(bytes?);

@@ -17,12 +17,12 @@ use crate::cipher::Cipher;
 
 const MAGIC: &[u8; 8] = b"LVDTIER1";
 const CHUNKS_MAX: usize = 32;
-const ENTRY_BYTES: usize = 20;
-const LENGTH_BYTES: usize = 4;
+const HEADER_ENTRY_BYTES: usize = 20;
+const LENGTH_PREFIX_BYTES: usize = 4;
 /// Target size of a chunk, which is the smallest unit that a read downloads. The last record may exceed it.
 pub const CHUNK_BYTES: usize = 1 << 20;
 /// The size of the header.
-pub const HEADER_BYTES: usize = MAGIC.len() + CHUNKS_MAX * ENTRY_BYTES;
+pub const HEADER_BYTES: usize = MAGIC.len() + CHUNKS_MAX * HEADER_ENTRY_BYTES;
 
 /// Why an object failed verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,7 +49,7 @@ pub struct Chunk {
 
 /// Encodes the records from position `first` on as the object `id`. Returns the object and its header's checksum.
 pub fn encode(id: u64, mut first: u64, records: &[Bytes], cipher: Option<&Cipher>) -> (Bytes, u32) {
-    let total: usize = records.iter().map(|r| LENGTH_BYTES + r.len()).sum();
+    let total: usize = records.iter().map(|r| LENGTH_PREFIX_BYTES + r.len()).sum();
     let chunk_bytes = CHUNK_BYTES.max(total.div_ceil(CHUNKS_MAX));
     let mut out = Vec::with_capacity(HEADER_BYTES + total + CHUNKS_MAX * Cipher::OVERHEAD_BYTES);
     out.resize(HEADER_BYTES, 0);
@@ -95,7 +95,7 @@ pub fn decode_header(
     let entries = entries.ok_or(ObjectError::Corrupt("header checksum mismatch"))?;
     let (mut offset, mut position) = (HEADER_BYTES, positions.start);
     let mut chunks = Vec::new();
-    for mut entry in entries.chunks_exact(ENTRY_BYTES) {
+    for mut entry in entries.chunks_exact(HEADER_ENTRY_BYTES) {
         let chunk = Chunk {
             first: entry.get_u64_le(),
             records: entry.get_u32_le(),
@@ -235,7 +235,7 @@ mod tests {
             let (range, checksum) = (0..bytes.len(), crc32c::crc32c(&bytes));
             let chunk = Chunk { first: 1, records, range, checksum };
             if let Ok(decoded) = chunk.decode(bytes.into(), None) {
-                let size: usize = decoded.iter().map(|(_, r)| LENGTH_BYTES + r.len()).sum();
+                let size: usize = decoded.iter().map(|(_, r)| LENGTH_PREFIX_BYTES + r.len()).sum();
                 prop_assert_eq!((decoded.len(), size), (records as usize, chunk.range.len()));
             }
         }

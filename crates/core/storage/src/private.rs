@@ -12,9 +12,9 @@ use std::os::unix::fs::{
 };
 use std::path::Path;
 
-const OWNER: u32 = 0o700;
-const GROUP: u32 = 0o070;
-const OTHERS: u32 = 0o007;
+const OWNER_BITS: u32 = 0o700;
+const GROUP_BITS: u32 = 0o070;
+const OTHERS_BITS: u32 = 0o007;
 const SET_GROUP_ID: u32 = 0o2000;
 const MODE_MASK: u32 = 0o7777;
 /// The mode bits that a file inherits from its directory: all except execute.
@@ -22,19 +22,26 @@ const FILE_MODE_MASK: u32 = 0o666;
 
 /// The group's mode bits for new entries in a directory.
 fn group_bits(dir: &Metadata) -> u32 {
-    let is_shared = dir.mode() & OTHERS == 0
+    let is_shared = dir.mode() & OTHERS_BITS == 0
         || dir.mode() & SET_GROUP_ID != 0
         || dir.gid() != rustix::process::getegid().as_raw();
-    if is_shared { dir.mode() & GROUP } else { 0 }
+    if is_shared {
+        dir.mode() & GROUP_BITS
+    } else {
+        0
+    }
 }
 
 fn inherited_mode(dir: &Path) -> u32 {
-    OWNER | std::fs::metadata(dir).map_or(0, |found| group_bits(&found))
+    OWNER_BITS | std::fs::metadata(dir).map_or(0, |found| group_bits(&found))
 }
 
 /// Creates a directory and its missing parents, accessible only to this user.
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(OWNER).create(path)
+    DirBuilder::new()
+        .recursive(true)
+        .mode(OWNER_BITS)
+        .create(path)
 }
 
 /// Creates a subdirectory, if it is missing, with the user and group permissions of `dir`.
@@ -61,7 +68,7 @@ pub(crate) fn restrict_permissions(dir: &Path, names: &[&str]) {
     let group = group_bits(&found);
     let within = names.iter().map(|name| dir.join(name));
     for path in std::iter::once(dir.to_owned()).chain(within) {
-        match remove_bits(&path, OTHERS | (GROUP & !group)) {
+        match remove_bits(&path, OTHERS_BITS | (GROUP_BITS & !group)) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => tracing::warn!(

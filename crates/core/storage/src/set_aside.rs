@@ -38,7 +38,7 @@ pub(crate) fn start(dir: &Path, first: &str) -> io::Result<()> {
 }
 
 /// Whether a quarantine was started and has not finished.
-pub(crate) fn is_started(dir: &Path, first: &str) -> io::Result<bool> {
+pub(crate) fn is_in_progress(dir: &Path, first: &str) -> io::Result<bool> {
     dir.join(IN_PROGRESS_DIR).join(first).try_exists()
 }
 

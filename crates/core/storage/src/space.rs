@@ -43,7 +43,7 @@ pub enum Pressure {
 
 impl Pressure {
     /// Whether this pressure justifies rewriting `bytes` in order to free `dead_bytes` of them.
-    pub fn justifies(self, dead_bytes: u64, bytes: u64) -> bool {
+    pub fn justifies_compaction(self, dead_bytes: u64, bytes: u64) -> bool {
         let amplification_max = match self {
             Self::None => return false,
             Self::Low => 8,

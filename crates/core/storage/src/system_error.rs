@@ -4,14 +4,14 @@
 //! so the text is all that identifies them.
 
 /// `ENOENT`, which counts as damage because a stored file is missing.
-const NOT_FOUND: &str = "2";
+const ENOENT_CODE: &str = "2";
 
 /// Whether an error's text quotes an error of the operating system, in its `Display` or `Debug` form.
 pub fn is_system_error(text: &str) -> bool {
     let quoted = |prefix| text.split(prefix).skip(1);
     quoted("(os error ")
         .chain(quoted("Os { code: "))
-        .any(|rest| rest.split([')', ',']).next() != Some(NOT_FOUND))
+        .any(|rest| rest.split([')', ',']).next() != Some(ENOENT_CODE))
 }
 
 #[cfg(test)]

@@ -336,7 +336,7 @@ impl Host {
     /// It exceeds the limit of versions before partition format 7, and the cluster was upgraded less than an hour ago.
     pub fn check_pattern_supported(&self, text: &str) -> Result<(), AwsError> {
         const OLD_COMBINATIONS_MAX: usize = 256;
-        if self.broker.format() < levada_engine::RELEASE_FORMAT
+        if self.broker.format() < levada_engine::CLAIM_RELEASE_FORMAT
             && Pattern::parse(text)
                 .is_ok_and(|pattern| pattern.combinations() > OLD_COMBINATIONS_MAX)
         {

@@ -63,7 +63,7 @@ const UNSET: &str = "ungiven";
 fn resolve_mode(
     stored: Option<&Mode>,
     setting: ModeSetting,
-    is_blank: bool,
+    is_catalog_empty: bool,
     previous: Option<AuthMode>,
 ) -> (AuthMode, Option<&'static str>) {
     if let Some(explicit) = stored.and_then(Mode::explicit) {
@@ -72,13 +72,13 @@ fn resolve_mode(
     let mode = match (setting.configured, setting.is_reachable) {
         (Some(configured), _) => configured,
         (None, false) => {
-            let is_new = stored.is_none() && is_blank;
+            let is_new = stored.is_none() && is_catalog_empty;
             return (AuthMode::Open, is_new.then_some(UNSET));
         }
         (None, true) => match previous {
             // A cluster retains the mode that it used during its upgrade.
             Some(previous) => previous,
-            None if stored.is_some() || is_blank => AuthMode::Enforce,
+            None if stored.is_some() || is_catalog_empty => AuthMode::Enforce,
             None => AuthMode::Report,
         },
     };
@@ -107,7 +107,7 @@ impl Identity {
     /// because the local catalog may be stale. Returns false if the catalog cannot store the mode yet.
     #[boxed]
     pub async fn settle(&self, now_ms: u64) -> bool {
-        self.broker.wait_created().await;
+        self.broker.wait_cluster_created().await;
         let (mode, is_stored) = loop {
             match self.store_mode(now_ms).await {
                 Ok(mode) => break (mode, true),
@@ -127,12 +127,12 @@ impl Identity {
 
     fn choose_mode(&self, transaction: &Transaction<'_>) -> (AuthMode, Option<&'static str>) {
         // A cluster in a format without values predates auth modes, even if it is empty.
-        let is_blank = self.broker.has_values() && self.broker.is_blank();
+        let is_catalog_empty = self.broker.supports_values() && self.broker.is_catalog_empty();
         let previous = self.settled.get().copied();
         resolve_mode(
             Mode::load(transaction).as_ref(),
             self.setting,
-            is_blank,
+            is_catalog_empty,
             previous,
         )
     }
@@ -202,7 +202,7 @@ mod tests {
         mode_name: Option<&str>,
         configured: Option<AuthMode>,
         is_reachable: bool,
-        is_blank: bool,
+        is_catalog_empty: bool,
     ) -> (AuthMode, Option<&'static str>) {
         let stored = mode_name.map(|mode_name| Mode {
             mode: mode_name.to_owned(),
@@ -214,7 +214,7 @@ mod tests {
                 configured,
                 is_reachable,
             },
-            is_blank,
+            is_catalog_empty,
             None,
         )
     }

@@ -388,7 +388,7 @@ impl Identity {
         if writes.is_empty() {
             return Ok(true);
         }
-        if !self.broker.has_values() {
+        if !self.broker.supports_values() {
             return Err(IdentityError::new(
                 Kind::UpgradeInProgress,
                 "The cluster is being upgraded. Users and policies cannot be changed until one hour after the last node is upgraded.",

@@ -9,7 +9,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, Changes, RouteError, RowKey};
+use levada_broker::{Broker, CatalogChanges, RouteError, RowKey};
 use tokio::sync::Notify;
 use tokio::task::{coop::consume_budget, yield_now};
 
@@ -36,7 +36,7 @@ pub trait Routes: Send + Sync + 'static {
     const OVERLAPS_SUCCESSOR: bool = false;
 
     /// The routes that the changed rows define.
-    fn keys(&self, changes: &Changes) -> Vec<Self::Key>;
+    fn keys(&self, changes: &CatalogChanges) -> Vec<Self::Key>;
 
     /// Reads a route's configuration. `None` if it must not run on this node.
     ///
@@ -64,7 +64,7 @@ pub trait Routes: Send + Sync + 'static {
 
 /// Starts, updates and stops the workers of one kind of route. Dropping the future aborts them.
 pub async fn reconcile<R: Routes>(broker: &Broker, routes: R) -> Infallible {
-    let mut feed = broker.catalog_feed();
+    let mut feed = broker.catalog_change_feed();
     let mut reconciler = Reconciler {
         broker,
         routes: Arc::new(routes),
@@ -76,10 +76,10 @@ pub async fn reconcile<R: Routes>(broker: &Broker, routes: R) -> Infallible {
     loop {
         let changes = tokio::select! {
             changes = feed.next(RESCAN_INTERVAL) => changes,
-            () = reconciler.rescan.notified() => Changes::All,
+            () = reconciler.rescan.notified() => CatalogChanges::All,
             () = broker.shutdown().started(), if R::OVERLAPS_SUCCESSOR && !is_stopping => {
                 is_stopping = true;
-                Changes::All
+                CatalogChanges::All
             }
             Some(key) = reconciler.workers.exited() => {
                 reconciler.index.remove(&key);
@@ -106,16 +106,16 @@ struct Reconciler<'a, R: Routes> {
 }
 
 impl<R: Routes> Reconciler<'_, R> {
-    fn affected(&mut self, changes: &Changes) -> BTreeSet<R::Key> {
+    fn affected(&mut self, changes: &CatalogChanges) -> BTreeSet<R::Key> {
         let mut keys = BTreeSet::from_iter(self.routes.keys(changes));
         match changes {
-            Changes::All => {
+            CatalogChanges::All => {
                 keys.extend(self.workers.keys().cloned());
                 let indexed = self.index.dependencies.keys();
                 let removed: Vec<_> = indexed.filter(|key| !keys.contains(key)).cloned().collect();
                 removed.iter().for_each(|key| self.index.remove(key));
             }
-            Changes::Rows(rows) => {
+            CatalogChanges::Rows(rows) => {
                 let dependents = rows.iter().filter_map(|row| self.index.dependents.get(row));
                 keys.extend(dependents.flatten().cloned());
             }

@@ -32,7 +32,7 @@ impl Dependencies {
 
     pub(crate) fn are_current(&self, broker: &Broker) -> bool {
         let has_same_partition = |owner: &Owner| {
-            (owner.name.iter()).all(|name| broker.owner_of(name) == owner.partition)
+            (owner.name.iter()).all(|name| broker.owner_partition(name) == owner.partition)
         };
         self.is_leader_unchanged(broker)
             && self.owner.iter().all(has_same_partition)
@@ -86,7 +86,7 @@ impl RowReader<'_> {
 
     /// Assigns the route to the node that owns `name`, and returns whether that is this node.
     pub fn owns(&mut self, name: &str) -> bool {
-        self.set_owner(self.broker.owner_of(name), Some(name.to_owned()))
+        self.set_owner(self.broker.owner_partition(name), Some(name.to_owned()))
     }
 
     fn set_owner(&mut self, partition: PartitionId, name: Option<String>) -> bool {

@@ -1,7 +1,7 @@
 //! The admin operations of incremental backups, and the metrics of all backups.
 
 use levada_admin_model::report::LastBackup;
-use levada_cluster::backup::incremental::Started;
+use levada_cluster::backup::incremental::StartResponse;
 use levada_cluster::master::{MasterKeyError, MasterKeys};
 use levada_cluster::{OperationError, Operator};
 use levada_gateway::AdminResponse;
@@ -44,7 +44,7 @@ fn parse<T: DeserializeOwned>(name: &str, body: &[u8]) -> Result<T, OperationErr
 async fn start(
     operator: &Operator,
     master_keys: Option<&MasterKeys>,
-) -> Result<Started, OperationError> {
+) -> Result<StartResponse, OperationError> {
     let mut started = operator.backup_start().await?;
     if let Some(keys) = master_keys {
         let wrapped = match operator.backup_key(keys.current.name()) {

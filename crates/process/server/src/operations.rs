@@ -141,7 +141,8 @@ async fn run(
     name: &str,
     request: &Request,
 ) -> Option<Result<Value, OperationError>> {
-    let missing = |what: &str| OperationError::Unknown(format!("operation {name} requires {what}"));
+    let missing =
+        |what: &str| OperationError::NotFound(format!("operation {name} requires {what}"));
     let node = || request.node.as_deref().ok_or_else(|| missing("a node"));
     let named = |node: levada_types::NodeId| {
         json!(cluster::AffectedNode {
@@ -153,14 +154,14 @@ async fn run(
             "cluster/transfer" => {
                 let partition = request.partition.ok_or_else(|| missing("a partition"))?;
                 let to = request.to.as_deref().ok_or_else(|| missing("a node"))?;
-                let to = operator.transfer(PartitionId(partition), to).await?;
+                let to = operator.transfer_leader(PartitionId(partition), to).await?;
                 json!(cluster::Transfer {
                     partition,
                     leader: to.to_string()
                 })
             }
             "cluster/rebalance" => {
-                operator.rebalance().await?;
+                operator.rebalance_leaders().await?;
                 json!({})
             }
             "cluster/drain" => named(operator.set_draining(node()?, true).await?),
@@ -175,16 +176,16 @@ async fn run(
                 let address = config::member_address(address).map_err(|expected| {
                     OperationError::Rejected(format!("{address:?} is not {expected}"))
                 })?;
-                operator.add(&address).await?;
+                operator.add_member(&address).await?;
                 let members = status.members.iter().map(|m| m.peer_address.clone());
                 json!(cluster::PeerAddresses {
                     members: members.collect()
                 })
             }
-            "cluster/remove" => named(operator.remove(node()?).await?),
-            "cluster/replace" => named(operator.replace(node()?).await?),
+            "cluster/remove" => named(operator.remove_member(node()?).await?),
+            "cluster/replace" => named(operator.replace_member(node()?).await?),
             "cluster/cancel" => {
-                operator.cancel().await?;
+                operator.cancel_membership_change().await?;
                 json!({})
             }
             "cluster/partitions" => {
@@ -338,7 +339,7 @@ fn partition(id: PartitionId, partition: &PartitionReport) -> report::PartitionR
 fn status_of(error: &OperationError) -> u16 {
     match error {
         OperationError::Rejected(_) | OperationError::Conflict => 409,
-        OperationError::Unknown(_) => 404,
+        OperationError::NotFound(_) => 404,
         OperationError::Unavailable(_) => 503,
     }
 }

@@ -468,7 +468,7 @@ async fn start(config: &Config, environment: Environment) -> Result<Node, StartE
             warn!(
                 "peers.rejoin is set: clearing the data directory and requesting to rejoin the cluster"
             );
-            levada_cluster::empty_directory(&config.data_dir)?;
+            levada_cluster::clear_removed_node_dir(&config.data_dir)?;
             Node::start_in(environment, options).await
         }
         other => other,

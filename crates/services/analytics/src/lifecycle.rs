@@ -189,7 +189,7 @@ impl Application {
     }
 
     /// Handles a job that Flink lost while it was stopping. Its last checkpoint is used instead of the savepoint.
-    pub(crate) fn lost_while_stopping(&mut self, now_ms: u64) {
+    pub(crate) fn on_lost_while_stopping(&mut self, now_ms: u64) {
         if self.status != Status::Updating {
             let reason = "Flink lost the job before a snapshot was written; the next start resumes from its last checkpoint";
             self.become_ready(now_ms, Outcome::Failed(reason.to_owned()));

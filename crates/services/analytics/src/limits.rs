@@ -22,7 +22,7 @@ pub(crate) const REASON_CHARS_MAX: usize = 500;
 pub(crate) const CHECKPOINTS_SKIPPED_MAX: u32 = 30;
 
 /// How long a job may take until all of its tasks run.
-pub(crate) const START_MAX: Duration = Duration::from_secs(10 * 60);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// How long a highly available Flink may report a job as unknown before it counts as lost.
 pub(crate) const JOB_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The polling interval during a state transition.

@@ -165,7 +165,7 @@ impl Run {
 
     /// If `reason` reports a missing checkpoint, returns a job that restores the next one. Flink retains only its latest
     /// checkpoint, which may be newer than the recorded one.
-    pub(crate) fn after_lost_checkpoint(&self, reason: &str, now_ms: u64) -> Option<Self> {
+    pub(crate) fn retry_with_next_checkpoint(&self, reason: &str, now_ms: u64) -> Option<Self> {
         let is_lost = reason.contains("Cannot find checkpoint")
             || reason.contains("Cannot find meta data file");
         let (path, number) = self.from.as_deref()?.rsplit_once("/chk-")?;
@@ -275,7 +275,7 @@ impl Application {
     }
 
     /// Updates a row atomically. `edit` runs again after a conflict.
-    pub(crate) async fn change<A, E>(
+    pub(crate) async fn update_row<A, E>(
         broker: &Broker,
         key: &ApplicationKey,
         edit: impl Fn(Option<Self>) -> Result<(Option<Self>, A), E>,
@@ -364,20 +364,20 @@ mod tests {
     fn missing_checkpoint_retries_with_the_next_checkpoint() {
         let reason = "Cannot find checkpoint or savepoint file/directory 'file:/a/chk-6' on file system 'file'.";
         let run = Run::new(Some("file:/a/chk-6".to_owned()), false, 1);
-        let next = run.after_lost_checkpoint(reason, 2).unwrap();
+        let next = run.retry_with_next_checkpoint(reason, 2).unwrap();
         assert_eq!(
             (next.from.as_deref(), next.skipped),
             (Some("file:/a/chk-7"), 1)
         );
         assert_ne!(next.job, run.job);
-        assert_eq!(run.after_lost_checkpoint("no slots", 2), None);
+        assert_eq!(run.retry_with_next_checkpoint("no slots", 2), None);
         let savepoint = Run::new(Some("file:/a/savepoint-1".to_owned()), false, 1);
-        assert_eq!(savepoint.after_lost_checkpoint(reason, 2), None);
+        assert_eq!(savepoint.retry_with_next_checkpoint(reason, 2), None);
         let last = Run {
             skipped: CHECKPOINTS_SKIPPED_MAX,
             ..run
         };
-        assert_eq!(last.after_lost_checkpoint(reason, 2), None);
+        assert_eq!(last.retry_with_next_checkpoint(reason, 2), None);
     }
 
     #[test]

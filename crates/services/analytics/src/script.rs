@@ -9,7 +9,7 @@ use crate::limits::SQL_BYTES_MAX;
 /// Property groups by id.
 pub(crate) type Properties = BTreeMap<String, BTreeMap<String, String>>;
 
-const SET_BEGIN: &str = "EXECUTE STATEMENT SET BEGIN";
+const STATEMENT_SET_BEGIN: &str = "EXECUTE STATEMENT SET BEGIN";
 
 pub(crate) struct Job<'a> {
     /// DDL and SET statements, in order.
@@ -79,7 +79,7 @@ pub(crate) fn job(script: &str) -> Result<Job<'_>, String> {
         }),
         ([], []) => Err("the application's SQL has no INSERT INTO statement".to_owned()),
         (_, []) => {
-            let (mut text, mut parts, mut line) = (SET_BEGIN.to_owned(), Vec::new(), 2);
+            let (mut text, mut parts, mut line) = (STATEMENT_SET_BEGIN.to_owned(), Vec::new(), 2);
             for write in writes {
                 parts.push((line, write));
                 text.push('\n');

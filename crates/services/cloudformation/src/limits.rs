@@ -41,4 +41,4 @@ pub(crate) const TEMPLATE_REQUESTS_MAX: usize = 4;
 /// Nested stacks that one operation can create, on all levels together. It bounds the work of a recursive template.
 pub(crate) const NESTED_STACKS_MAX: usize = 200;
 /// Levels of nested stacks below a root stack. Each level has its own share of running operations.
-pub(crate) const NESTING_MAX: u32 = 5;
+pub(crate) const STACK_DEPTH_MAX: u32 = 5;

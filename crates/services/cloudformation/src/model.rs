@@ -162,7 +162,7 @@ impl Stack {
     }
 
     /// Sets the status and returns its event.
-    pub(crate) fn enter(&mut self, status: StackStatus, reason: Option<&str>) -> Event {
+    pub(crate) fn set_status(&mut self, status: StackStatus, reason: Option<&str>) -> Event {
         (self.status, self.reason) = (status, reason.map(truncate));
         Event {
             logical_id: self.id.name.clone(),
@@ -366,7 +366,7 @@ impl Instance {
     }
 
     /// Sets the status and returns its event.
-    pub(crate) fn enter(&mut self, status: ResourceStatus, reason: Option<&str>) -> Event {
+    pub(crate) fn set_status(&mut self, status: ResourceStatus, reason: Option<&str>) -> Event {
         (self.status, self.reason) = (status, reason.map(truncate));
         Event {
             logical_id: self.logical_id.clone(),

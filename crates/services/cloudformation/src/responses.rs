@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::limits::RESPONSE_BYTES_MAX;
-use crate::store::table::{Group, Store, encode};
+use crate::store::table::{RowGroup, Store, encode};
 
 /// The path prefix of a response URL. `LEASE/SECRET` follows it.
 pub(crate) const PATH: &str = "/_levada/stack-responses/";
@@ -85,7 +85,7 @@ async fn accept(host: &Host, request: EndpointRequest<'_>) -> Result<bool, Failu
     else {
         return Ok(false);
     };
-    let (store, responses) = (Store::new(host), Group::responses(lease));
+    let (store, responses) = (Store::new(host), RowGroup::responses(lease));
     if store.get(&responses, secret).await?.is_none() {
         return Ok(false);
     }

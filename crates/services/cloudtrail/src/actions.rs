@@ -12,7 +12,7 @@ use crate::shapes::{
 };
 
 /// The default and the largest page size.
-const PAGE_MAX: u32 = 50;
+const PAGE_EVENTS_MAX: u32 = 50;
 /// Records that one request examines, whether they match or not.
 const SCANNED_RECORDS_MAX: u64 = 2_000;
 /// Request parameters with these suffixes name resources.
@@ -92,7 +92,7 @@ pub(crate) async fn lookup_events(
                 events.push(event);
             }
         }
-        events.len() >= input.max_results.unwrap_or(PAGE_MAX) as usize
+        events.len() >= input.max_results.unwrap_or(PAGE_EVENTS_MAX) as usize
     };
     let next = match input.event_category {
         // There are no Insights events.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Put, ShardEnds, Stream, StreamRecord};
+use levada_broker::{RecordOutcome, ShardEnds, Stream, StreamRecord};
 use levada_host::{Caller, Failure, Host};
 use levada_wire::kinesis::KinesisErrorKind;
 use levada_worker::RetryPolicy;
@@ -70,7 +70,7 @@ async fn put_events(host: &Host, name: &str, batch: &mut Vec<Bytes>) -> Result<(
         .put_records(&stream, batch.iter().map(record).collect())
         .await;
     let mut results = put.map_err(|e| e.to_string())?.into_iter();
-    batch.retain(|_| !matches!(results.next(), Some(Put::Stored { .. })));
+    batch.retain(|_| !matches!(results.next(), Some(RecordOutcome::Stored { .. })));
     if batch.is_empty() {
         Ok(())
     } else {

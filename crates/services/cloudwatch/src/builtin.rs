@@ -34,7 +34,7 @@ pub(crate) const SQS: Namespace = Namespace {
     ],
     counters: &["NumberOfEmptyReceives", "NumberOfMessagesReceived"],
     created_ms: |broker, account, region, name| {
-        let queue = broker.known_queue(&(account, region.clone(), name.parse().ok()?))?;
+        let queue = broker.find_local_queue(&(account, region.clone(), name.parse().ok()?))?;
         Some(queue.created_at.as_millis())
     },
 };
@@ -47,7 +47,7 @@ pub(crate) const KINESIS: Namespace = Namespace {
         "WriteProvisionedThroughputExceeded",
     ],
     created_ms: |broker, account, region, name| {
-        let stream = broker.known_stream(account, region, name)?;
+        let stream = broker.find_local_stream(account, region, name)?;
         Some(stream.created_at().as_millis())
     },
 };
@@ -64,7 +64,12 @@ pub(crate) const SNS: Namespace = Namespace {
         "NumberOfNotificationsRedrivenToDlq",
     ],
     created_ms: |broker, account, region, name| {
-        Some(broker.known_topic(account, region, name)?.row.created_at)
+        Some(
+            broker
+                .find_local_topic(account, region, name)?
+                .row
+                .created_at,
+        )
     },
 };
 pub(crate) const FIREHOSE: Namespace = Namespace {

@@ -5,7 +5,7 @@ use levada_host::{Caller, Failure};
 
 use crate::builtin;
 use crate::exporter::Exporter;
-use crate::limits::{DATA_MAX, FUTURE_MS_MAX, MAGNITUDE_MAX, TIMESTAMP_AGE_MS_MAX};
+use crate::limits::{MAGNITUDE_MAX, METRIC_DATA_MAX, TIMESTAMP_AGE_MS_MAX, TIMESTAMP_LEAD_MS_MAX};
 use crate::point::Point;
 use crate::series::Series;
 use crate::shapes::{Dimension, Metric, StandardUnit};
@@ -28,7 +28,7 @@ pub(crate) async fn put(
         .into_iter()
         .filter_map(|sample| convert(caller, sample, now_ms));
     loop {
-        let batch: Vec<_> = valid.by_ref().take(DATA_MAX).collect();
+        let batch: Vec<_> = valid.by_ref().take(METRIC_DATA_MAX).collect();
         let count = batch.len();
         if count == 0 {
             return Ok(rejected);
@@ -56,7 +56,7 @@ fn is_valid(sample: &CustomSample, now_ms: u64) -> bool {
             .dimensions
             .iter()
             .all(|(name, value)| fits(name, NAME_BYTES_MAX) && fits(value, VALUE_BYTES_MAX))
-        && (now_ms.saturating_sub(TIMESTAMP_AGE_MS_MAX)..=now_ms + FUTURE_MS_MAX)
+        && (now_ms.saturating_sub(TIMESTAMP_AGE_MS_MAX)..=now_ms + TIMESTAMP_LEAD_MS_MAX)
             .contains(&sample.timestamp_ms)
         && (sample.values.iter().chain(&sample.counts).copied())
             .chain(sample.statistics.into_iter().flat_map(members))

@@ -14,7 +14,7 @@ pub(crate) const BUILT_IN_POINTS_BYTES: usize = 64 << 20;
 /// Memory for high-resolution points. Above it, the oldest remain only at one-minute resolution.
 pub(crate) const HIGH_RESOLUTION_BYTES_MAX: usize = 64 << 20;
 /// The retention of high-resolution points.
-pub(crate) const SECONDS_MS: u64 = 3 * HOUR_MS;
+pub(crate) const HIGH_RESOLUTION_RETENTION_MS: u64 = 3 * HOUR_MS;
 /// Points that a node buffers while the owner is unavailable. The oldest are dropped first.
 pub(crate) const BUFFERED_POINTS_MAX: usize = 100_000;
 /// Points per RPC and per record.
@@ -30,9 +30,9 @@ pub(crate) const CACHED_DIRECTORIES_MAX: usize = 512;
 /// Series without a point for more than this many days are not listed.
 pub(crate) const LISTING_IDLE_DAYS_MAX: u64 = 14;
 /// Retention at one-minute, five-minute and one-hour resolution, from the end of a day.
-pub(crate) const MINUTES_DAYS: u64 = 15;
-pub(crate) const FIVES_DAYS: u64 = 63;
-pub(crate) const HOURS_DAYS: u64 = 365;
+pub(crate) const RETENTION_1M_DAYS: u64 = 15;
+pub(crate) const RETENTION_5M_DAYS: u64 = 63;
+pub(crate) const RETENTION_1H_DAYS: u64 = 365;
 /// Maximum number of writes queued for the journal. Further writes are throttled.
 pub(crate) const QUEUED_WRITES_MAX: usize = 256;
 /// Memory for the points that one read returns: a million of them without percentile buckets.
@@ -63,9 +63,9 @@ pub(crate) const HIGH_RESOLUTION_INTERVAL_MS: u64 = 10_000;
 pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Metric data items per `PutMetricData` request, with and without an entity.
-pub(crate) const DATA_MAX: usize = 1_000;
+pub(crate) const METRIC_DATA_MAX: usize = 1_000;
 /// The largest value of a custom metric: 2^360.
 pub(crate) const MAGNITUDE_MAX: f64 = 2.348_542_582_773_833_3e108;
 /// The maximum age of a custom metric's timestamp.
 pub(crate) const TIMESTAMP_AGE_MS_MAX: u64 = 14 * DAY_MS;
-pub(crate) const FUTURE_MS_MAX: u64 = 2 * HOUR_MS;
+pub(crate) const TIMESTAMP_LEAD_MS_MAX: u64 = 2 * HOUR_MS;

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use levada_engine::RELEASE_FORMAT;
+use levada_engine::CLAIM_RELEASE_FORMAT;
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::resource::Arn;
 use levada_host::signed_tokens::{Fields, Kind};
@@ -18,8 +18,8 @@ use crate::shapes::{
 
 // The following limits are from the DynamoDB Streams API reference.
 pub(crate) const RECORDS_BYTES_MAX: usize = 1 << 20;
-const RECORDS_MAX: u32 = 1_000;
-const STREAMS_LISTED_MAX: u32 = 100;
+const RECORDS_PER_READ_MAX: u32 = 1_000;
+const STREAMS_PER_PAGE_MAX: u32 = 100;
 const ITERATOR_LIFETIME_MS: u64 = 15 * 60_000;
 /// How far a `Timestamp` can be in the future, because the caller's clock may be ahead.
 const CLOCK_SKEW_MAX_MS: u64 = 1_000;
@@ -70,7 +70,11 @@ fn authorize(cx: Context<'_>, action: Action, resource: &str) -> Result<(), AwsE
     )
 }
 
-async fn open(cx: Context<'_>, action: Action, text: &str) -> Result<TableStream, Failure> {
+async fn find_authorized_stream(
+    cx: Context<'_>,
+    action: Action,
+    text: &str,
+) -> Result<TableStream, Failure> {
     authorize(cx, action, text)?;
     let broker = cx.host.broker();
     let find = || {
@@ -119,7 +123,7 @@ async fn list(
         .transpose()?;
     streams.retain(|stream| stream.is_public() && list_sort_key(&stream.arn()) > after);
     streams.sort_by_cached_key(|stream| list_sort_key(&stream.arn()));
-    let limit = input.limit.unwrap_or(u32::MAX).min(STREAMS_LISTED_MAX) as usize;
+    let limit = input.limit.unwrap_or(u32::MAX).min(STREAMS_PER_PAGE_MAX) as usize;
     streams.truncate(limit);
     // As on AWS, every full page has a cursor, even the last one.
     let last = streams.last().filter(|_| streams.len() == limit);
@@ -139,10 +143,10 @@ async fn describe(
     cx: Context<'_>,
     input: shapes::DescribeStreamInput,
 ) -> Result<shapes::DescribeStreamOutput, Failure> {
-    let stream = open(cx, Action::DescribeStream, &input.stream_arn).await?;
+    let stream = find_authorized_stream(cx, Action::DescribeStream, &input.stream_arn).await?;
     let broker = cx.host.broker();
     // Older nodes would reject `SHARD_START` as an expired position, so it is used only once all nodes are upgraded.
-    let start = if broker.format() >= RELEASE_FORMAT {
+    let start = if broker.format() >= CLAIM_RELEASE_FORMAT {
         SHARD_START
     } else {
         broker.shard_ends(&stream.shard, None).await?.horizon
@@ -226,7 +230,7 @@ async fn get_iterator(
     cx: Context<'_>,
     input: shapes::GetShardIteratorInput,
 ) -> Result<shapes::GetShardIteratorOutput, Failure> {
-    let stream = open(cx, Action::GetShardIterator, &input.stream_arn).await?;
+    let stream = find_authorized_stream(cx, Action::GetShardIterator, &input.stream_arn).await?;
     if input.shard_id != stream.shard_id() {
         return Err(not_found("Shard", &input.shard_id).into());
     }
@@ -291,7 +295,7 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
             .error("Invalid ShardIterator. Request one with GetShardIterator.")
             .into());
     };
-    let stream = open(cx, Action::GetRecords, &arn).await?;
+    let stream = find_authorized_stream(cx, Action::GetRecords, &arn).await?;
     if cx.host.now_ms().saturating_sub(issued_ms) > ITERATOR_LIFETIME_MS {
         return Err(ErrorKind::ExpiredIterator
             .error(
@@ -306,7 +310,7 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
         .read_shard_current(
             &stream.shard,
             from.max(1),
-            input.limit.unwrap_or(RECORDS_MAX) as usize,
+            input.limit.unwrap_or(RECORDS_PER_READ_MAX) as usize,
             RECORDS_BYTES_MAX,
         )
         .await?;

@@ -36,13 +36,13 @@ fn consumer(source: TableStream) -> Consumer {
         stream: source.feed.stream,
         is_enabled: true,
         is_denied: false,
-        state: Box::new(State(source)),
+        state: Box::new(DestinationState(source)),
     }
 }
 
-struct State(TableStream);
+struct DestinationState(TableStream);
 
-impl ConsumerState for State {
+impl ConsumerState for DestinationState {
     fn checkpoint(&self, shard: &ShardRow) -> Option<(String, String)> {
         let start = start(self.0.feed.stream, shard);
         Some((start.reader, start.name))

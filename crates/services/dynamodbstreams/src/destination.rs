@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Changes, DropReason, RouteError, RowKey};
+use levada_broker::{CatalogChanges, DropReason, RouteError, RowKey};
 use levada_engine::proto::{self, ChangeFeed, ShardRow};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, Record, Route, RouteKind};
@@ -18,7 +18,7 @@ use levada_worker::{
 };
 use serde::Serialize;
 
-const BATCH: BatchLimit = BatchLimit {
+const BATCH_LIMIT: BatchLimit = BatchLimit {
     records: 500,
     bytes: 256 * 1024,
 };
@@ -35,13 +35,13 @@ struct KinesisChange<'a> {
     user_identity: (),
     record_format: &'a str,
     table_name: &'a str,
-    dynamodb: TimedImages,
+    dynamodb: TimestampedImages,
     event_source: &'a str,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct TimedImages {
+struct TimestampedImages {
     /// The time since the Unix epoch, in milliseconds or microseconds depending on the destination's precision.
     approximate_creation_date_time: u64,
     #[serde(flatten)]
@@ -74,7 +74,7 @@ impl Routes for Destinations {
     type Config = ChangeFeed;
     const NAME: &'static str = "table-destination";
 
-    fn keys(&self, changes: &Changes) -> Vec<u64> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
         self.0.broker().changed_streams(changes, &|row| {
             let feed = row.table.as_ref().and_then(|table| table.feed.as_ref());
             feed.is_some_and(|feed| !feed.destination.is_empty())
@@ -151,7 +151,7 @@ impl Destination {
             user_identity: (),
             record_format: "application/json",
             table_name: &self.stream.table,
-            dynamodb: TimedImages {
+            dynamodb: TimestampedImages {
                 approximate_creation_date_time: record.sent_at * per_ms,
                 images: event.dynamodb.images,
                 approximate_creation_date_time_precision: precision,
@@ -174,7 +174,7 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
     }
 
     fn batching(&self, _: &ChangeFeed) -> (BatchLimit, Duration) {
-        (BATCH, Duration::ZERO)
+        (BATCH_LIMIT, Duration::ZERO)
     }
 
     /// Always true: reading a table's own change feed needs no permission.

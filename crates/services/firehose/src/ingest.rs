@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Admission, Broker, Put, RouteError, SampleKind, Stream, StreamRecord};
+use levada_broker::{
+    Broker, QuotaMode, RecordOutcome, RouteError, SampleKind, Stream, StreamRecord,
+};
 use levada_engine::proto::{StreamRow, StreamStatus};
 use levada_host::trace::StepKind;
 use levada_host::{Caller, Host};
@@ -39,7 +41,7 @@ pub(crate) async fn create_buffer(
     };
     // The result is ignored, because an earlier attempt may have created the buffer.
     let _ = broker
-        .with_admission(Admission::Reserve)
+        .with_quota_mode(QuotaMode::Reserve)
         .create_stream(row, 1)
         .await?;
     let ready = async {
@@ -111,15 +113,15 @@ pub(crate) async fn put(
     let sampler = host.tracer.sampler(caller, key.account, &|| key.arn());
     let spans = sampler.map_or_else(Vec::new, |sampler| sampler.start_records(&mut records));
     let results = broker.put_records(&buffer, records).await?;
-    broker.count_by_name(SampleKind::Ingested, key, count as u64);
-    broker.count_by_name(SampleKind::IngestedBytes, key, bytes as u64);
+    broker.count_sample_by_name(SampleKind::Ingested, key, count as u64);
+    broker.count_sample_by_name(SampleKind::IngestedBytes, key, bytes as u64);
     let record_ids = results.into_iter().map(|result| match result {
-        Put::Stored {
+        RecordOutcome::Stored {
             opened_at,
             position,
             ..
         } => Some(format!("{opened_at:016x}{position:016x}")),
-        Put::Throttled | Put::Failed => None,
+        RecordOutcome::Throttled | RecordOutcome::Failed => None,
     });
     let (record_ids, mut arn): (Vec<_>, _) = (record_ids.collect(), None);
     for (index, span) in spans {

@@ -7,7 +7,7 @@ use levada_types::SpanContext;
 use levada_wire::kinesis::SequenceNumber;
 
 /// Memory for a dynamic partition key besides its text.
-const KEY_OVERHEAD: usize = 80;
+const KEY_OVERHEAD_BYTES: usize = 80;
 /// Maximum size of a Kinesis partition key, which has up to 256 characters.
 pub(crate) const KINESIS_KEY_BYTES_MAX: usize = 1_024;
 
@@ -60,7 +60,7 @@ impl Record {
         let keys = self
             .keys
             .iter()
-            .map(|(name, value)| name.len() + value.len() + KEY_OVERHEAD);
+            .map(|(name, value)| name.len() + value.len() + KEY_OVERHEAD_BYTES);
         self.data.len() + keys.sum::<usize>()
     }
 }

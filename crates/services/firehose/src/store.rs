@@ -272,23 +272,23 @@ impl Stores {
     }
 
     /// Whether an object of this size exists.
-    pub(crate) async fn find(&self, bucket: &str, key: &str, size: usize) -> Stored {
+    pub(crate) async fn find(&self, bucket: &str, key: &str, size: usize) -> ObjectExists {
         let Ok(((store, _), path)) = self.locate(bucket, key) else {
-            return Stored::Unknown;
+            return ObjectExists::Unknown;
         };
         let options = GetOptions {
             head: true,
             ..GetOptions::default()
         };
         match transfer(0, store.get_opts(&path, options)).await {
-            Ok(found) if found.meta.size == size as u64 => Stored::Yes,
+            Ok(found) if found.meta.size == size as u64 => ObjectExists::Yes,
             Err(error)
                 if ErrorResponse::from_error(&error)
                     .is_some_and(|response| response.status == 404) =>
             {
-                Stored::No
+                ObjectExists::No
             }
-            _ => Stored::Unknown,
+            _ => ObjectExists::Unknown,
         }
     }
 
@@ -352,7 +352,7 @@ pub fn key_pattern(template: &str) -> String {
 
 /// Whether an object exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stored {
+pub(crate) enum ObjectExists {
     Yes,
     No,
     Unknown,

@@ -4,7 +4,7 @@
 //! renamed, by its new ARN. A later principal of the old name therefore inherits nothing. Source: the IAM user guide, "AWS JSON policy
 //! elements: Principal".
 
-use levada_broker::{Admission, Broker, PolicyEdit, RouteError};
+use levada_broker::{Broker, PolicyEdit, QuotaMode, RouteError};
 use levada_engine::proto::ValueWrite;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use serde_json::Value;
@@ -64,11 +64,11 @@ impl Rebinding {
         // An account at its storage quota must not block the deletion of a user that its policies name. Only a rename
         // can grow a policy.
         let admission = if self.to.len() > self.from.len() {
-            Admission::Quota
+            QuotaMode::Enforced
         } else {
-            Admission::Always
+            QuotaMode::Exempt
         };
-        let broker = &broker.with_admission(admission);
+        let broker = &broker.with_quota_mode(admission);
         let edit = PolicyEdit {
             is_candidate: &|text| self.may_occur_in(text),
             apply: &|text| self.edit_text(text),

@@ -6,7 +6,7 @@ mod search;
 pub(crate) mod topology;
 
 use levada_admin_model::streams as model;
-use levada_broker::{ShardEnds, Stream, hash_of};
+use levada_broker::{ShardEnds, Stream, decode_hash_key};
 use serde_json::{Value, json};
 
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
@@ -26,7 +26,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
             let name = request.name()?;
             let stream = scope
                 .broker
-                .known_stream(scope.account, &scope.region, name);
+                .find_local_stream(scope.account, &scope.region, name);
             let stream = stream.ok_or_else(|| scope.missing("stream", name))?;
             Ok(json!(search::step(call, &stream, &request).await?))
         }
@@ -60,8 +60,8 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let shards = shard_ends.iter().map(|(row, ends)| model::Shard {
         shard: format_shard_id(row.number),
         open: row.closed_at == 0,
-        first_hash: hash_of(&row.first_hash).to_string(),
-        last_hash: hash_of(&row.last_hash).to_string(),
+        first_hash: decode_hash_key(&row.first_hash).to_string(),
+        last_hash: decode_hash_key(&row.last_hash).to_string(),
         parents: [row.parent, row.adjacent_parent]
             .into_iter()
             .flatten()

@@ -25,7 +25,7 @@ pub(crate) fn authorize_account_action(
         codec::Request::CreateStream(r) => arn("stream", r.stream_name.as_deref()),
         codec::Request::CreateQueue(r) => arn("queue", r.queue_name.as_deref()),
         codec::Request::CreateChannel(r) => arn("channel", r.channel_name.as_deref()),
-        _ if is_about_account(request.action()) => "*".to_owned(),
+        _ if is_account_action(request.action()) => "*".to_owned(),
         _ => return Ok(()),
     };
     let tag_action = match request {
@@ -38,7 +38,7 @@ pub(crate) fn authorize_account_action(
         .permit_new(caller, &action, &resource, tag_action)
 }
 
-const fn is_about_account(action: codec::Action) -> bool {
+const fn is_account_action(action: codec::Action) -> bool {
     use codec::Action as A;
     matches!(
         action,

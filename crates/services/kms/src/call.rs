@@ -10,7 +10,7 @@ use crate::shapes::{Action, ErrorKind, KeyState};
 use crate::specs::Algorithm;
 
 /// AWS's default for `Limit`.
-const PAGE_DEFAULT: u32 = 100;
+const PAGE_ITEMS_DEFAULT: u32 = 100;
 const KEY_ID_CHARS: usize = 36;
 
 pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
@@ -178,7 +178,7 @@ pub(crate) fn resource_name(key_id: &str) -> &str {
 pub(crate) fn paging(marker: &Option<String>, limit: Option<u32>) -> Paging<'_> {
     Paging {
         marker: marker.as_deref(),
-        max: Some(limit.unwrap_or(PAGE_DEFAULT) as usize),
+        max: Some(limit.unwrap_or(PAGE_ITEMS_DEFAULT) as usize),
     }
 }
 

@@ -14,7 +14,7 @@ use crate::specs::Primitive;
 const CONCURRENT_OPERATIONS_MAX: usize = 4;
 const CONCURRENT_GENERATIONS_MAX: usize = 1;
 /// A request that waits this long for a permit is throttled.
-const WAIT_MAX: Duration = Duration::from_secs(20);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 static OPERATIONS: Semaphore = Semaphore::const_new(CONCURRENT_OPERATIONS_MAX);
 static GENERATIONS: Semaphore = Semaphore::const_new(CONCURRENT_GENERATIONS_MAX);
@@ -60,7 +60,7 @@ async fn run_limited<T: Send + 'static>(
     permits: &'static Semaphore,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, AwsError> {
-    let Ok(Ok(permit)) = tokio::time::timeout(WAIT_MAX, permits.acquire()).await else {
+    let Ok(Ok(permit)) = tokio::time::timeout(PERMIT_TIMEOUT, permits.acquire()).await else {
         let message = "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.";
         return Err(ErrorKind::Throttling.error(message));
     };

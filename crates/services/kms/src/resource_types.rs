@@ -18,7 +18,7 @@ pub static RESOURCE_TYPES: &[Provider] = &[Provider::new::<Key>(), Provider::new
 
 /// A key has no name, so this tag identifies it if the response to `CreateKey` is lost.
 const TOKEN_TAG: &str = "levada:stack-token";
-const LIST_PAGE: usize = 1_000;
+const KEYS_PER_PAGE: usize = 1_000;
 const ROTATION_DAYS_DEFAULT: i64 = 365;
 
 async fn call(cx: &StackContext<'_>, action: &str, input: Value) -> Result<(), Failure> {
@@ -150,7 +150,7 @@ impl ResourceType for Key {
         let mut after: Option<String> = None;
         loop {
             let keys = Kms
-                .list(cx.host, &caller, after.as_deref(), LIST_PAGE)
+                .list(cx.host, &caller, after.as_deref(), KEYS_PER_PAGE)
                 .await?;
             let found = keys.iter().find(|key| {
                 key.tags

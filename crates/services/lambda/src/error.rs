@@ -50,7 +50,7 @@ pub(crate) fn resource_not_found() -> Failure {
 }
 
 /// The actions that return the revision of a function or alias, for [`check_revision`].
-pub(crate) const FUNCTION_GETTERS: &str = "GetFunction/GetAlias";
+pub(crate) const FUNCTION_REVISION_ACTIONS: &str = "GetFunction/GetAlias";
 
 /// Checks a request's `RevisionId`. The error refers the caller to the action `getter`.
 pub(crate) fn check_revision(

@@ -17,7 +17,8 @@ impl Metric {
     pub(crate) const FILTERED_OUT: Self = Self("FilteredOutEventCount", "Count");
     pub(crate) const INVOCATIONS: Self = Self("Invocations", "Count");
     pub(crate) const ITERATOR_AGE: Self = Self("IteratorAge", "Milliseconds");
-    pub(crate) const RECURSIVE_DROPPED: Self = Self("RecursiveInvocationsDropped", "Count");
+    pub(crate) const RECURSIVE_INVOCATIONS_DROPPED: Self =
+        Self("RecursiveInvocationsDropped", "Count");
     pub(crate) const THROTTLES: Self = Self("Throttles", "Count");
 
     pub(crate) fn record(self, host: &Host, function: &ResourceKey, value: u64) {

@@ -23,7 +23,7 @@ pub(crate) fn depth(trace: &str, key: &ResourceKey) -> u32 {
 
 /// Whether the function must not be invoked for a request with this trace header.
 pub(crate) fn is_loop(trace: &str, key: &ResourceKey, function: &Function) -> bool {
-    !is_allowed(function) && depth(trace, key) >= HOPS_MAX
+    !allows_recursion(function) && depth(trace, key) >= HOPS_MAX
 }
 
 /// The trace header that an invocation receives.
@@ -41,7 +41,7 @@ pub(crate) fn skip(trace: &str, key: &ResourceKey, now_ms: u64) -> Option<String
 /// Records that recursive invocations were stopped. The next success does not clear this status, because a loop also
 /// has successes.
 pub(crate) fn report(host: &Host, key: &ResourceKey, count: u64) {
-    Metric::RECURSIVE_DROPPED.record(host, key, count);
+    Metric::RECURSIVE_INVOCATIONS_DROPPED.record(host, key, count);
     host.deliveries.set(
         &SENDER.route(key.account, &key.arn(), RECURSION),
         Some(LOOP_ERROR),
@@ -51,9 +51,9 @@ pub(crate) fn report(host: &Host, key: &ResourceKey, count: u64) {
 /// The error, if a loop was stopped recently and is still not allowed.
 pub(crate) fn recent_error(host: &Host, key: &ResourceKey, function: &Function) -> Option<String> {
     let failure = host.deliveries.failure(&key.arn(), RECURSION)?;
-    (!is_allowed(function)).then_some(failure.message)
+    (!allows_recursion(function)).then_some(failure.message)
 }
 
-fn is_allowed(function: &Function) -> bool {
+fn allows_recursion(function: &Function) -> bool {
     function.attachments.recursive_loop == Some(RecursiveLoop::Allow)
 }

@@ -113,7 +113,7 @@ impl InvocationTrace {
     }
 }
 
-pub(crate) const FAILURES_IGNORED: &str = "The function returned batchItemFailures, but the whole batch is deleted. Add ReportBatchItemFailures to the mapping's FunctionResponseTypes.";
+pub(crate) const FAILURES_IGNORED_MESSAGE: &str = "The function returned batchItemFailures, but the whole batch is deleted. Add ReportBatchItemFailures to the mapping's FunctionResponseTypes.";
 pub(crate) const WORKER_LOST: &str = "The function's worker was lost. The invocation is retried.";
 
 /// Records one span of the same kind for each traced message.

@@ -17,7 +17,7 @@ pub(crate) const FILTERS_MAX: usize = 2;
 /// Resource policies of an account in a region.
 pub(crate) const POLICIES_MAX: usize = 10;
 /// The default page size of the Describe actions.
-pub(crate) const PAGE_DEFAULT: u32 = 50;
+pub(crate) const PAGE_ITEMS_DEFAULT: u32 = 50;
 /// The valid retention periods.
 pub(crate) const RETENTION_DAYS: [u32; 22] = [
     1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922,

@@ -178,7 +178,7 @@ impl Group {
         name: &str,
     ) -> Result<Option<Self>, RouteError> {
         let stream = stream_region(region)
-            .and_then(|region| broker.known_stream(account, &region, &stream_name(name)));
+            .and_then(|region| broker.find_local_stream(account, &region, &stream_name(name)));
         stream.and_then(Self::from_stream).transpose()
     }
 

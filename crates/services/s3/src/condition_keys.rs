@@ -5,7 +5,7 @@ use levada_host::ConditionKey;
 use crate::protocol::request::Request;
 use crate::protocol::routes::Action;
 
-pub(crate) const DECLARED: &[ConditionKey] = &[
+pub(crate) const CONDITION_KEYS: &[ConditionKey] = &[
     ConditionKey::Supported("s3:authType"),
     ConditionKey::Supported("s3:delimiter"),
     ConditionKey::Supported("s3:if-match"),
@@ -61,7 +61,7 @@ pub(crate) fn values<'a>(
     );
     // On an object, these parameters have no effect, so they must not satisfy a condition.
     let is_listing = request.key.is_empty() && action.starts_with("s3:ListBucket");
-    for key in DECLARED.iter().map(|key| key.name()) {
+    for key in CONDITION_KEYS.iter().map(|key| key.name()) {
         let value = match key.trim_start_matches("s3:") {
             name if name.starts_with("x-amz-") || name.starts_with("if-") => request.header(name),
             name if is_listing && PARAMETER_KEYS.contains(&key) => request.parameters(name).pop(),

@@ -17,7 +17,7 @@ pub(crate) const PART_BYTES_MIN: u64 = 5 * 1024 * 1024;
 /// Parts of a multipart upload, as on AWS.
 pub(crate) const PARTS_MAX: u64 = 10_000;
 /// Entries of a list response or of a `DeleteObjects` request, as on AWS.
-pub(crate) const PAGE_MAX: u64 = 1_000;
+pub(crate) const PAGE_ITEMS_MAX: u64 = 1_000;
 /// Bytes of a bucket policy, as on AWS.
 pub(crate) const POLICY_BYTES_MAX: usize = 20 * 1024;
 /// Bytes of any other configuration document. Every node holds these in memory.

@@ -114,7 +114,7 @@ impl Service for S3 {
     }
 
     fn condition_keys(&self) -> &'static [ConditionKey] {
-        crate::condition_keys::DECLARED
+        crate::condition_keys::CONDITION_KEYS
     }
 
     fn call<'a>(

@@ -16,7 +16,7 @@ use crate::protocol::request::check_key;
 use crate::state::S3;
 use crate::storage::bucket::Bucket;
 use crate::storage::transaction::Transaction;
-use crate::storage::upload::{Admission, Staged};
+use crate::storage::upload::{Staged, StorageLimits};
 
 impl Target for S3 {
     fn resolve(
@@ -97,16 +97,16 @@ async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
     let bucket = Bucket::local(host.broker(), name)
         .filter(|bucket| bucket.owner() == target.owner)
         .ok_or_else(|| no_such_bucket(name))?;
-    let (size, admission) = (
+    let (size, storage_limits) = (
         record.body.len() as u64,
-        Admission {
+        StorageLimits {
             host,
             caller,
             capacity: &service.capacity,
         },
     );
     let mut staged = Staged::write(
-        admission,
+        storage_limits,
         &bucket,
         Payload::new(buffered_source(record.body), Some(size)),
     )

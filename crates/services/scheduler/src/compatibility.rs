@@ -19,7 +19,10 @@ const NEW_MEMBERS: [&str; 8] = [
 ];
 
 /// The member of a valid schedule that needs a newer version. `input` is its rendered `Input`.
-pub(crate) fn new_feature(settings: &CreateScheduleInput, input: &str) -> Option<&'static str> {
+pub(crate) fn member_requiring_upgrade(
+    settings: &CreateScheduleInput,
+    input: &str,
+) -> Option<&'static str> {
     let zone = settings.schedule_expression_timezone.as_deref();
     if is_new_expression(&settings.schedule_expression) {
         Some("ScheduleExpression")
@@ -133,7 +136,7 @@ mod tests {
             };
             settings.target.arn = "arn:aws:scheduler:::aws-sdk:any:action".to_owned();
             assert_eq!(
-                new_feature(&settings, input),
+                member_requiring_upgrade(&settings, input),
                 expected,
                 "{expression} {zone} {input}"
             );

@@ -15,7 +15,7 @@ const SCANNED_KEYS_MAX: usize = 250_000;
 /// The keys that a scan reads from a store at a time.
 const SCAN_STEP_KEYS: usize = 4_096;
 /// The groups that are listed, or the schedules that are read, concurrently.
-const CONCURRENCY: usize = 16;
+const CONCURRENT_READS_MAX: usize = 16;
 
 /// A timer or an index entry.
 pub(crate) type Entry = (BlobStore, Blob);
@@ -110,7 +110,7 @@ pub(crate) async fn with_prefixes(
 ) -> Result<Vec<Entry>, RouteError> {
     let mut pages = stream::iter(prefixes)
         .map(|prefix| async move { scan(timers, &prefix, "", after, limit).await })
-        .buffered(CONCURRENCY);
+        .buffered(CONCURRENT_READS_MAX);
     let mut found = Vec::new();
     while found.len() <= total_max
         && let Some(page) = pages.try_next().await?
@@ -186,7 +186,7 @@ pub(crate) async fn load_all<T: Send>(
             .map(|entry| async move {
                 Ok::<_, RouteError>(load(broker, &entry).await?.and_then(convert))
             })
-            .buffered(CONCURRENCY);
+            .buffered(CONCURRENT_READS_MAX);
     let results: Vec<_> = results.try_collect().await?;
     Ok(results.into_iter().flatten().collect())
 }

@@ -111,7 +111,7 @@ impl Timetable {
                 let (LocalTime::Unique(at_ms)
                 | LocalTime::Gap(at_ms)
                 | LocalTime::Overlap(at_ms, _)) = resolve(zone, *local_ms);
-                return Some(instant(at_ms)).filter(|at_ms| *at_ms > after_ms);
+                return Some(nonzero_ms(at_ms)).filter(|at_ms| *at_ms > after_ms);
             }
             Expression::Rate {
                 start_ms,
@@ -130,7 +130,7 @@ impl Timetable {
                     let local_ms = cron.next(0, after_ms.checked_add_signed(offset_ms)?)?;
                     resolve(zone, local_ms)
                         .latest()
-                        .map(instant)
+                        .map(nonzero_ms)
                         .filter(|at_ms| *at_ms > after_ms)
                 };
                 regular
@@ -216,9 +216,9 @@ impl Timetable {
             return at_ms;
         }
         match resolve(&legacy, local_ms) {
-            LocalTime::Unique(at_ms) | LocalTime::Overlap(at_ms, _) => instant(at_ms),
+            LocalTime::Unique(at_ms) | LocalTime::Overlap(at_ms, _) => nonzero_ms(at_ms),
             // Subtract 1 ms, because the instant of the clock change can belong to another occurrence.
-            LocalTime::Gap(at_ms) => instant(at_ms - 1),
+            LocalTime::Gap(at_ms) => nonzero_ms(at_ms - 1),
         }
     }
 
@@ -241,7 +241,7 @@ impl Timetable {
         let is_equivalent = |at_ms: &u64| {
             let is_repeated = resolve(&legacy, to_local_ms(&legacy, *at_ms))
                 .earliest()
-                .map(instant)
+                .map(nonzero_ms)
                 != Some(*at_ms);
             !is_repeated && self.next_in(&legacy, *at_ms) == Some(pending_ms)
         };
@@ -257,7 +257,7 @@ impl Timetable {
 fn occurrences(cron: &Cron, zone: &Zone, local_ms: u64) -> impl Iterator<Item = u64> {
     std::iter::successors(cron.next(0, local_ms), |local_ms| cron.next(0, *local_ms))
         .take(CANDIDATE_TIMES_MAX)
-        .filter_map(|local_ms| resolve(zone, local_ms).earliest().map(instant))
+        .filter_map(|local_ms| resolve(zone, local_ms).earliest().map(nonzero_ms))
 }
 
 fn to_local_ms(zone: &Zone, at_ms: u64) -> u64 {
@@ -269,7 +269,7 @@ fn resolve(zone: &Zone, local_ms: u64) -> LocalTime {
 }
 
 /// Clamps a time to at least 1 ms, because 0 marks a completed schedule.
-fn instant(at_ms: i64) -> u64 {
+fn nonzero_ms(at_ms: i64) -> u64 {
     at_ms.max(1).cast_unsigned()
 }
 

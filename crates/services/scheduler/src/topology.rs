@@ -25,7 +25,7 @@ const SAMPLED_SCHEDULES_MAX: usize = 200;
 /// Maximum failing schedules of a region that are shown by name. Each group has an equal share.
 const NAMED_FAILURES_MAX: usize = 20;
 /// Maximum failing schedules of a region that are counted. Each group has an equal share.
-const COUNTED_MAX: usize = 1_000;
+const COUNTED_FAILURES_MAX: usize = 1_000;
 
 pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, ViewError> {
     let (broker, mut graph) = (host.broker(), Graph::default());
@@ -50,7 +50,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
             let prefix = key.timer_key("");
             let mut builder = GroupGraph::new(host, key, share(NAMED_FAILURES_MAX));
             if failing.contains(&index_key(&prefix)) {
-                builder.add_failing(share(COUNTED_MAX)).await?;
+                builder.add_failing(share(COUNTED_FAILURES_MAX)).await?;
             }
             let count = SAMPLED_SCHEDULES_MAX.div_ceil(groups.len());
             let mut sample = listing::scan(timers, &prefix, "", "", count).await?.entries;

@@ -10,13 +10,13 @@ use serde_json::{Map, Value};
 use crate::limits::{ENTRIES_MAX, RECORDS_MAX};
 use crate::model::GroupKey;
 
-const QUEUE: &str = "QueueUrl Id MessageBody DelaySeconds MessageAttributes MessageSystemAttributes MessageGroupId MessageDeduplicationId";
-const TOPIC: &str = "TopicArn TargetArn Id Message Subject MessageStructure MessageAttributes MessageGroupId MessageDeduplicationId";
+const QUEUE_MEMBERS: &str = "QueueUrl Id MessageBody DelaySeconds MessageAttributes MessageSystemAttributes MessageGroupId MessageDeduplicationId";
+const TOPIC_MEMBERS: &str = "TopicArn TargetArn Id Message Subject MessageStructure MessageAttributes MessageGroupId MessageDeduplicationId";
 /// The supported members of a Kinesis request. `SequenceNumberForOrdering` needs no handling, because sequence numbers
 /// always increase. AWS ignores `StreamId`.
 const STREAM_MEMBERS: &str = "StreamName StreamARN StreamId Data PartitionKey ExplicitHashKey SequenceNumberForOrdering DryRun";
-const DELIVERY_STREAM: &str = "DeliveryStreamName Data";
-const BUS: &str = "EventBusName Source DetailType Detail Resources Time TraceHeader";
+const FIREHOSE_MEMBERS: &str = "DeliveryStreamName Data";
+const BUS_MEMBERS: &str = "EventBusName Source DetailType Detail Resources Time TraceHeader";
 /// The supported members of a Lambda request. `LogType` and `ClientContext` have no effect on an asynchronous
 /// invocation.
 const FUNCTION_MEMBERS: &str =
@@ -29,20 +29,20 @@ const TIME_MS_MAX: u64 = 253_402_300_800_000;
 const SHARED_BYTES_MAX: usize = 1_024;
 
 /// The member that holds a request's entries, and how many it can hold.
-type List = Option<(&'static str, usize)>;
+type EntryList = Option<(&'static str, usize)>;
 
 /// Each action, its entries, and the supported members of the request and its entries.
 #[rustfmt::skip]
-const ACTIONS: [(&str, List, &str); 10] = [
-    ("sqs:sendMessage", None, QUEUE),
-    ("sqs:sendMessageBatch", Some(("Entries", ENTRIES_MAX)), QUEUE),
-    ("sns:publish", None, TOPIC),
-    ("sns:publishBatch", Some(("PublishBatchRequestEntries", ENTRIES_MAX)), TOPIC),
+const ACTIONS: [(&str, EntryList, &str); 10] = [
+    ("sqs:sendMessage", None, QUEUE_MEMBERS),
+    ("sqs:sendMessageBatch", Some(("Entries", ENTRIES_MAX)), QUEUE_MEMBERS),
+    ("sns:publish", None, TOPIC_MEMBERS),
+    ("sns:publishBatch", Some(("PublishBatchRequestEntries", ENTRIES_MAX)), TOPIC_MEMBERS),
     ("kinesis:putRecord", None, STREAM_MEMBERS),
     ("kinesis:putRecords", Some(("Records", RECORDS_MAX)), STREAM_MEMBERS),
-    ("firehose:putRecord", Some(("Record", ENTRIES_MAX)), DELIVERY_STREAM),
-    ("firehose:putRecordBatch", Some(("Records", RECORDS_MAX)), DELIVERY_STREAM),
-    ("eventbridge:putEvents", Some(("Entries", ENTRIES_MAX)), BUS),
+    ("firehose:putRecord", Some(("Record", ENTRIES_MAX)), FIREHOSE_MEMBERS),
+    ("firehose:putRecordBatch", Some(("Records", RECORDS_MAX)), FIREHOSE_MEMBERS),
+    ("eventbridge:putEvents", Some(("Entries", ENTRIES_MAX)), BUS_MEMBERS),
     ("lambda:invoke", None, FUNCTION_MEMBERS),
 ];
 
@@ -125,7 +125,7 @@ pub(crate) fn records(
     records.map_err(|problem| format!("Invalid Input for {action}: {problem}"))
 }
 
-fn entries(input: &str, list: List, members: &str) -> Result<Vec<Entry>, String> {
+fn entries(input: &str, list: EntryList, members: &str) -> Result<Vec<Entry>, String> {
     let mut request: Map<String, Value> =
         serde_json::from_str(input).map_err(|error| error.to_string())?;
     request.retain(|_, value| !value.is_null());

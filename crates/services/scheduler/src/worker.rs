@@ -23,7 +23,7 @@ use crate::timetable::Timetable;
 /// age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
 /// After an outage, every missed invocation within this period is made. Older ones are merged into one.
-const CATCH_UP_MS: u64 = 300_000;
+const CATCH_UP_WINDOW_MS: u64 = 300_000;
 /// The factor by which context attributes can enlarge an input.
 const INPUT_GROWTH_MAX: usize = 8;
 
@@ -67,7 +67,7 @@ impl TimerHandler for Schedules {
             progress.postponed_to_ms = now_ms + delay.as_millis() as u64;
             NextTimer::At(progress.postponed_to_ms, progress.encode_to_vec().into())
         } else {
-            let missed_ms = (progress.since_ms - due_ms).saturating_sub(CATCH_UP_MS);
+            let missed_ms = (progress.since_ms - due_ms).saturating_sub(CATCH_UP_WINDOW_MS);
             progress.advance(&timetable, missed_ms, now_ms);
             next_timer(&schedule, &timetable, &progress)
         };
@@ -148,7 +148,7 @@ impl Schedules {
         };
         let disposition = retry_policy(&invocation, error.kind)
             .retry_or_dead_letter(failures, |reason| {
-                self.give_up(
+                self.dead_letter_or_drop(
                     &invocation,
                     Record {
                         span,
@@ -191,7 +191,7 @@ impl Schedules {
         Ok(())
     }
 
-    async fn give_up(
+    async fn dead_letter_or_drop(
         &self,
         invocation: &Invocation<'_>,
         mut record: Record,

@@ -15,7 +15,7 @@ use levada_wire::AwsError;
 
 /// The quota that a publish reserves for its message copies. It is released on drop.
 #[derive(Default)]
-pub(crate) struct Admitted {
+pub(crate) struct PublishReservation {
     /// The number of copies that are diverted to internal queues, because their queue is unavailable or over quota.
     pub(crate) held: usize,
     reservations: Vec<Reservation>,
@@ -35,10 +35,10 @@ pub(crate) async fn admit(
     topic: &Topic,
     messages: &mut [Outgoing],
     caller: Option<&Caller>,
-) -> Result<Admitted, AwsError> {
+) -> Result<PublishReservation, AwsError> {
     let error = |exceeded: QuotaExceeded| exceeded.error("sns", "Publish");
     let (broker, quotas) = (host.broker(), &host.quotas);
-    let (mut admitted, mut full) = (Admitted::default(), BTreeSet::new());
+    let (mut admitted, mut full) = (PublishReservation::default(), BTreeSet::new());
     if quotas.is_enabled() {
         for (owner, demand) in added_bytes_by_account(topic, messages)
             .into_iter()
@@ -51,7 +51,7 @@ pub(crate) async fn admit(
             };
             match reserved {
                 Ok(reservation) => admitted.reservations.push(reservation),
-                Err(_) if broker.can_defer(topic) => {
+                Err(_) if broker.can_defer_delivery(topic) => {
                     full.insert(owner);
                 }
                 Err(exceeded) => return Err(error(exceeded)),
@@ -59,7 +59,7 @@ pub(crate) async fn admit(
         }
     }
     let mut available = BTreeMap::new();
-    admitted.held = hold_back(broker, topic, messages, |queue| {
+    admitted.held = divert_copies(broker, topic, messages, |queue| {
         full.contains(&queue.account)
             || !queue.partitions.iter().any(|partition| {
                 *available
@@ -85,7 +85,7 @@ pub(crate) async fn admit(
     Ok(admitted)
 }
 
-fn hold_back(
+fn divert_copies(
     broker: &Broker,
     topic: &Topic,
     messages: &mut [Outgoing],
@@ -98,7 +98,7 @@ fn hold_back(
     {
         if to.queue.subscription.is_none()
             && is_blocked(&to.queue)
-            && broker.can_defer(topic)
+            && broker.can_defer_delivery(topic)
             && let Some(queue) = broker.queue(QueueId::implicit(to.subscription))
         {
             to.queue = queue;

@@ -29,7 +29,7 @@ const DRAIN_DELAY: Duration = Duration::from_millis(20);
 /// The pause after an error, or while the topic's owner is over its quota.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-pub(crate) struct FanOuts<'a> {
+pub(crate) struct FanOutWorker<'a> {
     pub(crate) host: &'a Host,
     /// Maximum number of subscriptions per page.
     pub(crate) page_max: usize,
@@ -41,7 +41,7 @@ pub(crate) struct FanOuts<'a> {
     pub(crate) backlog: &'a AtomicUsize,
 }
 
-impl FanOuts<'_> {
+impl FanOutWorker<'_> {
     pub(crate) async fn run(&self) -> Infallible {
         let broker = self.host.broker();
         let key = |pending: &PendingFanOut| (pending.topic, pending.partition);

@@ -67,7 +67,7 @@ pub(crate) async fn matching_subscribers(
             let index = subscriptions.binary_search_by_key(&number, |one| one.row.number);
             subscriptions.get(index.ok()?).cloned()
         });
-        Arc::new(subscribers.with_only(found.collect()))
+        Arc::new(subscribers.with_subscriptions(found.collect()))
     }))
 }
 
@@ -109,7 +109,7 @@ pub(crate) async fn matching_page(
             .zip(passed)
             .filter_map(|(one, passes)| passes.then_some(one)),
     );
-    page.with_only(matching)
+    page.with_subscriptions(matching)
 }
 
 /// Returns a read lock on the policies of exactly this version of the topic.
@@ -195,13 +195,13 @@ impl Policies {
         let bodies: BTreeSet<&str> = SubscriptionProtocol::ALL.iter().map(text_of).collect();
         for body in bodies {
             let matching = self.index.matching_body(body, budget).into_iter().copied();
-            numbers.extend(matching.filter(|number| self.gets_text(*number, body, texts)));
+            numbers.extend(matching.filter(|number| self.receives_text(*number, body, texts)));
         }
         numbers.sort_unstable();
         numbers
     }
 
-    fn gets_text(&self, number: u64, text: &str, texts: &MessageTexts<'_>) -> bool {
+    fn receives_text(&self, number: u64, text: &str, texts: &MessageTexts<'_>) -> bool {
         let index = self.rows.binary_search_by_key(&number, |row| row.number);
         let row = index.ok().and_then(|index| self.rows.get(index));
         row.is_some_and(|row| texts.for_key(&row.protocol) == text)

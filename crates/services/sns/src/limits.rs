@@ -42,7 +42,7 @@ pub(crate) const REPLAY_STEP_BYTES_MAX: usize = 1024 * 1024;
 
 /// A replay pauses while a partition's outboxes have this many items. It is far below the level at which publishers are
 /// throttled.
-pub(crate) const REPLAY_WAITING_ITEMS_MAX: usize = 20_000;
+pub(crate) const REPLAY_OUTBOX_ITEMS_MAX: usize = 20_000;
 
 /// How often an archive replay that is paused by backpressure checks whether it can continue.
 pub(crate) const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -44,7 +44,7 @@ pub(crate) enum EndpointUpdate {
 }
 
 /// The shared store kind (key prefix) of an account's applications.
-pub(crate) fn applications_of(
+pub(crate) fn applications_kind(
     account: impl std::fmt::Display,
     region: impl std::fmt::Display,
 ) -> String {
@@ -57,7 +57,7 @@ pub(crate) fn application_name(arn: &PlatformApplicationArn) -> String {
 }
 
 /// The shared store kind (key prefix) of an application's endpoints.
-pub(crate) fn endpoints_of(arn: &PlatformApplicationArn) -> String {
+pub(crate) fn endpoints_kind(arn: &PlatformApplicationArn) -> String {
     format!(
         "endpoint/{}/{}/{}",
         arn.account,
@@ -81,7 +81,7 @@ pub(crate) async fn application(
     broker: &Broker,
     arn: &PlatformApplicationArn,
 ) -> Result<Option<Attributes>, RouteError> {
-    let kind = applications_of(arn.account, &arn.region);
+    let kind = applications_kind(arn.account, &arn.region);
     get(broker, &kind, &application_name(arn)).await
 }
 
@@ -90,7 +90,7 @@ pub(crate) async fn endpoint(
     broker: &Broker,
     arn: &PlatformEndpointArn,
 ) -> Result<Option<Attributes>, RouteError> {
-    get(broker, &endpoints_of(&arn.application), &arn.id).await
+    get(broker, &endpoints_kind(&arn.application), &arn.id).await
 }
 
 async fn get(broker: &Broker, kind: &str, name: &str) -> Result<Option<Attributes>, RouteError> {
@@ -197,7 +197,7 @@ pub(crate) async fn update_platform_endpoint(
     endpoint: &PlatformEndpoint,
     update: &EndpointUpdate,
 ) -> Result<(), RouteError> {
-    let kind = endpoints_of(&endpoint.arn.application);
+    let kind = endpoints_kind(&endpoint.arn.application);
     let edit = |attributes: &mut Attributes| {
         if attributes.get(TOKEN) != Some(&endpoint.token) {
             return;

@@ -21,7 +21,7 @@ use levada_wire::message::{StoredNotification, Uuid};
 
 use self::trace::Routing;
 use crate::admission::admit;
-use crate::codec::{self, MessageTexts, SnsError, TopicAttributes, TopicFacts};
+use crate::codec::{self, MessageTexts, SnsError, TopicAttributes, TopicProperties};
 use crate::limits::PUBLISH_ATTEMPTS_MAX;
 use crate::topic::attributes_for_publishing;
 use crate::variants::{Variant, Variants};
@@ -47,7 +47,7 @@ impl<'a> Message<'a> {
     /// Creates a message. `outgoing` must have been validated against its topic.
     pub(crate) fn new(
         outgoing: codec::Outgoing<'a>,
-        topic: &TopicFacts,
+        topic: &TopicProperties,
         time_ms: u64,
     ) -> Result<Self, SnsError> {
         let deduplication_id = topic.fifo.then(|| match outgoing.deduplication_id {
@@ -118,9 +118,9 @@ impl Publisher<'_> {
     ) -> Result<Result<Vec<Published>, AwsError>, PublishError> {
         for _ in 0..PUBLISH_ATTEMPTS_MAX {
             // Checked first, because loading the subscribers of a large topic is slow.
-            if self.broker.unfiltered_subscriptions(topic) * messages.len() > direct_copies_max
+            if self.broker.unfiltered_subscription_count(topic) * messages.len() > direct_copies_max
                 && let Some(topic) = self.broker.topic(topic)
-                && self.broker.can_defer(&topic)
+                && self.broker.can_defer_delivery(&topic)
             {
                 return self.store(&topic, messages).await;
             }
@@ -151,7 +151,8 @@ impl Publisher<'_> {
                 tally.filtered_out +=
                     subscribers.subscriptions.len() - selected.subscriptions.len();
                 copies += selected.subscriptions.len();
-                if copies > direct_copies_max && self.broker.can_defer(&subscribers.topic) {
+                if copies > direct_copies_max && self.broker.can_defer_delivery(&subscribers.topic)
+                {
                     return self.store(&subscribers.topic, messages).await;
                 }
                 matches.push(selected);
@@ -187,7 +188,7 @@ impl Publisher<'_> {
                 Ok(published) if published.len() == messages.len() => {
                     self.count(&subscribers.topic, messages, &tally);
                     let duplicates = published.iter().filter(|one| one.duplicate);
-                    self.broker.count_each(
+                    self.broker.count_samples(
                         SampleKind::DeduplicatedByTopic,
                         topic,
                         duplicates.map(|_| 1),

@@ -15,7 +15,7 @@ use levada_wire::message::StoredMessage;
 use crate::codec::{PlatformEndpointArn, SubscriptionAttributes, SubscriptionProtocol};
 use crate::queue_policy::{SENDER, VerdictCache};
 use crate::subscription_arn;
-use crate::variants::{TextFor, Variants};
+use crate::variants::{TextSelector, Variants};
 
 /// Subscriptions resolved between yields, so that a large topic does not block a runtime thread.
 const SUBSCRIPTIONS_PER_YIELD: usize = 1_024;
@@ -92,10 +92,10 @@ impl Recipient {
         !self.is_raw() || attributes <= MESSAGE_ATTRIBUTES_MAX
     }
 
-    fn text_for(&self) -> TextFor<'_> {
+    fn text_selector(&self) -> TextSelector<'_> {
         match &self.platform {
-            Some(platform) => TextFor::Platform(platform),
-            None => TextFor::Protocol(self.protocol),
+            Some(platform) => TextSelector::Platform(platform),
+            None => TextSelector::Protocol(self.protocol),
         }
     }
 }
@@ -195,7 +195,7 @@ async fn find(
             continue;
         };
         let (queue, is_pushed) = match target {
-            Target::Queue(key) => (broker.known_queue(key), false),
+            Target::Queue(key) => (broker.find_local_queue(key), false),
             Target::Pushed(queue) => (broker.queue(*queue), true),
         };
         found.missing += u64::from(queue.is_none());
@@ -220,7 +220,7 @@ async fn find(
         let Some(queue) = queue else {
             continue;
         };
-        let variant = variants.index_of(recipient.text_for());
+        let variant = variants.index_of(recipient.text_selector());
         variants.require_envelope(variant, is_pushed || !recipient.is_raw());
         found.destinations.push(Destination {
             subscription: subscription.row.number,
@@ -244,7 +244,9 @@ pub(crate) fn queue_of(
 ) -> Option<Arc<Queue>> {
     let recipient = Recipient::new(topic, row);
     let subscribed = match &recipient.target {
-        Some(Target::Queue(key)) if recipient.fits(attributes) => host.broker().known_queue(key),
+        Some(Target::Queue(key)) if recipient.fits(attributes) => {
+            host.broker().find_local_queue(key)
+        }
         _ => None,
     };
     subscribed
@@ -261,7 +263,7 @@ pub(crate) fn queue_of(
 fn dead_letter_queue(host: &Host, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
     let queue = host
         .broker()
-        .known_queue(recipient.dead_letter_queue.as_ref()?)?;
+        .find_local_queue(recipient.dead_letter_queue.as_ref()?)?;
     let is_fit = !queue.settings.fifo || topic.is_fifo();
     (is_fit
         && recipient

@@ -20,8 +20,8 @@ use tracing::{debug, error, warn};
 
 use crate::codec::{MessageTexts, ReplayPolicy, SubscriptionAttributes};
 use crate::limits::{
-    CONCURRENT_REPLAYS_MAX, REPLAY_CLOCK_SKEW_MS, REPLAY_POLL_INTERVAL, REPLAY_RETRY_DELAY,
-    REPLAY_STEP_BYTES_MAX, REPLAY_STEP_MESSAGES_MAX, REPLAY_WAITING_ITEMS_MAX,
+    CONCURRENT_REPLAYS_MAX, REPLAY_CLOCK_SKEW_MS, REPLAY_OUTBOX_ITEMS_MAX, REPLAY_POLL_INTERVAL,
+    REPLAY_RETRY_DELAY, REPLAY_STEP_BYTES_MAX, REPLAY_STEP_MESSAGES_MAX,
 };
 use crate::variants::Variants;
 use crate::{filters, recipients};
@@ -34,7 +34,7 @@ pub(crate) async fn run_replays(host: Arc<Host>) {
     loop {
         // Mark the watch as seen before listing the replays, so that a concurrent change is not missed.
         watch.mark_seen();
-        for row in broker.replays_due() {
+        for row in broker.unfinished_replays() {
             if replays.handles().len() >= CONCURRENT_REPLAYS_MAX {
                 break;
             }
@@ -74,7 +74,7 @@ fn replay_policy_of(row: &Row) -> Option<ReplayPolicy> {
 }
 
 /// The result of trying to redeliver the next batch of archived messages.
-enum Step {
+enum StepOutcome {
     /// The step was applied, and messages remain.
     Advanced,
     /// The replay cannot advance now.
@@ -103,13 +103,13 @@ impl ReplayTask {
         );
         loop {
             match self.step().await {
-                Ok(Step::Advanced) => {}
-                Ok(Step::Blocked) => sleep(REPLAY_POLL_INTERVAL).await,
-                Ok(Step::Done) => {
+                Ok(StepOutcome::Advanced) => {}
+                Ok(StepOutcome::Blocked) => sleep(REPLAY_POLL_INTERVAL).await,
+                Ok(StepOutcome::Done) => {
                     return debug!(topic, subscription, replay, "archive replay finished");
                 }
                 // The catalog may still list the replay briefly, so pause to avoid an immediate restart.
-                Ok(Step::Cancelled) => return sleep(REPLAY_POLL_INTERVAL).await,
+                Ok(StepOutcome::Cancelled) => return sleep(REPLAY_POLL_INTERVAL).await,
                 Err(error) => {
                     warn!(%error, topic, subscription, "an archive replay step failed; retrying");
                     sleep(REPLAY_RETRY_DELAY).await;
@@ -119,46 +119,46 @@ impl ReplayTask {
     }
 
     /// Runs one step. It reloads the subscription, its policies and the replay's progress, which may all have changed.
-    async fn step(&self) -> Result<Step, RouteError> {
+    async fn step(&self) -> Result<StepOutcome, RouteError> {
         let Some(subscribers) = self.broker.subscribers(self.topic) else {
-            return Ok(Step::Cancelled);
+            return Ok(StepOutcome::Cancelled);
         };
         let subscriptions = &subscribers.subscriptions;
         let index = subscriptions.binary_search_by_key(&self.subscription, |one| one.row.number);
         let Some(subscription) = index.ok().and_then(|index| subscriptions.get(index)) else {
-            return Ok(Step::Cancelled);
+            return Ok(StepOutcome::Cancelled);
         };
         let is_leader = self.broker.leads_archive(&subscribers.topic);
         if subscription.row.replay != self.replay || !is_leader {
-            return Ok(Step::Cancelled);
+            return Ok(StepOutcome::Cancelled);
         }
         let policy = replay_policy_of(&subscription.row);
         let known = self.broker.replay_of(&subscribers.topic, self.subscription);
         let known = known.filter(|known| known.replay == self.replay);
         let step = match known {
-            Some(known) if known.status() == ReplayStatus::Done => return Ok(Step::Done),
+            Some(known) if known.status() == ReplayStatus::Done => return Ok(StepOutcome::Done),
             Some(known) if known.next != 0 => {
                 let waiting = self.broker.archive_outbox_len(&subscribers.topic);
-                if waiting.is_none_or(|waiting| waiting >= REPLAY_WAITING_ITEMS_MAX) {
-                    return Ok(Step::Blocked);
+                if waiting.is_none_or(|waiting| waiting >= REPLAY_OUTBOX_ITEMS_MAX) {
+                    return Ok(StepOutcome::Blocked);
                 }
-                let subscribers = subscribers.with_only(vec![subscription.clone()]);
+                let subscribers = subscribers.with_subscriptions(vec![subscription.clone()]);
                 match self
                     .next_step(&subscribers, subscription, policy, known)
                     .await?
                 {
                     Some(step) => step,
-                    None => return Ok(Step::Blocked),
+                    None => return Ok(StepOutcome::Blocked),
                 }
             }
             _ => self.first_step(&subscribers, policy).await?,
         };
         let done = self.broker.replay(&subscribers.topic, step).await?;
         Ok(match done.status() {
-            ReplayStatus::UnderWay => Step::Advanced,
-            ReplayStatus::Full => Step::Blocked,
-            ReplayStatus::Done => Step::Done,
-            ReplayStatus::NotStarted => Step::Cancelled,
+            ReplayStatus::UnderWay => StepOutcome::Advanced,
+            ReplayStatus::Full => StepOutcome::Blocked,
+            ReplayStatus::Done => StepOutcome::Done,
+            ReplayStatus::NotStarted => StepOutcome::Cancelled,
         })
     }
 

@@ -31,7 +31,7 @@ pub(crate) async fn settings(
 }
 
 /// Returns the message's sender ID, or else the account's default.
-pub(crate) async fn text_sender(
+pub(crate) async fn sms_sender_id(
     broker: &Broker,
     account: AccountId,
     region: &Region,

@@ -21,7 +21,7 @@ impl Target for Sns {
         let arn = TopicArn::parse(route.target, "TopicArn").ok()?;
         let topic = host
             .broker()
-            .known_topic(arn.account, &arn.region, arn.name.as_str());
+            .find_local_topic(arn.account, &arn.region, arn.name.as_str());
         let resource = topic.as_ref().map(|topic| Resource {
             policy: topic.row.attributes.get("Policy").cloned(),
             tags: topic.row.tags.clone(),
@@ -30,7 +30,7 @@ impl Target for Sns {
         if let Some(topic) = topic {
             target.has_default_policy = target.resource.policy.is_none();
             target.record_bytes_max = attributes_for_publishing(&topic.row)
-                .facts()
+                .properties()
                 .maximum_message_size_bytes as usize;
         }
         Some(target)
@@ -72,10 +72,10 @@ fn deduplicates_by_content(Write { host, target, .. }: Write<'_>) -> bool {
     let name = target.arn.rsplit(':').next().unwrap_or_default();
     let topic = host
         .broker()
-        .known_topic(target.owner, &target.region, name);
+        .find_local_topic(target.owner, &target.region, name);
     topic.is_some_and(|topic| {
         attributes_for_publishing(&topic.row)
-            .facts()
+            .properties()
             .content_based_deduplication
     })
 }

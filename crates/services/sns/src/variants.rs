@@ -6,7 +6,7 @@ use crate::codec::{MessageTexts, SubscriptionProtocol};
 
 /// Selects the text that a subscription gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TextFor<'a> {
+pub(crate) enum TextSelector<'a> {
     /// The text for its protocol.
     Protocol(SubscriptionProtocol),
     /// The text for its endpoint's platform, such as `GCM`.
@@ -38,17 +38,17 @@ impl<'m> Variants<'m> {
             all: Vec::new(),
         };
         if archives {
-            let at = variants.index_of(TextFor::Protocol(SubscriptionProtocol::Sqs));
+            let at = variants.index_of(TextSelector::Protocol(SubscriptionProtocol::Sqs));
             variants.require_envelope(at, true);
         }
         variants
     }
 
     /// Returns the index of a variant in `all`, adding it if necessary.
-    pub(crate) fn index_of(&mut self, text_for: TextFor<'_>) -> u32 {
-        let (text, is_platform_payload) = match text_for {
-            TextFor::Protocol(protocol) => (self.messages.for_protocol(protocol), false),
-            TextFor::Platform(platform) => self.messages.for_platform(platform),
+    pub(crate) fn index_of(&mut self, text_selector: TextSelector<'_>) -> u32 {
+        let (text, is_platform_payload) = match text_selector {
+            TextSelector::Protocol(protocol) => (self.messages.for_protocol(protocol), false),
+            TextSelector::Platform(platform) => self.messages.for_platform(platform),
         };
         // Texts are compared by address: comparing their contents for each of a million subscriptions would be too
         // slow.
@@ -85,14 +85,14 @@ mod tests {
         let texts = texts.map(|(key, text)| (key.to_owned(), text.to_owned()));
         let messages = MessageTexts::ByProtocol(texts.into());
         let mut variants = Variants::new(&messages, false);
-        let http = variants.index_of(TextFor::Protocol(SubscriptionProtocol::Http));
+        let http = variants.index_of(TextSelector::Protocol(SubscriptionProtocol::Http));
         assert_eq!(
             http,
-            variants.index_of(TextFor::Protocol(SubscriptionProtocol::Lambda))
+            variants.index_of(TextSelector::Protocol(SubscriptionProtocol::Lambda))
         );
-        assert_eq!(http, variants.index_of(TextFor::Platform("ADM")));
-        let email = variants.index_of(TextFor::Protocol(SubscriptionProtocol::Email));
-        let phone = variants.index_of(TextFor::Platform("GCM"));
+        assert_eq!(http, variants.index_of(TextSelector::Platform("ADM")));
+        let email = variants.index_of(TextSelector::Protocol(SubscriptionProtocol::Email));
+        let phone = variants.index_of(TextSelector::Platform("GCM"));
         assert_eq!((http, email, phone, variants.all.len()), (0, 1, 2, 3));
         assert!(variants.all[2].is_platform_payload && !variants.all[1].is_platform_payload);
         variants.require_envelope(email, true);
@@ -105,6 +105,6 @@ mod tests {
         let messages = MessageTexts::Same("m");
         let mut variants = Variants::new(&messages, true);
         assert!(variants.all[0].has_notification);
-        assert_eq!(variants.index_of(TextFor::Platform("GCM")), 0);
+        assert_eq!(variants.index_of(TextSelector::Platform("GCM")), 0);
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::queues as model;
-use levada_broker::{DeadLetters, PEEKED_MAX, PartitionStats, Queue, QueuePartition};
+use levada_broker::{DeadLetters, PEEK_MESSAGES_MAX, PartitionStats, Queue, QueuePartition};
 use levada_host::admin::{
     AdminCall, AdminOperation, AdminResult, CountsByQueue, PAGE, Request, Scope, ViewError,
     total_counts,
@@ -94,7 +94,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         .broker
         .dead_letter_sources(queue.id, None, DEAD_LETTER_SOURCES_MAX);
     let names = NodeNames::new(scope.broker.peer_addresses());
-    let blocked_groups = if may_be_blocked(&queue, total_counts(queue.id, &holds)) {
+    let blocked_groups = if may_have_blocked_groups(&queue, total_counts(queue.id, &holds)) {
         in_flight::blocked_groups(&scope.broker, &queue, BLOCKED_GROUPS_MAX).await
     } else {
         Vec::new()
@@ -114,7 +114,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     }))
 }
 
-fn may_be_blocked(queue: &Queue, total: Option<PartitionStats>) -> bool {
+fn may_have_blocked_groups(queue: &Queue, total: Option<PartitionStats>) -> bool {
     queue.settings.fifo
         && total.is_some_and(|total| total.counts.ready > 0 && total.counts.in_flight > 0)
 }
@@ -126,9 +126,9 @@ async fn peek(
     request: &Request,
 ) -> Result<Value, ViewError> {
     let count = request.count.unwrap_or(PEEK_MESSAGES_DEFAULT);
-    if !(1..=PEEKED_MAX).contains(&count) {
+    if !(1..=PEEK_MESSAGES_MAX).contains(&count) {
         return Err(ViewError::Malformed(format!(
-            "the message count must be 1 to {PEEKED_MAX}, not {count}; use the cursor in the response to get more"
+            "the message count must be 1 to {PEEK_MESSAGES_MAX}, not {count}; use the cursor in the response to get more"
         )));
     }
     let mut after = match &request.after {

@@ -101,7 +101,10 @@ impl DeclaredQueues {
             .collect();
         let mut count = 0;
         for batch in batches {
-            let creating: Vec<_> = batch.iter().map(|queue| ensure(host, queue)).collect();
+            let creating: Vec<_> = batch
+                .iter()
+                .map(|queue| ensure_with_retries(host, queue))
+                .collect();
             count += try_join_all(creating).await?.len();
         }
         info!(
@@ -140,7 +143,7 @@ fn check_target(
     Err(format!("specifies {target}, which {cause}"))
 }
 
-async fn ensure(host: &Host, declaration: &QueueDeclaration) -> Result<(), String> {
+async fn ensure_with_retries(host: &Host, declaration: &QueueDeclaration) -> Result<(), String> {
     let (queue, mut attempts) = (declaration.arn.name.as_str(), 0);
     loop {
         match ensure_queue(host, declaration).await.map_err(Into::into) {

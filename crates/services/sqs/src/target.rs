@@ -24,10 +24,12 @@ impl Target for Sqs {
             region,
             name,
         } = route.target.parse().ok()?;
-        Some(match host.broker().known_queue(&(account, region, name)) {
-            Some(queue) => TargetInfo::of_queue(&queue),
-            None => TargetInfo::new("sqs:SendMessage", &Arn::parse(route.target)?, None),
-        })
+        Some(
+            match host.broker().find_local_queue(&(account, region, name)) {
+                Some(queue) => TargetInfo::of_queue(&queue),
+                None => TargetInfo::new("sqs:SendMessage", &Arn::parse(route.target)?, None),
+            },
+        )
     }
 
     fn not_found(&self, _: &Route<'_>) -> DeliveryError {
@@ -47,7 +49,11 @@ impl Target for Sqs {
                 Some(
                     !host
                         .broker()
-                        .known_queue(&(target.owner, target.region.clone(), name.parse().ok()?))?
+                        .find_local_queue(&(
+                            target.owner,
+                            target.region.clone(),
+                            name.parse().ok()?,
+                        ))?
                         .settings
                         .content_based_deduplication,
                 )

@@ -33,7 +33,7 @@ pub(crate) const PAGE_ENTRIES: u64 = 256;
 pub(crate) const CACHED_PAGES_MAX: usize = 512;
 
 /// A search by producer timestamp covers this many of the most recent backward jumps of the producer's clock.
-pub(crate) const SEARCHED_RUNS_MAX: usize = 4_096;
+pub(crate) const CLOCK_JUMPS_SEARCHED_MAX: usize = 4_096;
 
 /// How long a new connection waits for the previous one to finish its fragment.
 pub(crate) const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(12);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_broker::hash_of;
+use levada_broker::decode_hash_key;
 use levada_engine::proto::ShardRow;
 
 use super::last_of;
@@ -22,7 +22,10 @@ pub(super) struct Lineage {
 }
 
 fn keys(shard: &ShardRow) -> (u128, u128) {
-    (hash_of(&shard.first_hash), hash_of(&shard.last_hash))
+    (
+        decode_hash_key(&shard.first_hash),
+        decode_hash_key(&shard.last_hash),
+    )
 }
 
 /// Whether the ranges cover `first..=last` without gaps or overlaps.

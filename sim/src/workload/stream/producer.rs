@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Put, StreamRecord};
+use levada_broker::{RecordOutcome, StreamRecord};
 
 use super::{BLOCK_BYTES, KEYS, digest_of, find, hash_of_key};
 use crate::event::Event;
@@ -101,7 +101,7 @@ async fn put(
     };
     let mut left = Vec::new();
     for (known, put) in records.into_iter().zip(puts) {
-        let Put::Stored {
+        let RecordOutcome::Stored {
             shard,
             opened_at,
             position,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, Resharding, Stream, hash_of};
+use levada_broker::{Broker, Resharding, Stream, decode_hash_key};
 use levada_engine::proto::{ShardRow, StreamStatus};
 
 use super::find;
@@ -93,7 +93,10 @@ fn choose(stream: &Stream, draw: Draw) -> Option<Step> {
         }
         _ if open.len() < OPEN_MAX => {
             let shard = open[pick(open.len())];
-            let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
+            let (first, last) = (
+                decode_hash_key(&shard.first_hash),
+                decode_hash_key(&shard.last_hash),
+            );
             let step = (last - first) / SPLIT_STEPS;
             let at = first + step * u128::from(draw.cut);
             (step > 1).then_some(Step::Reshard(Resharding::Split(shard.number, at)))

@@ -16,12 +16,12 @@ use crate::broker::Broker;
 
 /// Minimum interval between full rescans, which limits the work that a series of elections causes.
 const RESCAN_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Maximum number of changed row keys in a batch. A larger batch becomes [`Changes::All`].
+/// Maximum number of changed row keys in a batch. A larger batch becomes [`CatalogChanges::All`].
 const CHANGED_KEYS_MAX: usize = 4_096;
 
 /// The catalog rows that have changed since a subscriber took its previous batch of changes.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Changes {
+pub enum CatalogChanges {
     /// Any row or owner node may have changed: the subscriber is new or has missed changes, a snapshot was installed,
     /// or this node's leaderships or the placement of partitions have changed.
     All,
@@ -29,7 +29,7 @@ pub enum Changes {
     Rows(BTreeSet<RowKey>),
 }
 
-impl Changes {
+impl CatalogChanges {
     /// The changed streams that exist.
     pub(crate) fn streams<'a>(&self, catalog: &'a Catalog) -> Vec<&'a StreamRow> {
         match self {
@@ -42,65 +42,65 @@ impl Changes {
     }
 }
 
-/// A subscription to all changes of the local catalog. Its first batch is [`Changes::All`].
-pub struct CatalogFeed {
+/// A subscription to all changes of the local catalog. Its first batch is [`CatalogChanges::All`].
+pub struct CatalogChangeFeed {
     receiver: Receiver<Option<RowKey>>,
-    pending: Changes,
+    pending: CatalogChanges,
     rescanned_at: Option<Instant>,
 }
 
-impl CatalogFeed {
+impl CatalogChangeFeed {
     /// Takes the changes that the local catalog has applied, without waiting.
-    pub fn take(&mut self) -> Changes {
+    pub fn take(&mut self) -> CatalogChanges {
         loop {
             match self.receiver.try_recv() {
-                Ok(change) => self.add(change),
-                Err(TryRecvError::Lagged(_)) => self.add(None),
+                Ok(change) => self.record_change(change),
+                Err(TryRecvError::Lagged(_)) => self.record_change(None),
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             }
         }
-        if self.pending == Changes::All {
+        if self.pending == CatalogChanges::All {
             self.rescanned_at = Some(Instant::now());
         }
-        std::mem::replace(&mut self.pending, Changes::Rows(BTreeSet::new()))
+        std::mem::replace(&mut self.pending, CatalogChanges::Rows(BTreeSet::new()))
     }
 
-    /// Waits for the next batch of changes. Returns [`Changes::All`] when `rescan_interval` has passed since the last
+    /// Waits for the next batch of changes. Returns [`CatalogChanges::All`] when `rescan_interval` has passed since the last
     /// full rescan. This method is cancel safe.
     #[boxed]
-    pub async fn next(&mut self, rescan_interval: Duration) -> Changes {
+    pub async fn next(&mut self, rescan_interval: Duration) -> CatalogChanges {
         if let Some(rescanned_at) = self.rescanned_at {
             let deadline = rescanned_at + rescan_interval;
             if Instant::now() >= deadline {
-                self.add(None);
+                self.record_change(None);
             }
-            if matches!(&self.pending, Changes::Rows(keys) if keys.is_empty()) {
+            if matches!(&self.pending, CatalogChanges::Rows(keys) if keys.is_empty()) {
                 let change = timeout_at(deadline, self.receiver.recv()).await;
-                self.add(change.ok().and_then(Result::ok).flatten());
+                self.record_change(change.ok().and_then(Result::ok).flatten());
             }
-            if self.pending == Changes::All {
+            if self.pending == CatalogChanges::All {
                 sleep_until(rescanned_at + RESCAN_INTERVAL_MIN).await;
             }
         }
         self.take()
     }
 
-    fn add(&mut self, change: Option<RowKey>) {
+    fn record_change(&mut self, change: Option<RowKey>) {
         match (&mut self.pending, change) {
-            (Changes::Rows(keys), Some(key)) if keys.len() < CHANGED_KEYS_MAX => {
+            (CatalogChanges::Rows(keys), Some(key)) if keys.len() < CHANGED_KEYS_MAX => {
                 keys.insert(key);
             }
-            (pending, _) => *pending = Changes::All,
+            (pending, _) => *pending = CatalogChanges::All,
         }
     }
 }
 
 impl Broker {
     /// Subscribes to all changes of the local catalog.
-    pub fn catalog_feed(&self) -> CatalogFeed {
-        CatalogFeed {
+    pub fn catalog_change_feed(&self) -> CatalogChangeFeed {
+        CatalogChangeFeed {
             receiver: self.router.catalog().row_changes().subscribe(),
-            pending: Changes::All,
+            pending: CatalogChanges::All,
             rescanned_at: None,
         }
     }
@@ -123,7 +123,7 @@ impl Broker {
     /// The IDs of the changed streams that exist and match `is_selected`, which runs while the catalog is locked.
     pub fn changed_streams(
         &self,
-        changes: &Changes,
+        changes: &CatalogChanges,
         is_selected: &dyn Fn(&StreamRow) -> bool,
     ) -> Vec<u64> {
         self.router.catalog().read(|catalog| {
@@ -134,14 +134,14 @@ impl Broker {
         })
     }
 
-    /// The names of the changed catalog values of one kind. For [`Changes::All`], deleted values are omitted.
-    pub fn changed_values(&self, changes: &Changes, kind: &str) -> Vec<String> {
+    /// The names of the changed catalog values of one kind. For [`CatalogChanges::All`], deleted values are omitted.
+    pub fn changed_values(&self, changes: &CatalogChanges, kind: &str) -> Vec<String> {
         match changes {
-            Changes::All => self.router.catalog().read(|catalog| {
+            CatalogChanges::All => self.router.catalog().read(|catalog| {
                 let rows = catalog.values(kind, "", None, usize::MAX).into_iter();
                 rows.map(|(name, _)| name.to_owned()).collect()
             }),
-            Changes::Rows(keys) => keys
+            CatalogChanges::Rows(keys) => keys
                 .iter()
                 .filter_map(|key| Some(key.name_of(kind)?.to_owned()))
                 .collect(),
@@ -152,14 +152,14 @@ impl Broker {
     /// locked.
     pub fn changed_queues(
         &self,
-        changes: &Changes,
+        changes: &CatalogChanges,
         is_selected: &dyn Fn(&str) -> bool,
     ) -> Vec<u64> {
         self.router.catalog().read(|catalog| {
             let id = |row: &QueueRow| is_selected(&row.region).then_some(row.queue);
             match changes {
-                Changes::All => catalog.queues().filter_map(id).collect(),
-                Changes::Rows(keys) => keys
+                CatalogChanges::All => catalog.queues().filter_map(id).collect(),
+                CatalogChanges::Rows(keys) => keys
                     .iter()
                     .filter_map(|key| id(catalog.queue(QueueId(key.id()?))?))
                     .collect(),

@@ -12,7 +12,7 @@ use crate::broker::Broker;
 /// Maximum number of attempts at an update that conflicts with concurrent updates.
 const UPDATE_ATTEMPTS_MAX: usize = 16;
 /// Number of rows that a listing reads each time it locks the catalog.
-const PAGE_SIZE: usize = 1_000;
+const ROWS_PER_PAGE: usize = 1_000;
 
 /// A row that is stored as JSON in a catalog value.
 pub trait Document: Serialize + DeserializeOwned + PartialEq + Clone {
@@ -80,8 +80,8 @@ impl Broker {
         let mut found = Vec::new();
         let mut after: Option<String> = None;
         loop {
-            let page = self.values(T::KIND, prefix, after.as_deref(), PAGE_SIZE);
-            let is_last = page.len() < PAGE_SIZE;
+            let page = self.values(T::KIND, prefix, after.as_deref(), ROWS_PER_PAGE);
+            let is_last = page.len() < ROWS_PER_PAGE;
             after = page.last().map(|(name, _)| name.clone());
             let read = |(name, value): (String, bytes::Bytes)| {
                 let row = decode_row(T::KIND, &name, &value).ok()?;

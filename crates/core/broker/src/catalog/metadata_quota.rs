@@ -2,13 +2,13 @@
 
 use levada_engine::IAM_KIND_PREFIX;
 use levada_engine::proto::{catalog, catalog_outcome};
-use levada_router::{Change, RouteError};
+use levada_router::{CatalogResult, RouteError};
 use levada_types::limits::METADATA_BYTES_DEFAULT;
 use levada_types::{AccountId, boxed};
 
 use crate::broker::Broker;
-use crate::state::metadata_quota::ledger::{Charge, Reserve};
-use crate::state::metadata_quota::{Admission, ConfiguredQuota, State};
+use crate::state::metadata_quota::ledger::{QuotaCharge, Reserve};
+use crate::state::metadata_quota::{ConfiguredQuota, QuotaMode, State};
 
 /// When the metadata of all accounts reaches this size, the built-in quota drops to [`REDUCED_QUOTA_BYTES`]. An
 /// account's usage beyond the default quota is not counted in the total.
@@ -30,7 +30,7 @@ pub struct MetadataStatus {
 /// The quota that is reserved for a change in flight.
 struct Reservation<'a> {
     state: &'a State,
-    charge: Charge,
+    charge: QuotaCharge,
     /// Whether the catalog applied the change; `None` while that is unknown.
     is_applied: Option<bool>,
 }
@@ -44,9 +44,9 @@ impl Drop for Reservation<'_> {
 impl Broker {
     /// Returns a broker handle whose catalog changes are checked against the metadata quota in the given mode.
     #[must_use]
-    pub fn with_admission(&self, admission: Admission) -> Self {
+    pub fn with_quota_mode(&self, quota_mode: QuotaMode) -> Self {
         Self {
-            admission,
+            quota_mode,
             ..self.clone()
         }
     }
@@ -87,7 +87,7 @@ impl Broker {
     fn metadata_bytes(&self, account: AccountId) -> u64 {
         self.router
             .catalog()
-            .read(|catalog| catalog.usage().of(account))
+            .read(|catalog| catalog.usage().account_bytes(account))
     }
 
     /// Changes the catalog, unless that would exceed the account's quota.
@@ -95,7 +95,7 @@ impl Broker {
     pub(crate) async fn change_catalog(
         &self,
         command: catalog::Kind,
-    ) -> Change<catalog_outcome::Kind> {
+    ) -> CatalogResult<catalog_outcome::Kind> {
         let mut reservation = match self.reserve_metadata(&command) {
             Ok(reservation) => reservation,
             Err(_) => {
@@ -107,7 +107,7 @@ impl Broker {
                 })?
             }
         };
-        let result = self.router.change(command).await?;
+        let result = self.router.change_catalog(command).await?;
         if let Some(reservation) = &mut reservation {
             reservation.is_applied = Some(result.is_ok());
         }
@@ -115,7 +115,7 @@ impl Broker {
     }
 
     /// Like [`Self::change_catalog`], for a change without a result.
-    pub(crate) async fn update_catalog(&self, command: catalog::Kind) -> Change<()> {
+    pub(crate) async fn update_catalog(&self, command: catalog::Kind) -> CatalogResult<()> {
         Ok(self.change_catalog(command).await?.map(drop))
     }
 
@@ -124,7 +124,7 @@ impl Broker {
         &self,
         command: &catalog::Kind,
     ) -> Result<Option<Reservation<'_>>, AccountId> {
-        let Some(charge) = self.charge_for(command) else {
+        let Some(charge) = self.quota_charge_for(command) else {
             return Ok(None);
         };
         let state = &self.state.metadata;
@@ -137,7 +137,7 @@ impl Broker {
         // as in flight nor as usage.
         let mut ledger = state.ledger();
         let charge = ledger
-            .admit(charge, self.metadata_bytes(charge.account), quota)
+            .try_reserve(charge, self.metadata_bytes(charge.account), quota)
             .ok_or(charge.account)?;
         Ok(Some(Reservation {
             state,
@@ -147,9 +147,9 @@ impl Broker {
     }
 
     /// The quota that a command would consume, or `None` if the command is exempt.
-    fn charge_for(&self, command: &catalog::Kind) -> Option<Charge> {
+    fn quota_charge_for(&self, command: &catalog::Kind) -> Option<QuotaCharge> {
         let is_iam = match command {
-            _ if self.admission == Admission::Always => return None,
+            _ if self.quota_mode == QuotaMode::Exempt => return None,
             // A command that writes a cluster-wide value is exempt as a whole, including the row of a user whose access
             // keys change.
             catalog::Kind::SetValues(set)
@@ -171,10 +171,10 @@ impl Broker {
         let reserve = match (is_iam, growth.creates) {
             (true, true) => Some(Reserve::NewIdentities),
             (true, false) => Some(Reserve::IdentityUpdates),
-            _ if self.admission == Admission::Reserve => Some(Reserve::Workers),
+            _ if self.quota_mode == QuotaMode::Reserve => Some(Reserve::Workers),
             _ => is_small_update.then_some(Reserve::SmallUpdates),
         };
-        Some(Charge {
+        Some(QuotaCharge {
             account: growth.owner?,
             bytes: growth.bytes,
             reserve,

@@ -5,7 +5,7 @@ mod json_values;
 mod metadata_quota;
 mod values;
 
-pub use change_feed::{CatalogFeed, Changes};
+pub use change_feed::{CatalogChangeFeed, CatalogChanges};
 pub use json_values::{Document, DocumentError, decode_row};
 pub use metadata_quota::MetadataStatus;
 pub use values::MembershipView;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use levada_engine::proto::{CatalogError, SetValues, ValueWrite, catalog};
-use levada_router::{CatalogLeaderLoop, Change, RouteError, method, unexpected_outcome};
+use levada_router::{CatalogLeaderLoop, CatalogResult, RouteError, method, unexpected_outcome};
 use levada_rpc::Class;
 use levada_types::boxed;
 
@@ -51,10 +51,10 @@ impl Broker {
 
     /// Waits until the cluster has been created with its format and initial values.
     #[boxed]
-    pub async fn wait_created(&self) {
+    pub async fn wait_cluster_created(&self) {
         loop {
             let generation = self.catalog_generation();
-            if self.router.is_created() {
+            if self.router.is_cluster_created() {
                 return;
             }
             self.catalog_changed(generation).await;
@@ -63,12 +63,12 @@ impl Broker {
 
     /// Whether every member supports catalog values. After an upgrade from a version without them, this takes an hour
     /// to become true.
-    pub fn has_values(&self) -> bool {
-        self.format() >= levada_engine::VALUES_FORMAT
+    pub fn supports_values(&self) -> bool {
+        self.format() >= levada_engine::KEY_VALUE_FORMAT
     }
 
     /// Whether the local catalog is empty: it has no resources, and no value has ever been written.
-    pub fn is_blank(&self) -> bool {
+    pub fn is_catalog_empty(&self) -> bool {
         self.router.catalog().read(|catalog| {
             catalog.values_version() == 0
                 && catalog.queues().next().is_none()
@@ -104,7 +104,7 @@ impl Broker {
     }
 
     /// Whether at least `count` values of a kind have a name that starts with `prefix`.
-    pub fn has_value_count(&self, kind: &str, prefix: &str, count: usize) -> bool {
+    pub fn has_at_least_values(&self, kind: &str, prefix: &str, count: usize) -> bool {
         self.router
             .catalog()
             .read(|catalog| catalog.values(kind, prefix, None, count).len() >= count)
@@ -144,8 +144,8 @@ impl Broker {
     /// # Errors
     /// The catalog has no leader, or the account has reached its metadata quota.
     #[boxed]
-    pub async fn set_values(&self, writes: Vec<ValueWrite>) -> Change<()> {
-        if !self.has_values() {
+    pub async fn set_values(&self, writes: Vec<ValueWrite>) -> CatalogResult<()> {
+        if !self.supports_values() {
             return Err(RouteError::Unavailable);
         }
         // A value that belongs to no account would not count against any metadata quota.

@@ -10,7 +10,7 @@ use crate::broker::Broker;
 
 const TABLE_NAME: &str = "checkpoints";
 /// Number of checkpoints that one command deletes.
-const PAGE_SIZE: usize = 100;
+const DELETES_PER_COMMAND: usize = 100;
 
 impl Broker {
     /// Returns the checkpoint that a reader has stored for a shard.
@@ -86,7 +86,7 @@ impl Broker {
             return Ok(());
         };
         loop {
-            let page = table.page(reader, None, PAGE_SIZE).await?;
+            let page = table.page(reader, None, DELETES_PER_COMMAND).await?;
             if page.is_empty() {
                 return Ok(());
             }

@@ -15,7 +15,7 @@ use levada_types::{AccountId, AttributeValue, Item, Region, boxed};
 
 use crate::broker::Broker;
 use crate::model::{INTERNAL_PREFIX, Table};
-use crate::state::metadata_quota::Admission;
+use crate::state::metadata_quota::QuotaMode;
 
 const KIND_ATTRIBUTE: &str = "kind";
 const NAME_ATTRIBUTE: &str = "name";
@@ -24,7 +24,7 @@ const VALUE_ATTRIBUTE: &str = "value";
 const PAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Writes up to this size are accepted even on a nearly full disk. A worker that cannot store its checkpoint stops, and
 /// its records would expire undelivered.
-const RESERVE_WRITE_BYTES_MAX: usize = 64 * 1024;
+const SMALL_WRITE_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of attempts to create a table that other nodes may be creating concurrently.
 const CREATE_ATTEMPTS_MAX: usize = 4;
 
@@ -96,7 +96,7 @@ impl<'a> InternalTable<'a> {
                 return Ok(table);
             }
             match broker
-                .with_admission(Admission::Always)
+                .with_quota_mode(QuotaMode::Exempt)
                 .create_table(catalog_row(table_name)?)
                 .await?
             {
@@ -112,7 +112,7 @@ impl<'a> InternalTable<'a> {
     /// Whether the local catalog has the table. No other node is contacted.
     pub fn exists(broker: &Broker, table_name: &str) -> bool {
         catalog_key(table_name).is_ok_and(|(account, region, name)| {
-            broker.known_table(account, &region, &name).is_some()
+            broker.find_local_table(account, &region, &name).is_some()
         })
     }
 
@@ -132,7 +132,7 @@ impl<'a> InternalTable<'a> {
         let reply = self.broker.read_items(tables, &read).await?;
         let found = reply.items.into_iter().next();
         let found = found.filter(|found| !found.item.is_empty());
-        let found = found.map(|found| decode(&found.item)).transpose()?;
+        let found = found.map(|found| decode_entry(&found.item)).transpose()?;
         Ok(found.map(|(_, value)| value))
     }
 
@@ -170,7 +170,7 @@ impl<'a> InternalTable<'a> {
     pub async fn write(&self, writes: Vec<InternalWrite<'a>>) -> Result<PutResult, RouteError> {
         let (broker, table) = (self.broker, &self.table);
         let values = writes.iter().filter_map(|write| write.value.as_ref());
-        if values.map(Bytes::len).sum::<usize>() > RESERVE_WRITE_BYTES_MAX {
+        if values.map(Bytes::len).sum::<usize>() > SMALL_WRITE_BYTES_MAX {
             broker.router.check_capacity(table.partition())?;
         }
         let writes = WriteItems {
@@ -210,7 +210,7 @@ impl<'a> InternalTable<'a> {
             ..QueryTable::default()
         };
         let page = self.broker.query_table(&self.table, &query).await?;
-        page.items.iter().map(|item| decode(item)).collect()
+        page.items.iter().map(|item| decode_entry(item)).collect()
     }
 }
 
@@ -273,7 +273,7 @@ fn key(kind: &str, name: &str) -> Item {
     ])
 }
 
-fn decode(item: &[u8]) -> Result<(String, Bytes), RouteError> {
+fn decode_entry(item: &[u8]) -> Result<(String, Bytes), RouteError> {
     let mut item = decode_item(item).map_err(|error| RouteError::Unreadable(error.to_string()))?;
     match (item.remove(NAME_ATTRIBUTE), item.remove(VALUE_ATTRIBUTE)) {
         (Some(AttributeValue::S(name)), Some(AttributeValue::B(value))) => Ok((name, value)),

@@ -105,7 +105,7 @@ impl Queue {
     }
 
     /// Whether this is a FIFO queue whose message groups are spread over several partitions.
-    pub fn is_spread_fifo(&self) -> bool {
+    pub fn is_partitioned_fifo(&self) -> bool {
         self.settings.fifo && self.partitions.len() > 1
     }
 

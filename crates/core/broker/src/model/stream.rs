@@ -24,7 +24,7 @@ impl Stream {
             .iter()
             .enumerate()
             .filter(|(_, shard)| is_open(shard))
-            .map(|(index, shard)| (hash_of(&shard.first_hash), index))
+            .map(|(index, shard)| (decode_hash_key(&shard.first_hash), index))
             .collect();
         open.sort_unstable();
         Some(Self {
@@ -76,7 +76,7 @@ pub(crate) fn is_open(shard: &ShardRow) -> bool {
 }
 
 /// Decodes a big-endian hash key from a shard's row. Returns 0 unless `bytes` has 16 bytes.
-pub fn hash_of(bytes: &[u8]) -> u128 {
+pub fn decode_hash_key(bytes: &[u8]) -> u128 {
     bytes.try_into().map_or(0, u128::from_be_bytes)
 }
 

@@ -28,7 +28,7 @@ impl Broker {
     }
 
     /// The partition whose leader owns the resource with this name.
-    pub fn owner_of(&self, name: &str) -> PartitionId {
+    pub fn owner_partition(&self, name: &str) -> PartitionId {
         let partitions: Vec<u32> = self
             .router
             .available_partitions()

@@ -34,7 +34,7 @@ impl Broker {
             let reply = peer
                 .call(
                     Class::Request,
-                    method::COUNTS,
+                    method::QUEUE_COUNTS,
                     partition.0,
                     body,
                     Duration::from_secs(1),

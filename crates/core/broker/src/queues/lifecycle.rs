@@ -9,7 +9,7 @@ use levada_engine::proto::{
     SetQueueAttributes, StartMoveTask, TagQueue, UntagQueue, UpdateMoveTask, catalog,
     catalog_outcome, command, outcome,
 };
-use levada_router::{Change, RouteError, unexpected_outcome};
+use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region, boxed};
 
 use super::messages::{LatestQueue, Source};
@@ -26,11 +26,13 @@ impl Broker {
         name: &QueueName,
     ) -> Result<Option<Arc<Queue>>, RouteError> {
         let key = (account, region.clone(), name.clone());
-        self.router.find_in_catalog(|| self.known_queue(&key)).await
+        self.router
+            .find_in_catalog(|| self.find_local_queue(&key))
+            .await
     }
 
     /// Finds a queue by name in the local catalog.
-    pub fn known_queue(&self, key: &(AccountId, Region, QueueName)) -> Option<Arc<Queue>> {
+    pub fn find_local_queue(&self, key: &(AccountId, Region, QueueName)) -> Option<Arc<Queue>> {
         let (account, region, name) = key;
         let read = |catalog: &levada_engine::Catalog| {
             let row = catalog.queue_by_name(&account.to_string(), region.as_str(), name.as_str());
@@ -46,9 +48,9 @@ impl Broker {
     }
 
     /// Whether an account has at least `count` queues in the local catalog.
-    pub fn has_queues(&self, account: AccountId, count: usize) -> bool {
+    pub fn has_queue_count_at_least(&self, account: AccountId, count: usize) -> bool {
         let (catalog, account) = (self.router.catalog(), account.to_string());
-        catalog.read(|catalog| catalog.has_queues(&account, count))
+        catalog.read(|catalog| catalog.has_queue_count_at_least(&account, count))
     }
 
     /// Lists up to `max` queues of an account and region whose names start with `prefix` and follow `after`, ordered by
@@ -88,8 +90,8 @@ impl Broker {
 
     /// Creates a queue and configures its partitions. The command's `partitions` field is overwritten.
     #[boxed]
-    pub async fn create_queue(&self, mut command: CreateQueue) -> Change<Arc<Queue>> {
-        let single = command.name.ends_with(".fifo") && !self.should_spread(&command);
+    pub async fn create_queue(&self, mut command: CreateQueue) -> CatalogResult<Arc<Queue>> {
+        let single = command.name.ends_with(".fifo") && !self.should_partition_fifo(&command);
         command.partitions = self.router.place_queue(&command.name, single);
         let row = match self
             .change_catalog(catalog::Kind::CreateQueue(command))
@@ -108,7 +110,7 @@ impl Broker {
         queue: &Queue,
         attributes: BTreeMap<String, String>,
         if_version: Option<u64>,
-    ) -> Change<Arc<Queue>> {
+    ) -> CatalogResult<Arc<Queue>> {
         let change = SetQueueAttributes {
             queue: queue.id.0,
             attributes,
@@ -126,7 +128,7 @@ impl Broker {
 
     /// Deletes a queue. The leaders of its partitions drop its messages when they see the change in the catalog.
     #[boxed]
-    pub async fn delete_queue(&self, queue: &Queue) -> Change<()> {
+    pub async fn delete_queue(&self, queue: &Queue) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::DeleteQueue(DeleteQueue {
             queue: queue.id.0,
         }))
@@ -135,7 +137,11 @@ impl Broker {
 
     /// Adds tags to a queue, or replaces their values.
     #[boxed]
-    pub async fn tag_queue(&self, queue: &Queue, tags: BTreeMap<String, String>) -> Change<()> {
+    pub async fn tag_queue(
+        &self,
+        queue: &Queue,
+        tags: BTreeMap<String, String>,
+    ) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::TagQueue(TagQueue {
             queue: queue.id.0,
             tags,
@@ -145,7 +151,7 @@ impl Broker {
 
     /// Removes tags from a queue.
     #[boxed]
-    pub async fn untag_queue(&self, queue: &Queue, keys: Vec<String>) -> Change<()> {
+    pub async fn untag_queue(&self, queue: &Queue, keys: Vec<String>) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::UntagQueue(UntagQueue {
             queue: queue.id.0,
             keys,
@@ -155,7 +161,7 @@ impl Broker {
 
     /// Deletes all messages of a queue. A purge within 60 seconds of the previous one is rejected.
     #[boxed]
-    pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
+    pub async fn purge_queue(&self, queue: &Arc<Queue>) -> CatalogResult<()> {
         // Purge the partitions in the returned row, because the queue may have gained some since the caller looked it
         // up.
         let row = match self
@@ -204,7 +210,7 @@ impl Broker {
 
     /// Starts a message move task (`StartMessageMoveTask`). The command's `to_move` field is overwritten.
     #[boxed]
-    pub async fn start_move_task(&self, mut command: StartMoveTask) -> Change<MoveTaskRow> {
+    pub async fn start_move_task(&self, mut command: StartMoveTask) -> CatalogResult<MoveTaskRow> {
         if let Some(source) = self.queue(QueueId(command.source)) {
             command.to_move = self.counts(&source).await?.ready;
         }
@@ -214,7 +220,7 @@ impl Broker {
 
     /// Cancels a move task.
     #[boxed]
-    pub async fn cancel_move_task(&self, task: u64) -> Change<MoveTaskRow> {
+    pub async fn cancel_move_task(&self, task: u64) -> CatalogResult<MoveTaskRow> {
         let update = UpdateMoveTask {
             task,
             cancel: true,
@@ -239,7 +245,7 @@ impl Broker {
             .read(|catalog| catalog.move_task(task).cloned())
     }
 
-    async fn configure_queue(&self, row: &QueueRow) -> Change<Arc<Queue>> {
+    async fn configure_queue(&self, row: &QueueRow) -> CatalogResult<Arc<Queue>> {
         let Some(queue) = Queue::from_row(row).map(Arc::new) else {
             return Ok(Err(CatalogError::Unspecified));
         };
@@ -248,7 +254,7 @@ impl Broker {
         let requests = queue
             .partitions
             .iter()
-            .map(|partition| self.router.configure(queue.id, *partition));
+            .map(|partition| self.router.configure_resource(queue.id, *partition));
         futures::future::join_all(requests).await;
         Ok(Ok(queue))
     }
@@ -282,10 +288,10 @@ impl Broker {
         if self.queue(queue).is_none() {
             self.router.catch_up_catalog().await?;
         }
-        self.router.configure(queue, partition).await
+        self.router.configure_resource(queue, partition).await
     }
 
-    async fn change_move_task(&self, kind: catalog::Kind) -> Change<MoveTaskRow> {
+    async fn change_move_task(&self, kind: catalog::Kind) -> CatalogResult<MoveTaskRow> {
         match self.change_catalog(kind).await? {
             Ok(catalog_outcome::Kind::MoveTask(row)) => Ok(Ok(row)),
             other => unexpected_outcome(other),

@@ -22,7 +22,7 @@ const QUERY_LEADERS_AFTER: Duration = Duration::from_millis(250);
 
 /// The reason why a poll stopped waiting.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Event {
+enum WakeReason {
     Woken,
     TimedOut,
     LateClaim,
@@ -74,20 +74,20 @@ impl Broker {
             });
             let completed = OptionFuture::from(pending.as_mut().map(PendingReceive::completed));
             let event = tokio::select! {
-                woken = woken => woken.map_or(Event::TimedOut, |()| Event::Woken),
+                woken = woken => woken.map_or(WakeReason::TimedOut, |()| WakeReason::Woken),
                 (partition, outcome) = next_late_claim(&mut late) => {
                     if let Ok(outcome) = outcome {
                         messages = GuardedReceive::new(partition, outcome);
                     }
                     self.router.waiters().wake_another(id);
-                    Event::LateClaim
+                    WakeReason::LateClaim
                 }
-                Some(()) = completed => Event::PendingReceive,
+                Some(()) = completed => WakeReason::PendingReceive,
             };
             if let Some(claim) = pending
                 && let Some(partition) = claim.withdraw()
             {
-                if event == Event::Woken {
+                if event == WakeReason::Woken {
                     self.router.waiters().wake_another(id);
                 }
                 messages = GuardedReceive::new(partition, claim.outcome().await);
@@ -95,14 +95,15 @@ impl Broker {
             if !messages.is_empty() {
                 return Ok(messages);
             }
-            let has_expired = event == Event::TimedOut && query_at.take().is_none();
-            if has_expired || self.router.is_leaving() || self.router.catalog().is_deleted(id) {
+            let has_expired = event == WakeReason::TimedOut && query_at.take().is_none();
+            if has_expired || self.router.is_shutting_down() || self.router.catalog().is_deleted(id)
+            {
                 // The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
                 return Ok(GuardedReceive::default());
             }
             // The poll ignores wake-ups for a partition that has a claim in `late`. After that claim completes, or
             // after a timeout, the next pass must therefore try every partition.
-            skip_empty = !matches!(event, Event::LateClaim | Event::TimedOut);
+            skip_empty = !matches!(event, WakeReason::LateClaim | WakeReason::TimedOut);
         }
     }
 }

@@ -93,7 +93,7 @@ impl Broker {
         queue: &Arc<Queue>,
         messages: Vec<NewMessage>,
     ) -> Result<Vec<Sent>, RouteError> {
-        if queue.is_spread_fifo() {
+        if queue.is_partitioned_fifo() {
             return self
                 .send_by_group(queue, messages)
                 .await
@@ -117,7 +117,7 @@ impl Broker {
         }
     }
 
-    fn leads(&self, route: &Route) -> bool {
+    fn is_local_leader(&self, route: &Route) -> bool {
         route.leader() == Some(self.router.node())
     }
 
@@ -140,8 +140,8 @@ impl Broker {
         options: ReceiveOptions,
     ) -> Result<GuardedReceive, RouteError> {
         if options.attempt.is_some()
-            && queue.is_spread_fifo()
-            && let Some((partition, claims)) = self.repeat_attempt(queue, &options).await
+            && queue.is_partitioned_fifo()
+            && let Some((partition, claims)) = self.repeat_receive_attempt(queue, &options).await
         {
             return Ok(GuardedReceive::new(partition, claims));
         }
@@ -281,7 +281,7 @@ impl Broker {
     fn partitions_for_receive(&self, queue: &PartitionSet) -> Vec<PartitionId> {
         let mut partitions = queue.partitions.clone();
         let distance = |partition| match self.router.route(partition) {
-            Some(route) => u8::from(!self.leads(&route)),
+            Some(route) => u8::from(!self.is_local_leader(&route)),
             None => 2,
         };
         self.state
@@ -347,7 +347,7 @@ impl Broker {
         self.set_visibility(
             queue,
             &changes,
-            self.format() >= levada_engine::RENEWAL_FORMAT,
+            self.format() >= levada_engine::CLAIM_RENEWAL_FORMAT,
         )
         .await
     }

@@ -27,14 +27,17 @@ use crate::state::State;
 pub use guarded_receive::GuardedReceive;
 pub(crate) use messages::{Source, by_partition, restore_request_order};
 pub use peek::{
-    DeadLetters, MessageState, PEEKED_MAX, PartitionStats, Peek, PeekedMessage, QueuePartition,
+    DeadLetters, MessageState, PEEK_MESSAGES_MAX, PartitionStats, Peek, PeekedMessage,
+    QueuePartition,
 };
 
 /// Registers the handlers of peer requests, and runs move tasks for each local replica.
 pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
-    hooks.register_handler(method::COUNTS, state, |router, _, request| async move {
-        counts::handle_request(&router, request).await
-    });
+    hooks.register_handler(
+        method::QUEUE_COUNTS,
+        state,
+        |router, _, request| async move { counts::handle_request(&router, request).await },
+    );
     hooks.register_handler(
         method::AWAIT_MESSAGES,
         state,
@@ -53,6 +56,6 @@ pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
     let state = state.clone();
     hooks.replica_tasks.push(Box::new(move |router, group| {
         let broker = Broker::new(router, state.clone());
-        Box::pin(move_tasks::run_moves(broker, group))
+        Box::pin(move_tasks::run_move_tasks(broker, group))
     }));
 }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::broker::Broker;
 
 /// Maximum number of messages that one command moves.
-const STEP_MESSAGES_MAX: usize = 64;
+const BATCH_MESSAGES_MAX: usize = 64;
 /// A move task pauses while the partition's outbox has this many items.
 const OUTBOX_ITEMS_MAX: usize = 1_000;
 /// Interval between progress reports to the catalog.
@@ -24,7 +24,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Runs the move tasks of a partition whenever this node leads it, for as long as the node has a replica.
-pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
+pub(super) async fn run_move_tasks(broker: Broker, group: Arc<Group>) {
     let partition = group.id();
     let mut generation = None;
     loop {
@@ -58,7 +58,7 @@ fn local_tasks(broker: &Broker, partition: PartitionId) -> Vec<MoveTaskRow> {
                     .is_none_or(|row| row.partitions.contains(&partition.0))
         };
         catalog
-            .running_move_tasks()
+            .active_move_tasks()
             .iter()
             .filter(here)
             .map(|task| (*task).clone())
@@ -80,24 +80,24 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         let Some(current) = broker.move_task(task.task) else {
             return;
         };
-        let step = if current.status == MoveTaskStatus::Running as i32 {
-            step(broker, group, &task, limiter.next_step_size()).await
+        let move_batch = if current.status == MoveTaskStatus::Running as i32 {
+            move_batch(broker, group, &task, limiter.next_batch_size()).await
         } else {
-            Step::Finished
+            BatchOutcome::Finished
         };
-        match step {
-            Step::Moved(count) => {
+        match move_batch {
+            BatchOutcome::Moved(count) => {
                 moved += u64::from(count);
                 limiter.throttle(count).await;
             }
-            Step::Wait => tokio::time::sleep(RETRY_DELAY).await,
-            Step::Finished => {
+            BatchOutcome::Wait => tokio::time::sleep(RETRY_DELAY).await,
+            BatchOutcome::Finished => {
                 if report_progress(broker, &task, partition, moved, true, String::new()).await {
                     return;
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
             }
-            Step::Failed(reason) => {
+            BatchOutcome::Failed(reason) => {
                 if report_progress(broker, &task, partition, moved, false, reason).await {
                     return;
                 }
@@ -111,7 +111,7 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
     }
 }
 
-enum Step {
+enum BatchOutcome {
     Moved(u32),
     Wait,
     Finished,
@@ -124,15 +124,20 @@ fn source_partition_count(broker: &Broker, task: &MoveTaskRow) -> usize {
         .map_or(1, |queue| queue.partitions.len().max(1))
 }
 
-async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) -> Step {
+async fn move_batch(
+    broker: &Broker,
+    group: &Group,
+    task: &MoveTaskRow,
+    max: usize,
+) -> BatchOutcome {
     let source = QueueId(task.source);
-    let waiting = group.read(|p| p.outbox_waiting());
+    let waiting = group.read(|p| p.outbox_item_count());
     if waiting >= OUTBOX_ITEMS_MAX {
-        return Step::Wait;
+        return BatchOutcome::Wait;
     }
     let positions = group.read(|p| p.peek_ready(source, max));
     if positions.is_empty() {
-        return Step::Finished;
+        return BatchOutcome::Finished;
     }
     let mut moves = Vec::with_capacity(positions.len());
     for position in positions {
@@ -142,19 +147,19 @@ async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) ->
             .next_record(group, source, position)
             .await
         else {
-            return Step::Wait;
+            return BatchOutcome::Wait;
         };
         let to = match (task.destination, record.dead_letter_source) {
             // The message was sent directly to the dead-letter queue, so it has no source to return to.
-            (0, 0) => return Step::Failed("CouldNotDetermineMessageSource".into()),
+            (0, 0) => return BatchOutcome::Failed("CouldNotDetermineMessageSource".into()),
             (0, source) => QueueId(source),
             (destination, _) => QueueId(destination),
         };
         let Some(queue) = broker.queue(to) else {
-            return Step::Failed("AWS.SimpleQueueService.NonExistentQueue".into());
+            return BatchOutcome::Failed("AWS.SimpleQueueService.NonExistentQueue".into());
         };
         let Some(to_partition) = queue.partition_for(&record.group, position) else {
-            return Step::Wait;
+            return BatchOutcome::Wait;
         };
         moves.push(Move {
             position,
@@ -170,10 +175,10 @@ async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) ->
     });
     match broker.router.write(group.id(), kind).await {
         Ok((outcome, _)) => match outcome.kind {
-            Some(outcome::Kind::MoveOut(out)) => Step::Moved(out.moved),
-            _ => Step::Wait,
+            Some(outcome::Kind::MoveOut(out)) => BatchOutcome::Moved(out.moved),
+            _ => BatchOutcome::Wait,
         },
-        Err(_) => Step::Wait,
+        Err(_) => BatchOutcome::Wait,
     }
 }
 
@@ -216,10 +221,10 @@ impl RateLimiter {
 
     /// The number of messages to move next: what the rate allows in 200 ms, so that a cancellation takes effect
     /// quickly.
-    fn next_step_size(&self) -> usize {
+    fn next_batch_size(&self) -> usize {
         match self.per_second {
-            None => STEP_MESSAGES_MAX,
-            Some(rate) => ((rate / 5.0) as usize).clamp(1, STEP_MESSAGES_MAX),
+            None => BATCH_MESSAGES_MAX,
+            Some(rate) => ((rate / 5.0) as usize).clamp(1, BATCH_MESSAGES_MAX),
         }
     }
 

@@ -20,11 +20,11 @@ use crate::state::queues::State;
 use crate::state::queues::delivery_failures::DeliveryFailure;
 
 /// Maximum number of messages in one peek. Each may need a separate disk read.
-pub const PEEKED_MAX: usize = 100;
+pub const PEEK_MESSAGES_MAX: usize = 100;
 /// Maximum number of messages in one sequential read of a partition.
 const SCAN_MESSAGES_MAX: usize = 4_096;
 /// Maximum total size of the messages in one peek, unless a single message is larger.
-const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
+const PEEK_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The status of the portion of a queue that one partition stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,12 +175,12 @@ impl Broker {
         let target = &policy.target;
         let key = (target.account, target.region.clone(), target.name.clone());
         Some(DeadLetters {
-            queue: self.known_queue(&key),
+            queue: self.find_local_queue(&key),
             policy,
         })
     }
 
-    /// Reads up to `max` selected messages, but no more than [`PEEKED_MAX`], from where the previous page ended.
+    /// Reads up to `max` selected messages, but no more than [`PEEK_MESSAGES_MAX`], from where the previous page ended.
     /// Nothing is claimed, and no receive is counted.
     ///
     /// # Errors
@@ -193,7 +193,7 @@ impl Broker {
         after: &BTreeMap<PartitionId, u64>,
         max: usize,
     ) -> Result<Peek, RouteError> {
-        let max = max.min(PEEKED_MAX);
+        let max = max.min(PEEK_MESSAGES_MAX);
         let requests = queue.partitions.iter().map(|partition| async move {
             let from = after.get(partition).copied().unwrap_or(1);
             let page = self
@@ -216,7 +216,7 @@ impl Broker {
         if let (Some(error), true) = (failure, pages.is_empty()) {
             return Err(error);
         }
-        let mut peek = merge(pages, max, PEEKED_BYTES_MAX);
+        let mut peek = merge_pages(pages, max, PEEK_BYTES_MAX);
         peek.unavailable = unavailable.keys().copied().collect();
         peek.after.extend(unavailable);
         Ok(peek)
@@ -277,19 +277,19 @@ impl Broker {
         partition: PartitionId,
         from: u64,
         max: usize,
-    ) -> Result<Page, RouteError> {
+    ) -> Result<PartitionPage, RouteError> {
         let request = proto::PeekRequest {
             queue: queue.id.0,
             from,
             messages_max: max.min(SCAN_MESSAGES_MAX) as u32,
-            bytes_max: PEEKED_BYTES_MAX as u64,
+            bytes_max: PEEK_BYTES_MAX as u64,
             selection: selection.into(),
         };
         let reply = self
             .router
             .query_leader(partition, method::PEEK, &request)
             .await?;
-        Page::from_reply(partition, from, reply)
+        PartitionPage::from_reply(partition, from, reply)
     }
 }
 
@@ -308,7 +308,7 @@ impl PartitionStats {
 }
 
 /// One partition's response to a peek request.
-struct Page {
+struct PartitionPage {
     partition: PartitionId,
     /// The position of the next message.
     from: u64,
@@ -316,7 +316,7 @@ struct Page {
     more: bool,
 }
 
-impl Page {
+impl PartitionPage {
     fn from_reply(
         partition: PartitionId,
         from: u64,
@@ -358,7 +358,7 @@ impl Page {
 
 /// Merges the partitions' messages, oldest first, preserving the order within each partition. Stops when a page is
 /// exhausted but its partition has more messages, because that partition's next message may be the oldest.
-fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
+fn merge_pages(mut pages: Vec<PartitionPage>, max: usize, bytes_max: usize) -> Peek {
     let mut messages: Vec<PeekedMessage> = Vec::new();
     let mut bytes = 0;
     while messages.len() < max
@@ -467,7 +467,7 @@ pub(super) async fn handle_peek(
             .and_then(|record| group.read(|p| p.first_in_flight(queue, &record.group)));
         let record = record.map(|record| Bytes::from(record.encode_to_vec()));
         bytes += record.as_ref().map_or(0, Bytes::len);
-        if bytes > bytes_max.min(PEEKED_BYTES_MAX) && !reply.messages.is_empty() {
+        if bytes > bytes_max.min(PEEK_BYTES_MAX) && !reply.messages.is_empty() {
             reply.more = true;
             break;
         }
@@ -488,7 +488,7 @@ pub(super) async fn handle_peek(
 mod tests {
     use super::*;
 
-    fn page(partition: u32, more: bool, messages: &[(u64, u64)]) -> Page {
+    fn page(partition: u32, more: bool, messages: &[(u64, u64)]) -> PartitionPage {
         let partition = PartitionId(partition);
         let messages = messages.iter().map(|(position, sent_at)| PeekedMessage {
             partition,
@@ -502,7 +502,7 @@ mod tests {
                 ..Record::default()
             }),
         });
-        Page {
+        PartitionPage {
             partition,
             from: 1,
             messages: messages.collect(),
@@ -525,7 +525,7 @@ mod tests {
                 page(3, false, &[]),
             ]
         };
-        let all = merge(pages(), 10, usize::MAX);
+        let all = merge_pages(pages(), 10, usize::MAX);
         assert_eq!(
             message_positions(&all),
             [(1, 4), (1, 5), (2, 1), (2, 2), (1, 9)]
@@ -533,7 +533,7 @@ mod tests {
         assert!(!all.more);
         let after = [(1, 10), (2, 3), (3, 1)].map(|(p, from)| (PartitionId(p), from));
         assert_eq!(all.after, after.into());
-        let some = merge(pages(), 3, usize::MAX);
+        let some = merge_pages(pages(), 3, usize::MAX);
         assert_eq!(message_positions(&some), [(1, 4), (1, 5), (2, 1)]);
         assert!(some.more);
         assert_eq!(some.after[&PartitionId(1)], 6);
@@ -546,7 +546,7 @@ mod tests {
             page(1, true, &[(1, 10)]),
             page(2, false, &[(1, 5), (2, 20)]),
         ];
-        let peek = merge(pages, 10, usize::MAX);
+        let peek = merge_pages(pages, 10, usize::MAX);
         // The first partition has more messages, which may be older than the second partition's next one.
         assert_eq!(message_positions(&peek), [(2, 1), (1, 1)]);
         assert!(peek.more);
@@ -555,8 +555,8 @@ mod tests {
     #[test]
     fn page_ends_at_byte_limit_but_has_at_least_one_message() {
         let pages = || vec![page(1, false, &[(1, 10), (2, 11), (3, 12)])];
-        assert_eq!(message_positions(&merge(pages(), 10, 1)), [(1, 1)]);
-        let peek = merge(pages(), 10, 250);
+        assert_eq!(message_positions(&merge_pages(pages(), 10, 1)), [(1, 1)]);
+        let peek = merge_pages(pages(), 10, 250);
         assert_eq!(
             (message_positions(&peek), peek.more),
             (vec![(1, 1), (1, 2)], true)
@@ -574,8 +574,8 @@ mod tests {
             }],
             more: false,
         };
-        let lost = Page::from_reply(PartitionId(2), 1, reply).unwrap();
-        let peek = merge(vec![page(1, false, &[(1, 10)]), lost], 10, usize::MAX);
+        let lost = PartitionPage::from_reply(PartitionId(2), 1, reply).unwrap();
+        let peek = merge_pages(vec![page(1, false, &[(1, 10)]), lost], 10, usize::MAX);
         assert_eq!(message_positions(&peek), [(2, 7), (1, 1)]);
         assert_eq!(peek.messages[0].record, None);
         assert_eq!(peek.messages[0].receive_count, 2);

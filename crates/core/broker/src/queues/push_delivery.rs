@@ -40,7 +40,7 @@ impl Broker {
     /// Waits until a delivery queue has claimable messages in partitions that this node leads, and returns those
     /// partitions. Each partition is reported once, so the caller must drain it. Only one task may call this method.
     #[boxed]
-    pub async fn next_deliveries(&self) -> Vec<(Arc<Queue>, PartitionId)> {
+    pub async fn next_ready_partitions(&self) -> Vec<(Arc<Queue>, PartitionId)> {
         let ready_partitions = &self.state.queues.ready;
         loop {
             let ready = std::mem::take(&mut *ready_partitions.lock());
@@ -152,6 +152,9 @@ impl Broker {
 
     /// Records that a message was delivered.
     pub fn record_delivery(&self, queue: QueueId, partition: PartitionId, at: Timestamp) {
-        self.state.queues.failures.delivered((queue, partition), at);
+        self.state
+            .queues
+            .failures
+            .record_success((queue, partition), at);
     }
 }

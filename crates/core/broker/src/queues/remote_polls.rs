@@ -49,7 +49,8 @@ impl Broker {
             }
             watched.insert((queue.id, *partition));
             drop(watched);
-            self.router.spawn(watch(self.clone(), route, queue.id));
+            self.router
+                .spawn(watch_partition(self.clone(), route, queue.id));
         }
         Ok(())
     }
@@ -57,8 +58,8 @@ impl Broker {
 
 /// Long-polls the leader of one queue partition, and wakes the local polls when it has messages. Runs until no poll is
 /// waiting.
-async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
-    while is_needed(&broker, &route, queue) {
+async fn watch_partition(broker: Broker, route: Arc<Route>, queue: QueueId) {
+    while should_keep_watching(&broker, &route, queue) {
         let sent_at = Instant::now();
         match poll_leader(&broker.router, &route, queue).await {
             Some(0) => {}
@@ -76,14 +77,15 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
 
 /// Whether long polls are still waiting and the partition still has no local replica. If not, marks the partition as
 /// unwatched, so that the next poll starts a new watch.
-fn is_needed(broker: &Broker, route: &Route, queue: QueueId) -> bool {
+fn should_keep_watching(broker: &Broker, route: &Route, queue: QueueId) -> bool {
     // Under the lock, a poll that starts waiting concurrently is either seen here or finds the partition unwatched.
     let mut watched = broker.state.queues.remote.lock();
-    let is_needed = broker.router.waiters().any(queue) && route.serving_group().is_none();
-    if !is_needed {
+    let should_keep_watching =
+        broker.router.waiters().has_parked_polls(queue) && route.serving_group().is_none();
+    if !should_keep_watching {
         watched.remove(&(queue, route.partition()));
     }
-    is_needed
+    should_keep_watching
 }
 
 async fn poll_leader(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {

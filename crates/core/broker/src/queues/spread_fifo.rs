@@ -21,7 +21,7 @@ use crate::broker::Broker;
 use crate::model::{Queue, ReceiveOptions};
 
 /// The first data format in which every node routes a FIFO send to the partition of its message group.
-const SPREAD_FIFO_FORMAT: u32 = 5;
+const PARTITIONED_FIFO_FORMAT: u32 = 5;
 /// Limits of the random backoff between sends that compete for a deduplication ID.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -37,10 +37,10 @@ enum StoreOutcome {
 
 impl Broker {
     /// Whether a new FIFO queue gets several partitions.
-    pub(super) fn should_spread(&self, queue: &CreateQueue) -> bool {
+    pub(super) fn should_partition_fifo(&self, queue: &CreateQueue) -> bool {
         let limit = queue.attributes.get("FifoThroughputLimit");
         limit.is_some_and(|limit| limit == "perMessageGroupId")
-            && self.format() >= SPREAD_FIFO_FORMAT
+            && self.format() >= PARTITIONED_FIFO_FORMAT
     }
 
     /// Sends messages to a FIFO queue with several partitions, and returns one result per message. If a message fails,
@@ -215,7 +215,7 @@ impl Broker {
     /// Repeats a receive in the partition that has already served its attempt ID, if any. An unavailable partition is
     /// skipped, so that the other groups can still be received; its messages reappear after their visibility timeout.
     #[boxed]
-    pub(super) async fn repeat_attempt(
+    pub(super) async fn repeat_receive_attempt(
         &self,
         queue: &Queue,
         options: &ReceiveOptions,

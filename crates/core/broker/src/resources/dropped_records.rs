@@ -41,7 +41,7 @@ fn count(router: &Router, service: &'static str, arn: &str, reason: DropReason, 
 /// Counts a queue's expired messages as dropped records of the resource that the queue serves.
 pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
     let add = move |router: &Router| {
-        if let Some((service, arn)) = owner_of(router, queue) {
+        if let Some((service, arn)) = owning_resource(router, queue) {
             count(router, service, &arn, DropReason::Expired, messages);
         }
     };
@@ -59,7 +59,7 @@ pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
 }
 
 /// The service and ARN of a queue's owner: the queue itself, or the stream, topic, function or rule that it serves.
-fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
+fn owning_resource(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
     let owner = |service: &'static str, region: &str, account: &str, kind: &str, name: &str| {
         let parsed: Region = region.parse().ok()?;
         let partition = parsed.partition();
@@ -70,7 +70,7 @@ fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
         if let Some((row, _)) = catalog.stream_queue(queue.0) {
             return owner("kinesis", &row.region, &row.account, "stream/", &row.name);
         }
-        let row = catalog.any_queue(queue)?;
+        let row = catalog.queue_or_delivery_queue(queue)?;
         if row.subscription != 0 {
             let row = catalog.topic(catalog.subscription(row.subscription)?.topic)?;
             return owner("sns", &row.region, &row.account, "", &row.name);

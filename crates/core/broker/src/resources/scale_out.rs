@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_engine::GROWTH_FORMAT;
+use levada_engine::ADD_PARTITIONS_FORMAT;
 use levada_engine::proto::{AddPartitions, catalog};
 use levada_replica::Group;
 use levada_types::QueueId;
@@ -37,18 +37,19 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
         if !is_active
             || !group.is_leader()
             || broker.router.members().count() < 2
-            || broker.format() < GROWTH_FORMAT
+            || broker.format() < ADD_PARTITIONS_FORMAT
         {
             before.clear();
             continue;
         }
-        let now: BTreeMap<QueueId, u64> = group.read(|partition| partition.appended().collect());
-        for (id, appended) in &now {
+        let now: BTreeMap<QueueId, u64> =
+            group.read(|partition| partition.records_appended().collect());
+        for (id, records_appended) in &now {
             if before
                 .get(id)
-                .is_some_and(|before| appended.saturating_sub(*before) >= BUSY_MESSAGES_MIN)
+                .is_some_and(|before| records_appended.saturating_sub(*before) >= BUSY_MESSAGES_MIN)
             {
-                grow(&broker, *id).await;
+                add_partitions(&broker, *id).await;
             }
         }
         before = now;
@@ -56,7 +57,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
 }
 
 /// Adds partitions to a queue or topic. A failure is retried if the resource is still busy at the next measurement.
-async fn grow(broker: &Broker, id: QueueId) {
+async fn add_partitions(broker: &Broker, id: QueueId) {
     let router = &broker.router;
     let Some(current) = router
         .catalog()

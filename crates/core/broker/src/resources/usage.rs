@@ -11,7 +11,7 @@ use levada_types::boxed;
 
 use crate::broker::Broker;
 use crate::peers::reachable_peers;
-use crate::state::usage::{ByPartition, LocalUsage, StoredBytes};
+use crate::state::usage::{LocalUsage, StoredBytes, UsageByPartition};
 
 /// How long a peer may take to measure its partitions.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ impl Broker {
                     Bytes::new(),
                     PEER_TIMEOUT,
                 );
-                serde_json::from_slice::<ByPartition>(&call.await.ok()?).ok()
+                serde_json::from_slice::<UsageByPartition>(&call.await.ok()?).ok()
             });
         let responses = join_all(requests).await;
         let usage = &self.state.usage;
@@ -44,7 +44,7 @@ impl Broker {
             .filter(|route| !measured.contains_key(&route.partition().0));
         let unknown = unmeasured
             .clone()
-            .filter(|route| !usage.is_known(route.partition()))
+            .filter(|route| !usage.has_measurement(route.partition()))
             .count();
         StoredBytes {
             unmeasured_partitions: unmeasured.count(),

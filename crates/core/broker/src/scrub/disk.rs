@@ -13,16 +13,16 @@ use levada_router::scrub::{BlockId, ScrubReader, Verdict};
 use levada_types::PartitionId;
 
 use super::options::ScrubSchedule;
-use super::worker::{Target, run};
+use super::worker::{ScrubTarget, run};
 use crate::broker::Broker;
-use crate::state::scrub::progress::Item;
+use crate::state::scrub::progress::ScrubItem;
 
 /// Verifies and repairs this node's disk on a schedule, until the node stops.
 pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {
-    let disk = Disk {
+    let disk = DiskTarget {
         router: &broker.router,
         schedule,
-        listed: None,
+        current_partition: None,
         blocks: VecDeque::new(),
         reader: ScrubReader::default(),
     };
@@ -30,19 +30,19 @@ pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {
     run(&broker, &broker.state.scrub.disk, schedule, disk, stored).await;
 }
 
-struct Disk<'a> {
+struct DiskTarget<'a> {
     router: &'a Router,
     schedule: ScrubSchedule,
     /// The partition whose blocks are being scrubbed.
-    listed: Option<PartitionId>,
+    current_partition: Option<PartitionId>,
     /// The unchecked blocks of the current partition. Blocks created after they were listed are left to the next pass.
     blocks: VecDeque<BlockId>,
     reader: ScrubReader,
 }
 
-impl Target for Disk<'_> {
-    const RETRY_MAX: Duration = Duration::from_secs(30);
-    const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+impl ScrubTarget for DiskTarget<'_> {
+    const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+    const PROGRESS_SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
     async fn total_bytes(&self) -> u64 {
         let blocks = &self.router.records().blocks;
@@ -52,13 +52,13 @@ impl Target for Disk<'_> {
             .sum()
     }
 
-    async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String> {
-        let Some(cursor) = cursor.map(Item::block) else {
-            return Ok(Some(Item::Checkpoints));
+    async fn next(&mut self, cursor: Option<ScrubItem>) -> Result<Option<ScrubItem>, String> {
+        let Some(cursor) = cursor.map(ScrubItem::block) else {
+            return Ok(Some(ScrubItem::Checkpoints));
         };
         loop {
             if let Some(id) = self.blocks.pop_front() {
-                return Ok(Some(Item::Block {
+                return Ok(Some(ScrubItem::Block {
                     partition: id.partition.0,
                     log: id.log,
                     first: id.first,
@@ -66,9 +66,9 @@ impl Target for Disk<'_> {
             }
             let next = self.router.replicas().groups().into_iter().find(|group| {
                 let id = Some(group.id());
-                id > self.listed && id >= cursor.map(|block| block.partition)
+                id > self.current_partition && id >= cursor.map(|block| block.partition)
             });
-            self.listed = next.as_ref().map(|group| group.id());
+            self.current_partition = next.as_ref().map(|group| group.id());
             let Some(group) = next else {
                 self.blocks = VecDeque::new();
                 let reader = std::mem::take(&mut self.reader);
@@ -81,7 +81,7 @@ impl Target for Disk<'_> {
         }
     }
 
-    async fn check(&mut self, item: Item, is_retry: bool) -> (Verdict, u64) {
+    async fn check(&mut self, item: ScrubItem, is_retry: bool) -> (Verdict, u64) {
         let Some(id) = item.block() else {
             let rate = self.schedule.bytes_per_sec();
             return (self.router.scrub_checkpoints(rate).await, 0);
@@ -96,7 +96,7 @@ impl Target for Disk<'_> {
         (verdict, bytes)
     }
 
-    async fn save(&self, progress: Bytes) -> Result<(), String> {
+    async fn save_progress(&self, progress: Bytes) -> Result<(), String> {
         self.router.replicas().store_scrub_progress(progress);
         Ok(())
     }

@@ -11,4 +11,4 @@ mod worker;
 pub use disk::scrub_disk;
 pub use options::{ScrubOptions, ScrubSchedule};
 pub(crate) use status::register_hooks;
-pub(crate) use worker::{Target, run};
+pub(crate) use worker::{ScrubTarget, run};

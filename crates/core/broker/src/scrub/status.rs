@@ -14,8 +14,8 @@ use levada_types::{NodeId, QueueId, boxed};
 use super::worker::now_ms;
 use crate::broker::Broker;
 use crate::state::State;
-use crate::state::scrub::Shared;
-use crate::state::scrub::progress::Item;
+use crate::state::scrub::ScrubberHandle;
+use crate::state::scrub::progress::ScrubItem;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -92,7 +92,7 @@ impl Broker {
         })
     }
 
-    fn describe_scrubber(&self, shared: &Shared) -> Option<Scrubber> {
+    fn describe_scrubber(&self, shared: &ScrubberHandle) -> Option<Scrubber> {
         let active = shared.lock().clone()?;
         let progress = active.progress;
         let blocked = (progress.is_running && progress.is_blocked())
@@ -127,7 +127,7 @@ impl Broker {
     }
 
     /// The name of the resource that an item belongs to, or `None` if the item has been deleted since it was checked.
-    fn affected_resource(&self, item: Item) -> Option<String> {
+    fn affected_resource(&self, item: ScrubItem) -> Option<String> {
         let Some(log) = item.log().map(QueueId) else {
             return Some("checkpoints".to_owned());
         };

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::options::ScrubSchedule;
 use crate::broker::Broker;
-use crate::state::scrub::progress::{Item, Progress};
-use crate::state::scrub::{RunningScrubber, Shared};
+use crate::state::scrub::progress::{Progress, ScrubItem};
+use crate::state::scrub::{RunningScrubber, ScrubberHandle};
 
 /// Each check counts as at least this many bytes towards the rate limit, which bounds the rate of small reads.
 const CHECK_BYTES_MIN: u64 = 64 << 10;
@@ -19,37 +19,37 @@ const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
 const IDLE_SLEEP_MAX: Duration = Duration::from_secs(3_600);
 
 /// The data that a scrubber verifies: a node's disk, or the cluster's tiered objects.
-pub(crate) trait Target {
+pub(crate) trait ScrubTarget {
     /// The longest delay before a damaged or unverified item is checked again.
-    const RETRY_MAX: Duration;
+    const RETRY_DELAY_MAX: Duration;
     /// The interval at which a running pass stores its progress.
-    const SAVE_INTERVAL: Duration;
+    const PROGRESS_SAVE_INTERVAL: Duration;
 
     /// Estimates the size of all items.
     async fn total_bytes(&self) -> u64;
     /// The item that follows `cursor` in the pass, or `None` at its end.
-    async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String>;
+    async fn next(&mut self, cursor: Option<ScrubItem>) -> Result<Option<ScrubItem>, String>;
     /// Verifies and repairs an item, and returns its size.
-    async fn check(&mut self, item: Item, is_retry: bool) -> (Verdict, u64);
+    async fn check(&mut self, item: ScrubItem, is_retry: bool) -> (Verdict, u64);
     /// Stores the scrubber's encoded progress, so that the pass can resume after a restart.
-    async fn save(&self, progress: Bytes) -> Result<(), String>;
+    async fn save_progress(&self, progress: Bytes) -> Result<(), String>;
 }
 
 pub(super) fn now_ms(broker: &Broker) -> u64 {
     broker.router.replicas().clock().now_or_wall().as_millis()
 }
 
-/// Resumes from the `stored` progress, and runs until it is cancelled.
-pub(crate) async fn run<T: Target>(
+/// Resumes from the `stored_progress` progress, and runs until it is cancelled.
+pub(crate) async fn run<T: ScrubTarget>(
     broker: &Broker,
-    shared: &Shared,
+    shared: &ScrubberHandle,
     schedule: ScrubSchedule,
     target: T,
-    stored: Option<Bytes>,
+    stored_progress: Option<Bytes>,
 ) {
     *shared.lock() = Some(RunningScrubber {
         interval: schedule.interval,
-        progress: Progress::load(stored.as_deref(), now_ms(broker)),
+        progress: Progress::load(stored_progress.as_deref(), now_ms(broker)),
         list_error: None,
         save_error: None,
     });
@@ -58,21 +58,21 @@ pub(crate) async fn run<T: Target>(
         shared,
         schedule,
         target,
-        stored: stored.unwrap_or_default(),
+        stored_progress: stored_progress.unwrap_or_default(),
         saved_at: None,
     };
     loop {
-        worker.step().await;
+        worker.run_iteration().await;
     }
 }
 
 struct Worker<'a, T> {
     broker: &'a Broker,
-    shared: &'a Shared,
+    shared: &'a ScrubberHandle,
     schedule: ScrubSchedule,
     target: T,
     /// The progress as it was last stored.
-    stored: Bytes,
+    stored_progress: Bytes,
     /// The time of the last attempt to store the progress, and whether a pass was running then.
     saved_at: Option<(Instant, bool)>,
 }
@@ -83,13 +83,13 @@ impl<T> Drop for Worker<'_, T> {
     }
 }
 
-impl<T: Target> Worker<'_, T> {
+impl<T: ScrubTarget> Worker<'_, T> {
     fn update<R: Default>(&self, update: impl FnOnce(&mut RunningScrubber) -> R) -> R {
         self.shared.lock().as_mut().map(update).unwrap_or_default()
     }
 
     /// Rechecks at most one failed item and checks at most one new item, so that neither kind starves the other.
-    async fn step(&mut self) {
+    async fn run_iteration(&mut self) {
         let now_ms = now_ms(self.broker);
         let (next_pass, retry, is_running, is_blocked) = self.update(|active| {
             let progress = &mut active.progress;
@@ -100,13 +100,13 @@ impl<T: Target> Worker<'_, T> {
             let retry = progress.next_retry(Instant::now());
             (next_pass, retry, progress.is_running, progress.is_blocked())
         });
-        let save_in = self.save_if_due(is_running).await;
+        let save_in = self.save_progress_if_due(is_running).await;
         let due = retry.filter(|(_, wait)| wait.is_zero());
         if let Some((item, _)) = due {
             self.check(item, true).await;
         }
         if is_running && !is_blocked {
-            self.advance().await;
+            self.check_next_item().await;
         } else if due.is_none() {
             let waits = [next_pass, retry.map(|(_, wait)| wait), save_in];
             let wait = waits
@@ -114,11 +114,11 @@ impl<T: Target> Worker<'_, T> {
                 .flatten()
                 .fold(IDLE_SLEEP_MAX, Duration::min);
             // The result does not matter: the loop continues after a timeout and after a request for a pass.
-            let _ = timeout(wait, self.shared.requested.notified()).await;
+            let _ = timeout(wait, self.shared.pass_requested.notified()).await;
         }
     }
 
-    async fn advance(&mut self) {
+    async fn check_next_item(&mut self) {
         let cursor = self.update(|active| active.progress.cursor);
         if cursor.is_none() {
             let total_bytes = self.target.total_bytes().await;
@@ -133,11 +133,11 @@ impl<T: Target> Worker<'_, T> {
         }
     }
 
-    async fn check(&mut self, item: Item, is_retry: bool) {
+    async fn check(&mut self, item: ScrubItem, is_retry: bool) {
         let started = Instant::now();
         let (verdict, bytes) = self.target.check(item, is_retry).await;
         self.update(|RunningScrubber { progress, .. }| {
-            progress.record(item, verdict, T::RETRY_MAX);
+            progress.record(item, verdict, T::RETRY_DELAY_MAX);
             if !is_retry {
                 progress.cursor = Some(item);
                 progress.scanned_bytes += bytes;
@@ -149,10 +149,10 @@ impl<T: Target> Worker<'_, T> {
 
     /// Stores changed progress at an interval, and immediately when a pass starts or ends. Returns the time until
     /// another call is needed.
-    async fn save_if_due(&mut self, is_running: bool) -> Option<Duration> {
+    async fn save_progress_if_due(&mut self, is_running: bool) -> Option<Duration> {
         let wait = match self.saved_at {
             Some((at, was_running)) if was_running == is_running => {
-                T::SAVE_INTERVAL.saturating_sub(at.elapsed())
+                T::PROGRESS_SAVE_INTERVAL.saturating_sub(at.elapsed())
             }
             _ => Duration::ZERO,
         };
@@ -160,16 +160,16 @@ impl<T: Target> Worker<'_, T> {
             return Some(wait);
         }
         let encoded = self.update(|active| serde_json::to_vec(&active.progress).ok())?;
-        if encoded == self.stored {
+        if encoded == self.stored_progress {
             return None;
         }
         let encoded = Bytes::from(encoded);
-        let error = self.target.save(encoded.clone()).await.err();
+        let error = self.target.save_progress(encoded.clone()).await.err();
         self.saved_at = Some((Instant::now(), is_running));
         if error.is_none() {
-            self.stored = encoded;
+            self.stored_progress = encoded;
         }
-        let retry_in = error.is_some().then_some(T::SAVE_INTERVAL);
+        let retry_in = error.is_some().then_some(T::PROGRESS_SAVE_INTERVAL);
         self.update(|active| active.save_error = error);
         retry_in
     }

@@ -50,18 +50,18 @@ pub enum SampleKind {
     /// The bytes that one request put into a delivery stream.
     IngestedBytes,
     /// A delivery attempt: 1 for success, 0 for failure.
-    DeliveryAttempt(DeliveredTo),
+    DeliveryAttempt(DestinationKind),
     /// Records that a delivery stream delivered in one batch.
-    Delivered(DeliveredTo),
+    Delivered(DestinationKind),
     /// The bytes that a delivery stream delivered in one batch.
-    DeliveredBytes(DeliveredTo),
+    DeliveredBytes(DestinationKind),
     /// The age of the oldest record in a batch that is about to be delivered, in seconds.
-    DeliveryAge(DeliveredTo),
+    DeliveryAge(DestinationKind),
 }
 
 /// The type of a delivery stream's destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum DeliveredTo {
+pub enum DestinationKind {
     /// An S3 bucket.
     Bucket,
     /// An HTTP endpoint.
@@ -116,11 +116,11 @@ impl Samples {
     }
 }
 
-type Table = HashMap<(SampleKind, SampleSource), Samples>;
+type SampleMap = HashMap<(SampleKind, SampleSource), Samples>;
 
 /// The samples that a node has recorded since they were last drained.
 #[derive(Default)]
-pub(crate) struct SampleBuffer([Mutex<Table>; LOCK_STRIPES]);
+pub(crate) struct SampleBuffer([Mutex<SampleMap>; LOCK_STRIPES]);
 
 impl SampleBuffer {
     pub(crate) fn add(

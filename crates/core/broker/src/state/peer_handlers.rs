@@ -55,7 +55,7 @@ impl Channel {
 
     pub(crate) const fn method(self) -> u32 {
         match self {
-            Self::Traffic => method::TRAFFIC,
+            Self::Traffic => method::REPORT_TRAFFIC,
             Self::DeliveryStatus => method::DELIVERY_STATUS,
         }
     }

@@ -12,7 +12,7 @@ pub use tokio_util::task::task_tracker::TaskTrackerToken as WorkGuard;
 const FINISH_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long running invocations may continue after a shutdown starts. The whole shutdown fits in Kubernetes' default
 /// grace period of 30 s.
-const LONG_WORK_MAX: Duration = Duration::from_secs(20);
+const GRACE_PERIOD: Duration = Duration::from_secs(20);
 /// How long workers may take after the grace period to release unfinished work and store their last results.
 const RELEASE_WORK_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -54,7 +54,7 @@ impl Shutdown {
     /// Stops new work and waits for work in flight. If long-running work remains after `FINISH_WORK_TIMEOUT`, awaits
     /// `step_down`, which lets other nodes take new work meanwhile.
     pub async fn run(&self, step_down: impl Future<Output = ()>) {
-        let deadline = Instant::now() + LONG_WORK_MAX;
+        let deadline = Instant::now() + GRACE_PERIOD;
         self.started.cancel();
         self.deliveries.close();
         self.long_work.close();
@@ -69,7 +69,7 @@ impl Shutdown {
         }
         tracing::info!(
             "waiting up to {} s for running invocations; send a second signal to stop immediately",
-            LONG_WORK_MAX.as_secs()
+            GRACE_PERIOD.as_secs()
         );
         step_down.await;
         let _ = timeout_at(deadline, self.long_work.wait()).await;

@@ -9,37 +9,37 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The limit on a shard's local bytes that each replica has requested, and the time of the request.
-type Limits = BTreeMap<(PartitionId, NodeId), (u64, Instant)>;
+type RequestedLimits = BTreeMap<(PartitionId, NodeId), (u64, Instant)>;
 
 #[derive(Default)]
 pub(crate) struct State {
     /// Whether the latest check found the cluster's marker object in the store. Uploads and deletions run only while
     /// this is set.
-    pub(crate) is_verified: AtomicBool,
+    pub(crate) is_store_verified: AtomicBool,
     pub(crate) local_bytes: AtomicU64,
     pub(crate) uploaded_bytes: AtomicU64,
-    limits: Mutex<Limits>,
+    limits: Mutex<RequestedLimits>,
     /// Held while a damaged object is uploaded again, so that only one is in memory.
     pub(crate) reupload: Arc<tokio::sync::Mutex<()>>,
-    pub(crate) checks: Health,
-    pub(crate) uploads: Health,
-    pub(crate) deletes: Health,
+    pub(crate) checks: LoopHealth,
+    pub(crate) uploads: LoopHealth,
+    pub(crate) deletes: LoopHealth,
 }
 
 impl State {
-    pub(crate) fn limits(&self) -> MutexGuard<'_, Limits> {
+    pub(crate) fn limits(&self) -> MutexGuard<'_, RequestedLimits> {
         self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The error count and current error of one loop of the tiering worker.
 #[derive(Default)]
-pub(crate) struct Health {
+pub(crate) struct LoopHealth {
     pub(crate) errors: AtomicU64,
     current: watch::Sender<Option<String>>,
 }
 
-impl Health {
+impl LoopHealth {
     /// Records the errors of one iteration.
     pub(crate) fn record(&self, errors: impl IntoIterator<Item = String>) {
         let mut errors: Vec<_> = errors.into_iter().collect();

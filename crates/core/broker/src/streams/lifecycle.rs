@@ -7,7 +7,7 @@ use levada_engine::proto::{
     outcome,
 };
 use levada_engine::{proto, shard_config_of};
-use levada_router::{Change, RouteError, unexpected_outcome};
+use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{AccountId, PartitionId, Region, boxed};
 
 use super::reshard::{self, Resharding};
@@ -29,12 +29,12 @@ impl Broker {
         name: &str,
     ) -> Result<Option<Arc<Stream>>, RouteError> {
         self.router
-            .find_in_catalog(|| self.known_stream(account, region, name))
+            .find_in_catalog(|| self.find_local_stream(account, region, name))
             .await
     }
 
     /// Finds a stream by name in the local catalog.
-    pub fn known_stream(
+    pub fn find_local_stream(
         &self,
         account: AccountId,
         region: &Region,
@@ -88,7 +88,11 @@ impl Broker {
     /// Creates a stream whose shards have equal hash key ranges, [`SHARDS_PER_PARTITION`] per partition. The caller
     /// sets the row's names and settings. The stream is `CREATING` when this returns.
     #[boxed]
-    pub async fn create_stream(&self, mut row: StreamRow, shards: u32) -> Change<Arc<Stream>> {
+    pub async fn create_stream(
+        &self,
+        mut row: StreamRow,
+        shards: u32,
+    ) -> CatalogResult<Arc<Stream>> {
         let partitions = self
             .router
             .place_shards(shards.div_ceil(SHARDS_PER_PARTITION) as usize);
@@ -98,22 +102,26 @@ impl Broker {
 
     /// Replaces a stream's row if the stored version still equals `row.version`.
     #[boxed]
-    pub async fn change_stream(&self, row: StreamRow) -> Change<Arc<Stream>> {
+    pub async fn change_stream(&self, row: StreamRow) -> CatalogResult<Arc<Stream>> {
         let version = row.version;
         self.set_stream(row, version).await
     }
 
     /// Starts to split or merge shards. The stream is `UPDATING` until the change is finished.
     #[boxed]
-    pub async fn reshard(&self, stream: &Stream, step: Resharding) -> Change<Arc<Stream>> {
+    pub async fn reshard(&self, stream: &Stream, step: Resharding) -> CatalogResult<Arc<Stream>> {
         let partitions = self.router.place_shards(1);
-        let row = reshard::with_children(&stream.row, &[step], &partitions);
+        let row = reshard::with_child_shards(&stream.row, &[step], &partitions);
         self.change_stream(row).await
     }
 
     /// Starts to split and merge shards until there are `desired` open shards with equal hash key ranges.
     #[boxed]
-    pub async fn update_shard_count(&self, stream: &Stream, desired: u32) -> Change<Arc<Stream>> {
+    pub async fn update_shard_count(
+        &self,
+        stream: &Stream,
+        desired: u32,
+    ) -> CatalogResult<Arc<Stream>> {
         let mut row = stream.row.clone();
         row.desired_shards = desired;
         row.set_status(StreamStatus::Updating);
@@ -122,13 +130,17 @@ impl Broker {
 
     /// Starts to delete a stream. Its status is `DELETING` when this method returns.
     #[boxed]
-    pub async fn delete_stream(&self, stream: &Stream) -> Change<Arc<Stream>> {
+    pub async fn delete_stream(&self, stream: &Stream) -> CatalogResult<Arc<Stream>> {
         let mut row = stream.row.clone();
         row.set_status(StreamStatus::Deleting);
         self.change_stream(row).await
     }
 
-    pub(super) async fn set_stream(&self, row: StreamRow, if_version: u64) -> Change<Arc<Stream>> {
+    pub(super) async fn set_stream(
+        &self,
+        row: StreamRow,
+        if_version: u64,
+    ) -> CatalogResult<Arc<Stream>> {
         let set = SetStream {
             row: Some(row),
             if_version,
@@ -143,7 +155,7 @@ impl Broker {
     }
 
     /// Removes a stream's row. The leaders of its shards drop the records when they see the change in the catalog.
-    pub(super) async fn drop_stream(&self, stream: u64) -> Change<()> {
+    pub(super) async fn drop_stream(&self, stream: u64) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::DropStream(DropStream { stream }))
             .await
     }

@@ -26,7 +26,7 @@ pub use read::{ShardEnds, ShardRead};
 pub use reconciler::run_stream_reconciler;
 pub use reshard::Resharding;
 pub use watch::StreamWatch;
-pub use write::{Put, StreamRecord};
+pub use write::{RecordOutcome, StreamRecord};
 
 /// Registers the handlers of peer requests.
 pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
@@ -38,10 +38,10 @@ pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
         },
     );
     hooks.register_handler(method::SHARD_ENDS, state, |router, _, request| async move {
-        read::handle_ends(&router, request).await
+        read::handle_shard_ends(&router, request).await
     });
     hooks.register_handler(
-        method::SUBSCRIBE,
+        method::SHARD_SUBSCRIBED,
         state,
         |router, state, request| async move {
             subscribe::handle_request(&router, &state.streams.subscriptions, request)

@@ -15,10 +15,10 @@ use levada_types::limits::{
 };
 use tokio::time::Instant;
 
-use super::reshard::{Resharding, with_children};
+use super::reshard::{Resharding, with_child_shards};
 use crate::broker::Broker;
-use crate::catalog::Changes;
-use crate::model::{hash_of, is_open};
+use crate::catalog::CatalogChanges;
+use crate::model::{decode_hash_key, is_open};
 
 const DAY_MS: u64 = 86_400_000;
 /// Capacity is provisioned for this multiple of the load.
@@ -35,13 +35,13 @@ struct ShardLoad {
 
 impl ShardLoad {
     /// The load as a share of AWS's limits for a shard, in thousandths.
-    fn per_mille(self) -> u64 {
+    fn utilization_per_mille(self) -> u64 {
         let share = |rate: u64, limit: u64| rate.saturating_mul(1_000) / limit;
         share(self.bytes, SHARD_BYTES_PER_S).max(share(self.records, SHARD_RECORDS_PER_S))
     }
 
     fn is_hot(self) -> bool {
-        self.per_mille() * HEADROOM_FACTOR > 1_000
+        self.utilization_per_mille() * HEADROOM_FACTOR > 1_000
     }
 }
 
@@ -77,7 +77,7 @@ impl Autoscaler {
     }
 
     /// Time until the next measurement is due; zero before the first one.
-    pub(super) fn due_in(&self) -> Duration {
+    pub(super) fn next_measurement_in(&self) -> Duration {
         self.measured_at.map_or(Duration::ZERO, |at| {
             (at + self.window).saturating_duration_since(Instant::now())
         })
@@ -85,10 +85,14 @@ impl Autoscaler {
 
     /// Returns the updated rows of the on-demand streams that need resharding or have a new peak. If the measurement
     /// window has ended, measures all on-demand streams; otherwise checks only the changed ones.
-    pub(super) async fn evaluate(&mut self, broker: &Broker, changes: &Changes) -> Vec<StreamRow> {
-        let is_window_over = self.due_in().is_zero();
+    pub(super) async fn evaluate(
+        &mut self,
+        broker: &Broker,
+        changes: &CatalogChanges,
+    ) -> Vec<StreamRow> {
+        let is_window_over = self.next_measurement_in().is_zero();
         let changes = if is_window_over {
-            &Changes::All
+            &CatalogChanges::All
         } else {
             changes
         };
@@ -119,7 +123,7 @@ impl Autoscaler {
                         "scaling the shards of an on-demand stream"
                     );
                     let partitions = broker.router.place_shards(steps.len());
-                    return Some(with_children(&row, &steps, &partitions));
+                    return Some(with_child_shards(&row, &steps, &partitions));
                 }
                 let has_new_peaks = broker.router.catalog().read(|catalog| {
                     catalog
@@ -221,10 +225,11 @@ fn plan_resharding(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -
     let desired = required_shards(row) as usize;
     let rate_of = |shard: &ShardRow| rates.get(&shard.log).copied().unwrap_or_default();
     // Split hot shards first, then as many of the widest shards as are needed to reach the required count.
-    let width = |shard: &ShardRow| hash_of(&shard.last_hash) - hash_of(&shard.first_hash);
+    let width =
+        |shard: &ShardRow| decode_hash_key(&shard.last_hash) - decode_hash_key(&shard.first_hash);
     open.sort_by_key(|shard| {
         (
-            std::cmp::Reverse(rate_of(shard).per_mille()),
+            std::cmp::Reverse(rate_of(shard).utilization_per_mille()),
             std::cmp::Reverse(width(shard)),
             shard.number,
         )
@@ -236,8 +241,8 @@ fn plan_resharding(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -
     let missing = desired.saturating_sub(open.len()).max(hot).min(max);
     if missing > 0 {
         open[hot..].sort_by_key(|shard| (std::cmp::Reverse(width(shard)), shard.number));
-        let splits = open.iter().filter(|shard| width(shard) > 0).take(missing);
-        return splits
+        let to_split = open.iter().filter(|shard| width(shard) > 0).take(missing);
+        return to_split
             .map(|shard| Resharding::Split(shard.number, middle_hash_key(shard)))
             .collect();
     }
@@ -249,7 +254,7 @@ fn plan_resharding(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -
     if !has_full_history || open.len() < 2 * desired {
         return Vec::new();
     }
-    open.sort_by_key(|shard| hash_of(&shard.first_hash));
+    open.sort_by_key(|shard| decode_hash_key(&shard.first_hash));
     let pairs = open.chunks_exact(2).take(open.len() - desired);
     pairs
         .map(|pair| Resharding::Merge(pair[0].number, pair[1].number))
@@ -258,7 +263,10 @@ fn plan_resharding(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -
 
 /// The first hash key of the upper half of a shard's range.
 fn middle_hash_key(shard: &ShardRow) -> u128 {
-    let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
+    let (first, last) = (
+        decode_hash_key(&shard.first_hash),
+        decode_hash_key(&shard.last_hash),
+    );
     first + (last - first) / 2 + 1
 }
 
@@ -296,7 +304,7 @@ mod tests {
             .collect()
     }
 
-    fn splits(steps: &[Resharding]) -> Vec<u32> {
+    fn split_shards(steps: &[Resharding]) -> Vec<u32> {
         let split = |step: &Resharding| match step {
             Resharding::Split(number, _) => Some(*number),
             Resharding::Merge(..) => None,
@@ -317,22 +325,28 @@ mod tests {
                 records: 502,
             },
         )]);
-        assert_eq!(splits(&plan_resharding(&row, 0, &records)), [3]);
+        assert_eq!(split_shards(&plan_resharding(&row, 0, &records)), [3]);
     }
 
     #[test]
     fn shards_are_split_to_handle_twice_the_peak_rate_or_the_warm_throughput() {
         let mut row = with_peak(&stream(4), 7, &bytes(&[MIB, MIB, MIB / 2, MIB / 4])).unwrap();
         assert_eq!(required_shards(&row), 6);
-        assert_eq!(splits(&plan_resharding(&row, 7, &HashMap::new())), [0, 1]);
+        assert_eq!(
+            split_shards(&plan_resharding(&row, 7, &HashMap::new())),
+            [0, 1]
+        );
         row.warm_mib_per_s = 7;
         assert_eq!(
-            splits(&plan_resharding(&row, 7, &HashMap::new())),
+            split_shards(&plan_resharding(&row, 7, &HashMap::new())),
             [0, 1, 2]
         );
         // One iteration can at most double the shard count. The next one adds the rest.
         row.warm_mib_per_s = 30;
-        assert_eq!(splits(&plan_resharding(&row, 7, &HashMap::new())).len(), 4);
+        assert_eq!(
+            split_shards(&plan_resharding(&row, 7, &HashMap::new())).len(),
+            4
+        );
     }
 
     #[test]

@@ -121,7 +121,7 @@ impl Broker {
             })
         })?;
         let region = region.parse().ok()?;
-        let stream = self.known_stream(account.parse().ok()?, &region, &name)?;
+        let stream = self.find_local_stream(account.parse().ok()?, &region, &name)?;
         StreamQueue::find(stream, |row| row.queue == queue)
     }
 
@@ -168,7 +168,10 @@ impl Broker {
         let omitted = messages.iter_mut().filter(|message| is_omitted(message));
         let reads = omitted.map(|message| async move {
             let receipt = message.receipt;
-            match self.read_one(receipt.queue, receipt.position).await {
+            match self
+                .read_shard_record(receipt.queue, receipt.position)
+                .await
+            {
                 Err(error @ RouteError::TierUnreadable(_)) => return Some(error),
                 read => message.record = read.ok().flatten().unwrap_or_default(),
             }
@@ -187,7 +190,7 @@ impl Broker {
         }
     }
 
-    async fn read_one(
+    async fn read_shard_record(
         &self,
         log: QueueId,
         position: u64,
@@ -217,7 +220,7 @@ impl Broker {
                 receipts,
             })
         };
-        self.end_claims(queue, receipts, delete).await
+        self.propose_for_receipts(queue, receipts, delete).await
     }
 
     /// Makes dead letters receivable again; results are in the order of the receipts.
@@ -234,16 +237,16 @@ impl Broker {
                 receipts,
             })
         };
-        self.end_claims(queue, receipts, restore).await
+        self.propose_for_receipts(queue, receipts, restore).await
     }
 
-    async fn end_claims(
+    async fn propose_for_receipts(
         &self,
         queue: &StreamQueue,
         receipts: &[StreamReceipt],
         command: impl Fn(Vec<ReceiptRef>) -> command::Kind,
     ) -> Result<Vec<DeleteResult>, RouteError> {
-        let found = receipts.iter().map(|r| (partition_of(queue, r), *r));
+        let found = receipts.iter().map(|r| (receipt_partition(queue, r), *r));
         let groups = by_partition(found);
         let all = groups.iter().map(|(partition, receipts)| {
             let references = receipts
@@ -280,7 +283,7 @@ impl Broker {
     ) -> Result<Vec<VisibilityResult>, RouteError> {
         let found = changes
             .iter()
-            .map(|(r, ms)| (partition_of(queue, r), (*r, *ms)));
+            .map(|(r, ms)| (receipt_partition(queue, r), (*r, *ms)));
         let groups = by_partition(found);
         let all = groups.iter().map(|(partition, changes)| {
             let changes = changes
@@ -367,7 +370,7 @@ fn partition_set_of(stream: &Stream, id: QueueId) -> PartitionSet {
 
 /// The partition of a receipt's record. For an expired shard, it is the partition of the stream's first shard, which
 /// reports the record as not found.
-fn partition_of(queue: &StreamQueue, receipt: &StreamReceipt) -> PartitionId {
+fn receipt_partition(queue: &StreamQueue, receipt: &StreamReceipt) -> PartitionId {
     let shard = queue.stream.shard(receipt.shard);
     let shard = shard.or_else(|| queue.stream.shards().next());
     shard.map_or(PartitionId(u32::MAX), |shard| PartitionId(shard.partition))

@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RECORD_BYTES_MIN: usize = 32;
 /// How long a read waits for the object store. It is below the timeout of a request to the leader, so that the caller
 /// receives the store's error instead of a generic timeout.
-const TIER_TIMEOUT: Duration = Duration::from_secs(4);
+const OBJECT_READ_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Maximum number of shards whose first and last positions are queried concurrently. Each query may need a disk read.
 const CONCURRENT_QUERIES_MAX: usize = 64;
@@ -202,7 +202,7 @@ impl Broker {
             since: at.map(Timestamp::as_millis),
             newest: false,
         };
-        self.query_ends(shard, &request).await
+        self.query_shard_ends(shard, &request).await
     }
 
     /// The shard's first and last positions, and the arrival time of its last record.
@@ -212,7 +212,7 @@ impl Broker {
             since: None,
             newest: true,
         };
-        self.query_ends(shard, &request).await
+        self.query_shard_ends(shard, &request).await
     }
 
     /// Returns each of the stream's shards, ordered by number, with its first and last positions and its last arrival
@@ -229,7 +229,7 @@ impl Broker {
         inspected
     }
 
-    async fn query_ends(
+    async fn query_shard_ends(
         &self,
         shard: &ShardRow,
         request: &peer::ShardEndsRequest,
@@ -275,7 +275,7 @@ pub(super) async fn handle_read(
     let request = peer::ReadShardRequest::decode(peer_request.body).map_err(malformed)?;
     let group = readable_leader_group(router, peer_request.partition).await?;
     let log = QueueId(request.log);
-    if request.limited && !budgets.admit_call(log, group.now()) {
+    if request.limited && !budgets.try_count_read(log, group.now()) {
         let reply = peer::ReadShardReply {
             next: request.from,
             throttled: true,
@@ -316,7 +316,7 @@ pub(super) async fn handle_read(
 }
 
 /// Handles a request for the first and last positions of a shard that this node leads.
-pub(super) async fn handle_ends(
+pub(super) async fn handle_shard_ends(
     router: &Router,
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
@@ -326,7 +326,7 @@ pub(super) async fn handle_ends(
         .confirmed_leader_group(peer_request.partition)
         .await?;
     let records = router.records();
-    let view = group.read(|p| p.readable(log));
+    let view = group.read(|p| p.shard_or_archive(log));
     let (horizon, next) = view.map_or((1, 1), |view| (view.horizon, view.next));
     let bytes_written = view.map_or(0, |view| view.bytes_written);
     let since = match request.since {
@@ -337,9 +337,15 @@ pub(super) async fn handle_ends(
     };
     let newest = (request.newest && horizon < next).then(|| next - 1);
     let newest_at = match newest {
-        Some(newest) => record_at(records, &group, log, newest, Instant::now() + TIER_TIMEOUT)
-            .await
-            .unwrap_or_default(),
+        Some(newest) => record_at(
+            records,
+            &group,
+            log,
+            newest,
+            Instant::now() + OBJECT_READ_TIMEOUT,
+        )
+        .await
+        .unwrap_or_default(),
         None => None,
     };
     let newest_at = newest_at.map(|record| record.sent_at);
@@ -377,7 +383,7 @@ async fn read_local(
     records_max: usize,
     bytes_max: usize,
 ) -> Result<Option<ShardRead>, RouteError> {
-    let Some(view) = group.read(|p| p.readable(log)) else {
+    let Some(view) = group.read(|p| p.shard_or_archive(log)) else {
         return Ok(None);
     };
     let mut next = from.max(view.horizon);
@@ -404,7 +410,7 @@ async fn read_local(
                     let next_block = group.read(|p| p.block_after(block));
                     ahead = next_block.map(|block| reader.start_read(block_id(group.id(), block)));
                 }
-                let read = reader.block_from(group, this, next).await;
+                let read = reader.read_block_from(group, this, next).await;
                 if read.is_none() && group.read(|p| p.tiered_object(log, next).is_some()) {
                     // The block was tiered during the read.
                     continue;
@@ -414,7 +420,8 @@ async fn read_local(
             Some(LogSlice::Object(object)) => {
                 // Read ahead in proportion to the bytes that this call has already read.
                 let ahead_bytes = if records_max > 1 { 2 * bytes + 1 } else { 0 };
-                let deadline = *deadline.get_or_insert_with(|| Instant::now() + TIER_TIMEOUT);
+                let deadline =
+                    *deadline.get_or_insert_with(|| Instant::now() + OBJECT_READ_TIMEOUT);
                 match read_object(reader, group, object, (next, max), ahead_bytes, deadline).await {
                     Ok(Some(encoded)) => encoded,
                     Ok(None) => continue,
@@ -533,7 +540,7 @@ async fn first_position_since(
         // `at` is the start of an interval of the time index, so the index gives the exact position.
         return Ok(first);
     }
-    let deadline = Instant::now() + TIER_TIMEOUT;
+    let deadline = Instant::now() + OBJECT_READ_TIMEOUT;
     while first < upper {
         let middle = first + (upper - first) / 2;
         let record = record_at(records, group, log, middle, deadline).await?;

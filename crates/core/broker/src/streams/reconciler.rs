@@ -12,10 +12,10 @@ use levada_router::{RouteError, Router};
 use levada_types::{PartitionId, Timestamp, boxed};
 
 use super::on_demand::Autoscaler;
-use super::reshard::{steps_towards, with_children};
+use super::reshard::{next_splits_or_merges, with_child_shards};
 use crate::broker::Broker;
-use crate::catalog::Changes;
-use crate::state::metadata_quota::Admission;
+use crate::catalog::CatalogChanges;
+use crate::state::metadata_quota::QuotaMode;
 
 /// Interval between full scans, which find expired closed shards.
 const SCAN_INTERVAL: Duration = Duration::from_secs(30);
@@ -26,19 +26,19 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 #[boxed]
 pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
     // The metadata quota was checked when the resharding was requested, and must not keep it from finishing.
-    let finisher = broker.with_admission(Admission::Always);
+    let finisher = broker.with_quota_mode(QuotaMode::Exempt);
     let router = broker.router.clone();
-    let (mut feed, mut delay) = (broker.catalog_feed(), SCAN_INTERVAL);
+    let (mut feed, mut delay) = (broker.catalog_change_feed(), SCAN_INTERVAL);
     let mut autoscaler = Autoscaler::new(on_demand_window);
     loop {
-        let due_in = if broker.is_leader_of(PartitionId::CATALOG) {
-            autoscaler.due_in()
+        let next_measurement_in = if broker.is_leader_of(PartitionId::CATALOG) {
+            autoscaler.next_measurement_in()
         } else {
             SCAN_INTERVAL
         };
-        let changes = tokio::time::timeout(due_in, feed.next(delay)).await;
-        let changes = changes.unwrap_or(Changes::Rows(BTreeSet::new()));
-        if changes == Changes::All {
+        let changes = tokio::time::timeout(next_measurement_in, feed.next(delay)).await;
+        let changes = changes.unwrap_or(CatalogChanges::Rows(BTreeSet::new()));
+        if changes == CatalogChanges::All {
             delay = SCAN_INTERVAL;
         }
         if broker.is_leader_of(PartitionId::CATALOG) {
@@ -61,12 +61,12 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
 }
 
 /// The changed streams that have an unfinished update.
-fn streams_with_pending_work(router: &Router, changes: &Changes) -> Vec<StreamRow> {
+fn streams_with_pending_work(router: &Router, changes: &CatalogChanges) -> Vec<StreamRow> {
     let now_ms = router.catalog().group().now().as_millis();
     router.catalog().read(|catalog| {
         let rows = changes.streams(catalog).into_iter().filter(|row| {
             row.status() != StreamStatus::Active
-                || is_expired_feed(row)
+                || is_expired_change_feed(row)
                 || row.consumers.iter().any(|consumer| !consumer.active)
                 || row.queues.iter().any(has_pending_change)
                 || row
@@ -78,7 +78,7 @@ fn streams_with_pending_work(router: &Router, changes: &Changes) -> Vec<StreamRo
     })
 }
 
-fn is_expired_feed(row: &StreamRow) -> bool {
+fn is_expired_change_feed(row: &StreamRow) -> bool {
     row.is_closed_feed() && row.shards.is_empty()
 }
 
@@ -89,7 +89,7 @@ fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
 }
 
 async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
-    if row.status() == StreamStatus::Deleting || is_expired_feed(&row) {
+    if row.status() == StreamStatus::Deleting || is_expired_change_feed(&row) {
         // A rejection means that another node has already dropped the stream.
         return broker.drop_stream(row.stream).await.map(|_| ());
     }
@@ -97,7 +97,7 @@ async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), Rou
     let retention_hours = row.retention_hours;
     row.shards
         .retain(|shard| !has_expired(retention_hours, shard, now_ms));
-    if init_queue_starts(broker, &mut row, now_ms).await? {
+    if set_queue_start_positions(broker, &mut row, now_ms).await? {
         // The next iteration configures the shards from the stored row.
         return broker.change_stream(row).await.map(|_| ());
     }
@@ -121,7 +121,7 @@ fn has_pending_change(queue: &StreamQueueRow) -> bool {
 }
 
 /// Sets the start positions of new queues in the existing shards. Returns whether there were any new queues.
-async fn init_queue_starts(
+async fn set_queue_start_positions(
     broker: &Broker,
     row: &mut StreamRow,
     now_ms: u64,
@@ -219,14 +219,14 @@ async fn advance_resharding(broker: &Broker, mut row: StreamRow) -> Result<Strea
         .for_each(|shard| shard.pending = false);
     let steps = match row.desired_shards {
         0 => Vec::new(),
-        desired => steps_towards(&row, desired),
+        desired => next_splits_or_merges(&row, desired),
     };
     if steps.is_empty() {
         row.desired_shards = 0;
         row.set_status(StreamStatus::Active);
         return Ok(row);
     }
-    Ok(with_children(
+    Ok(with_child_shards(
         &row,
         &steps,
         &broker.router.place_shards(steps.len()),

@@ -2,7 +2,7 @@
 
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 
-use crate::model::{hash_of, is_open};
+use crate::model::{decode_hash_key, is_open};
 
 /// A split or a merge of shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ fn encode_hash_key(hash: u128) -> bytes::Bytes {
 /// Returns the stream's row with the status `UPDATING` and the child shards of these splits and merges. A child is put
 /// into its parent's partition, except that the second child of a split takes the next of `partitions`, if any is left.
 /// A split or merge that names no open shard is skipped; the caller has validated them.
-pub(super) fn with_children(
+pub(super) fn with_child_shards(
     row: &StreamRow,
     steps: &[Resharding],
     partitions: &[u32],
@@ -82,7 +82,10 @@ pub(super) fn with_children(
         match *step {
             Resharding::Split(number, at) => {
                 let Some(parent) = find(number) else { continue };
-                let (first, last) = (hash_of(&parent.first_hash), hash_of(&parent.last_hash));
+                let (first, last) = (
+                    decode_hash_key(&parent.first_hash),
+                    decode_hash_key(&parent.last_hash),
+                );
                 if first < at && at <= last {
                     let other = partitions.next().unwrap_or(parent.partition);
                     child(parent.partition, first, at - 1, parent, None);
@@ -93,8 +96,8 @@ pub(super) fn with_children(
                 let (Some(a), Some(b)) = (find(number), find(adjacent)) else {
                     continue;
                 };
-                let first = hash_of(&a.first_hash).min(hash_of(&b.first_hash));
-                let last = hash_of(&a.last_hash).max(hash_of(&b.last_hash));
+                let first = decode_hash_key(&a.first_hash).min(decode_hash_key(&b.first_hash));
+                let last = decode_hash_key(&a.last_hash).max(decode_hash_key(&b.last_hash));
                 child(a.partition, first, last, a, Some(b));
             }
         }
@@ -107,14 +110,17 @@ pub(super) fn with_children(
 /// The next splits or merges towards `desired` open shards with equal hash key ranges. First, every shard that crosses
 /// a target boundary is split once. When none does, adjacent shards within a target range are merged in pairs. The
 /// result is empty when the target is reached.
-pub(super) fn steps_towards(row: &StreamRow, desired: u32) -> Vec<Resharding> {
+pub(super) fn next_splits_or_merges(row: &StreamRow, desired: u32) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
-    open.sort_by_key(|shard| hash_of(&shard.first_hash));
+    open.sort_by_key(|shard| decode_hash_key(&shard.first_hash));
     let starts: Vec<u128> = (0..desired)
         .map(|number| first_hash_key(number, desired))
         .collect();
     let inside = |shard: &ShardRow| {
-        let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
+        let (first, last) = (
+            decode_hash_key(&shard.first_hash),
+            decode_hash_key(&shard.last_hash),
+        );
         let from = starts.partition_point(|start| *start <= first);
         let to = starts.partition_point(|start| *start <= last);
         starts[from..to].get((to - from) / 2).copied()
@@ -127,7 +133,7 @@ pub(super) fn steps_towards(row: &StreamRow, desired: u32) -> Vec<Resharding> {
         return splits;
     }
     let share_of = |shard: &ShardRow| {
-        let first = hash_of(&shard.first_hash);
+        let first = decode_hash_key(&shard.first_hash);
         starts.partition_point(|start| *start <= first)
     };
     open.chunk_by(|a, b| share_of(a) == share_of(b))
@@ -187,7 +193,12 @@ mod tests {
     fn ranges(row: &StreamRow) -> Vec<(u128, u128)> {
         let open = row.shards.iter().filter(|shard| is_open(shard));
         let mut ranges: Vec<_> = open
-            .map(|shard| (hash_of(&shard.first_hash), hash_of(&shard.last_hash)))
+            .map(|shard| {
+                (
+                    decode_hash_key(&shard.first_hash),
+                    decode_hash_key(&shard.last_hash),
+                )
+            })
             .collect();
         ranges.sort_unstable();
         ranges
@@ -214,14 +225,18 @@ mod tests {
 
     #[test]
     fn split_and_merge_record_parents_and_hash_ranges_of_children() {
-        let row = finish_resharding(with_children(&stream(1), &[Resharding::Split(0, 7)], &[5]));
+        let row = finish_resharding(with_child_shards(
+            &stream(1),
+            &[Resharding::Split(0, 7)],
+            &[5],
+        ));
         assert_eq!(ranges(&row), [(0, 6), (7, u128::MAX)]);
         assert_eq!(
             (row.shards[1].parent, row.shards[2].parent),
             (Some(0), Some(0))
         );
         assert_eq!((row.shards[1].partition, row.shards[2].partition), (1, 5));
-        let row = finish_resharding(with_children(&row, &[Resharding::Merge(2, 1)], &[]));
+        let row = finish_resharding(with_child_shards(&row, &[Resharding::Merge(2, 1)], &[]));
         assert_eq!(ranges(&row), [(0, u128::MAX)]);
         let merged = &row.shards[3];
         assert_eq!(
@@ -238,7 +253,7 @@ mod tests {
             Resharding::Split(0, 1 << 127),
             Resharding::Split(9, 5),
         ] {
-            assert_eq!(with_children(&row, &[step], &[]).shards.len(), 2);
+            assert_eq!(with_child_shards(&row, &[step], &[]).shards.len(), 2);
         }
     }
 
@@ -248,11 +263,11 @@ mod tests {
             let mut row = stream(from);
             let mut iterations = 0;
             loop {
-                let steps = steps_towards(&row, to);
+                let steps = next_splits_or_merges(&row, to);
                 if steps.is_empty() {
                     break;
                 }
-                row = finish_resharding(with_children(&row, &steps, &[]));
+                row = finish_resharding(with_child_shards(&row, &steps, &[]));
                 prop_assert!(covers_hash_range(&ranges(&row)));
                 iterations += 1;
                 prop_assert!(iterations < 20);

@@ -55,7 +55,13 @@ async fn is_rejected_by(router: &Router, node: NodeId, body: Bytes) -> bool {
         return false;
     };
     let reply = peer
-        .call(Class::Request, method::SUBSCRIBE, 0, body, PEER_TIMEOUT)
+        .call(
+            Class::Request,
+            method::SHARD_SUBSCRIBED,
+            0,
+            body,
+            PEER_TIMEOUT,
+        )
         .await;
     match reply.map(peer::SubscribeReply::decode) {
         Ok(Ok(reply)) => reply.too_soon,
@@ -80,6 +86,6 @@ pub(super) fn handle_request(
         consumer: request.consumer,
         shard: request.shard,
     };
-    let too_soon = subscriptions.rejects(&key, router.node(), peer_request.from);
+    let too_soon = subscriptions.rejects_remote(&key, router.node(), peer_request.from);
     Ok(peer::SubscribeReply { too_soon }.encode_to_vec().into())
 }

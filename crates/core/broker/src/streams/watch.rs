@@ -72,7 +72,7 @@ impl Broker {
         let stream = self.stream_by_id(id);
         let shards = stream.iter().flat_map(|stream| &stream.row.shards);
         let ends = shards.map(|shard| {
-            let mut end = self.local_end(shard).unwrap_or_default();
+            let mut end = self.local_shard_end(shard).unwrap_or_default();
             end.next = end.next.max(shard.end);
             end
         });
@@ -82,9 +82,11 @@ impl Broker {
         }
     }
 
-    fn local_end(&self, shard: &ShardRow) -> Option<ShardEnd> {
+    fn local_shard_end(&self, shard: &ShardRow) -> Option<ShardEnd> {
         let route = self.router.route(PartitionId(shard.partition))?;
-        let view = route.serving_group()?.read(|p| p.readable(log_id(shard)))?;
+        let view = route
+            .serving_group()?
+            .read(|p| p.shard_or_archive(log_id(shard)))?;
         Some(ShardEnd {
             next: view.next,
             bytes: view.bytes_written,
@@ -130,7 +132,7 @@ impl Broker {
         loop {
             let mut appended = std::pin::pin!(listener.wake_ups.notified());
             appended.as_mut().enable();
-            if let Some(end) = self.local_end(shard) {
+            if let Some(end) = self.local_shard_end(shard) {
                 publish(end);
                 let _ = timeout(REPLICA_CHECK_INTERVAL, appended).await;
                 continue;

@@ -30,7 +30,7 @@ type IndexedRecord = (usize, StreamRecord);
 
 /// The result of writing one record to a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Put {
+pub enum RecordOutcome {
     /// The record was stored.
     Stored {
         /// The shard's number.
@@ -58,10 +58,10 @@ impl Broker {
         &self,
         stream: &Arc<Stream>,
         records: Vec<StreamRecord>,
-    ) -> Result<Vec<Put>, RouteError> {
+    ) -> Result<Vec<RecordOutcome>, RouteError> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut stream = stream.clone();
-        let mut results = vec![Put::Failed; records.len()];
+        let mut results = vec![RecordOutcome::Failed; records.len()];
         let mut left: Vec<IndexedRecord> = records.into_iter().enumerate().collect();
         let mut failed = None;
         loop {
@@ -90,8 +90,8 @@ impl Broker {
                     Ok(outcome) => {
                         for ((index, _), position) in records.iter().zip(outcome.positions) {
                             results[*index] = match position {
-                                0 => Put::Throttled,
-                                position => Put::Stored {
+                                0 => RecordOutcome::Throttled,
+                                position => RecordOutcome::Stored {
                                     shard: shard.number,
                                     opened_at: shard.opened_at,
                                     epoch: shard.epoch(),
@@ -118,7 +118,7 @@ impl Broker {
             left = closed;
         }
         match failed {
-            Some(error) if results.iter().all(|put| *put == Put::Failed) => Err(error),
+            Some(error) if results.iter().all(|put| *put == RecordOutcome::Failed) => Err(error),
             _ => Ok(results),
         }
     }

@@ -15,7 +15,7 @@ use levada_engine::proto::{
     Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, MeasureBlobs, ReadChunk,
     TableRow, WriteBlobs, WriteBlobsOutcome, command, outcome,
 };
-use levada_router::{Change, RouteError, method};
+use levada_router::{CatalogResult, RouteError, method};
 use levada_types::{AccountId, PartitionId, QueueId, boxed};
 
 use crate::broker::Broker;
@@ -80,13 +80,13 @@ impl BlobStore {
 impl Broker {
     /// Whether every member supports blob stores. After an upgrade from a version without them, this takes an hour to
     /// become true.
-    pub fn has_blob_stores(&self) -> bool {
+    pub fn supports_blob_stores(&self) -> bool {
         self.format() >= BLOB_STORE_FORMAT
     }
 
     /// The store with this name, according to the local catalog.
     pub fn blob_store(&self, name: &str) -> Option<BlobStore> {
-        self.known_table(
+        self.find_local_table(
             AccountId::DEFAULT,
             &BLOB_STORE_REGION.parse().ok()?,
             &format!(":{name}"),
@@ -120,8 +120,8 @@ impl Broker {
         name: &str,
         owner: AccountId,
         attributes: BTreeMap<String, String>,
-    ) -> Change<BlobStore> {
-        if !self.has_blob_stores() {
+    ) -> CatalogResult<BlobStore> {
+        if !self.supports_blob_stores() {
             return Err(RouteError::Unavailable);
         }
         let row = TableRow {
@@ -141,7 +141,7 @@ impl Broker {
         &self,
         store: &BlobStore,
         attributes: BTreeMap<String, String>,
-    ) -> Change<BlobStore> {
+    ) -> CatalogResult<BlobStore> {
         let row = TableRow {
             tags: attributes,
             ..store.0.row.clone()
@@ -151,7 +151,7 @@ impl Broker {
 
     /// Deletes a store with its blobs, even if its attributes have changed.
     #[boxed]
-    pub async fn delete_blob_store(&self, store: &BlobStore) -> Change<()> {
+    pub async fn delete_blob_store(&self, store: &BlobStore) -> CatalogResult<()> {
         let mut table = Table::clone(&store.0);
         table.row.version = 0;
         self.drop_table(&table).await

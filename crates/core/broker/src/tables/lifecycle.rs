@@ -7,7 +7,7 @@ use levada_engine::proto::{
     self, DropTable, SetTable, TableRow, TableSizeReply, catalog, catalog_outcome, command,
 };
 use levada_engine::table_config_of;
-use levada_router::{Change, RouteError, unexpected_outcome};
+use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{AccountId, Region, boxed};
 
 use super::read;
@@ -37,11 +37,11 @@ impl Broker {
         name: &str,
     ) -> Result<Option<Arc<Table>>, RouteError> {
         self.router
-            .find_in_catalog(|| self.known_table(account, region, name))
+            .find_in_catalog(|| self.find_local_table(account, region, name))
             .await
     }
 
-    pub(crate) fn known_table(
+    pub(crate) fn find_local_table(
         &self,
         account: AccountId,
         region: &Region,
@@ -85,7 +85,7 @@ impl Broker {
     }
 
     /// Whether an account has at least `count` user tables in a region.
-    pub fn has_table_count(&self, account: AccountId, region: &Region, count: usize) -> bool {
+    pub fn has_at_least_tables(&self, account: AccountId, region: &Region, count: usize) -> bool {
         self.router.catalog().read(|catalog| {
             let rows =
                 catalog.tables_after(&account.to_string(), region.as_str(), None, usize::MAX);
@@ -96,7 +96,7 @@ impl Broker {
 
     /// Creates a table, which can be used as soon as this method returns.
     #[boxed]
-    pub async fn create_table(&self, mut row: TableRow) -> Change<Arc<Table>> {
+    pub async fn create_table(&self, mut row: TableRow) -> CatalogResult<Arc<Table>> {
         row.partition = self
             .router
             .place_shards(1)
@@ -108,12 +108,12 @@ impl Broker {
 
     /// Replaces a table's row if the stored version still equals `row.version`.
     #[boxed]
-    pub async fn change_table(&self, row: TableRow) -> Change<Arc<Table>> {
+    pub async fn change_table(&self, row: TableRow) -> CatalogResult<Arc<Table>> {
         let version = row.version;
         self.set_table(row, version).await
     }
 
-    async fn set_table(&self, row: TableRow, if_version: u64) -> Change<Arc<Table>> {
+    async fn set_table(&self, row: TableRow, if_version: u64) -> CatalogResult<Arc<Table>> {
         let adds_feed = row.feeds.iter().any(|feed| feed.stream == 0);
         let set = SetTable {
             row: Some(row),
@@ -138,7 +138,7 @@ impl Broker {
 
     /// Removes a table with its items, if the stored version still equals `table.row.version`.
     #[boxed]
-    pub async fn drop_table(&self, table: &Table) -> Change<()> {
+    pub async fn drop_table(&self, table: &Table) -> CatalogResult<()> {
         let drop = DropTable {
             table: table.row.table,
             if_version: table.row.version,

@@ -21,7 +21,7 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     loop {
         let mut results = Vec::new();
         for group in broker.router.local_groups() {
-            if group.is_leader() && state.is_verified.load(Relaxed) {
+            if group.is_leader() && state.is_store_verified.load(Relaxed) {
                 let now = group.now();
                 let due: Vec<_> =
                     group.read(|p| p.due_deletions(now).take(CONCURRENT_BATCHES_MAX).collect());

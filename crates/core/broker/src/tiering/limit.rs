@@ -88,7 +88,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
 }
 
 /// Records the limit on a shard's local bytes that a replica has requested.
-pub(super) fn handle(state: &State, request: PeerRequest) -> Result<Bytes, RemoteError> {
+pub(super) fn handle_request(state: &State, request: PeerRequest) -> Result<Bytes, RemoteError> {
     let limit = u64::decode(request.body).map_err(method::malformed)?;
     let (mut limits, now) = (state.limits(), Instant::now());
     limits.retain(|_, (_, at)| now - *at < LIMIT_TTL);

@@ -16,7 +16,7 @@ use crate::broker::Broker;
 
 /// The kind of the catalog value that stores the marker's key. The value is named after the cluster's ID, so a restored
 /// cluster writes its own marker.
-pub(super) const KIND: &str = "tiering-marker";
+pub(super) const MARKER_KIND: &str = "tiering-marker";
 const MARKER_CONTENT: &[u8] =
     b"This prefix holds stream data of a Levada cluster. Do not delete or modify its objects.\n";
 /// The interval at which the marker is read again after a successful check.
@@ -27,10 +27,10 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     let cluster = format!("{:016x}", broker.cluster());
     let mut is_probed = false;
     loop {
-        let marker = broker.value(KIND, &cluster);
+        let marker = broker.value(MARKER_KIND, &cluster);
         let result = match &marker {
-            Some((key, _)) => check(store, &String::from_utf8_lossy(key)).await,
-            None if has_data_to_tier(broker) => create(broker, store, &cluster).await,
+            Some((key, _)) => check_marker(store, &String::from_utf8_lossy(key)).await,
+            None if has_data_to_tier(broker) => create_marker(broker, store, &cluster).await,
             None if is_probed => Ok(()),
             None => {
                 let key = format!("{cluster}/probe-{}", broker.router.node());
@@ -40,10 +40,10 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
             }
         };
         is_probed = result.is_ok();
-        let is_verified = marker.is_some() && result.is_ok();
-        state.is_verified.store(is_verified, Relaxed);
+        let is_store_verified = marker.is_some() && result.is_ok();
+        state.is_store_verified.store(is_store_verified, Relaxed);
         state.checks.record(result.err());
-        sleep(if is_verified {
+        sleep(if is_store_verified {
             MARKER_CHECK_INTERVAL
         } else {
             POLL_INTERVAL
@@ -58,7 +58,7 @@ fn has_data_to_tier(broker: &Broker) -> bool {
     status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
 }
 
-async fn check(store: &dyn TierStore, key: &str) -> Result<(), String> {
+async fn check_marker(store: &dyn TierStore, key: &str) -> Result<(), String> {
     read(store, key).await.map_err(|error| match error.cause {
         StoreError::NotFound => format!(
             "{error}. The cluster's objects are in another bucket or prefix: correct tiering.url, or copy them here. \
@@ -68,7 +68,11 @@ async fn check(store: &dyn TierStore, key: &str) -> Result<(), String> {
     })
 }
 
-async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result<(), String> {
+async fn create_marker(
+    broker: &Broker,
+    store: &dyn TierStore,
+    cluster: &str,
+) -> Result<(), String> {
     let key = format!("{cluster}/marker-{}", broker.router.node());
     let unrecorded = |cause: &str| {
         format!("failed to record the tiered storage location in the catalog: {cause}")
@@ -79,15 +83,15 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
         .catch_up_catalog()
         .await
         .map_err(|error| unrecorded(&error.to_string()))?;
-    if broker.value(KIND, cluster).is_some() {
+    if broker.value(MARKER_KIND, cluster).is_some() {
         return Ok(());
     }
     check_existing_objects(broker, store, &key).await?;
-    write(store, &key)
+    write_marker_object(store, &key)
         .await
         .map_err(|error| error.to_string())?;
     let value = ValueWrite {
-        kind: KIND.to_owned(),
+        kind: MARKER_KIND.to_owned(),
         name: cluster.to_owned(),
         value: Some(key.clone().into()),
         if_version: Some(0),
@@ -98,7 +102,7 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
         Err(error) => return Err(unrecorded(&error.to_string())),
     }
     if broker
-        .value(KIND, cluster)
+        .value(MARKER_KIND, cluster)
         .is_some_and(|(winner, _)| winner != key)
     {
         super::delete::delete(store, &key)
@@ -132,17 +136,17 @@ async fn check_existing_objects(
     if keys.is_empty() {
         return Ok(());
     }
-    check(store, marker).await
+    check_marker(store, marker).await
 }
 
 /// Writes, reads and deletes a probe object, to test the store's settings and permissions before there is data to tier.
 async fn test_store_access(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
-    write(store, key).await?;
+    write_marker_object(store, key).await?;
     read(store, key).await?;
     super::delete::delete(store, key).await
 }
 
-async fn write(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
+async fn write_marker_object(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
     request(
         store,
         ("write", key),

@@ -40,13 +40,13 @@ pub async fn run_tiering(broker: Broker) {
 /// Registers the handlers of peer requests.
 pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
     hooks.register_handler(method::TIER_LIMIT, state, |_, state, request| async move {
-        limit::handle(&state.tiering, request)
+        limit::handle_request(&state.tiering, request)
     });
     hooks.register_handler(method::FIND_OBJECT, state, |router, _, request| {
-        scrub::handle_find(router, request)
+        scrub::handle_find_object(router, request)
     });
     hooks.register_handler(method::REPAIR_OBJECT, state, |router, state, request| {
-        reupload::handle(Broker::new(router, state), request)
+        reupload::handle_request(Broker::new(router, state), request)
     });
     hooks.register_handler(method::TIER_STATUS, state, |router, state, _| async move {
         let status = Broker::new(router, state).tiering_status();

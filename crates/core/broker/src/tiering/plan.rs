@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 /// The target size of a tiered object. Blocks are added to an object until it reaches this size.
-pub(super) const OBJECT_BYTES: u64 = 16 << 20;
+pub(super) const OBJECT_TARGET_BYTES: u64 = 16 << 20;
 /// Maximum number of blocks in one object. Blocks have about 256 KiB or more, so this many always reach
-/// [`OBJECT_BYTES`].
+/// [`OBJECT_TARGET_BYTES`].
 pub(super) const OBJECT_BLOCKS_MAX: usize = 128;
 /// How long blocks that are old enough to upload wait for more blocks to fill an object.
 const FILL_WAIT_MAX: Duration = Duration::from_secs(3_600);
@@ -44,7 +44,7 @@ pub(super) fn blocks_to_upload(
     {
         count += 1;
         bytes += block.bytes;
-        if bytes >= OBJECT_BYTES {
+        if bytes >= OBJECT_TARGET_BYTES {
             return count;
         }
     }
@@ -74,7 +74,7 @@ mod tests {
         let count = |ages_min: &[u64], is_over_limit| {
             let block = |age: &u64| Block {
                 first: 0,
-                bytes: OBJECT_BYTES / 3 + 1,
+                bytes: OBJECT_TARGET_BYTES / 3 + 1,
                 age: Duration::from_secs(age * 60),
             };
             let blocks: Vec<_> = ages_min.iter().map(block).collect();

@@ -34,7 +34,10 @@ pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &Tie
 }
 
 /// Handles a request to repair an object. Responds with `false` if no replica has the object's blocks.
-pub(super) async fn handle(broker: Broker, request: PeerRequest) -> Result<Bytes, RemoteError> {
+pub(super) async fn handle_request(
+    broker: Broker,
+    request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
     let failed = |reason: String| RemoteError::new(method::TIER_UNREADABLE, reason);
     let object = TieredObject::decode(request.body).map_err(method::malformed)?;
     let group = broker
@@ -82,8 +85,8 @@ async fn reupload(broker: &Broker, group: &Group, object: TieredObject) -> Resul
     if rebuilt != object {
         return Ok(false);
     }
-    let is_verified = broker.state.tiering.is_verified.load(Relaxed);
-    let options = reader.tier.options.as_ref().filter(|_| is_verified);
+    let is_store_verified = broker.state.tiering.is_store_verified.load(Relaxed);
+    let options = reader.tier.options.as_ref().filter(|_| is_store_verified);
     let store = &*options
         .ok_or("the partition's leader cannot use tiered storage")?
         .store;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use levada_types::LogId;
 use tokio::time::Instant;
 
-use super::plan::OBJECT_BYTES;
+use super::plan::OBJECT_TARGET_BYTES;
 use super::timing::{POLL_INTERVAL, RETRY_DELAY};
 
 #[derive(Default)]
-pub(super) struct Schedule {
+pub(super) struct UploadSchedule {
     /// Shards whose upload is queued or in flight.
     active: BTreeSet<LogId>,
     paused_until: BTreeMap<LogId, Instant>,
@@ -17,7 +17,7 @@ pub(super) struct Schedule {
     errors: BTreeMap<LogId, String>,
 }
 
-impl Schedule {
+impl UploadSchedule {
     pub(super) fn is_ready(&self, log: LogId, now: Instant) -> bool {
         !self.active.contains(&log) && self.paused_until.get(&log).is_none_or(|at| *at <= now)
     }
@@ -32,7 +32,7 @@ impl Schedule {
         self.active.remove(&log);
         self.errors.remove(&log);
         let delay = match result {
-            Ok(bytes) if bytes >= OBJECT_BYTES / 2 => return,
+            Ok(bytes) if bytes >= OBJECT_TARGET_BYTES / 2 => return,
             Ok(_) => POLL_INTERVAL,
             Err(error) => {
                 self.errors.insert(log, error);
@@ -62,12 +62,12 @@ mod tests {
 
     #[test]
     fn next_upload_is_delayed_after_a_small_or_failed_upload() {
-        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let (mut schedule, now) = (UploadSchedule::default(), Instant::now());
         let logs = [0, 1, 2, 3].map(QueueId);
         for log in logs {
             schedule.start(log);
         }
-        schedule.finish(logs[0], Ok(OBJECT_BYTES), now);
+        schedule.finish(logs[0], Ok(OBJECT_TARGET_BYTES), now);
         schedule.finish(logs[1], Ok(1), now);
         schedule.finish(logs[2], Err("denied".to_owned()), now);
         let ready = |at: Instant| logs.map(|log| schedule.is_ready(log, at));
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn upload_error_is_reported_while_its_shard_is_retried() {
-        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let (mut schedule, now) = (UploadSchedule::default(), Instant::now());
         let (failing, later) = (QueueId(1), now + RETRY_DELAY);
         schedule.finish(failing, Err("denied".to_owned()), now);
         schedule.finish(QueueId(2), Ok(1), now);

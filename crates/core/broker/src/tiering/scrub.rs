@@ -18,16 +18,16 @@ use tokio::time::sleep;
 use super::timing::RETRY_DELAY;
 use super::{marker, reupload};
 use crate::broker::Broker;
-use crate::scrub::{ScrubSchedule, Target, run};
-use crate::state::scrub::progress::Item;
+use crate::scrub::{ScrubSchedule, ScrubTarget, run};
+use crate::state::scrub::progress::ScrubItem;
 
 /// The error while the cluster's marker object is unreadable. Objects are not checked then, because a missing one may
 /// only mean that the node has the wrong bucket.
-const STORE_UNVERIFIED: &str = "tiered storage is unavailable; run `levada tiering status`";
+const STORE_UNVERIFIED_ERROR: &str = "tiered storage is unavailable; run `levada tiering status`";
 
 /// A request for a partition's first object at or after a position of a shard.
 #[derive(Message)]
-struct FindRequest {
+struct FindObjectRequest {
     #[prost(uint64, tag = "1")]
     log: u64,
     #[prost(uint64, tag = "2")]
@@ -35,7 +35,7 @@ struct FindRequest {
 }
 
 #[derive(Message)]
-struct FindResponse {
+struct FindObjectResponse {
     #[prost(message, optional, tag = "1")]
     object: Option<TieredObject>,
     /// The position that follows the newest tiered object of the shard that `object` belongs to.
@@ -43,18 +43,18 @@ struct FindResponse {
     tiered_end: u64,
 }
 
-pub(super) async fn handle_find(
+pub(super) async fn handle_find_object(
     router: Router,
     request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let from = FindRequest::decode(request.body).map_err(method::malformed)?;
+    let from = FindObjectRequest::decode(request.body).map_err(method::malformed)?;
     let group = router.confirmed_leader_group(request.partition).await?;
     let response = group.read(|p| {
         let is_before = |o: &TieredObject| (o.log, o.first) < (from.log, from.first);
         let mut objects = p.tiered_objects().skip_while(is_before);
         let object = objects.next()?;
         let newest = objects.take_while(|o| o.log == object.log).last();
-        Some(FindResponse {
+        Some(FindObjectResponse {
             object: Some(object),
             tiered_end: newest.unwrap_or(object).last + 1,
         })
@@ -69,7 +69,7 @@ pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
         return;
     }
     broker.state.scrub.is_tiered_enabled.store(true, Relaxed);
-    broker.wait_created().await;
+    broker.wait_cluster_created().await;
     let catalog = broker.router.catalog().group();
     loop {
         let leader = catalog.leader();
@@ -82,20 +82,20 @@ pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
 }
 
 async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
-    while broker.catch_up_catalog().await.is_err() || !broker.has_values() {
+    while broker.catch_up_catalog().await.is_err() || !broker.supports_values() {
         sleep(RETRY_DELAY).await;
     }
-    let objects = Objects {
+    let objects = TieredTarget {
         broker,
         name: format!("{:016x}/scrub", broker.cluster()),
         shard_end: None,
     };
-    let stored = broker.value(marker::KIND, &objects.name);
+    let stored = broker.value(marker::MARKER_KIND, &objects.name);
     let (shared, stored) = (&broker.state.scrub.tiered, stored.map(|(value, _)| value));
     run(broker, shared, schedule, objects, stored).await;
 }
 
-struct Objects<'a> {
+struct TieredTarget<'a> {
     broker: &'a Broker,
     /// The name of the catalog value that stores the progress. It contains the cluster's ID, so that a restored cluster
     /// starts a new pass.
@@ -105,9 +105,14 @@ struct Objects<'a> {
     shard_end: Option<(u64, u64)>,
 }
 
-impl Objects<'_> {
-    async fn find(&self, partition: u32, log: u64, first: u64) -> Result<FindResponse, String> {
-        let (partition, request) = (PartitionId(partition), FindRequest { log, first });
+impl TieredTarget<'_> {
+    async fn find_object(
+        &self,
+        partition: u32,
+        log: u64,
+        first: u64,
+    ) -> Result<FindObjectResponse, String> {
+        let (partition, request) = (PartitionId(partition), FindObjectRequest { log, first });
         let router = &self.broker.router;
         let response = router.query_leader(partition, method::FIND_OBJECT, &request);
         response.await.map_err(|error| {
@@ -116,8 +121,8 @@ impl Objects<'_> {
     }
 
     /// Looks up an item's object. Returns `None` if it has expired, or its stream was deleted.
-    async fn resolve(&self, item: Item) -> Result<Option<TieredObject>, String> {
-        let Item::Object {
+    async fn object_for_item(&self, item: ScrubItem) -> Result<Option<TieredObject>, String> {
+        let ScrubItem::Object {
             partition,
             log,
             first,
@@ -125,13 +130,15 @@ impl Objects<'_> {
         else {
             return Ok(None);
         };
-        let found = self.find(partition, log, first).await?.object;
+        let found = self.find_object(partition, log, first).await?.object;
         Ok(found.filter(|object| (object.log, object.first) == (log, first)))
     }
 
     fn check_store(&self) -> Result<(), String> {
-        let is_verified = self.broker.state.tiering.is_verified.load(Relaxed);
-        is_verified.then_some(()).ok_or(STORE_UNVERIFIED.to_owned())
+        let is_store_verified = self.broker.state.tiering.is_store_verified.load(Relaxed);
+        is_store_verified
+            .then_some(())
+            .ok_or(STORE_UNVERIFIED_ERROR.to_owned())
     }
 
     /// Downloads an object. Returns `Some` with the error if the object is missing or corrupt.
@@ -146,7 +153,7 @@ impl Objects<'_> {
         }
     }
 
-    async fn scrub(&self, item: Item, object: &TieredObject) -> Result<Verdict, String> {
+    async fn scrub(&self, item: ScrubItem, object: &TieredObject) -> Result<Verdict, String> {
         // A second download rules out corruption in transit.
         if self.download(object).await?.is_none() {
             return Ok(Verdict::Intact);
@@ -155,28 +162,28 @@ impl Objects<'_> {
             return Ok(Verdict::Intact);
         };
         let verdict = reupload::request(self.broker, object, &damage).await;
-        Ok(match self.resolve(item).await? {
+        Ok(match self.object_for_item(item).await? {
             Some(_) => verdict,
             None => Verdict::Intact,
         })
     }
 }
 
-impl Target for Objects<'_> {
+impl ScrubTarget for TieredTarget<'_> {
     // Retries are infrequent, because each downloads the object, which may cost money.
-    const RETRY_MAX: Duration = Duration::from_secs(180);
+    const RETRY_DELAY_MAX: Duration = Duration::from_secs(180);
     // Progress is stored infrequently, because every change of the catalog wakes tasks on all nodes.
-    const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+    const PROGRESS_SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
     async fn total_bytes(&self) -> u64 {
-        let members = self.broker.tiering_of_members().await.into_iter();
+        let members = self.broker.members_tiering_status().await.into_iter();
         let statuses = members.filter_map(|(_, status)| status);
         statuses.map(|status| status.object_bytes).sum()
     }
 
-    async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String> {
+    async fn next(&mut self, cursor: Option<ScrubItem>) -> Result<Option<ScrubItem>, String> {
         let (mut partition, mut log, mut first) = match cursor {
-            Some(Item::Object {
+            Some(ScrubItem::Object {
                 partition,
                 log,
                 first,
@@ -184,7 +191,7 @@ impl Target for Objects<'_> {
             _ => (1, 0, 0),
         };
         while self.broker.router.route(PartitionId(partition)).is_some() {
-            let found = self.find(partition, log, first).await?;
+            let found = self.find_object(partition, log, first).await?;
             let Some(object) = found.object else {
                 (partition, log, first) = (partition + 1, 0, 0);
                 continue;
@@ -194,7 +201,7 @@ impl Target for Objects<'_> {
             if object.first < end {
                 self.check_store()?;
                 let (log, first) = (object.log, object.first);
-                return Ok(Some(Item::Object {
+                return Ok(Some(ScrubItem::Object {
                     partition,
                     log,
                     first,
@@ -206,8 +213,8 @@ impl Target for Objects<'_> {
         Ok(None)
     }
 
-    async fn check(&mut self, item: Item, _is_retry: bool) -> (Verdict, u64) {
-        match self.resolve(item).await {
+    async fn check(&mut self, item: ScrubItem, _is_retry: bool) -> (Verdict, u64) {
+        match self.object_for_item(item).await {
             Ok(Some(object)) => {
                 let verdict = self.scrub(item, &object).await;
                 (
@@ -220,9 +227,9 @@ impl Target for Objects<'_> {
         }
     }
 
-    async fn save(&self, progress: Bytes) -> Result<(), String> {
+    async fn save_progress(&self, progress: Bytes) -> Result<(), String> {
         let value = ValueWrite {
-            kind: marker::KIND.to_owned(),
+            kind: marker::MARKER_KIND.to_owned(),
             name: self.name.clone(),
             value: Some(progress),
             if_version: None,

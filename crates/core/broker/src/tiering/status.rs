@@ -112,12 +112,13 @@ impl Broker {
 
     /// The state of tiered storage on every member; `None` for one that is unreachable or runs an older version.
     #[boxed]
-    pub async fn tiering_of_members(&self) -> Vec<(NodeId, Option<TieringStatus>)> {
+    pub async fn members_tiering_status(&self) -> Vec<(NodeId, Option<TieringStatus>)> {
         let nodes = self.router.members().all().into_keys();
-        join_all(nodes.map(|node| async move { (node, self.tiering_of(node).await) })).await
+        join_all(nodes.map(|node| async move { (node, self.member_tiering_status(node).await) }))
+            .await
     }
 
-    async fn tiering_of(&self, node: NodeId) -> Option<TieringStatus> {
+    async fn member_tiering_status(&self, node: NodeId) -> Option<TieringStatus> {
         if node == self.router.node() {
             return Some(self.tiering_status());
         }

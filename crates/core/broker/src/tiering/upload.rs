@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::delete::delete;
 use super::limit::{self, LocalShard};
-use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_BYTES};
-use super::schedule::Schedule;
+use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_TARGET_BYTES};
+use super::schedule::UploadSchedule;
 use super::timing::POLL_INTERVAL;
 use crate::broker::Broker;
 
@@ -33,12 +33,12 @@ const QUEUED_UPLOADS_MAX: usize = 24;
 /// Starts an upload whenever a slot is free, so a request that hangs occupies only its own slot.
 pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     let state = &broker.state.tiering;
-    let mut schedule = Schedule::default();
+    let mut schedule = UploadSchedule::default();
     let mut queued: VecDeque<Upload<'_>> = VecDeque::new();
     let mut in_flight = FuturesUnordered::new();
     let mut slots = CONCURRENT_UPLOADS_MAX;
     loop {
-        if queued.is_empty() && in_flight.len() < slots && state.is_verified.load(Relaxed) {
+        if queued.is_empty() && in_flight.len() < slots && state.is_store_verified.load(Relaxed) {
             queued = plan_uploads(broker, options, &mut schedule);
         }
         while in_flight.len() < slots
@@ -78,7 +78,7 @@ fn next_concurrency_limit(slots: usize, elapsed: Duration, has_uploaded: bool) -
 fn plan_uploads<'a>(
     broker: &'a Broker,
     options: &'a TierOptions,
-    schedule: &mut Schedule,
+    schedule: &mut UploadSchedule,
 ) -> VecDeque<Upload<'a>> {
     let now = Instant::now();
     let mut shards = limit::local_shards(broker, options);
@@ -169,7 +169,7 @@ impl<'a> Upload<'a> {
     /// Returns the object's size, or 0 if the upload has become unnecessary.
     async fn run(self) -> Result<u64, String> {
         let (group, log, store) = (&self.shard.group, self.shard.log, &*self.options.store);
-        if !self.broker.state.tiering.is_verified.load(Relaxed) || !group.is_leader() {
+        if !self.broker.state.tiering.is_store_verified.load(Relaxed) || !group.is_leader() {
             return Ok(0);
         }
         let Some(records) = self.read_blocks().await? else {
@@ -224,7 +224,7 @@ impl<'a> Upload<'a> {
                 break;
             }
             let read = reader.start_read(block_id(group.id(), BlockRef { queue: log, first }));
-            match reader.block_from(group, read, first).await {
+            match reader.read_block_from(group, read, first).await {
                 Some(block) if !block.is_empty() => {
                     bytes += block.iter().map(|record| record.len() as u64).sum::<u64>();
                     records.extend(block);
@@ -238,7 +238,7 @@ impl<'a> Upload<'a> {
             }
             // Check the size again, because the plan did not know the size of blocks that had to be fetched from a
             // peer.
-            if bytes >= OBJECT_BYTES {
+            if bytes >= OBJECT_TARGET_BYTES {
                 break;
             }
         }

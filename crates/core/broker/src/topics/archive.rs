@@ -24,7 +24,7 @@ pub struct ReplayWatch {
 }
 
 impl ReplayWatch {
-    /// Marks all changes up to now as seen. Call this method before [`Broker::replays_due`].
+    /// Marks all changes up to now as seen. Call this method before [`Broker::unfinished_replays`].
     pub fn mark_seen(&mut self) {
         self.catalog.mark_unchanged();
         self.leadership.mark_unchanged();
@@ -111,7 +111,7 @@ impl Broker {
     /// The number of items in the outbox of the archive's partition, if this node leads it.
     pub fn archive_outbox_len(&self, topic: &Topic) -> Option<usize> {
         let group = self.archive_leader_group(topic)?;
-        Some(group.read(|p| p.outbox_waiting()))
+        Some(group.read(|p| p.outbox_item_count()))
     }
 
     /// Whether a topic archives published messages.
@@ -119,7 +119,7 @@ impl Broker {
         topic_config_of(&topic.row).retention_ms > 0
     }
 
-    /// Watches for changes in the result of [`Broker::replays_due`].
+    /// Watches for changes in the result of [`Broker::unfinished_replays`].
     pub fn watch_replays(&self) -> ReplayWatch {
         ReplayWatch {
             catalog: self.router.catalog_changes(),
@@ -128,10 +128,10 @@ impl Broker {
     }
 
     /// The subscriptions whose latest replay is unfinished and must run on this node, ordered by ID.
-    pub fn replays_due(&self) -> Vec<Arc<Row>> {
+    pub fn unfinished_replays(&self) -> Vec<Arc<Row>> {
         let rows: Vec<Arc<Row>> = self.router.catalog().read(|catalog| {
             let confirmed = catalog
-                .subscriptions_replayed()
+                .subscriptions_with_replay()
                 .filter(|row| row.is_confirmed());
             confirmed.cloned().collect()
         });

@@ -32,7 +32,7 @@ pub struct PendingFanOut {
 
 impl PendingFanOut {
     /// Whether the message has not been sent to any subscription yet.
-    pub const fn is_at_start(&self) -> bool {
+    pub const fn is_at_first_page(&self) -> bool {
         self.progress.after == 0
     }
 
@@ -52,15 +52,15 @@ pub struct FanOutPage {
 impl Broker {
     /// Whether a topic may deliver a message later, in a fan-out or through a subscription's backlog. A FIFO topic may
     /// not, because both reorder messages.
-    pub fn can_defer(&self, topic: &Topic) -> bool {
+    pub fn can_defer_delivery(&self, topic: &Topic) -> bool {
         !topic.is_fifo() && self.format() >= FAN_OUT_FORMAT
     }
 
     /// The number of a topic's subscriptions that get every message.
-    pub fn unfiltered_subscriptions(&self, topic: u64) -> usize {
+    pub fn unfiltered_subscription_count(&self, topic: u64) -> usize {
         self.router
             .catalog()
-            .read(|catalog| catalog.unfiltered_subscriptions(topic))
+            .read(|catalog| catalog.unfiltered_subscription_count(topic))
     }
 
     /// Atomically stores each message's first encoding, for all subscriptions that exist now. With `is_once`, a single
@@ -196,7 +196,7 @@ impl Broker {
             message: Some(self.published_message(pending.partition, message)),
         });
         let outcome = self
-            .publish_at(pending.topic, pending.partition, command.into())
+            .propose_publish(pending.topic, pending.partition, command.into())
             .await?;
         Ok(outcome.status() == PublishStatus::Done)
     }

@@ -11,7 +11,7 @@ use levada_engine::proto::{
     catalog_outcome, command, outcome,
 };
 use levada_engine::{Catalog, FAN_OUT_FORMAT, topic_config_of};
-use levada_router::{Change, RouteError, unexpected_outcome};
+use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{PartitionId, boxed};
 
 use crate::broker::Broker;
@@ -29,7 +29,7 @@ pub struct Subscribed {
 impl Broker {
     /// Creates a topic. The caller sets the row's names, attributes and tags.
     #[boxed]
-    pub async fn create_topic(&self, mut row: TopicRow) -> Change<Arc<Topic>> {
+    pub async fn create_topic(&self, mut row: TopicRow) -> CatalogResult<Arc<Topic>> {
         let fifo = row.name.ends_with(".fifo");
         row.partitions = self.router.place_queue(&row.name, fifo);
         let topic = match self.write_topic(row, 0).await? {
@@ -47,7 +47,7 @@ impl Broker {
 
     /// Replaces a topic's attributes and tags if the stored version still equals `row.version`.
     #[boxed]
-    pub async fn set_topic(&self, row: TopicRow) -> Change<Arc<Topic>> {
+    pub async fn set_topic(&self, row: TopicRow) -> CatalogResult<Arc<Topic>> {
         let version = row.version;
         let changed = self.write_topic(row, version).await?;
         if let Ok(topic) = &changed {
@@ -56,7 +56,7 @@ impl Broker {
         Ok(changed)
     }
 
-    async fn write_topic(&self, row: TopicRow, if_version: u64) -> Change<Arc<Topic>> {
+    async fn write_topic(&self, row: TopicRow, if_version: u64) -> CatalogResult<Arc<Topic>> {
         let set = SetTopic {
             row: Some(row),
             if_version,
@@ -73,7 +73,7 @@ impl Broker {
     /// Deletes a topic regardless of its version. Up to 1,000 subscriptions are deleted with it, and the reconciler
     /// deletes the rest.
     #[boxed]
-    pub async fn delete_topic(&self, topic: &Topic) -> Change<()> {
+    pub async fn delete_topic(&self, topic: &Topic) -> CatalogResult<()> {
         let dropped = self.drop_topic(topic.row.topic).await?;
         if dropped.is_ok() {
             // Drop the topic from its partitions immediately, so that a node with a stale catalog can no longer
@@ -88,7 +88,7 @@ impl Broker {
         Ok(dropped)
     }
 
-    pub(super) async fn drop_topic(&self, topic: u64) -> Change<()> {
+    pub(super) async fn drop_topic(&self, topic: u64) -> CatalogResult<()> {
         let drop = DropTopic {
             topic,
             if_version: 0,
@@ -108,7 +108,7 @@ impl Broker {
         &self,
         mut row: SubscriptionRow,
         delivery: Option<BTreeMap<String, String>>,
-    ) -> Change<Subscribed> {
+    ) -> CatalogResult<Subscribed> {
         row.version = 0;
         self.set_subscription(row, delivery).await
     }
@@ -123,7 +123,7 @@ impl Broker {
         &self,
         row: SubscriptionRow,
         delivery: Option<BTreeMap<String, String>>,
-    ) -> Change<Subscribed> {
+    ) -> CatalogResult<Subscribed> {
         let delivery = delivery.map(|attributes| {
             if self.format() >= FAN_OUT_FORMAT && attributes == Catalog::implicit_attributes() {
                 return DeliveryQueue {
@@ -160,7 +160,7 @@ impl Broker {
     /// # Errors
     /// A topic partition could not be updated, so the subscription may receive messages a little longer.
     #[boxed]
-    pub async fn unsubscribe(&self, topic: u64, number: u64, if_version: u64) -> Change<()> {
+    pub async fn unsubscribe(&self, topic: u64, number: u64, if_version: u64) -> CatalogResult<()> {
         let drop = DropSubscription {
             subscription: number,
             if_version,

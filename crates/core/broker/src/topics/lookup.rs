@@ -21,12 +21,12 @@ impl Broker {
         name: &str,
     ) -> Result<Option<Arc<Topic>>, RouteError> {
         self.router
-            .find_in_catalog(|| self.known_topic(account, region, name))
+            .find_in_catalog(|| self.find_local_topic(account, region, name))
             .await
     }
 
     /// Finds a topic by name in the local catalog.
-    pub fn known_topic(
+    pub fn find_local_topic(
         &self,
         account: AccountId,
         region: &Region,
@@ -88,7 +88,8 @@ impl Broker {
     /// Finds a subscription by ID. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_subscription(&self, number: u64) -> Result<Option<Arc<Row>>, RouteError> {
-        self.find_row(|catalog| catalog.subscription(number)).await
+        self.find_subscription_row(|catalog| catalog.subscription(number))
+            .await
     }
 
     /// Like [`Self::find_subscription`], by the token of a pending confirmation.
@@ -97,23 +98,23 @@ impl Broker {
         &self,
         token: &[u8; 16],
     ) -> Result<Option<Arc<Row>>, RouteError> {
-        self.find_row(|catalog| catalog.subscription_by_token(token))
+        self.find_subscription_row(|catalog| catalog.subscription_by_token(token))
             .await
     }
 
     /// Like [`Self::find_subscription`], by topic, protocol and endpoint.
     #[boxed]
-    pub async fn find_subscription_of(
+    pub async fn find_subscription_by_endpoint(
         &self,
         topic: u64,
         protocol: &str,
         endpoint: &str,
     ) -> Result<Option<Arc<Row>>, RouteError> {
-        self.find_row(|catalog| catalog.subscription_of(topic, protocol, endpoint))
+        self.find_subscription_row(|catalog| catalog.subscription_of(topic, protocol, endpoint))
             .await
     }
 
-    async fn find_row(
+    async fn find_subscription_row(
         &self,
         find: impl for<'a> Fn(&'a levada_engine::Catalog) -> Option<&'a Arc<Row>> + Sync,
     ) -> Result<Option<Arc<Row>>, RouteError> {

@@ -169,7 +169,9 @@ impl Broker {
         if command.size() > COMMAND_BYTES_MAX {
             return Err(PublishError::TooLarge);
         }
-        let done = self.publish_at(topic.row.topic, partition, command).await?;
+        let done = self
+            .propose_publish(topic.row.topic, partition, command)
+            .await?;
         match done.status() {
             PublishStatus::Done => Ok(done.published),
             PublishStatus::Full => Err(PublishError::Full),
@@ -278,7 +280,7 @@ impl Broker {
         }
     }
 
-    pub(super) async fn publish_at(
+    pub(super) async fn propose_publish(
         &self,
         topic: u64,
         partition: PartitionId,

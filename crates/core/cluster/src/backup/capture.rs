@@ -14,7 +14,7 @@ use crate::operations::OperationError;
 
 /// A partition snapshot that was opened for a backup.
 #[derive(Clone, Debug)]
-pub struct Opened {
+pub struct OpenedSnapshot {
     /// The session ID for subsequent requests.
     pub session: u32,
     /// The index of the last log entry that the snapshot contains.
@@ -48,7 +48,7 @@ impl Capture {
         cut: Option<u64>,
     ) -> Result<Self, OperationError> {
         if let Some(cut) = cut {
-            let (point, outage) = cluster.state.cuts.take_point(cut, group.id())?;
+            let (point, outage) = cluster.state.cuts.take_cut_point(cut, group.id())?;
             return Ok(Self {
                 group,
                 point,
@@ -111,7 +111,7 @@ pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), Opera
 }
 
 pub(super) fn read_watermarks(state: &Partition) -> TransferWatermarks {
-    let [acknowledged, applied] = [state.outbox_acknowledged(), state.inbox_applied()]
+    let [acknowledged, applied] = [state.outbox_acknowledged(), state.inbox_high_water_marks()]
         .map(|marks| marks.into_iter().map(|(id, mark)| (id.0, mark)).collect());
     TransferWatermarks {
         acknowledged,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::files::BackupError;
 
 /// Printed for a backup that is not a consistent cut.
-pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
+pub const NO_CONSISTENT_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
 
 /// Maximum number of passes over the partitions: one that snapshots all of them, and ten that repeat some snapshots.
 const CAPTURE_PASSES_MAX: usize = 11;
@@ -80,7 +80,7 @@ impl Captures {
     }
 
     /// Whether some partitions had to be captured again.
-    pub fn is_repeating(&self) -> bool {
+    pub fn is_recapturing(&self) -> bool {
         self.pass > 1
     }
 

@@ -232,12 +232,12 @@ impl Manifest {
 
 /// Encodes the frames of a partition's file, and accumulates its summary for the manifest. The caller writes the
 /// frames.
-pub struct Framer {
+pub struct FrameEncoder {
     summary: FileSummary,
     cipher: Option<Arc<Cipher>>,
 }
 
-impl Framer {
+impl FrameEncoder {
     /// Starts the file named `file`, which is encrypted if `cipher` is set.
     pub fn new(
         file: String,
@@ -305,7 +305,7 @@ fn associated_data(written: &FileSummary) -> [u8; 12] {
 pub struct PartitionWriter {
     path: PathBuf,
     file: BufWriter<File>,
-    framer: Framer,
+    framer: FrameEncoder,
 }
 
 impl PartitionWriter {
@@ -323,7 +323,7 @@ impl PartitionWriter {
         Ok(Self {
             path,
             file: BufWriter::new(file),
-            framer: Framer::new(name, partition, applied_index, cipher),
+            framer: FrameEncoder::new(name, partition, applied_index, cipher),
         })
     }
 

@@ -17,14 +17,14 @@ pub struct Gaps {
     reasons: Vec<String>,
     /// The log ID and first position of the last unreadable object, so that an object with several pieces counts once.
     #[serde(skip)]
-    last_object: Option<(u64, u64)>,
+    last_unreadable_object: Option<(u64, u64)>,
 }
 
 impl Gaps {
     pub(super) fn record(&mut self, block: &Block) {
         let object = block.name.map(|name| (name.queue, name.first));
         if let Some(reason) = gap_reason(block)
-            && std::mem::replace(&mut self.last_object, object) != object
+            && std::mem::replace(&mut self.last_unreadable_object, object) != object
         {
             self.count += 1;
             self.reasons.push(reason);

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::operations::{OperationError, Operator};
 
-const VALUE_KIND: &str = "backup";
+const CATALOG_VALUE_KIND: &str = "backup";
 /// The first data format in which the catalog can store key-value entries.
-const VALUES_FORMAT: u32 = 3;
+const KEY_VALUE_FORMAT: u32 = 3;
 const BACKUP_KINDS: [Kind; 3] = [Kind::Full, Kind::Incremental, Kind::Continuous];
 
 /// The mode of `levada backup`.
@@ -41,7 +41,7 @@ impl Kind {
 /// The record of a completed backup. It has an age instead of a start time, so that the clock of the host that runs
 /// `levada backup` does not matter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Completion {
+pub struct CompletedBackup {
     /// The backup's mode.
     pub kind: Kind,
     /// The time since the backup started, in milliseconds.
@@ -54,7 +54,7 @@ pub struct Completion {
 }
 
 #[derive(Serialize, Deserialize)]
-struct StoredCompletion {
+struct StoredBackupRecord {
     /// When the backup started, in milliseconds of cluster time.
     #[serde(rename = "began_ms")]
     started_ms: u64,
@@ -65,10 +65,10 @@ struct StoredCompletion {
 
 impl Operator {
     /// The last complete backup of each kind, from the local catalog.
-    pub fn last_backups(&self) -> Vec<Completion> {
+    pub fn last_backups(&self) -> Vec<CompletedBackup> {
         let last = |kind: Kind| {
-            let stored: StoredCompletion = self.backup_value(kind.name())?;
-            Some(Completion {
+            let stored: StoredBackupRecord = self.backup_value(kind.name())?;
+            Some(CompletedBackup {
                 kind,
                 age_ms: self.backup_clock_ms().saturating_sub(stored.started_ms),
                 interval_ms: stored.interval_ms,
@@ -80,14 +80,17 @@ impl Operator {
 
     /// Records a complete backup.
     #[boxed]
-    pub async fn record_backup(&self, completion: Completion) -> Result<(), OperationError> {
-        let stored = StoredCompletion {
+    pub async fn record_backup(&self, completion: CompletedBackup) -> Result<(), OperationError> {
+        let stored = StoredBackupRecord {
             started_ms: self.backup_clock_ms().saturating_sub(completion.age_ms),
             interval_ms: completion.interval_ms,
             gaps: completion.gaps,
         };
-        self.set_backup_values(vec![value_write(completion.kind.name(), encode(&stored))])
-            .await
+        self.set_backup_values(vec![catalog_value_write(
+            completion.kind.name(),
+            encode(&stored),
+        )])
+        .await
     }
 
     /// Deletes the records of complete backups.
@@ -95,7 +98,7 @@ impl Operator {
     pub async fn clear_backup_history(&self) -> Result<(), OperationError> {
         self.set_backup_values(
             BACKUP_KINDS
-                .map(|kind| value_write(kind.name(), None))
+                .map(|kind| catalog_value_write(kind.name(), None))
                 .into(),
         )
         .await
@@ -112,7 +115,7 @@ impl Operator {
     pub async fn init_backup_key(&self, key: WrappedKey) -> Result<WrappedKey, OperationError> {
         let create = ValueWrite {
             if_version: Some(0),
-            ..value_write(&key_name(&key.master), encode(&key))
+            ..catalog_value_write(&key_name(&key.master), encode(&key))
         };
         self.set_backup_values(vec![create]).await?;
         self.backup_key(&key.master).ok_or_else(|| {
@@ -131,19 +134,21 @@ impl Operator {
 
     fn backup_value<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         let catalog = self.cluster.router.catalog();
-        catalog.read(|catalog| serde_json::from_slice(&catalog.value(VALUE_KIND, name)?.bytes).ok())
+        catalog.read(|catalog| {
+            serde_json::from_slice(&catalog.value(CATALOG_VALUE_KIND, name)?.bytes).ok()
+        })
     }
 
     async fn set_backup_values(&self, writes: Vec<ValueWrite>) -> Result<(), OperationError> {
         let router = &self.cluster.router;
-        if router.catalog().group().read(|state| state.format()) < VALUES_FORMAT {
+        if router.catalog().group().read(|state| state.format()) < KEY_VALUE_FORMAT {
             return Err(OperationError::Rejected(
                 "the cluster cannot store backup metadata until its data format has been upgraded"
                     .into(),
             ));
         }
         match router
-            .change_without_result(catalog::Kind::SetValues(SetValues { writes }))
+            .change_catalog_without_result(catalog::Kind::SetValues(SetValues { writes }))
             .await?
         {
             Ok(()) | Err(CatalogError::Changed) => Ok(()),
@@ -155,10 +160,10 @@ impl Operator {
 }
 
 /// The changes that delete all backup metadata: a restored cluster has never been backed up.
-pub(super) fn deletions(catalog: &Catalog) -> impl Iterator<Item = catalog::Kind> {
-    let values = catalog.values(VALUE_KIND, "", None, usize::MAX);
+pub(super) fn backup_metadata_deletions(catalog: &Catalog) -> impl Iterator<Item = catalog::Kind> {
+    let values = catalog.values(CATALOG_VALUE_KIND, "", None, usize::MAX);
     values.into_iter().map(|(name, _)| {
-        let writes = vec![value_write(name, None)];
+        let writes = vec![catalog_value_write(name, None)];
         catalog::Kind::SetValues(SetValues { writes })
     })
 }
@@ -171,9 +176,9 @@ fn encode(value: &impl Serialize) -> Option<Bytes> {
     serde_json::to_vec(value).ok().map(Bytes::from)
 }
 
-fn value_write(name: &str, value: Option<Bytes>) -> ValueWrite {
+fn catalog_value_write(name: &str, value: Option<Bytes>) -> ValueWrite {
     ValueWrite {
-        kind: VALUE_KIND.to_owned(),
+        kind: CATALOG_VALUE_KIND.to_owned(),
         name: name.to_owned(),
         value,
         if_version: None,

@@ -21,18 +21,18 @@ mod restore;
 mod session;
 mod session_table;
 
-pub use capture::{Chunk, Opened};
-pub use consistent::{Captures, NO_CUT_WARNING, TransferWatermarks};
-pub(crate) use cut::{Cuts, handle_request as handle_cut_request};
+pub use capture::{Chunk, OpenedSnapshot};
+pub use consistent::{Captures, NO_CONSISTENT_CUT_WARNING, TransferWatermarks};
+pub(crate) use cut::{CutRegistry, handle_request as handle_cut_request};
 pub use files::{
-    BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,
+    BackupError, FileSummary, FrameEncoder, MANIFEST_FILE, Manifest, PartitionWriter, Source,
 };
 pub use gaps::Gaps;
-pub use history::{Completion, Kind};
+pub use history::{CompletedBackup, Kind};
 pub use levada_storage::{Cipher, WrappedKey};
-pub use partition_restore::{Restored, Target};
+pub use partition_restore::{RestoreSummary, RestoreTarget};
 pub(crate) use peer_requests::handle_request;
 pub use recover::recover;
-pub use recovery_report::{Origin, Recovered, RecoveredPartition};
+pub use recovery_report::{RecoveredPartition, RecoveryReport, ReplicaRole};
 pub use restore::restore;
 pub(crate) use session_table::Sessions;

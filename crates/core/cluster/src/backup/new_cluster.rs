@@ -26,7 +26,7 @@ use crate::stored_membership::Membership;
 /// The subdirectory in which the new directory is built.
 pub(super) const WORK_DIR: &str = "restoring";
 /// Maximum size of the blocks that are buffered in memory. Above it, the restore waits for the disk.
-const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
+const UNWRITTEN_BLOCK_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A cluster that is being created.
 pub(super) struct NewCluster {
@@ -69,7 +69,7 @@ impl NewCluster {
         records: Vec<(u64, Bytes)>,
     ) -> Result<(), BackupError> {
         self.blocks.put(id, records);
-        if self.blocks.unwritten_bytes() > UNWRITTEN_BYTES_MAX {
+        if self.blocks.unwritten_bytes() > UNWRITTEN_BLOCK_BYTES_MAX {
             self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
         }
         Ok(())
@@ -143,7 +143,7 @@ pub(super) fn create_cluster(
     // Fails if a concurrent restore holds the lock. Return before the cleanup below, which would delete that restore's
     // files.
     let mut data = DataDir::open(&dir).map_err(failed)?;
-    let created = build(&mut data, peers_address, keys, add_partitions)
+    let created = build_data_dir(&mut data, peers_address, keys, add_partitions)
         .and_then(|created| data.move_to(to).map_err(failed).map(|()| created));
     let cleared = remove_dir(&dir).and_then(|()| match created.is_err() {
         true => undo_move(to, existed),
@@ -155,7 +155,7 @@ pub(super) fn create_cluster(
     created
 }
 
-fn build(
+fn build_data_dir(
     data: &mut DataDir,
     peers_address: &str,
     keys: Option<&MasterKeys>,
@@ -276,7 +276,7 @@ fn set_sole_member(state: &mut Partition, new: &NewCluster) {
             })),
         }));
     }
-    changes.extend(super::history::deletions(catalog));
+    changes.extend(super::history::backup_metadata_deletions(catalog));
     let commands = changes.into_iter().map(|kind| Command {
         kind: Some(command::Kind::Catalog(Box::new(Catalog {
             kind: Some(kind),

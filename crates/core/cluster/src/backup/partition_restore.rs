@@ -20,7 +20,7 @@ use super::new_cluster::{NewCluster, create_cluster, failed};
 use super::payloads::{PIECE_POSITION, gap_reason};
 
 /// The destination of a restore: the new node's data directory and settings.
-pub struct Target<'a> {
+pub struct RestoreTarget<'a> {
     /// The data directory, which must be absent or empty.
     pub dir: &'a Path,
     /// The node's address for its peers; empty for a standalone node.
@@ -36,7 +36,7 @@ pub struct Target<'a> {
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Restored {
+pub struct RestoreSummary {
     /// The new node.
     pub node: NodeId,
     /// The new cluster.
@@ -53,7 +53,7 @@ pub struct Restored {
     pub started_ms: u64,
 }
 
-impl Target<'_> {
+impl RestoreTarget<'_> {
     /// Creates the directory, calling `restore` with the number of each partition.
     pub(super) fn create(
         &self,
@@ -61,7 +61,7 @@ impl Target<'_> {
         started_ms: u64,
         is_cut: bool,
         restore: impl Fn(usize, &mut NewCluster) -> Result<(), BackupError>,
-    ) -> Result<Restored, BackupError> {
+    ) -> Result<RestoreSummary, BackupError> {
         let created = create_cluster(self.dir, self.peers_address, self.keys, &mut |new| {
             new.is_cut = is_cut;
             (0..partitions).try_for_each(|number| {
@@ -72,7 +72,7 @@ impl Target<'_> {
                 restore(number, new)
             })
         })?;
-        Ok(Restored {
+        Ok(RestoreSummary {
             node: created.node,
             cluster: created.cluster,
             partitions,
@@ -95,7 +95,7 @@ pub(super) struct PartitionRestore<'a> {
     pieces: BytesMut,
     gaps: Gaps,
     /// The log ID and first position of each tiered object that the backup lacks.
-    unreadable: BTreeSet<(u64, u64)>,
+    unreadable_objects: BTreeSet<(u64, u64)>,
     progress: &'a dyn Fn(&str),
     /// Restored tiered objects, each with the position ranges of the local blocks that replace it.
     objects: Vec<(TieredObject, Vec<(u64, u64)>)>,
@@ -104,7 +104,7 @@ pub(super) struct PartitionRestore<'a> {
 impl<'a> PartitionRestore<'a> {
     pub(super) fn new(
         new: &'a mut NewCluster,
-        target: &Target<'a>,
+        target: &RestoreTarget<'a>,
         path: PathBuf,
         partition: PartitionId,
         rows: Vec<(Bytes, Bytes)>,
@@ -119,7 +119,7 @@ impl<'a> PartitionRestore<'a> {
             state,
             pieces: BytesMut::new(),
             gaps: Gaps::default(),
-            unreadable: BTreeSet::new(),
+            unreadable_objects: BTreeSet::new(),
             progress: target.progress,
             objects: Vec::new(),
         })
@@ -130,16 +130,18 @@ impl<'a> PartitionRestore<'a> {
         let name = block
             .name
             .ok_or_else(|| self.damaged("a data block has no ID"))?;
-        if gap_reason(&block).is_some() || self.unreadable.contains(&(name.queue, name.first)) {
+        if gap_reason(&block).is_some()
+            || self.unreadable_objects.contains(&(name.queue, name.first))
+        {
             self.gaps.record(&block);
-            self.unreadable.insert((name.queue, name.first));
+            self.unreadable_objects.insert((name.queue, name.first));
             self.pieces.clear();
             return Ok(());
         }
         if let [piece] = block.records.as_slice()
             && piece.position == PIECE_POSITION
         {
-            return self.add_piece(name, &piece.record);
+            return self.add_object_piece(name, &piece.record);
         }
         let records = block.records.into_iter().map(|r| (r.position, r.record));
         let records: Vec<_> = records.collect();
@@ -172,7 +174,11 @@ impl<'a> PartitionRestore<'a> {
         )
     }
 
-    fn add_piece(&mut self, name: proto::BlockName, piece: &[u8]) -> Result<(), BackupError> {
+    fn add_object_piece(
+        &mut self,
+        name: proto::BlockName,
+        piece: &[u8],
+    ) -> Result<(), BackupError> {
         let log = QueueId(name.queue);
         let Some(object) = self.state.tiered_object(log, name.first) else {
             // An earlier piece marked the object as expired.
@@ -211,8 +217,10 @@ impl<'a> PartitionRestore<'a> {
 
     /// Checks that no payload is missing, and adds the partition to the new cluster.
     pub(super) fn finish(mut self, applied_index: u64) -> Result<(), BackupError> {
-        self.state
-            .discard_objects(|object| self.unreadable.contains(&(object.log, object.first)));
+        self.state.discard_objects(|object| {
+            self.unreadable_objects
+                .contains(&(object.log, object.first))
+        });
         self.gaps
             .warnings()
             .for_each(|warning| (self.progress)(&warning));
@@ -239,7 +247,7 @@ impl<'a> PartitionRestore<'a> {
             }
         } else {
             for (object, extents) in live {
-                self.state.localize_object(&object, &extents);
+                self.state.replace_object_with_blocks(&object, &extents);
             }
         }
         if !self.new.missing_blocks(&self.state).is_empty() {

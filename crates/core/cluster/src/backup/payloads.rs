@@ -24,12 +24,12 @@ const GAP_POSITION: u64 = u64::MAX;
 /// Timeout for downloading a tiered object. It is shorter than the timeout of a backup request between nodes.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(45);
 /// The size of one piece of a tiered object, which must fit in one response between nodes.
-const PIECE_BYTES: u32 = 2 << 20;
+const OBJECT_PIECE_BYTES: u32 = 2 << 20;
 
 /// The first outage error of the tiering store during this backup. Once it is set, later downloads fail immediately.
 pub(super) type StoreOutage = Arc<OnceLock<String>>;
 /// A tiered object's content, which is empty if the object has expired.
-type Download = Result<Bytes, String>;
+type DownloadResult = Result<Bytes, String>;
 
 /// Returns the read error if `block` is the placeholder for an unreadable piece of a tiered object.
 pub(super) fn gap_reason(block: &proto::Block) -> Option<String> {
@@ -59,7 +59,7 @@ pub(super) struct Payloads {
     /// and first position.
     frozen: Arc<FrozenState>,
     /// The object that was downloaded last.
-    downloaded: Mutex<Option<(TieredObject, Download)>>,
+    last_download: Mutex<Option<(TieredObject, DownloadResult)>>,
     /// The object store's outage error, if any. `None` if the client does not accept missing objects, in which case an
     /// unreadable object fails the backup.
     outage: Option<StoreOutage>,
@@ -73,7 +73,7 @@ impl Payloads {
             piece: 0,
         });
         let pieces = frozen.objects.iter().flat_map(|object| {
-            (1..=object.bytes.div_ceil(PIECE_BYTES)).map(|piece| PayloadId {
+            (1..=object.bytes.div_ceil(OBJECT_PIECE_BYTES)).map(|piece| PayloadId {
                 log: object.log,
                 first: object.first,
                 piece,
@@ -82,7 +82,7 @@ impl Payloads {
         Self {
             ids: blocks.chain(pieces).collect(),
             frozen: frozen.clone(),
-            downloaded: Mutex::default(),
+            last_download: Mutex::default(),
             outage,
         }
     }
@@ -125,8 +125,8 @@ impl Payloads {
         let objects = &self.frozen.objects;
         let found = objects.binary_search_by_key(&(id.log, id.first), |o| (o.log, o.first));
         let object = objects[found.map_err(|_| "unknown tiered object")?];
-        let mut downloaded = self.downloaded.lock().await;
-        let result = match downloaded.take() {
+        let mut last_download = self.last_download.lock().await;
+        let result = match last_download.take() {
             Some((cached, result)) if cached == object => result,
             _ => {
                 download(
@@ -138,8 +138,12 @@ impl Payloads {
                 .await
             }
         };
-        let bytes = downloaded.insert((object, result)).1.clone()?;
-        let end = |piece: u32| bytes.len().min(piece as usize * PIECE_BYTES as usize);
+        let bytes = last_download.insert((object, result)).1.clone()?;
+        let end = |piece: u32| {
+            bytes
+                .len()
+                .min(piece as usize * OBJECT_PIECE_BYTES as usize)
+        };
         Ok(bytes.slice(end(id.piece - 1)..end(id.piece)))
     }
 }
@@ -151,7 +155,7 @@ async fn download(
     group: &Group,
     object: &TieredObject,
     outage: StoreOutage,
-) -> Download {
+) -> DownloadResult {
     let cause = match outage.get() {
         Some(cause) => cause.clone(),
         None => {
@@ -211,7 +215,9 @@ async fn read_block(
         return Ok(block);
     }
     // The local block is unreadable. A regular read repairs it from a peer, so do that and read it again.
-    let _ = records.block_from(group, records.start_read(id), 0).await;
+    let _ = records
+        .read_block_from(group, records.start_read(id), 0)
+        .await;
     let block = read().await.map_err(|error| error.to_string())?;
     let block =
         block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))?;

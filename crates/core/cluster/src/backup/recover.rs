@@ -15,19 +15,21 @@ use levada_types::PartitionId;
 
 use super::files::BackupError;
 use super::new_cluster::{NewCluster, create_cluster, failed};
-use super::recovery_report::{Origin, Recovered, RecoveredPartition, describe, resources_in};
+use super::recovery_report::{
+    RecoveredPartition, RecoveryReport, ReplicaRole, describe_inconsistency, resources_in,
+};
 use crate::stored_membership::Membership;
 
 /// Progress is reported and free space is checked after this many blocks, which are usually 64 MiB.
 const BLOCKS_PER_PROGRESS_REPORT: usize = 256;
 
-struct Survivor<'a> {
+struct SurvivingNode<'a> {
     dir: &'a OfflineDir,
     stores: OfflineStores,
 }
 
 struct Recovery<'a> {
-    survivors: Vec<Survivor<'a>>,
+    survivors: Vec<SurvivingNode<'a>>,
     progress: &'a dyn Fn(&str),
 }
 
@@ -39,7 +41,7 @@ pub fn recover(
     peers_address: &str,
     keys: Option<&MasterKeys>,
     progress: &dyn Fn(&str),
-) -> Result<Recovered, BackupError> {
+) -> Result<RecoveryReport, BackupError> {
     let dirs = from.iter().map(|path| open(path, to, keys));
     let dirs: Vec<_> = dirs.collect::<Result<_, _>>()?;
     let (old_cluster, partition_count) = common_cluster(&dirs)?;
@@ -50,7 +52,7 @@ pub fn recover(
             progress(&format!("reading {}", dir.path.display()));
             ensure_space(&new.dir)?;
             let stores = dir.open_stores(&new.dir.join(format!("survivor-{number}")));
-            survivors.push(Survivor {
+            survivors.push(SurvivingNode {
                 dir,
                 stores: stores.map_err(BackupError::io(&dir.path))?,
             });
@@ -66,9 +68,9 @@ pub fn recover(
     for (id, inconsistency) in created.inconsistencies {
         partitions[id.0 as usize]
             .warnings
-            .push(describe(inconsistency, &catalog));
+            .push(describe_inconsistency(inconsistency, &catalog));
     }
-    Ok(Recovered {
+    Ok(RecoveryReport {
         old_cluster: format!("{old_cluster:016x}"),
         cluster: format!("{:016x}", created.cluster),
         node: created.node.to_string(),
@@ -80,7 +82,7 @@ pub fn recover(
 
 fn open(path: &Path, to: &Path, keys: Option<&MasterKeys>) -> Result<OfflineDir, BackupError> {
     let old = path.canonicalize().map_err(BackupError::io(path))?;
-    let new = resolve(to).map_err(BackupError::io(to))?;
+    let new = resolve_path(to).map_err(BackupError::io(to))?;
     if new.starts_with(&old) || old.starts_with(&new) {
         return Err(failed(format!(
             "{} and {} overlap; specify a separate directory for --data",
@@ -92,7 +94,7 @@ fn open(path: &Path, to: &Path, keys: Option<&MasterKeys>) -> Result<OfflineDir,
 }
 
 /// Like `canonicalize`, for a path whose last components may not exist.
-fn resolve(path: &Path) -> io::Result<PathBuf> {
+fn resolve_path(path: &Path) -> io::Result<PathBuf> {
     let mut resolved = PathBuf::new();
     for component in std::path::absolute(path)?.components() {
         resolved.push(component);
@@ -188,7 +190,7 @@ impl Recovery<'_> {
             ..RecoveredPartition::default()
         };
         let mut replicas = Vec::new();
-        for Survivor { dir, stores } in &self.survivors {
+        for SurvivingNode { dir, stores } in &self.survivors {
             match Replay::open(stores, id) {
                 Ok(replay) => replicas.extend(replay.map(|replay| (dir, replay))),
                 Err(error) => report.warnings.push(format!(
@@ -208,7 +210,10 @@ impl Recovery<'_> {
         let Some((dir, mut replay)) = newest else {
             return Ok((Partition::new(id), report));
         };
-        while let Some(effects) = replay.step().map_err(BackupError::io(&dir.path))? {
+        while let Some(effects) = replay
+            .apply_next_entries()
+            .map_err(BackupError::io(&dir.path))?
+        {
             for sealed in effects.sealed {
                 new.put_block(block_id(id, sealed.block), sealed.records)?;
             }
@@ -217,9 +222,9 @@ impl Recovery<'_> {
             }
         }
         report.replica = if was_leader(dir, &replay) {
-            Origin::Leader
+            ReplicaRole::Leader
         } else {
-            Origin::Follower
+            ReplicaRole::Follower
         };
         report.source = Some(dir.path.display().to_string());
         report.last_index = replay.last.2;

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 /// The result of a recovery, and the output of `levada recover --json`.
 #[derive(Clone, Debug, Serialize)]
-pub struct Recovered {
+pub struct RecoveryReport {
     /// The id of the lost cluster.
     pub old_cluster: String,
     /// The id of the new cluster.
@@ -27,7 +27,7 @@ pub struct Recovered {
 /// The last known role of the replica that a partition was recovered from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Origin {
+pub enum ReplicaRole {
     /// The replica was the leader.
     Leader,
     /// The replica was a follower, and may have lagged.
@@ -43,7 +43,7 @@ pub struct RecoveredPartition {
     /// The partition's ID.
     pub partition: u32,
     /// The role of the replica that the partition was recovered from.
-    pub replica: Origin,
+    pub replica: ReplicaRole,
     /// The data directory that the partition was recovered from.
     pub source: Option<String>,
     /// The index of the last recovered log entry.
@@ -63,7 +63,7 @@ pub(super) fn resources_in(partition: PartitionId, catalog: &Catalog) -> BTreeSe
     ids.map(|id| resource_name(id, catalog)).collect()
 }
 
-pub(super) fn describe(inconsistency: Inconsistency, catalog: &Catalog) -> String {
+pub(super) fn describe_inconsistency(inconsistency: Inconsistency, catalog: &Catalog) -> String {
     match inconsistency {
         Inconsistency::TransfersLost { source, count } => format!(
             "up to {count} dead-lettered, moved or published messages from partition {} are missing",

@@ -11,7 +11,7 @@ use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
 use super::TransferWatermarks;
-use super::capture::{Chunk, Opened};
+use super::capture::{Chunk, OpenedSnapshot};
 use crate::operations::OperationError;
 
 /// Timeout of one request. A leader may first have to flush a lot of data to disk.
@@ -75,9 +75,9 @@ pub(super) async fn open(
     node: NodeId,
     partition: PartitionId,
     request: proto::BackupOpen,
-) -> Result<Opened, OperationError> {
+) -> Result<OpenedSnapshot, OperationError> {
     let reply = call(router, node, partition, Kind::Open(request)).await?;
-    Ok(Opened {
+    Ok(OpenedSnapshot {
         session: reply.session,
         applied_index: reply.applied_index,
         rows: reply.rows as usize,

@@ -4,10 +4,13 @@ use levada_storage::MasterKeys;
 use levada_types::PartitionId;
 
 use super::files::{BackupError, Manifest, PartitionReader, Source};
-use super::partition_restore::{PartitionRestore, Restored, Target};
+use super::partition_restore::{PartitionRestore, RestoreSummary, RestoreTarget};
 
 /// Restores the backup in `from`. Blocks the thread.
-pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, BackupError> {
+pub fn restore(
+    from: &dyn Source,
+    target: &RestoreTarget<'_>,
+) -> Result<RestoreSummary, BackupError> {
     let manifest = Manifest::read(from)?;
     let cipher = MasterKeys::cipher(target.keys, manifest.encryption.as_ref())
         .map_err(|e| BackupError::Failed(format!("{}: {e}", from.location().display())))?;
@@ -50,8 +53,8 @@ mod tests {
     use super::super::new_cluster::WORK_DIR;
     use super::*;
 
-    fn restore(from: &dyn Source, dir: &std::path::Path) -> Result<Restored, BackupError> {
-        let target = Target {
+    fn restore(from: &dyn Source, dir: &std::path::Path) -> Result<RestoreSummary, BackupError> {
+        let target = RestoreTarget {
             dir,
             peers_address: "",
             keys: None,

@@ -9,7 +9,7 @@ use levada_router::proto::BackupOpen;
 use levada_types::{PartitionId, boxed};
 use prost::Message as _;
 
-use super::capture::{Capture, Chunk, Opened, catch_up, read_watermarks};
+use super::capture::{Capture, Chunk, OpenedSnapshot, catch_up, read_watermarks};
 use super::session_table::{SESSIONS_MAX, SessionData};
 use super::{TransferWatermarks, cut, remote};
 use crate::Cluster;
@@ -64,14 +64,14 @@ impl Operator {
         &self,
         partition: PartitionId,
         cut: Option<u64>,
-    ) -> Result<Opened, OperationError> {
+    ) -> Result<OpenedSnapshot, OperationError> {
         let (router, state) = (&self.cluster.router, &self.cluster.state);
-        let unknown = || OperationError::Unknown(format!("{partition} does not exist"));
+        let unknown = || OperationError::NotFound(format!("{partition} does not exist"));
         let route = router.route(partition).ok_or_else(unknown)?;
         let holder_in = |id| {
             state
                 .cuts
-                .take_holder(id, partition)
+                .take_holder_node(id, partition)
                 .map(|node| (Some(id), node))
         };
         let (allows_gaps, implicit) = (cut.is_some(), state.backups.lock().implicit_cut);
@@ -135,7 +135,7 @@ pub(super) async fn open_local_session(
     cluster: &Cluster,
     group: Arc<Group>,
     request: BackupOpen,
-) -> Result<Opened, OperationError> {
+) -> Result<OpenedSnapshot, OperationError> {
     let partition = group.id();
     let capture = Capture::select(cluster, group, request.cut).await?;
     let (frozen, payloads) = capture.freeze(&cluster.router, request.allows_gaps).await?;
@@ -162,7 +162,7 @@ pub(super) async fn open_local_session(
         .backups
         .open(partition, request.cut, data)
         .ok_or_else(too_many_sessions_error)?;
-    Ok(Opened {
+    Ok(OpenedSnapshot {
         session,
         applied_index,
         rows,
@@ -188,7 +188,7 @@ pub(super) async fn read_session(
     blocks_from: usize,
 ) -> Result<Chunk, OperationError> {
     let (partition, cut, data) = cluster.state.backups.get(session).ok_or_else(|| {
-        OperationError::Unknown(
+        OperationError::NotFound(
             "the backup session expired after being idle for too long; start the backup again"
                 .into(),
         )

@@ -16,10 +16,10 @@ const SESSION_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The open sessions of full backups.
 #[derive(Default)]
-pub(crate) struct Sessions(Mutex<Table>);
+pub(crate) struct Sessions(Mutex<SessionTable>);
 
 #[derive(Default)]
-pub(super) struct Table {
+pub(super) struct SessionTable {
     last_session_id: u32,
     open: BTreeMap<u32, Session>,
     /// The ID of the consistent cut to use for a version 0.2.0 client, whose requests do not specify one.
@@ -42,7 +42,7 @@ pub(super) enum SessionData {
 }
 
 impl Sessions {
-    pub(super) fn lock(&self) -> MutexGuard<'_, Table> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, SessionTable> {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
     }
 

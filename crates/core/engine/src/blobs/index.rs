@@ -18,7 +18,7 @@ use crate::snapshot::{Reader, Writer};
 /// only one entry.
 const PAGE_BYTES_MAX: usize = 4 * 1024;
 /// The due time of a blob that is not a timer.
-const NEVER: u64 = u64::MAX;
+const NEVER_DUE: u64 = u64::MAX;
 
 /// A blob in the index.
 #[derive(Clone, Copy)]
@@ -57,7 +57,7 @@ impl Entry<'_> {
     fn due_at(self) -> u64 {
         match DueTime::decode(self.encoded) {
             Ok(DueTime { due_at }) if due_at != 0 => due_at,
-            _ => NEVER,
+            _ => NEVER_DUE,
         }
     }
 }
@@ -80,7 +80,7 @@ fn entries(bytes: &[u8]) -> impl Iterator<Item = (Range<usize>, Entry<'_>)> {
 
 struct Page {
     bytes: Box<[u8]>,
-    /// The earliest time at which a timer in this page is due; `NEVER` if the page has no timer.
+    /// The earliest time at which a timer in this page is due; `NEVER_DUE` if the page has no timer.
     first_due_at: u64,
 }
 
@@ -88,7 +88,7 @@ impl Page {
     fn new(bytes: Vec<u8>) -> Self {
         let due_times = entries(&bytes).map(|(_, entry)| entry.due_at());
         Self {
-            first_due_at: due_times.min().unwrap_or(NEVER),
+            first_due_at: due_times.min().unwrap_or(NEVER_DUE),
             bytes: bytes.into(),
         }
     }
@@ -137,7 +137,7 @@ impl Index {
 
     /// Adds valid entries whose keys are in order, and greater than [`Self::last_key`].
     pub(super) fn append(&mut self, entries: &[u8]) {
-        self.store(Page::new(entries.to_vec()));
+        self.insert_page(Page::new(entries.to_vec()));
     }
 
     /// Adds a blob whose key is not in the index.
@@ -151,7 +151,7 @@ impl Index {
         entry.write(&mut writer);
         let added = writer.finish();
         let Some((first_key, page)) = self.page_for(key) else {
-            return self.store(Page::new(added.into()));
+            return self.insert_page(Page::new(added.into()));
         };
         let next = entries(&page.bytes).find(|(_, entry)| entry.key > key);
         let offset = next.map_or(page.bytes.len(), |(range, _)| range.start);
@@ -160,7 +160,7 @@ impl Index {
             bytes: [before, &added, after].concat().into(),
             first_due_at: page.first_due_at.min(entry.due_at()),
         };
-        self.replace(first_key.into(), page);
+        self.replace_page(first_key.into(), page);
     }
 
     /// Removes a blob, and returns it without its key.
@@ -177,17 +177,17 @@ impl Index {
                 first_due_at: page.first_due_at,
             }
         };
-        self.replace(first_key.into(), page);
+        self.replace_page(first_key.into(), page);
         Some(blob)
     }
 
-    fn replace(&mut self, first_key: Box<str>, page: Page) {
+    fn replace_page(&mut self, first_key: Box<str>, page: Page) {
         self.pages.remove(&first_key);
-        self.store(page);
+        self.insert_page(page);
     }
 
     /// Adds a page unless it is empty, after splitting it if it is too large.
-    fn store(&mut self, page: Page) {
+    fn insert_page(&mut self, page: Page) {
         let length = page.bytes.len();
         if length > PAGE_BYTES_MAX
             && let Some(middle) = entries(&page.bytes)
@@ -196,8 +196,8 @@ impl Index {
                 .min_by_key(|start| start.abs_diff(length / 2))
         {
             let (left, right) = page.bytes.split_at(middle);
-            self.store(Page::new(left.to_vec()));
-            return self.store(Page::new(right.to_vec()));
+            self.insert_page(Page::new(left.to_vec()));
+            return self.insert_page(Page::new(right.to_vec()));
         }
         let first_key = page.entries().next().map(|entry| Box::from(entry.key));
         if let Some(first_key) = first_key {
@@ -206,8 +206,8 @@ impl Index {
     }
 
     /// The first `count_max` timers that are due at or before `due_by`, ordered by due time and then by key.
-    pub(super) fn due(&self, due_by: u64, count_max: usize) -> Vec<Entry<'_>> {
-        let is_due = |due_at: u64| due_at <= due_by && due_at != NEVER;
+    pub(super) fn due_timers(&self, due_by: u64, count_max: usize) -> Vec<Entry<'_>> {
+        let is_due = |due_at: u64| due_at <= due_by && due_at != NEVER_DUE;
         let mut pages: Vec<_> = self
             .pages
             .values()
@@ -265,10 +265,10 @@ mod tests {
             let expected: Vec<_> = model.range(from..).map(|(key, blob)| (key.as_str(), blob.clone())).collect();
             prop_assert_eq!(listed, expected);
 
-            let mut due: Vec<_> = model.iter().filter(|(_, blob)| (1..=due_by).contains(&blob.due_at)).collect();
-            due.sort_by_key(|(_, blob)| blob.due_at);
-            let expected: Vec<_> = due.iter().take(count_max).map(|(key, _)| key.as_str()).collect();
-            prop_assert_eq!(index.due(due_by, count_max).iter().map(|entry| entry.key).collect::<Vec<_>>(), expected);
+            let mut due_timers: Vec<_> = model.iter().filter(|(_, blob)| (1..=due_by).contains(&blob.due_at)).collect();
+            due_timers.sort_by_key(|(_, blob)| blob.due_at);
+            let expected: Vec<_> = due_timers.iter().take(count_max).map(|(key, _)| key.as_str()).collect();
+            prop_assert_eq!(index.due_timers(due_by, count_max).iter().map(|entry| entry.key).collect::<Vec<_>>(), expected);
 
             for page in index.pages.values() {
                 prop_assert!(page.bytes.len() <= PAGE_BYTES_MAX || page.entries().count() == 1);

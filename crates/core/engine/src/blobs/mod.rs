@@ -65,7 +65,7 @@ pub(crate) struct Blobs {
 impl Blobs {
     pub(crate) fn new(table: QueueId) -> Self {
         Self {
-            log: Log::with_quantum(table, u64::MAX),
+            log: Log::with_expiry_interval(table, u64::MAX),
             index: Index::default(),
             live: PositionSet::default(),
             last_version: 0,
@@ -197,9 +197,11 @@ impl Blobs {
     }
 
     fn list_due(&self, request: &ListBlobs) -> BlobPage {
-        let due = self.index.due(request.due_by, request.count_max as usize);
+        let due_timers = self
+            .index
+            .due_timers(request.due_by, request.count_max as usize);
         BlobPage {
-            blobs: due.into_iter().map(Entry::blob).collect(),
+            blobs: due_timers.into_iter().map(Entry::blob).collect(),
             ..BlobPage::default()
         }
     }
@@ -249,13 +251,13 @@ impl Blobs {
         let Some((positions, _)) = self.log.discard_block(first) else {
             return 0;
         };
-        self.discard(|position| positions.contains(&position))
+        self.discard_damaged_blobs(|position| positions.contains(&position))
     }
 
     /// Handles a block that was compacted after this state was captured: removes each blob that has a chunk in the
     /// block but not in `present`. Returns the number of removed blobs.
     pub(crate) fn adopt_compacted_block(&mut self, first: u64, present: &[u64]) -> u64 {
-        let Some(positions) = self.log.span_of(first) else {
+        let Some(positions) = self.log.block_range(first) else {
             return 0;
         };
         let is_absent = |position: u64| present.binary_search(&position).is_err();
@@ -265,11 +267,11 @@ impl Blobs {
         {
             return 0;
         }
-        self.discard(|position| positions.contains(&position) && is_absent(position))
+        self.discard_damaged_blobs(|position| positions.contains(&position) && is_absent(position))
     }
 
     /// Removes every blob that has lost a chunk, and returns their number.
-    fn discard(&mut self, is_lost: impl Fn(u64) -> bool) -> u64 {
+    fn discard_damaged_blobs(&mut self, is_lost: impl Fn(u64) -> bool) -> u64 {
         let damaged = self.index.iter_from("").filter(|entry| {
             entry
                 .metadata()

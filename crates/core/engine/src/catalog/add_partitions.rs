@@ -42,7 +42,7 @@ impl Catalog {
             row.partitions.extend(added);
             row.version += 1;
             let name = Name::from_row(row);
-            self.redrive_target_changed(&name, effects);
+            self.bump_redrive_source_versions(&name, effects);
         } else if let Some(topic) = self.topics.rows.get_mut(&id.0) {
             topic.row.partitions.extend(added);
             topic.row.version += 1;

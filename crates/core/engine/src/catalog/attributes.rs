@@ -15,11 +15,11 @@ pub fn attribute<'a>(row: &'a proto::QueueRow, name: &str) -> Option<&'a str> {
     row.attributes
         .get(name)
         .map(String::as_str)
-        .or_else(|| default_of(row, name))
+        .or_else(|| attribute_default(row, name))
 }
 
 /// The default of an attribute for this queue, from the SQS API reference of `CreateQueue`.
-pub fn default_of(row: &proto::QueueRow, name: &str) -> Option<&'static str> {
+pub fn attribute_default(row: &proto::QueueRow, name: &str) -> Option<&'static str> {
     let fifo = is_fifo(row);
     Some(match name {
         "DelaySeconds" | "ReceiveMessageWaitTimeSeconds" => "0",
@@ -59,13 +59,13 @@ fn same_json(a: &str, b: &str) -> bool {
         serde_json::from_str::<Value>(a),
         serde_json::from_str::<Value>(b),
     ) {
-        (Ok(a), Ok(b)) => normalize(a) == normalize(b),
+        (Ok(a), Ok(b)) => normalize_receive_count(a) == normalize_receive_count(b),
         _ => false,
     }
 }
 
 /// Normalizes `maxReceiveCount`, which AWS accepts as either a number or a numeric string.
-fn normalize(mut v: Value) -> Value {
+fn normalize_receive_count(mut v: Value) -> Value {
     if let Some(count) = v.get_mut("maxReceiveCount")
         && let Some(n) = count.as_str().and_then(|s| s.parse::<u32>().ok())
     {

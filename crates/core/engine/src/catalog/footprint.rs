@@ -10,20 +10,20 @@ use levada_types::memory::of_text;
 use crate::proto::{CreateQueue, QueueRow, StreamRow, SubscriptionRow, TableRow, TopicRow};
 
 /// The estimated fixed memory cost of a catalog row and its index entries.
-const ROW_BYTES: u64 = 1_024;
+const ROW_OVERHEAD_BYTES: u64 = 1_024;
 /// The estimated memory of an attribute or tag, excluding its text.
-const ENTRY_BYTES: u64 = 128;
+const ATTRIBUTE_OVERHEAD_BYTES: u64 = 128;
 /// The estimated memory of an empty queue, shard or table in one partition.
 const PARTITION_STATE_BYTES: u64 = 2_048;
 /// The estimated memory of one topic partition. A topic with three partitions takes about 3.4 KiB in total.
 const TOPIC_PARTITION_BYTES: u64 = 768;
 /// The estimated memory of an idle background worker, such as that of a delivery stream or pipe.
-const WORKER_BYTES: u64 = 24 * 1_024;
+const IDLE_WORKER_BYTES: u64 = 24 * 1_024;
 /// The kinds of catalog key-value entries for which each entry has its own background worker.
 const WORKER_VALUE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
 /// Appended to a region to form the pseudo-region that holds the streams of its log groups.
 pub const LOG_GROUP_REGION_SUFFIX: &str = "-logs";
-const ACCOUNT_DIGITS: usize = 12;
+const ACCOUNT_ID_DIGITS: usize = 12;
 /// The kinds of catalog values that belong to no account: cluster settings, and small index rows whose count is bounded
 /// by other limits.
 pub(super) const CLUSTER_VALUE_KINDS: [&str; 8] = [
@@ -49,7 +49,7 @@ impl Footprint {
     fn new(account: &str, name: &str, partition_count: usize, content_bytes: u64) -> Self {
         Self {
             owner: account.parse().ok(),
-            bytes: ROW_BYTES
+            bytes: ROW_OVERHEAD_BYTES
                 + of_text(name)
                 + partition_count as u64 * PARTITION_STATE_BYTES
                 + content_bytes,
@@ -68,12 +68,12 @@ impl Footprint {
         if row.subscription != 0 {
             return Self::default();
         }
-        let content = entries_bytes(&row.attributes) + entries_bytes(&row.tags);
+        let content = attribute_map_bytes(&row.attributes) + attribute_map_bytes(&row.tags);
         Self::new(&row.account, &row.name, row.partitions.len(), content)
     }
 
     pub(super) fn for_new_queue(create: &CreateQueue) -> Self {
-        let content = entries_bytes(&create.attributes) + entries_bytes(&create.tags);
+        let content = attribute_map_bytes(&create.attributes) + attribute_map_bytes(&create.tags);
         Self::new(
             &create.account,
             &create.name,
@@ -83,8 +83,9 @@ impl Footprint {
     }
 
     pub(super) fn for_stream(row: &StreamRow) -> Self {
-        let member =
-            |name, policy, tags| ROW_BYTES + of_text(name) + of_text(policy) + entries_bytes(tags);
+        let member = |name, policy, tags| {
+            ROW_OVERHEAD_BYTES + of_text(name) + of_text(policy) + attribute_map_bytes(tags)
+        };
         let consumers = row
             .consumers
             .iter()
@@ -95,9 +96,9 @@ impl Footprint {
             .map(|one| member(&one.name, &one.policy, &one.tags));
         let content = of_text(&row.policy)
             + of_text(&row.encryption_key)
-            + entries_bytes(&row.tags)
+            + attribute_map_bytes(&row.tags)
             + consumers.chain(queues).sum::<u64>()
-            + log_subscriptions_max(row) as u64 * WORKER_BYTES;
+            + log_subscriptions_max(row) as u64 * IDLE_WORKER_BYTES;
         // Requested shards count immediately, because a resharding cannot be rejected halfway.
         let shards = row.shards.len() + row.desired_shards as usize;
         Self::new(
@@ -117,8 +118,8 @@ impl Footprint {
         let configs = row.indexes.iter().filter_map(|index| index.config.as_ref());
         let indexes = configs.map(|config| of_text(prost::Message::encode_to_vec(config)));
         let destinations = row.feeds.iter().filter(|feed| !feed.destination.is_empty());
-        let workers = destinations.count() as u64 * WORKER_BYTES;
-        let content = entries_bytes(&row.tags) + indexes.sum::<u64>() + workers;
+        let workers = destinations.count() as u64 * IDLE_WORKER_BYTES;
+        let content = attribute_map_bytes(&row.tags) + indexes.sum::<u64>() + workers;
         Self::new(
             owner,
             &row.name,
@@ -129,7 +130,8 @@ impl Footprint {
 
     pub(super) fn for_topic(row: &TopicRow) -> Self {
         let partition_bytes = row.partitions.len() as u64 * TOPIC_PARTITION_BYTES;
-        let content = entries_bytes(&row.attributes) + entries_bytes(&row.tags) + partition_bytes;
+        let content =
+            attribute_map_bytes(&row.attributes) + attribute_map_bytes(&row.tags) + partition_bytes;
         Self::new(&row.account, &row.name, 0, content)
     }
 
@@ -138,7 +140,7 @@ impl Footprint {
             &row.account,
             &row.endpoint,
             queue_partition_count,
-            entries_bytes(&row.attributes),
+            attribute_map_bytes(&row.attributes),
         )
     }
 
@@ -148,13 +150,13 @@ impl Footprint {
             return Self::default();
         }
         let account = name
-            .split_at_checked(ACCOUNT_DIGITS)
+            .split_at_checked(ACCOUNT_ID_DIGITS)
             .filter(|(_, rest)| rest.is_empty() || rest.starts_with(['/', ':']));
         Self::new(
             account.map_or("", |(account, _)| account),
             name,
             0,
-            of_text(value) + u64::from(WORKER_VALUE_KINDS.contains(&kind)) * WORKER_BYTES,
+            of_text(value) + u64::from(WORKER_VALUE_KINDS.contains(&kind)) * IDLE_WORKER_BYTES,
         )
     }
 }
@@ -169,10 +171,10 @@ pub fn log_subscriptions_max(row: &StreamRow) -> usize {
     }
 }
 
-fn entries_bytes(entries: &BTreeMap<String, String>) -> u64 {
+fn attribute_map_bytes(entries: &BTreeMap<String, String>) -> u64 {
     entries
         .iter()
-        .map(|(key, value)| ENTRY_BYTES + of_text(key) + of_text(value))
+        .map(|(key, value)| ATTRIBUTE_OVERHEAD_BYTES + of_text(key) + of_text(value))
         .sum()
 }
 

@@ -91,7 +91,7 @@ impl Members {
         &self.placement
     }
 
-    pub(super) fn load_partition(&mut self, row: PartitionRow) {
+    pub(super) fn load_placement_row(&mut self, row: PartitionRow) {
         self.placement.load(row);
     }
 

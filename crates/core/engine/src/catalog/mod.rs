@@ -35,12 +35,12 @@ use crate::format::Format;
 use crate::proto;
 
 pub(crate) use attributes::is_fifo;
-pub use attributes::{RedrivePolicy, attribute, default_of, redrive_policy};
+pub use attributes::{RedrivePolicy, attribute, attribute_default, redrive_policy};
 pub use change_feeds::CHANGE_FEED_REGION;
 pub use footprint::{LOG_GROUP_REGION_SUFFIX, log_subscriptions_max};
 pub use placement::PARTITIONS_MAX;
-pub use topics::{SUBSCRIPTIONS_DROPPED_MAX, Subscription, SubscriptionCounts};
-pub use usage::{Growth, MetadataUsage};
+pub use topics::{SUBSCRIPTION_DROP_BATCH_MAX, Subscription, SubscriptionCounts};
+pub use usage::{MetadataUsage, UsageGrowth};
 pub use values::{IAM_KIND_PREFIX, Value};
 
 /// The cluster's metadata, stored in partition 0.
@@ -185,7 +185,7 @@ impl Catalog {
     }
 
     /// Whether an account has at least `count` queues across all regions.
-    pub fn has_queues(&self, account: &str, count: usize) -> bool {
+    pub fn has_queue_count_at_least(&self, account: &str, count: usize) -> bool {
         if self.by_name.len() < count {
             return false;
         }
@@ -234,7 +234,7 @@ impl Catalog {
     }
 
     /// The message move tasks that are running or being cancelled.
-    pub fn running_move_tasks(&self) -> Vec<&proto::MoveTaskRow> {
+    pub fn active_move_tasks(&self) -> Vec<&proto::MoveTaskRow> {
         self.move_tasks
             .values()
             .filter(|task| move_tasks::is_active(task))
@@ -262,11 +262,11 @@ impl Catalog {
         let row = command
             .kind
             .as_ref()
-            .and_then(|kind| self.addressed_row(kind));
+            .and_then(|kind| self.target_row_id(kind));
         let before = row.and_then(|id| self.footprint(id));
         let result = match command.kind {
             Some(Kind::CreateQueue(c)) => self.create_queue(at, c, effects).map(queue_outcome),
-            Some(Kind::DeleteQueue(c)) => self.delete_queue(at, c.queue, effects).map(done),
+            Some(Kind::DeleteQueue(c)) => self.delete_queue(at, c.queue, effects).map(done_outcome),
             Some(Kind::SetQueueAttributes(c)) => {
                 self.set_queue_attributes(at, c, effects).map(queue_outcome)
             }
@@ -281,30 +281,32 @@ impl Catalog {
             Some(Kind::UpdateMoveTask(c)) => {
                 self.update_move_task(c, effects).map(move_task_outcome)
             }
-            Some(Kind::SetMember(c)) => self.members.set(c, effects).map(done),
+            Some(Kind::SetMember(c)) => self.members.set(c, effects).map(done_outcome),
             Some(Kind::RemoveMember(c)) => {
                 self.members.remove(at, c.node, effects);
-                Ok(done(()))
+                Ok(done_outcome(()))
             }
-            Some(Kind::ChangeMembers(c)) => self.members.change(at, c, effects).map(done),
+            Some(Kind::ChangeMembers(c)) => self.members.change(at, c, effects).map(done_outcome),
             Some(Kind::SetStream(c)) => self
                 .set_stream(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Stream),
-            Some(Kind::DropStream(c)) => self.drop_stream(c.stream, effects).map(done),
+            Some(Kind::DropStream(c)) => self.drop_stream(c.stream, effects).map(done_outcome),
             Some(Kind::SetTable(c)) => self
                 .set_table(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Table),
-            Some(Kind::DropTable(c)) => self.drop_table(at, &c, effects).map(done),
+            Some(Kind::DropTable(c)) => self.drop_table(at, &c, effects).map(done_outcome),
             Some(Kind::SetTopic(c)) => self
                 .set_topic(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Topic),
-            Some(Kind::DropTopic(c)) => self.drop_topic(&c, effects).map(done),
+            Some(Kind::DropTopic(c)) => self.drop_topic(&c, effects).map(done_outcome),
             Some(Kind::SetSubscription(c)) => self
                 .set_subscription(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Subscription),
-            Some(Kind::DropSubscription(c)) => self.drop_subscription(&c, effects).map(done),
-            Some(Kind::AddPartitions(c)) => self.add_partitions(c, effects).map(done),
-            Some(Kind::SetValues(c)) => self.set_values(format, c, effects).map(done),
+            Some(Kind::DropSubscription(c)) => {
+                self.drop_subscription(&c, effects).map(done_outcome)
+            }
+            Some(Kind::AddPartitions(c)) => self.add_partitions(c, effects).map(done_outcome),
+            Some(Kind::SetValues(c)) => self.set_values(format, c, effects).map(done_outcome),
             None => Err(proto::CatalogError::Unspecified),
         };
         self.usage
@@ -341,6 +343,6 @@ fn move_task_outcome(row: proto::MoveTaskRow) -> proto::catalog_outcome::Kind {
     proto::catalog_outcome::Kind::MoveTask(row)
 }
 
-fn done((): ()) -> proto::catalog_outcome::Kind {
+fn done_outcome((): ()) -> proto::catalog_outcome::Kind {
     proto::catalog_outcome::Kind::Done(proto::Done {})
 }

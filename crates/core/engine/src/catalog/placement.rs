@@ -68,7 +68,7 @@ impl Placement {
             if old == Some(&row) {
                 continue;
             }
-            effects.add_partition(PartitionId(row.partition));
+            effects.add_changed_partition(PartitionId(row.partition));
             self.rows.insert(row.partition, row);
             self.version += 1;
         }

@@ -60,9 +60,9 @@ impl Catalog {
         self.next_queue += 1;
         effects.catalog_queues.push(QueueId(row.queue));
         self.index(&row);
-        self.count_queue_partitions(&row);
+        self.add_queue_to_resource_counts(&row);
         self.queues.insert(row.queue, row.clone());
-        self.redrive_target_changed(&name, effects);
+        self.bump_redrive_source_versions(&name, effects);
         Ok(row)
     }
 
@@ -89,7 +89,7 @@ impl Catalog {
         self.deleted.insert(name.clone(), at);
         effects.catalog_queues.push(QueueId(queue));
         self.remove_queue_from_move_tasks(queue, effects);
-        self.redrive_target_changed(&name, effects);
+        self.bump_redrive_source_versions(&name, effects);
         Ok(())
     }
 
@@ -202,7 +202,7 @@ impl Catalog {
     }
 
     /// Adds a new queue to the resource counts of its partitions.
-    pub(super) fn count_queue_partitions(&mut self, row: &proto::QueueRow) {
+    pub(super) fn add_queue_to_resource_counts(&mut self, row: &proto::QueueRow) {
         self.adjust_resource_counts(&row.partitions, true);
     }
 
@@ -248,7 +248,7 @@ impl Catalog {
 
     /// Increments the version of each queue whose redrive policy names `target`, after `target` was created, deleted or
     /// given more partitions. Those queues need a new configuration, which holds the target's ID and partitions.
-    pub(super) fn redrive_target_changed(&mut self, target: &Name, effects: &mut Effects) {
+    pub(super) fn bump_redrive_source_versions(&mut self, target: &Name, effects: &mut Effects) {
         let Some(sources) = self.by_redrive_target.get(target) else {
             return;
         };

@@ -124,12 +124,12 @@ impl Catalog {
             }
             Some(b'p') => {
                 let row: proto::PartitionRow = decode(value, "partition")?;
-                self.members.load_partition(row);
+                self.members.load_placement_row(row);
             }
             Some(b'q') => {
                 let row: proto::QueueRow = decode(value, "queue")?;
                 self.index(&row);
-                self.count_queue_partitions(&row);
+                self.add_queue_to_resource_counts(&row);
                 let queue = row.queue;
                 self.queues.insert(queue, row);
                 self.add_loaded_row_to_usage(queue);
@@ -138,7 +138,7 @@ impl Catalog {
                 let row: proto::StreamRow = decode(value, "stream")?;
                 let stream = row.stream;
                 self.streams.insert(row);
-                self.count_shards(stream, true);
+                self.adjust_shard_counts(stream, true);
                 self.add_loaded_row_to_usage(stream);
             }
             Some(b't') => self.load_table(decode(value, "table")?),

@@ -164,14 +164,14 @@ impl Catalog {
         }
         effects.catalog_queues.push(QueueId(row.stream));
         self.mark_queues_changed(row.stream, effects);
-        self.count_shards(row.stream, false);
+        self.adjust_shard_counts(row.stream, false);
         self.streams.insert(row.clone());
-        self.count_shards(row.stream, true);
+        self.adjust_shard_counts(row.stream, true);
         Ok(row)
     }
 
     /// Clamps the start position of each stream queue in the shard `log` to `end`. Used by `partition::recovery`.
-    pub(crate) fn limit_queue_starts(&mut self, log: LogId, end: u64) {
+    pub(crate) fn clamp_queue_start_positions(&mut self, log: LogId, end: u64) {
         let Some((stream, shard)) = self
             .shard_of(log)
             .map(|(row, shard)| (row.stream, shard.number))
@@ -280,7 +280,7 @@ impl Catalog {
     ) -> Result<(), CatalogError> {
         self.mark_logs_changed(stream, effects);
         self.mark_queues_changed(stream, effects);
-        self.count_shards(stream, false);
+        self.adjust_shard_counts(stream, false);
         self.streams
             .remove(stream)
             .ok_or(CatalogError::NoSuchStream)?;
@@ -303,7 +303,7 @@ impl Catalog {
     }
 
     /// Adds a stream's shards to the resource counts of their partitions, or subtracts them.
-    pub(super) fn count_shards(&mut self, stream: u64, is_added: bool) {
+    pub(super) fn adjust_shard_counts(&mut self, stream: u64, is_added: bool) {
         let shards = self.streams.rows.get(&stream).map(|row| &row.shards);
         let partitions: Vec<u32> = shards
             .into_iter()

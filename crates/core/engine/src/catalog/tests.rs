@@ -333,10 +333,10 @@ fn move_task_completes_when_every_partition_has_finished() {
     harness.update(report(task, 2, 4, true)).unwrap();
     assert!(!harness.effects.catalog_other, "duplicate report");
     harness.update(report(task, 77, 9, true)).unwrap();
-    assert_eq!(harness.catalog.running_move_tasks().len(), 1);
+    assert_eq!(harness.catalog.active_move_tasks().len(), 1);
     let row = harness.update(report(task, 1, 6, true)).unwrap();
     assert_eq!((row.status(), row.moved), (Status::Completed, 10));
-    assert!(harness.catalog.running_move_tasks().is_empty());
+    assert!(harness.catalog.active_move_tasks().is_empty());
     assert_eq!(harness.restored(), harness.catalog);
 }
 
@@ -440,6 +440,6 @@ fn account_queue_count_spans_regions() {
         };
         harness.row(Kind::CreateQueue(command)).unwrap();
     }
-    let has = |count| harness.catalog.has_queues("1", count);
+    let has = |count| harness.catalog.has_queue_count_at_least("1", count);
     assert_eq!([has(2), has(3), has(6)], [true, false, false]);
 }

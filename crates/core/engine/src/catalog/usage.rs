@@ -22,7 +22,7 @@ pub struct MetadataUsage {
 
 impl MetadataUsage {
     /// The estimated metadata bytes of an account, across all regions.
-    pub fn of(&self, account: AccountId) -> u64 {
+    pub fn account_bytes(&self, account: AccountId) -> u64 {
         self.accounts.get(&account).copied().unwrap_or(0)
     }
 
@@ -38,11 +38,11 @@ impl MetadataUsage {
 
     /// Records that a row was created, changed or deleted. A row's owner never changes.
     pub(super) fn replace(&mut self, old: Option<Footprint>, new: Option<Footprint>) {
-        let Growth {
+        let UsageGrowth {
             owner: Some(owner),
             bytes,
             ..
-        } = Growth::between(old, new)
+        } = UsageGrowth::between(old, new)
         else {
             return;
         };
@@ -58,7 +58,7 @@ impl MetadataUsage {
 
 /// The effect of a command on an account's metadata usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Growth {
+pub struct UsageGrowth {
     /// The account whose usage changes; `None` if the command cannot enlarge any account's rows.
     pub owner: Option<AccountId>,
     /// The predicted change in usage. Only `SetValues` reports a decrease. For other commands a decrease counts as 0,
@@ -68,7 +68,7 @@ pub struct Growth {
     pub creates: bool,
 }
 
-impl Growth {
+impl UsageGrowth {
     fn between(old: Option<Footprint>, new: Option<Footprint>) -> Self {
         let bytes = |row: Option<Footprint>| row.map_or(0, |row| row.bytes.cast_signed());
         let owner = old.or(new).and_then(|row| row.owner);
@@ -87,25 +87,25 @@ impl Catalog {
     }
 
     /// Predicts the effect of a command on its account's usage.
-    pub fn growth(&self, command: &Kind) -> Growth {
+    pub fn growth(&self, command: &Kind) -> UsageGrowth {
         if let Kind::SetValues(set) = command {
             return self.growth_of_values(&set.writes);
         }
         let Some((stored, new)) = self.predict_footprint(command) else {
-            return Growth::default();
+            return UsageGrowth::default();
         };
         let old = stored
             .and_then(|id| self.footprint(id))
             .filter(|old| old.owner == new.owner);
-        let growth = Growth::between(old, Some(new));
-        Growth {
+        let growth = UsageGrowth::between(old, Some(new));
+        UsageGrowth {
             bytes: growth.bytes.max(0),
             ..growth
         }
     }
 
-    fn growth_of_values(&self, writes: &[ValueWrite]) -> Growth {
-        let mut total = Growth::default();
+    fn growth_of_values(&self, writes: &[ValueWrite]) -> UsageGrowth {
+        let mut total = UsageGrowth::default();
         for write in writes {
             let stored = self.value(&write.kind, &write.name);
             if stored
@@ -113,13 +113,13 @@ impl Catalog {
                 .is_some_and(|(stored, expected)| expected != 0 && stored.version > expected)
             {
                 // The command will fail with a conflict.
-                return Growth::default();
+                return UsageGrowth::default();
             }
             let [old, new] =
                 [stored.map(|stored| &stored.bytes), write.value.as_ref()].map(|value| {
                     value.map(|value| Footprint::for_value(&write.kind, &write.name, value))
                 });
-            let growth = Growth::between(old, new);
+            let growth = UsageGrowth::between(old, new);
             total.owner = total.owner.or(growth.owner);
             total.bytes += growth.bytes;
             total.creates |= growth.creates;
@@ -209,7 +209,7 @@ impl Catalog {
 
     /// The ID of the resource row that a command creates, changes or deletes. `None` for key-value writes and
     /// subscription deletions, which update the usage themselves because one command can affect many rows.
-    pub(super) fn addressed_row(&self, command: &Kind) -> Option<u64> {
+    pub(super) fn target_row_id(&self, command: &Kind) -> Option<u64> {
         let stored_or_next = |id, if_version| if if_version == 0 { self.next_queue } else { id };
         Some(match command {
             Kind::AddPartitions(add) => add.id,

@@ -21,10 +21,10 @@ const VALUE_BYTES_MAX: usize = 256 * 1024;
 /// Maximum size of all values, including their names. Quotas normally keep the total far below this limit.
 const TOTAL_BYTES_MAX: usize = 768 * 1024 * 1024;
 /// Capacity beyond `TOTAL_BYTES_MAX` that only IAM values and cluster settings may use.
-const RESERVE_BYTES: usize = 64 * 1024 * 1024;
+const PRIVILEGED_RESERVE_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum size of all values before data format 6. Those formats reserve no capacity for IAM, and count both the old
 /// and the new bytes of a replaced value.
-const LEGACY_BYTES_MAX: usize = 512 * 1024 * 1024;
+const LEGACY_TOTAL_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// The prefix of the kinds that hold users, roles, policies and access keys.
 pub const IAM_KIND_PREFIX: &str = "iam/";
 /// Maximum number of writes in one command.
@@ -111,8 +111,8 @@ impl Catalog {
     }
 
     /// Whether the total size of the values is so close to the limit of data formats before 6 that a write may fail.
-    pub fn needs_reserve(&self) -> bool {
-        self.values.bytes + VALUE_BYTES_MAX > LEGACY_BYTES_MAX
+    pub fn is_near_legacy_size_limit(&self) -> bool {
+        self.values.bytes + VALUE_BYTES_MAX > LEGACY_TOTAL_BYTES_MAX
     }
 
     /// Inserts or replaces a value.
@@ -145,7 +145,7 @@ impl Catalog {
     /// Whether the catalog has capacity for writes whose new values total `added` bytes.
     fn has_capacity(&self, format: Format, writes: &[proto::ValueWrite], added: usize) -> bool {
         if !format.has_catalog_reserve() {
-            return added == 0 || self.values.bytes + added <= LEGACY_BYTES_MAX;
+            return added == 0 || self.values.bytes + added <= LEGACY_TOTAL_BYTES_MAX;
         }
         let replaced = writes.iter().filter_map(|write| {
             let old = self.value(&write.kind, &write.name)?;
@@ -157,7 +157,12 @@ impl Catalog {
             .all(|write| write.kind.starts_with(IAM_KIND_PREFIX) || write.is_cluster_value());
         growth == 0
             || self.values.bytes + growth
-                <= TOTAL_BYTES_MAX + if uses_reserve { RESERVE_BYTES } else { 0 }
+                <= TOTAL_BYTES_MAX
+                    + if uses_reserve {
+                        PRIVILEGED_RESERVE_BYTES
+                    } else {
+                        0
+                    }
     }
 
     /// Applies all writes, or none.

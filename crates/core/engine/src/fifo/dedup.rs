@@ -20,7 +20,7 @@ use crate::transfer::{hash_group, hash_u64};
 pub(crate) type Key = [u8; 16];
 
 /// The deduplication key of a send. `None` without a deduplication ID, which only messages from an outbox omit.
-pub(crate) fn key_of(deduplication: &[u8], group: Option<&str>) -> Option<Key> {
+pub(crate) fn dedup_key(deduplication: &[u8], group: Option<&str>) -> Option<Key> {
     let id: Key = deduplication.try_into().ok()?;
     let Some(group) = group else { return Some(id) };
     let hash = Sha256::new()
@@ -42,10 +42,10 @@ struct Entry {
     key: Key,
     first: FirstSend,
     /// A hash of the message group if the key does not include the group; 0 if it was not recorded.
-    tag: u64,
+    group_hash: u64,
 }
 
-fn group_tag(group: &str) -> u64 {
+fn nonzero_group_hash(group: &str) -> u64 {
     hash_group(group).max(1)
 }
 
@@ -68,11 +68,11 @@ pub(crate) struct Deduplication {
     /// The sequence number of `entries[0]`.
     first_number: u32,
     /// The number of entries that store a hash of their message group.
-    tagged_count: usize,
+    group_hash_count: usize,
 }
 
 /// Hashes a key for the hash table. Keys are normally hashes already, but mixing both halves also spreads other keys.
-fn hash_of(key: &Key) -> u64 {
+fn hash_key(key: &Key) -> u64 {
     let number = u128::from_le_bytes(*key);
     // The casts truncate on purpose: they extract the upper and the lower half.
     hash_u64((number >> 64) as u64 ^ number as u64)
@@ -86,34 +86,34 @@ impl Deduplication {
 
     /// Finds a message with this ID and group that was sent before the `DeduplicationScope` changed. `by_group` is
     /// whether the current scope is the message group.
-    pub(crate) fn first_in_other_scope(
+    pub(crate) fn find_in_other_scope(
         &self,
         id: &[u8],
         group: &str,
         by_group: bool,
     ) -> Option<FirstSend> {
-        if by_group && self.has_tags() {
-            let entry = self.find(&key_of(id, None)?)?;
-            (entry.tag == group_tag(group)).then_some(entry.first)
-        } else if !by_group && self.tagged_count < self.entries.len() {
-            self.first(&key_of(id, Some(group))?)
+        if by_group && self.has_group_hashes() {
+            let entry = self.find(&dedup_key(id, None)?)?;
+            (entry.group_hash == nonzero_group_hash(group)).then_some(entry.first)
+        } else if !by_group && self.group_hash_count < self.entries.len() {
+            self.first(&dedup_key(id, Some(group))?)
         } else {
             None
         }
     }
 
-    pub(crate) fn has_tags(&self) -> bool {
-        self.tagged_count > 0
+    pub(crate) fn has_group_hashes(&self) -> bool {
+        self.group_hash_count > 0
     }
 
     /// The message group hash of every entry (0 if it has none), in the order of [`Self::iter`].
-    pub(crate) fn tags(&self) -> impl Iterator<Item = u64> {
-        self.entries.iter().map(|entry| entry.tag)
+    pub(crate) fn group_hashes(&self) -> impl Iterator<Item = u64> {
+        self.entries.iter().map(|entry| entry.group_hash)
     }
 
     fn find(&self, key: &Key) -> Option<&Entry> {
         let same = |number: &u32| self.entry(*number).is_some_and(|entry| entry.key == *key);
-        let number = self.numbers.find(hash_of(key), same)?;
+        let number = self.numbers.find(hash_key(key), same)?;
         self.entry(*number)
     }
 
@@ -129,26 +129,37 @@ impl Deduplication {
 
     /// Like [`Self::insert`], for a key that excludes the group. Also stores a hash of the group, so that duplicates
     /// are still found if the `DeduplicationScope` changes.
-    pub(crate) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: FirstSend, group: &str) {
-        self.push(at, key, first, group_tag(group));
+    pub(crate) fn insert_with_group(
+        &mut self,
+        at: Timestamp,
+        key: Key,
+        first: FirstSend,
+        group: &str,
+    ) {
+        self.push(at, key, first, nonzero_group_hash(group));
     }
 
-    fn push(&mut self, at: Timestamp, key: Key, first: FirstSend, tag: u64) {
+    fn push(&mut self, at: Timestamp, key: Key, first: FirstSend, group_hash: u64) {
         let Ok(index) = u32::try_from(self.entries.len()) else {
             return; // the `u32` index overflows only at four billion sends in five minutes
         };
         let number = self.first_number.wrapping_add(index);
-        self.entries.push_back(Entry { key, first, tag });
-        self.tagged_count += usize::from(tag != 0);
+        self.entries.push_back(Entry {
+            key,
+            first,
+            group_hash,
+        });
+        self.group_hash_count += usize::from(group_hash != 0);
         match self.buckets.back_mut() {
             Some(bucket) if bucket.at == at => bucket.sends += 1,
             _ => self.buckets.push_back(TimeBucket { at, sends: 1 }),
         }
         let (entries, first_number) = (&self.entries, self.first_number);
-        self.numbers.insert_unique(hash_of(&key), number, |number| {
-            let entry = entries.get(number.wrapping_sub(first_number) as usize);
-            entry.map_or(0, |entry| hash_of(&entry.key))
-        });
+        self.numbers
+            .insert_unique(hash_key(&key), number, |number| {
+                let entry = entries.get(number.wrapping_sub(first_number) as usize);
+                entry.map_or(0, |entry| hash_key(&entry.key))
+            });
     }
 
     /// Evicts the entries that are at least five minutes old.
@@ -170,11 +181,11 @@ impl Deduplication {
         let Some(entry) = self.entries.pop_front() else {
             return;
         };
-        self.tagged_count -= usize::from(entry.tag != 0);
+        self.group_hash_count -= usize::from(entry.group_hash != 0);
         let first_number = self.first_number;
         let found = self
             .numbers
-            .find_entry(hash_of(&entry.key), |number| *number == first_number);
+            .find_entry(hash_key(&entry.key), |number| *number == first_number);
         if let Ok(found) = found {
             found.remove();
         }
@@ -212,29 +223,29 @@ impl Deduplication {
 
     /// Reads the next entry from a snapshot row.
     pub(crate) fn restore(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
-        self.restore_tagged(0, r)
+        self.restore_with_group_hash(0, r)
     }
 
     /// Reads the next entry from a snapshot row, after the caller has read its message group hash.
-    pub(crate) fn restore_tagged(
+    pub(crate) fn restore_with_group_hash(
         &mut self,
-        tag: u64,
+        group_hash: u64,
         r: &mut Reader<'_>,
     ) -> Result<(), RestoreError> {
-        const BAD: RestoreError = RestoreError::Row("deduplication table");
+        const INVALID_ROW: RestoreError = RestoreError::Row("deduplication table");
         let at = r.time()?;
-        let key = r.bytes()?.try_into().map_err(|_| BAD)?;
+        let key = r.bytes()?.try_into().map_err(|_| INVALID_ROW)?;
         let position = r.u64()?;
-        let message_id = r.bytes()?.try_into().map_err(|_| BAD)?;
+        let message_id = r.bytes()?.try_into().map_err(|_| INVALID_ROW)?;
         let later = self.buckets.back().is_none_or(|last| last.at <= at);
         if !later || self.first(&key).is_some() {
-            return Err(BAD);
+            return Err(INVALID_ROW);
         }
         let first = FirstSend {
             position,
             message_id,
         };
-        self.push(at, key, first, tag);
+        self.push(at, key, first, group_hash);
         Ok(())
     }
 }
@@ -298,8 +309,8 @@ mod tests {
     #[test]
     fn key_includes_the_group_only_with_group_scope() {
         let id = [3; 16];
-        assert_eq!(key_of(&id, None), Some(id));
-        assert_ne!(key_of(&id, Some("a")), key_of(&id, Some("b")));
-        assert_eq!(key_of(b"", Some("a")), None);
+        assert_eq!(dedup_key(&id, None), Some(id));
+        assert_ne!(dedup_key(&id, Some("a")), dedup_key(&id, Some("b")));
+        assert_eq!(dedup_key(b"", Some("a")), None);
     }
 }

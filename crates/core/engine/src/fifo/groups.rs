@@ -3,7 +3,7 @@
 //! Invariants of each group:
 //! - it has a waiting or in-flight message (otherwise it is removed),
 //! - its waiting positions are sorted, and so are its in-flight positions,
-//! - its first waiting position, if any, is in `blocked` if an earlier message is in flight, or else in `free`,
+//! - its first waiting position, if any, is in `blocked` if an earlier message is in flight, or else in `unblocked`,
 //! - it is in `order` if it is unblocked and its first message is not delayed.
 //!
 //! Groups are served round-robin: a group that becomes unblocked is ranked after all waiting messages (`rank.rs`).
@@ -37,7 +37,7 @@ impl Group {
     }
 
     /// Whether the group has a waiting message and no earlier message in flight.
-    fn is_free(&self) -> bool {
+    fn is_unblocked(&self) -> bool {
         let first = self.waiting.front();
         first.is_some_and(|first| *first < self.end())
     }
@@ -58,13 +58,13 @@ pub(super) struct Groups {
     by_name: BTreeMap<Arc<str>, GroupNumber>,
     slab: Vec<Option<Group>>,
     unused_numbers: Vec<GroupNumber>,
-    free: BTreeMap<u64, GroupNumber>,
+    unblocked: BTreeMap<u64, GroupNumber>,
     blocked: BTreeMap<u64, GroupNumber>,
     /// The delivery order of the groups.
     order: BTreeMap<DeliveryRank, GroupNumber>,
     rank_allocator: RankAllocator,
     /// Messages from this position on are delayed.
-    visible_below: u64,
+    delayed_from: u64,
     waiting: u64,
 }
 
@@ -74,11 +74,11 @@ impl Default for Groups {
             by_name: BTreeMap::new(),
             slab: Vec::new(),
             unused_numbers: Vec::new(),
-            free: BTreeMap::new(),
+            unblocked: BTreeMap::new(),
             blocked: BTreeMap::new(),
             order: BTreeMap::new(),
             rank_allocator: RankAllocator::default(),
-            visible_below: u64::MAX,
+            delayed_from: u64::MAX,
             waiting: 0,
         }
     }
@@ -104,7 +104,7 @@ impl Groups {
     }
 
     /// The number of waiting messages after `position`, if that is the group's first in-flight message.
-    pub(super) fn blocked_by(&self, group: GroupNumber, position: u64) -> u64 {
+    pub(super) fn count_blocked_by(&self, group: GroupNumber, position: u64) -> u64 {
         let group = self.get(group);
         if group.end() != position {
             return 0;
@@ -118,13 +118,13 @@ impl Groups {
     }
 
     /// Sets the first delayed position.
-    pub(super) fn set_visible_below(&mut self, position: u64) {
-        let before = std::mem::replace(&mut self.visible_below, position);
+    pub(super) fn set_delayed_from(&mut self, position: u64) {
+        let before = std::mem::replace(&mut self.delayed_from, position);
         if before == position {
             return;
         }
         let range = before.min(position)..before.max(position);
-        let affected: Vec<_> = self.free.range(range).map(|(f, g)| (*f, *g)).collect();
+        let affected: Vec<_> = self.unblocked.range(range).map(|(f, g)| (*f, *g)).collect();
         for (first, number) in affected {
             let rank = self.get(number).rank.or_position(first);
             if first < position {
@@ -138,30 +138,30 @@ impl Groups {
     /// The log position of the oldest waiting message in any group, even if it waits behind an in-flight message.
     pub(super) fn first_waiting(&self) -> Option<u64> {
         let first = |heads: &BTreeMap<u64, GroupNumber>| heads.first_key_value().map(|(p, _)| *p);
-        first(&self.free)
+        first(&self.unblocked)
             .into_iter()
             .chain(first(&self.blocked))
             .min()
     }
 
     /// The unblocked group whose first waiting message is at `position`.
-    pub(super) fn free_at(&self, position: u64) -> Option<GroupNumber> {
-        self.free.get(&position).copied()
+    pub(super) fn unblocked_group_at(&self, position: u64) -> Option<GroupNumber> {
+        self.unblocked.get(&position).copied()
     }
 
     /// The unblocked groups whose first waiting message lies in the range, oldest first.
-    pub(super) fn free_in(
+    pub(super) fn unblocked_groups_in(
         &self,
         range: std::ops::Range<u64>,
     ) -> impl Iterator<Item = GroupNumber> + '_ {
-        self.free.range(range).map(|(_, group)| *group)
+        self.unblocked.range(range).map(|(_, group)| *group)
     }
 
     /// The lowest `max` positions of waiting messages in `range`, across all groups. Once `max` are found, the scan
     /// stops at the first group that starts after all of them.
     pub(super) fn waiting_in(&self, range: std::ops::Range<u64>, max: usize) -> BTreeSet<u64> {
         let mut found = BTreeSet::<u64>::new();
-        for heads in [&self.free, &self.blocked] {
+        for heads in [&self.unblocked, &self.blocked] {
             for (head, group) in heads.range(..range.end) {
                 if found.len() >= max && found.last().is_none_or(|last| last < head) {
                     break;
@@ -227,12 +227,12 @@ impl Groups {
             "positions must be increasing"
         );
         group.waiting.push_back(position);
-        let (first, free) = (group.waiting.len() == 1, group.in_flight.is_empty());
+        let (first, unblocked) = (group.waiting.len() == 1, group.in_flight.is_empty());
         self.waiting += 1;
         if first {
             self.index(number);
         }
-        free
+        unblocked
     }
 
     /// Marks the group's first waiting message as in flight.
@@ -271,31 +271,31 @@ impl Groups {
 
     /// Requeues an in-flight message at its position in its group. If that unblocks the group, the group is served
     /// after log position `after`, or at the position of its first message if `after` is 0.
-    pub(super) fn return_message(&mut self, number: GroupNumber, position: u64, after: u64) {
-        let was_free = self.get(number).is_free();
+    pub(super) fn requeue_message(&mut self, number: GroupNumber, position: u64, after: u64) {
+        let was_unblocked = self.get(number).is_unblocked();
         self.unindex(number);
         let group = self.get_mut(number);
         let index = group.waiting.partition_point(|p| *p < position);
         group.waiting.insert(index, position);
         group.remove_in_flight(position);
         self.waiting += 1;
-        self.update_rank(number, was_free, after);
+        self.update_rank(number, was_unblocked, after);
         self.index(number);
     }
 
     /// Removes the in-flight message at `position`. Returns whether the group still exists. If the removal unblocks the
-    /// group, `after` sets its delivery order, as in `return_message`.
+    /// group, `after` sets its delivery order, as in `requeue_message`.
     pub(super) fn end_claim(&mut self, number: GroupNumber, position: u64, after: u64) -> bool {
-        let was_free = self.get(number).is_free();
+        let was_unblocked = self.get(number).is_unblocked();
         self.unindex(number);
         self.get_mut(number).remove_in_flight(position);
-        self.update_rank(number, was_free, after);
+        self.update_rank(number, was_unblocked, after);
         self.index_or_remove(number)
     }
 
     /// Assigns a position in the delivery order to a group that has just become unblocked.
-    fn update_rank(&mut self, number: GroupNumber, was_free: bool, after: u64) {
-        if !was_free && self.get(number).is_free() {
+    fn update_rank(&mut self, number: GroupNumber, was_unblocked: bool, after: u64) {
+        if !was_unblocked && self.get(number).is_unblocked() {
             self.get_mut(number).rank = self.rank_allocator.next(after);
         }
     }
@@ -303,7 +303,10 @@ impl Groups {
     /// Removes every waiting message below `end`, oldest group first.
     pub(super) fn remove_below(&mut self, end: u64, mut removed: impl FnMut(u64)) {
         while let Some(first) = self.first_waiting().filter(|p| *p < end) {
-            let number = self.free.get(&first).or_else(|| self.blocked.get(&first));
+            let number = self
+                .unblocked
+                .get(&first)
+                .or_else(|| self.blocked.get(&first));
             let Some(number) = number.copied() else {
                 return;
             };
@@ -354,7 +357,7 @@ impl Groups {
         self.unindex(number);
         self.get_mut(number).rank = rank;
         self.index(number);
-        self.get(number).is_free()
+        self.get(number).is_unblocked()
     }
 
     /// The sequence number of the most recently assigned `DeliveryRank`.
@@ -410,38 +413,38 @@ impl Groups {
         number
     }
 
-    /// Removes a group from the indexes `free`, `blocked` and `order`. Call before changing the group.
+    /// Removes a group from the indexes `unblocked`, `blocked` and `order`. Call before changing the group.
     fn unindex(&mut self, number: GroupNumber) {
         let group = self.get(number);
-        let (is_free, rank) = (group.is_free(), group.rank);
+        let (is_unblocked, rank) = (group.is_unblocked(), group.rank);
         let Some(first) = group.waiting.front().copied() else {
             return;
         };
-        if is_free {
-            self.free.remove(&first);
+        if is_unblocked {
+            self.unblocked.remove(&first);
             self.order.remove(&rank.or_position(first));
         } else {
             self.blocked.remove(&first);
         }
     }
 
-    /// Adds a group to the indexes `free` and `order`, or to `blocked`. Call after changing the group.
+    /// Adds a group to the indexes `unblocked` and `order`, or to `blocked`. Call after changing the group.
     fn index(&mut self, number: GroupNumber) {
         let group = self.get_mut(number);
-        let is_free = group.is_free();
-        if !is_free {
+        let is_unblocked = group.is_unblocked();
+        if !is_unblocked {
             group.rank = DeliveryRank::default();
         }
         let rank = group.rank;
         let Some(first) = group.waiting.front().copied() else {
             return;
         };
-        if !is_free {
+        if !is_unblocked {
             self.blocked.insert(first, number);
             return;
         }
-        self.free.insert(first, number);
-        if first < self.visible_below {
+        self.unblocked.insert(first, number);
+        if first < self.delayed_from {
             self.order.insert(rank.or_position(first), number);
         }
     }

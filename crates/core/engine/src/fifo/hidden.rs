@@ -12,7 +12,7 @@ impl FifoQueue {
                 receive_count: claim.receive_count,
                 first_received_at: claim.first_received_at,
                 visible_at: Some(claim.visible_at),
-                blocked_messages: self.groups.blocked_by(claim.group, *position),
+                blocked_messages: self.groups.count_blocked_by(claim.group, *position),
             })
     }
 
@@ -22,7 +22,7 @@ impl FifoQueue {
         }
         let positions = self
             .groups
-            .waiting_in(from.max(self.delay.visible_below())..u64::MAX, max);
+            .waiting_in(from.max(self.delay.delayed_from())..u64::MAX, max);
         positions
             .into_iter()
             .map(|position| MessageView {

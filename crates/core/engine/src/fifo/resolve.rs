@@ -55,11 +55,11 @@ impl FifoQueue {
             return;
         }
         let Some(claim) = self.claims.get_mut(&position) else {
-            if let Some(returned) = self.returned.get_mut(&position)
+            if let Some(requeued) = self.requeued.get_mut(&position)
                 && is_undelivered
-                && returned.receive_count == generation
+                && requeued.receive_count == generation
             {
-                uncount(&mut returned.receive_count, &mut returned.first_received_at);
+                undo_receive(&mut requeued.receive_count, &mut requeued.first_received_at);
             }
             return;
         };
@@ -67,16 +67,16 @@ impl FifoQueue {
             return;
         }
         if is_undelivered {
-            uncount(&mut claim.receive_count, &mut claim.first_received_at);
+            undo_receive(&mut claim.receive_count, &mut claim.first_received_at);
             if let Some(key) = claim.attempt.take() {
                 self.attempts.invalidate(&key, position);
             }
             if change.resolution() == Resolution::Release {
-                return self.requeue(context, position, 0);
+                return self.requeue_after(context, position, 0);
             }
         }
         self.timers.remove(&(claim.visible_at, position));
-        claim.visible_at = Hold::lift(
+        claim.visible_at = Hold::end_without_hold(
             change.hold.filter(|_| !claim.has_explicit_timeout),
             claim.visible_at,
         );
@@ -86,12 +86,12 @@ impl FifoQueue {
     pub(super) fn retries_mut(&mut self, position: u64) -> Option<&mut ClaimRetries> {
         match self.claims.get_mut(&position) {
             Some(claim) => Some(&mut claim.retries),
-            None => Some(&mut self.returned.get_mut(&position)?.retries),
+            None => Some(&mut self.requeued.get_mut(&position)?.retries),
         }
     }
 }
 
-fn uncount(receive_count: &mut u32, first_received_at: &mut Timestamp) {
+fn undo_receive(receive_count: &mut u32, first_received_at: &mut Timestamp) {
     *receive_count = receive_count.saturating_sub(1);
     if *receive_count == 0 {
         *first_received_at = Timestamp::ZERO;

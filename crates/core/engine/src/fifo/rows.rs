@@ -23,22 +23,22 @@
 use std::collections::VecDeque;
 
 use super::dedup::Deduplication;
-use super::delay::SendTimeRun;
+use super::delay::SendTimeRange;
 use super::fences::{SECTION_DEFAULT_FENCE, SECTION_FENCES};
-use super::{Attempts, ClaimRetries, ClaimState, FifoQueue, Returned};
+use super::{Attempts, ClaimRetries, ClaimState, FifoQueue, RequeuedMessage};
 use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
 const SECTION_DELAY: u8 = 0x80;
-const SECTION_RUNS: u8 = 0x81;
+const SECTION_SEND_TIMES: u8 = 0x81;
 const SECTION_GROUPS: u8 = 0x82;
 const SECTION_CLAIMS: u8 = 0x83;
-const SECTION_RETURNED: u8 = 0x84;
+const SECTION_REQUEUED: u8 = 0x84;
 const SECTION_DEDUPLICATION: u8 = 0x85;
 const SECTION_ATTEMPTS: u8 = 0x86;
 const SECTION_RANKS: u8 = 0x87;
 const SECTION_LAST_SEQUENCE: u8 = 0x88;
-const SECTION_TAGGED_DEDUPLICATION: u8 = 0x89;
+const SECTION_DEDUP_WITH_GROUPS: u8 = 0x89;
 const SECTION_EXPLICIT_TIMEOUTS: u8 = 0x8c;
 const SECTION_CLAIM_RETRIES: u8 = 0x8d;
 
@@ -49,11 +49,13 @@ impl FifoQueue {
     /// Writes the queue's state to a snapshot, in the key sections 0x80-0xbf.
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         let mut head = Writer::default();
-        head.u64(self.delay.visible_below());
+        head.u64(self.delay.delayed_from());
         rows.put(SECTION_DELAY, 0, head.finish());
-        rows.put_all(SECTION_RUNS, self.delay.runs(), |w, run: &SendTimeRun| {
-            run.write(w)
-        });
+        rows.put_all(
+            SECTION_SEND_TIMES,
+            self.delay.send_times(),
+            |w, entry: &SendTimeRange| entry.write(w),
+        );
         let entries = self.groups.iter().flat_map(|(name, waiting)| {
             let starts = (0..waiting.len()).step_by(POSITIONS_PER_ENTRY);
             starts.map(move |start| (name, waiting, start))
@@ -69,16 +71,16 @@ impl FifoQueue {
             w.bytes(claim.attempt.as_ref().map_or(&[][..], |key| key));
         });
         rows.put_all(
-            SECTION_RETURNED,
-            &self.returned,
-            |w, (position, returned)| {
+            SECTION_REQUEUED,
+            &self.requeued,
+            |w, (position, requeued)| {
                 w.u64(*position);
-                w.u64(u64::from(returned.receive_count));
-                w.time(returned.first_received_at);
+                w.u64(u64::from(requeued.receive_count));
+                w.time(requeued.first_received_at);
             },
         );
         let ids = &self.deduplication;
-        if !ids.has_tags() {
+        if !ids.has_group_hashes() {
             rows.put_all(SECTION_DEDUPLICATION, ids.iter(), Deduplication::write);
         }
         rows.put_all(SECTION_ATTEMPTS, self.attempts.iter(), Attempts::write);
@@ -92,12 +94,16 @@ impl FifoQueue {
             w.u64(self.groups.last_sequence());
             rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
         }
-        if ids.has_tags() {
-            let tagged = ids.tags().zip(ids.iter());
-            rows.put_all(SECTION_TAGGED_DEDUPLICATION, tagged, |w, (tag, entry)| {
-                w.u64(tag);
-                Deduplication::write(w, entry);
-            });
+        if ids.has_group_hashes() {
+            let tagged = ids.group_hashes().zip(ids.iter());
+            rows.put_all(
+                SECTION_DEDUP_WITH_GROUPS,
+                tagged,
+                |w, (group_hash, entry)| {
+                    w.u64(group_hash);
+                    Deduplication::write(w, entry);
+                },
+            );
         }
         self.fences.encode(rows);
         let explicit = self
@@ -111,12 +117,12 @@ impl FifoQueue {
             .claims
             .iter()
             .map(|(position, f)| (position, f.retries));
-        let returned = self
-            .returned
+        let requeued = self
+            .requeued
             .iter()
             .map(|(position, r)| (position, r.retries));
         let retries = in_flight
-            .chain(returned)
+            .chain(requeued)
             .filter(|(_, retries)| retries.count > 0);
         rows.put_all(SECTION_CLAIM_RETRIES, retries, |w, (position, retries)| {
             w.u64(*position);
@@ -132,18 +138,18 @@ impl FifoQueue {
             match section {
                 SECTION_DELAY => {
                     let position = r.u64()?;
-                    self.delay.restore_visible_below(position);
-                    self.groups.set_visible_below(position);
+                    self.delay.restore_delayed_from(position);
+                    self.groups.set_delayed_from(position);
                 }
-                SECTION_RUNS => self.delay.restore_run(&mut r)?,
+                SECTION_SEND_TIMES => self.delay.restore_send_time(&mut r)?,
                 SECTION_GROUPS => self.load_group(&mut r)?,
                 SECTION_CLAIMS => self.load_claim(&mut r)?,
-                SECTION_RETURNED => {
+                SECTION_REQUEUED => {
                     let position = r.u64()?;
                     let (receive_count, first_received_at) = (r.u32()?, r.time()?);
-                    self.returned.insert(
+                    self.requeued.insert(
                         position,
-                        Returned {
+                        RequeuedMessage {
                             receive_count,
                             first_received_at,
                             retries: ClaimRetries::default(),
@@ -166,9 +172,9 @@ impl FifoQueue {
                 }
                 SECTION_RANKS => self.load_rank(&mut r)?,
                 SECTION_LAST_SEQUENCE => self.groups.restore_last_sequence(r.u64()?),
-                SECTION_TAGGED_DEDUPLICATION => {
-                    self.deduplication.restore_tagged(r.u64()?, &mut r)?
-                }
+                SECTION_DEDUP_WITH_GROUPS => self
+                    .deduplication
+                    .restore_with_group_hash(r.u64()?, &mut r)?,
                 SECTION_DEFAULT_FENCE | SECTION_FENCES => self.fences.restore(section, &mut r)?,
                 _ => return Err(RestoreError::Row("FIFO queue")),
             }
@@ -177,7 +183,7 @@ impl FifoQueue {
     }
 
     fn load_group(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
-        const BAD: RestoreError = RestoreError::Row("FIFO group");
+        const INVALID_ROW: RestoreError = RestoreError::Row("FIFO group");
         let name = r.str()?;
         let count = r.u64()?;
         let mut last = self.groups.last_waiting(name).unwrap_or(0);
@@ -186,7 +192,7 @@ impl FifoQueue {
             position = position
                 .checked_add(r.u64()?)
                 .filter(|p| *p > last)
-                .ok_or(BAD)?;
+                .ok_or(INVALID_ROW)?;
             last = position;
             self.groups.push(name, position);
             self.delay.add_waiting(position);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use levada_types::Timestamp;
 
 use super::FifoQueue;
-use super::dedup::{FirstSend, key_of};
+use super::dedup::{FirstSend, dedup_key};
 use crate::command_context::CommandContext;
 use crate::proto::{NewMessage, QueueConfig, Record, Sent};
 
@@ -15,10 +15,10 @@ impl FifoQueue {
         let by_group = context.config.deduplicate_by_group;
         let across_scopes = context.format.deduplicates_across_scopes();
         let (id, group) = (&message.deduplication[..], message.group.as_str());
-        let key = key_of(id, by_group.then_some(group));
+        let key = dedup_key(id, by_group.then_some(group));
         let mut first = key.and_then(|key| self.deduplication.first(&key));
         if first.is_none() && across_scopes {
-            first = self.deduplication.first_in_other_scope(id, group, by_group);
+            first = self.deduplication.find_in_other_scope(id, group, by_group);
         }
         if let Some(first) = first {
             return duplicate_of(first);
@@ -32,7 +32,7 @@ impl FifoQueue {
             };
             if across_scopes && !by_group {
                 self.deduplication
-                    .insert_tagged(context.at, key, first, group);
+                    .insert_with_group(context.at, key, first, group);
             } else {
                 self.deduplication.insert(context.at, key, first);
             }
@@ -63,7 +63,7 @@ impl FifoQueue {
         token: u64,
     ) -> Option<Sent> {
         self.deduplication.evict_expired(at);
-        let key = key_of(id, None)?;
+        let key = dedup_key(id, None)?;
         match self.deduplication.first(&key) {
             Some(first) if !config.deduplicate_by_group => Some(duplicate_of(first)),
             _ => {
@@ -77,7 +77,7 @@ impl FifoQueue {
     pub(crate) fn highest_fence(&self, messages: &[NewMessage]) -> u64 {
         let keys = messages
             .iter()
-            .filter_map(|m| key_of(&m.deduplication, None));
+            .filter_map(|m| dedup_key(&m.deduplication, None));
         keys.map(|key| self.fences.get(&key)).max().unwrap_or(0)
     }
 }

@@ -20,10 +20,10 @@ struct Harness {
 
 impl Harness {
     fn new() -> Self {
-        Self::with(|_| {})
+        Self::with_config(|_| {})
     }
 
-    fn with(change: impl FnOnce(&mut QueueConfig)) -> Self {
+    fn with_config(change: impl FnOnce(&mut QueueConfig)) -> Self {
         let partition = Partition::new(PartitionId(1));
         let mut harness = Self {
             partition,
@@ -73,7 +73,7 @@ impl Harness {
         self.apply(command::Kind::Tick(proto::Tick {}));
     }
 
-    fn send_as(&mut self, group: &str, deduplication: [u8; 16]) -> proto::Sent {
+    fn send_with_dedup_id(&mut self, group: &str, deduplication: [u8; 16]) -> proto::Sent {
         self.sent += 1;
         let message = NewMessage {
             message_id: vec![self.sent; 16].into(),
@@ -94,7 +94,7 @@ impl Harness {
 
     fn send(&mut self, group: &str) -> u64 {
         let id = [100 + self.sent; 16];
-        let sent = self.send_as(group, id);
+        let sent = self.send_with_dedup_id(group, id);
         assert!(!sent.duplicate);
         sent.position
     }
@@ -281,11 +281,11 @@ fn twelve_hour_visibility_limit_counts_from_the_receive() {
 #[test]
 fn duplicate_send_returns_the_first_message_id() {
     let mut harness = Harness::new();
-    let first = harness.send_as("a", [5; 16]);
+    let first = harness.send_with_dedup_id("a", [5; 16]);
     harness.receive(1);
     harness.delete(1, 1);
     harness.at_ms = 300_999;
-    let again = harness.send_as("b", [5; 16]);
+    let again = harness.send_with_dedup_id("b", [5; 16]);
     assert!(
         again.duplicate,
         "also after the delete, also in another group"
@@ -297,30 +297,30 @@ fn duplicate_send_returns_the_first_message_id() {
     assert_eq!(harness.counts(), (0, 0, 0));
     harness.at_ms = 301_000;
     assert!(
-        !harness.send_as("a", [5; 16]).duplicate,
+        !harness.send_with_dedup_id("a", [5; 16]).duplicate,
         "five minutes from the first send"
     );
 }
 
 #[test]
 fn group_scope_deduplicates_per_group() {
-    let mut harness = Harness::with(|config| config.deduplicate_by_group = true);
-    harness.send_as("a", [5; 16]);
-    assert!(!harness.send_as("b", [5; 16]).duplicate);
-    assert!(harness.send_as("a", [5; 16]).duplicate);
+    let mut harness = Harness::with_config(|config| config.deduplicate_by_group = true);
+    harness.send_with_dedup_id("a", [5; 16]);
+    assert!(!harness.send_with_dedup_id("b", [5; 16]).duplicate);
+    assert!(harness.send_with_dedup_id("a", [5; 16]).duplicate);
 }
 
 #[test]
 fn purge_clears_deduplication_ids() {
-    let mut harness = Harness::with(|config| config.delay_ms = 10_000);
-    harness.send_as("a", [5; 16]);
+    let mut harness = Harness::with_config(|config| config.delay_ms = 10_000);
+    harness.send_with_dedup_id("a", [5; 16]);
     harness.tick(11_000);
     harness.receive(1);
-    harness.send_as("a", [6; 16]);
+    harness.send_with_dedup_id("a", [6; 16]);
     harness.apply(command::Kind::Purge(proto::Purge { queue: QUEUE }));
     assert_eq!(harness.counts(), (0, 0, 0));
     assert_eq!(harness.delete(1, 1), DeleteResult::Deleted);
-    assert!(!harness.send_as("a", [5; 16]).duplicate);
+    assert!(!harness.send_with_dedup_id("a", [5; 16]).duplicate);
     harness.send("a");
     assert_eq!(harness.counts(), (0, 0, 2));
 }
@@ -354,7 +354,7 @@ fn retried_receive_attempt_returns_the_same_receipts() {
 #[test]
 fn receive_attempt_id_is_invalid_after_a_delete_or_five_minutes() {
     let attempt = [8; 16];
-    let mut harness = Harness::with(|config| config.visibility_timeout_ms = 43_200_000);
+    let mut harness = Harness::with_config(|config| config.visibility_timeout_ms = 43_200_000);
     harness.send("a");
     harness.send("a");
     harness.claim(2, &attempt);
@@ -374,7 +374,7 @@ fn receive_attempt_id_is_invalid_after_a_delete_or_five_minutes() {
 
 #[test]
 fn delayed_messages_do_not_block_earlier_ones() {
-    let mut harness = Harness::with(|config| config.delay_ms = 5_000);
+    let mut harness = Harness::with_config(|config| config.delay_ms = 5_000);
     harness.send("a");
     harness.at_ms = 3_000;
     harness.send("b");
@@ -406,7 +406,7 @@ fn new_delay_applies_to_waiting_messages() {
 
 #[test]
 fn receive_at_in_flight_limit_returns_nothing() {
-    let mut harness = Harness::with(|config| config.in_flight_max = 2);
+    let mut harness = Harness::with_config(|config| config.in_flight_max = 2);
     for group in ["a", "b", "c"] {
         harness.send(group);
     }
@@ -432,7 +432,7 @@ fn dead_lettering_unblocks_the_next_message() {
         target_queue: 8,
         target_partitions: vec![4],
     };
-    let mut harness = Harness::with(|config| config.redrive = Some(redrive));
+    let mut harness = Harness::with_config(|config| config.redrive = Some(redrive));
     harness.send("a");
     harness.send("a");
     harness.receive(1);
@@ -450,7 +450,7 @@ fn dead_lettering_unblocks_the_next_message() {
 
 #[test]
 fn retention_expires_waiting_and_in_flight_messages() {
-    let mut harness = Harness::with(|config| {
+    let mut harness = Harness::with_config(|config| {
         config.retention_ms = 60_000;
         config.visibility_timeout_ms = 600_000;
     });

@@ -27,7 +27,7 @@ impl Log {
     }
 
     /// The positions that the block at `first` spans.
-    pub(crate) fn span_of(&self, first: u64) -> Option<Range<u64>> {
+    pub(crate) fn block_range(&self, first: u64) -> Option<Range<u64>> {
         Some(first..self.blocks.get(&first)?.last + 1)
     }
 

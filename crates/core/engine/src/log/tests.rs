@@ -4,7 +4,7 @@ use super::*;
 
 const Q: QueueId = QueueId(3);
 
-fn t(ms: u64) -> Timestamp {
+fn millis(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)
 }
 
@@ -14,12 +14,12 @@ fn append(log: &mut Log, count: u64, bytes: usize, at_ms: u64, fx: &mut Effects)
             payload: vec![1; bytes].into(),
             ..Record::default()
         };
-        log.append(record, t(at_ms), fx);
+        log.append(record, millis(at_ms), fx);
     }
 }
 
 /// Creates a log with `blocks` blocks of three records each: positions 1-3, 4-6, and so on.
-fn with_blocks(blocks: u64) -> Log {
+fn log_with_blocks(blocks: u64) -> Log {
     let mut log = Log::new(Q);
     for i in 0..blocks {
         append(&mut log, 3, 90_000, i * 1_000, &mut Effects::default());
@@ -55,7 +55,7 @@ fn old_message_is_sealed_when_the_tail_span_limit_is_reached() {
 
 #[test]
 fn expiry_drops_only_fully_expired_blocks() {
-    let (mut log, mut fx) = (with_blocks(3), Effects::default());
+    let (mut log, mut fx) = (log_with_blocks(3), Effects::default());
     append(&mut log, 1, 10, 3_000, &mut fx);
     assert_eq!(log.expire_through(4, &mut fx), Some(4));
     assert_eq!(fx.dropped, [BlockRef { queue: Q, first: 1 }]);
@@ -68,7 +68,7 @@ fn expiry_drops_only_fully_expired_blocks() {
 
 #[test]
 fn block_after_skips_dropped_blocks() {
-    let (mut log, mut fx) = (with_blocks(3), Effects::default());
+    let (mut log, mut fx) = (log_with_blocks(3), Effects::default());
     let block = |first| BlockRef { queue: Q, first };
     assert_eq!(log.block_after(1), Some(block(4)));
     assert_eq!(log.block_after(7), None);
@@ -81,7 +81,7 @@ fn block_after_skips_dropped_blocks() {
 
 #[test]
 fn pinned_positions_survive_purge_until_released() {
-    let (mut log, mut fx) = (with_blocks(2), Effects::default());
+    let (mut log, mut fx) = (log_with_blocks(2), Effects::default());
     append(&mut log, 2, 10, 3_000, &mut fx);
     log.pin(2);
     log.pin(8);
@@ -104,13 +104,13 @@ fn records_of_one_second_expire_together() {
     append(&mut log, 2, 10, 5_100, &mut fx);
     append(&mut log, 1, 10, 5_999, &mut fx);
     append(&mut log, 1, 10, 6_000, &mut fx);
-    assert_eq!(log.next_expiry(60_000), Some(t(66_000)));
-    assert_eq!(log.expired_through(t(65_999), 60_000), None);
-    assert_eq!(log.expired_through(t(66_000), 60_000), Some(3));
-    assert_eq!(log.expired_through(t(67_000), 60_000), Some(4));
-    assert_eq!(log.time_of(3), Some(t(5_000)));
+    assert_eq!(log.next_expiry(60_000), Some(millis(66_000)));
+    assert_eq!(log.expired_through(millis(65_999), 60_000), None);
+    assert_eq!(log.expired_through(millis(66_000), 60_000), Some(3));
+    assert_eq!(log.expired_through(millis(67_000), 60_000), Some(4));
+    assert_eq!(log.append_time_of(3), Some(millis(5_000)));
     assert_eq!(log.expire_through(3, &mut fx), None);
-    assert_eq!(log.next_expiry(60_000), Some(t(67_000)));
+    assert_eq!(log.next_expiry(60_000), Some(millis(67_000)));
 }
 
 #[test]

@@ -12,7 +12,7 @@ impl Log {
     /// Whether `first..=last` starts at the oldest block and ends exactly at the end of a block.
     pub(crate) fn starts_with_blocks(&self, first: u64, last: u64) -> bool {
         let end = self.blocks.range(..=last).next_back();
-        self.first_live_from() == first && end.is_some_and(|(_, meta)| meta.last == last)
+        self.live_lower_bound() == first && end.is_some_and(|(_, meta)| meta.last == last)
     }
 
     /// Removes the blocks up to position `last`, whose records are now in tiered storage.

@@ -20,7 +20,11 @@ use crate::transfer::{OutboxKind, partition_for_hash, queue_copy_of_published};
 
 impl Partition {
     /// Applies one command.
-    pub(super) fn run(&mut self, command: command::Kind, effects: &mut Effects) -> outcome::Kind {
+    pub(super) fn apply_command(
+        &mut self,
+        command: command::Kind,
+        effects: &mut Effects,
+    ) -> outcome::Kind {
         match command {
             command::Kind::Send(c) => self.send(c, effects),
             command::Kind::Fence(c) => self.fence(&c),
@@ -29,12 +33,12 @@ impl Partition {
             command::Kind::Delete(c) => self.delete(&c, effects),
             command::Kind::ChangeVisibility(c) => self.change_visibility(&c, effects),
             command::Kind::Purge(c) => self
-                .on_queue(c.queue, 0, |queue, at| queue.purge(at, effects))
-                .map(|()| done()),
+                .with_queue(c.queue, 0, |queue, at| queue.purge(at, effects))
+                .map(|()| done_outcome()),
             command::Kind::ConfigureQueue(c) => self.configure_queue(c.config, effects),
             command::Kind::DropQueue(c) => Ok(self.drop_queue(QueueId(c.queue), effects)),
             // `apply` has already advanced the time.
-            command::Kind::Tick(_) => Ok(done()),
+            command::Kind::Tick(_) => Ok(done_outcome()),
             command::Kind::Deliver(c) => self.deliver(c, effects),
             command::Kind::Delivered(c) => Ok(self.delivered(&c, effects)),
             command::Kind::MoveOut(c) => self.move_out(c, effects),
@@ -55,7 +59,7 @@ impl Partition {
             command::Kind::CompleteUpload(c) => self.complete_upload(c, effects),
             command::Kind::CompleteDeletion(c) => {
                 self.deletions.complete(c);
-                Ok(done())
+                Ok(done_outcome())
             }
             command::Kind::UncountReceives(c) => self.uncount_receives(&c, effects),
             command::Kind::ResolveClaims(c) => Ok(self.resolve_claims(&c, effects)),
@@ -73,11 +77,11 @@ impl Partition {
                 .values_mut()
                 .for_each(|queue| queue.format = format);
         }
-        done()
+        done_outcome()
     }
 
     /// Runs `f` on a queue whose configuration version is at least `version`, then updates the queue's next deadline.
-    fn on_queue<T>(
+    fn with_queue<T>(
         &mut self,
         queue: u64,
         version: u64,
@@ -113,7 +117,7 @@ impl Partition {
     }
 
     fn send(&mut self, c: Send, effects: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
-        let sent = self.on_queue(c.queue, c.config_version, |queue, at| {
+        let sent = self.with_queue(c.queue, c.config_version, |queue, at| {
             c.messages
                 .into_iter()
                 .map(|message| queue.send(at, effects, message))
@@ -123,7 +127,7 @@ impl Partition {
     }
 
     fn fence(&mut self, c: &proto::Fence) -> Result<outcome::Kind, Misconfigured> {
-        let sent = self.on_queue(c.queue, c.config_version, |queue, at| {
+        let sent = self.with_queue(c.queue, c.config_version, |queue, at| {
             let Index::Fifo(fifo) = &mut queue.index else {
                 return Vec::new();
             };
@@ -165,7 +169,7 @@ impl Partition {
         if let Some(queue) = self.stream_queue(c.queue) {
             return Ok(self.receive_from_stream(queue, c, effects));
         }
-        let (outcome, dead) = self.on_queue(c.queue, c.config_version, |queue, at| {
+        let (outcome, dead) = self.with_queue(c.queue, c.config_version, |queue, at| {
             let received = queue.receive(at, effects, c);
             let claimed = received.claimed.into_iter().map(|claim| Claimed {
                 position: claim.position,
@@ -219,7 +223,7 @@ impl Partition {
             let target = QueueId(redrive.target_queue);
             self.transfers
                 .push(to, target, (source, dead_letter.position), kind);
-            effects.add_outbox(to);
+            effects.add_outbox_destination(to);
         }
     }
 
@@ -231,7 +235,7 @@ impl Partition {
         if let Some(queue) = self.stream_queue(c.queue) {
             return Ok(self.acknowledge(queue, c));
         }
-        let results = self.on_queue(c.queue, 0, |queue, at| {
+        let results = self.with_queue(c.queue, 0, |queue, at| {
             c.receipts
                 .iter()
                 .map(|r| queue.delete(at, effects, r).into())
@@ -246,9 +250,9 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         if let Some(queue) = self.stream_queue(c.queue) {
-            return Ok(self.change_in_stream(queue, c, effects));
+            return Ok(self.change_stream_visibility(queue, c, effects));
         }
-        let results = self.on_queue(c.queue, 0, |queue, at| {
+        let results = self.with_queue(c.queue, 0, |queue, at| {
             c.changes
                 .iter()
                 .map(|n| queue.change_visibility(at, effects, n).into())
@@ -262,12 +266,12 @@ impl Partition {
     fn resolve_claims(&mut self, c: &proto::ResolveClaims, effects: &mut Effects) -> outcome::Kind {
         let id = QueueId(c.queue);
         if let Some(queue) = self.stream_queue(c.queue) {
-            self.resolve_in_stream(queue, c, effects);
+            self.resolve_stream_claims(queue, c, effects);
         } else if let Some(queue) = self.queues.get_mut(&id) {
             queue.resolve(self.at, effects, &c.claims);
             self.reschedule(id);
         }
-        done()
+        done_outcome()
     }
 
     fn configure_queue(
@@ -276,10 +280,10 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(config) = config else {
-            return Ok(done());
+            return Ok(done_outcome());
         };
         let id = QueueId(config.queue);
-        if self.is_another_kind(id, Kind::Queue) || self.dropped.contains_key(&id) {
+        if self.is_other_resource_kind(id, Kind::Queue) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
         match self.queues.get_mut(&id) {
@@ -301,7 +305,7 @@ impl Partition {
             }
             Some(_) => {}
         }
-        Ok(done())
+        Ok(done_outcome())
     }
 
     fn put_records(
@@ -324,10 +328,10 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let Some(config) = config else {
-            return Ok(done());
+            return Ok(done_outcome());
         };
         let id = QueueId(config.log);
-        if self.is_another_kind(id, Kind::Shard) || self.dropped.contains_key(&id) {
+        if self.is_other_resource_kind(id, Kind::Shard) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
         let shard = match self.shards.entry(id) {
@@ -365,20 +369,20 @@ impl Partition {
                 self.due.remove(&(due, id));
             }
             topic.log.drop_all(effects);
-            self.transfers.drop_source(id);
+            self.transfers.drop_items_from(id);
         }
         if let Some(queue) = self.queues.remove(&id) {
             if let Some(due) = queue.due {
                 self.due.remove(&(due, id));
             }
             queue.log.drop_all(effects);
-            self.transfers.drop_source(id);
+            self.transfers.drop_items_from(id);
         }
         if !self.dropped.contains_key(&id) {
             self.dropped.insert(id, self.at);
             self.dropped_order.insert((self.at, id));
         }
-        done()
+        done_outcome()
     }
 
     /// Enqueues the messages from another partition's outbox, skipping duplicates and those for a dropped queue. Stops
@@ -398,15 +402,15 @@ impl Partition {
             let shared = index.and_then(|index| c.shared.get(index));
             if let Some(record) = shared.filter(|_| !dropped) {
                 let record = queue_copy_of_published(record, item.queue, &item.suffix);
-                self.on_queue(item.queue, 0, |q, at| q.add_published(at, effects, record))?;
+                self.with_queue(item.queue, 0, |q, at| q.add_published(at, effects, record))?;
             } else if let Some(record) = item.record.filter(|_| !dropped) {
-                self.on_queue(item.queue, 0, |queue, at| {
+                self.with_queue(item.queue, 0, |queue, at| {
                     queue.deliver(at, effects, record, QueueId(item.source))
                 })?;
             }
             self.transfers.set_applied(source, item.number);
         }
-        Ok(done())
+        Ok(done_outcome())
     }
 
     /// Releases the outbox items that a destination has applied.
@@ -427,7 +431,7 @@ impl Partition {
             }
             self.reschedule(from);
         }
-        done()
+        done_outcome()
     }
 
     /// Moves messages into outboxes for transfer to other queues. Each move gives the receipt generation of the claim
@@ -438,7 +442,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let source = QueueId(c.queue);
-        let taken: Vec<_> = self.on_queue(c.queue, 0, |queue, at| {
+        let taken: Vec<_> = self.with_queue(c.queue, 0, |queue, at| {
             let taken = c
                 .moves
                 .into_iter()
@@ -458,7 +462,7 @@ impl Partition {
             };
             self.transfers
                 .push(to, QueueId(m.to_queue), (source, m.position), kind);
-            effects.add_outbox(to);
+            effects.add_outbox_destination(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
@@ -470,7 +474,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let mut removals = c.removals;
-        self.on_queue(c.queue, 0, |queue, _| {
+        self.with_queue(c.queue, 0, |queue, _| {
             removals.retain(|removal| queue.remove_ready(&removal.group, removal.position));
             for removal in &removals {
                 match removal.to_queue {
@@ -489,19 +493,19 @@ impl Partition {
             };
             self.transfers
                 .push(to, QueueId(removal.to_queue), from, kind);
-            effects.add_outbox(to);
+            effects.add_outbox_destination(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
 
     /// Whether the catalog's key-value store is full in a data format before 6. Those formats reserve no capacity, so
     /// even shrinking a value or changing IAM may fail.
-    pub fn is_catalog_frozen(&self) -> bool {
+    pub fn is_legacy_catalog_full(&self) -> bool {
         !self.format.has_catalog_reserve()
             && self
                 .catalog
                 .as_ref()
-                .is_some_and(crate::Catalog::needs_reserve)
+                .is_some_and(crate::Catalog::is_near_legacy_size_limit)
     }
 
     fn apply_catalog(
@@ -517,6 +521,6 @@ impl Partition {
     }
 }
 
-fn done() -> outcome::Kind {
+fn done_outcome() -> outcome::Kind {
     outcome::Kind::Done(Done {})
 }

@@ -42,7 +42,7 @@ impl Partition {
     }
 
     pub(super) fn remove_implicit_queue_if_empty(&mut self, id: QueueId) {
-        let is_empty = |queue: &Queue| queue.log.first_live_from() == queue.log.next_position();
+        let is_empty = |queue: &Queue| queue.log.live_lower_bound() == queue.log.next_position();
         if id.subscription().is_some()
             && self.queues.get(&id).is_some_and(is_empty)
             && let Some(queue) = self.queues.remove(&id)

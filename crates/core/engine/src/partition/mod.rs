@@ -127,7 +127,7 @@ impl Partition {
         let outcomes: Vec<Outcome> = commands
             .into_iter()
             .map(|c| Outcome {
-                kind: c.kind.map(|kind| self.run(kind, effects)),
+                kind: c.kind.map(|kind| self.apply_command(kind, effects)),
             })
             .collect();
         if is_deduplicated {

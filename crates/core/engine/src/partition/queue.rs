@@ -2,7 +2,7 @@
 
 use levada_types::{QueueId, Timestamp};
 
-use crate::command_context::{CommandContext, Received};
+use crate::command_context::{CommandContext, ReceiveResult};
 use crate::effects::Effects;
 use crate::fifo::FifoQueue;
 use crate::format::Format;
@@ -140,7 +140,7 @@ impl Queue {
         at: Timestamp,
         effects: &mut Effects,
         r: &Receive,
-    ) -> Received {
+    ) -> ReceiveResult {
         with_context!(self, at, effects, receive(r))
     }
 
@@ -251,16 +251,16 @@ impl Queue {
 
     pub(super) fn view(&self) -> QueueView {
         let counts: Counts = index!(&self.index, counts());
-        let in_flight_full = counts.in_flight >= self.config.in_flight_max;
+        let at_in_flight_limit = counts.in_flight >= self.config.in_flight_max;
         let oldest_ready = index!(&self.index, oldest_ready());
         QueueView {
             config_version: self.config.version,
             fifo: self.config.fifo,
             counts,
-            oldest_ready_at: oldest_ready.and_then(|p| self.log.time_of(p)),
+            oldest_ready_at: oldest_ready.and_then(|p| self.log.append_time_of(p)),
             accepted: self.log.appended_count(),
-            in_flight_full,
-            claimable: !in_flight_full && index!(&self.index, has_claimable()),
+            at_in_flight_limit,
+            claimable: !at_in_flight_limit && index!(&self.index, has_claimable()),
         }
     }
 }

@@ -70,7 +70,7 @@ impl Partition {
     }
 
     /// The state of a log that can be read by position: a shard or a topic's archive.
-    pub fn readable(&self, log: LogId) -> Option<ShardView> {
+    pub fn shard_or_archive(&self, log: LogId) -> Option<ShardView> {
         self.shard(log).or_else(|| self.archive(log))
     }
 
@@ -79,7 +79,7 @@ impl Partition {
         shard.or_else(|| Some(&self.topics.get(&log)?.log))
     }
 
-    fn any_log(&self, log: LogId) -> Option<&Log> {
+    fn resource_log(&self, log: LogId) -> Option<&Log> {
         let queue = self.queues.get(&log).map(|queue| &queue.log);
         queue
             .or_else(|| self.shard_or_archive_log(log))
@@ -108,7 +108,7 @@ impl Partition {
 
     /// The block after this one in its queue, shard or archive.
     pub fn block_after(&self, block: BlockRef) -> Option<BlockRef> {
-        self.any_log(block.queue)?.block_after(block.first)
+        self.resource_log(block.queue)?.block_after(block.first)
     }
 
     /// Bounds for the position of the first record of a shard or an archive that arrived at `at` or later; see
@@ -130,7 +130,7 @@ impl Partition {
 
     /// The location of a message's payload; `None` if it is known to be deleted, or is in a [`Self::tiered_object`].
     pub fn locate(&self, queue: QueueId, position: u64) -> Option<Location> {
-        self.any_log(queue)?.locate(position)
+        self.resource_log(queue)?.locate(position)
     }
 
     /// Positions of up to `max` ready messages, in the order in which they should be moved.
@@ -201,7 +201,7 @@ impl Partition {
     }
 
     /// The number of pending outbox items for all partitions.
-    pub fn outbox_waiting(&self) -> usize {
+    pub fn outbox_item_count(&self) -> usize {
         self.transfers.item_count()
     }
 
@@ -212,11 +212,11 @@ impl Partition {
 
     /// For each destination partition, the item number up to which it has acknowledged the outbox.
     pub fn outbox_acknowledged(&self) -> BTreeMap<PartitionId, u64> {
-        self.transfers.acknowledged().collect()
+        self.transfers.acknowledged_through().collect()
     }
 
     /// For each source partition, the highest outbox item number that was applied here.
-    pub fn inbox_applied(&self) -> BTreeMap<PartitionId, u64> {
+    pub fn inbox_high_water_marks(&self) -> BTreeMap<PartitionId, u64> {
         self.transfers.inbox_high_water_marks().collect()
     }
 

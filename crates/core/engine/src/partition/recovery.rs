@@ -43,7 +43,7 @@ impl Partition {
     /// Reconciles all partitions of a cluster with each other and with the catalog. `is_cut` means that they come from
     /// a point-in-time consistent backup (ADR 16).
     pub fn reconcile(partitions: &mut [Self], is_cut: bool) -> Vec<(PartitionId, Inconsistency)> {
-        let mut found = align_transfers(partitions);
+        let mut found = reconcile_transfers(partitions);
         let Some(mut catalog) = partitions.iter_mut().find_map(|p| p.catalog.take()) else {
             return found;
         };
@@ -54,10 +54,13 @@ impl Partition {
             true => 1,
             false => now.as_millis().saturating_mul(POSITIONS_PER_MS),
         };
-        let highest = partitions.iter().filter_map(Self::highest_id).max();
+        let highest = partitions
+            .iter()
+            .filter_map(Self::highest_resource_id)
+            .max();
         for partition in partitions.iter_mut() {
             for (id, shard) in &partition.shards {
-                catalog.limit_queue_starts(*id, shard.log.next_position());
+                catalog.clamp_queue_start_positions(*id, shard.log.next_position());
             }
             let conformed = partition.reconcile_with_catalog(&catalog, missing_start);
             found.extend(conformed.into_iter().map(|each| (partition.id, each)));
@@ -123,7 +126,7 @@ impl Partition {
         let Some((positions, records)) = log.and_then(|log| log.discard_block(block.first)) else {
             return 0;
         };
-        self.transfers.drop_records(id, &positions);
+        self.transfers.drop_items_at(id, &positions);
         if let Some(topic) = self.topics.get_mut(&id) {
             topic
                 .fan_outs
@@ -152,7 +155,7 @@ impl Partition {
             return 0;
         };
         for deleted in queue.log.retain_in_block(block.first, &present) {
-            self.transfers.drop_records(block.queue, &deleted);
+            self.transfers.drop_items_at(block.queue, &deleted);
             queue.discard(self.at, &mut Effects::default(), &deleted);
         }
         self.reschedule(block.queue);
@@ -160,7 +163,7 @@ impl Partition {
     }
 
     /// The highest resource id that the partition refers to.
-    fn highest_id(&self) -> Option<LogId> {
+    fn highest_resource_id(&self) -> Option<LogId> {
         let destinations = self.outbox_destinations().into_iter();
         let items = destinations.flat_map(|to| self.outbox(to, usize::MAX));
         let ids = self
@@ -237,20 +240,20 @@ impl Partition {
         }
         if let Some(command) = catalog.configuration(id) {
             // The effects can be ignored: at startup, a node deletes the blocks that its checkpoint does not reference.
-            self.run(command, &mut Effects::default());
+            self.apply_command(command, &mut Effects::default());
         }
     }
 }
 
 /// Lowers each partition's high-water mark of received outbox items to the last sequence number that the sending
 /// partition has assigned. Otherwise the receiver would discard the sender's next items as duplicates.
-fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsistency)> {
+fn reconcile_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsistency)> {
     let mut sent = BTreeMap::new();
     for source in partitions.iter() {
-        for (to, acknowledged) in source.transfers.acknowledged() {
+        for (to, acknowledged_through) in source.transfers.acknowledged_through() {
             sent.insert(
                 (source.id, to),
-                (acknowledged, source.transfers.last_number(to)),
+                (acknowledged_through, source.transfers.last_item_number(to)),
             );
         }
     }
@@ -263,7 +266,8 @@ fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsiste
     let mut found = Vec::new();
     for to in partitions {
         for &(source, is_source_empty) in &sources {
-            let (acknowledged, last) = sent.get(&(source, to.id)).copied().unwrap_or_default();
+            let (acknowledged_through, last) =
+                sent.get(&(source, to.id)).copied().unwrap_or_default();
             let applied = to.transfers.applied_from(source);
             if applied > last {
                 to.transfers.set_applied(source, last);
@@ -271,8 +275,8 @@ fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsiste
                     let count = applied - last;
                     found.push((to.id, Inconsistency::TransfersRepeated { source, count }));
                 }
-            } else if acknowledged > applied && to.at != Timestamp::ZERO {
-                let count = acknowledged - applied;
+            } else if acknowledged_through > applied && to.at != Timestamp::ZERO {
+                let count = acknowledged_through - applied;
                 found.push((to.id, Inconsistency::TransfersLost { source, count }));
             }
         }

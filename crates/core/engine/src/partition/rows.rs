@@ -205,7 +205,7 @@ impl Partition {
         let suffix = u64::from_be_bytes(key_field(key, 9, "topic")?);
         if section == topic::SECTION_CONFIG {
             let config: TopicConfig = decode(value, "topic")?;
-            if config.topic != id.0 || self.is_another_kind(id, Kind::Topic) {
+            if config.topic != id.0 || self.is_other_resource_kind(id, Kind::Topic) {
                 return Err(RestoreError::Row("topic"));
             }
             self.topics.insert(id, Topic::new(config));
@@ -217,7 +217,7 @@ impl Partition {
 
     /// Rebuilds the derived state after the last row.
     fn finish_load(&mut self) -> Result<(), RestoreError> {
-        for (from, position) in self.transfers.sources() {
+        for (from, position) in self.transfers.record_positions() {
             let log = match self.queues.get_mut(&from) {
                 Some(queue) => &mut queue.log,
                 None => {

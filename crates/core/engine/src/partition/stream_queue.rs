@@ -60,7 +60,7 @@ impl Partition {
             oldest_ready_at: None,
             accepted: 0,
             // The in-flight limit applies per shard, and a receive reports it.
-            in_flight_full: false,
+            at_in_flight_limit: false,
             claimable: counts.ready > 0,
         }
     }
@@ -126,7 +126,7 @@ impl Partition {
         outcome::Kind::Delete(DeleteOutcome { results })
     }
 
-    pub(super) fn change_in_stream(
+    pub(super) fn change_stream_visibility(
         &mut self,
         queue: StreamQueue,
         c: &ChangeVisibility,
@@ -177,14 +177,14 @@ impl Partition {
                 shard
                     .queues
                     .get_mut(&queue.number)?
-                    .uncount(queue.side, receipt, effects);
+                    .undo_receive(queue.side, receipt, effects);
                 Some(())
             });
         }
         Ok(outcome::Kind::Done(proto::Done {}))
     }
 
-    pub(super) fn resolve_in_stream(
+    pub(super) fn resolve_stream_claims(
         &mut self,
         queue: StreamQueue,
         c: &proto::ResolveClaims,

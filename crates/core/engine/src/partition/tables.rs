@@ -25,7 +25,7 @@ impl Partition {
             return Ok(outcome::Kind::Done(Done {}));
         };
         let id = QueueId(config.table);
-        if self.is_another_kind(id, Kind::Table) || self.dropped.contains_key(&id) {
+        if self.is_other_resource_kind(id, Kind::Table) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
         // Create each change feed's shard now, because the table's first write can arrive before the catalog configures
@@ -33,12 +33,12 @@ impl Partition {
         for feed in &config.feeds {
             let log = QueueId(feed.log);
             if log != id
-                && !self.is_another_kind(log, Kind::Shard)
+                && !self.is_other_resource_kind(log, Kind::Shard)
                 && !self.dropped.contains_key(&log)
             {
                 self.shards
                     .entry(log)
-                    .or_insert_with(|| Shard::new(feed.initial_shard()));
+                    .or_insert_with(|| Shard::new(feed.initial_shard_config()));
             }
         }
         match self.tables.get_mut(&id) {
@@ -123,7 +123,8 @@ impl Partition {
             }
         }
         if !c.token.is_empty() {
-            self.transactions.remember(self.at, c.token, c.fingerprint);
+            self.transactions
+                .record_token(self.at, c.token, c.fingerprint);
         }
         Ok(respond(results, TokenResult::New))
     }

@@ -93,7 +93,12 @@ impl Partition {
     pub fn shard_blocks(&self, log: LogId) -> impl Iterator<Item = (u64, Timestamp)> + '_ {
         self.shards.get(&log).into_iter().flat_map(|shard| {
             let extents = shard.log.block_extents();
-            extents.map(|(first, last)| (first, shard.log.time_of(last).unwrap_or(Timestamp::ZERO)))
+            extents.map(|(first, last)| {
+                (
+                    first,
+                    shard.log.append_time_of(last).unwrap_or(Timestamp::ZERO),
+                )
+            })
         })
     }
 
@@ -161,7 +166,7 @@ impl Partition {
 
     /// Replaces a shard's oldest object with blocks, given by their first and last positions. The caller stores the
     /// blocks, and repeats this for all of the shard's objects.
-    pub fn localize_object(&mut self, object: &TieredObject, blocks: &[(u64, u64)]) {
+    pub fn replace_object_with_blocks(&mut self, object: &TieredObject, blocks: &[(u64, u64)]) {
         if let Some(shard) = self.shards.get_mut(&QueueId(object.log)) {
             shard.tier.pending = None;
             shard.tier.objects.pop_before(object.last + 1);

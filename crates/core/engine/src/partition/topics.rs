@@ -23,7 +23,7 @@ impl Partition {
             return Ok(outcome::Kind::Done(Done {}));
         };
         let id = QueueId(config.topic);
-        if self.is_another_kind(id, Kind::Topic) || self.dropped.contains_key(&id) {
+        if self.is_other_resource_kind(id, Kind::Topic) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
         match self.topics.entry(id) {
@@ -141,7 +141,7 @@ impl Partition {
 
     /// Whether the ID is used by a resource that is not of this `kind`, or by a subscription's on-demand delivery
     /// queue.
-    pub(super) fn is_another_kind(&self, id: QueueId, kind: Kind) -> bool {
+    pub(super) fn is_other_resource_kind(&self, id: QueueId, kind: Kind) -> bool {
         id.subscription().is_some()
             || (kind != Kind::Queue && self.queues.contains_key(&id))
             || (kind != Kind::Shard && self.shards.contains_key(&id))

@@ -22,7 +22,7 @@ impl Partition {
     }
 
     /// The number of records that each queue and topic has ever stored here.
-    pub fn appended(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+    pub fn records_appended(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
         let queues = self
             .queues
             .iter()

@@ -21,7 +21,7 @@ use crate::proto::{
     ShardQueueConfig, VisibilityResult,
 };
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
-use crate::standard::Ranges;
+use crate::standard::PositionRanges;
 use crate::view::Counts;
 
 /// Snapshot section with each queue's count of expired records. In all sections, an entry starts with its queue's ID.
@@ -29,7 +29,7 @@ pub(crate) const SECTION_EXPIRED: u8 = 0xc0;
 /// Snapshot section with the ranges of positions that were never received. Fields: first, end.
 const SECTION_UNRECEIVED: u8 = 0xc1;
 /// Snapshot section with the requeued records. Fields: dead-letter flag, position, receive history.
-const SECTION_RETURNED: u8 = 0xc2;
+const SECTION_REQUEUED: u8 = 0xc2;
 /// Snapshot section with the claims. Fields: dead-letter flag, position, visibility deadline, receive history.
 const SECTION_CLAIMS: u8 = 0xc3;
 
@@ -59,7 +59,7 @@ struct ReceiveHistory {
     generation: u32,
     /// The total number of receives when the record was last restored from the dead-letter queue. Those receives do not
     /// count toward the receive limit, and their receipts are invalid.
-    restored_generation: u32,
+    receives_at_restore: u32,
     first_received_at: Timestamp,
 }
 
@@ -77,12 +77,12 @@ impl ReceiveHistory {
     }
 
     fn receive_count(self) -> u32 {
-        self.generation.saturating_sub(self.restored_generation)
+        self.generation.saturating_sub(self.receives_at_restore)
     }
 
     /// Whether the receipt was issued since the record was last restored from the dead-letter queue.
     fn accepts_receipt(self, receipt: &ReceiptRef) -> bool {
-        self.restored_generation < receipt.generation && receipt.generation <= self.generation
+        self.receives_at_restore < receipt.generation && receipt.generation <= self.generation
     }
 }
 
@@ -92,26 +92,26 @@ struct ClaimState {
     history: ReceiveHistory,
 }
 
-/// The records of the queue or of its dead-letter queue. Each is in one of `unreceived`, `returned` and `claims`.
+/// The records of the queue or of its dead-letter queue. Each is in one of `unreceived`, `requeued` and `claims`.
 #[derive(Default)]
-struct Records {
+struct QueueRecords {
     /// The positions that were never received. Always empty for dead letters.
-    unreceived: Ranges,
-    returned: BTreeMap<u64, ReceiveHistory>,
+    unreceived: PositionRanges,
+    requeued: BTreeMap<u64, ReceiveHistory>,
     claims: BTreeMap<u64, ClaimState>,
     /// (visibility deadline, position) of each in-flight record, earliest first.
     timers: BTreeSet<(Timestamp, u64)>,
 }
 
-impl Records {
+impl QueueRecords {
     fn pop(&mut self) -> Option<(u64, ReceiveHistory)> {
-        let returned = self.returned.pop_first();
-        returned.or_else(|| Some((self.unreceived.pop_first()?, ReceiveHistory::default())))
+        let requeued = self.requeued.pop_first();
+        requeued.or_else(|| Some((self.unreceived.pop_first()?, ReceiveHistory::default())))
     }
 
     fn history(&self, position: u64) -> Option<ReceiveHistory> {
         let claim = self.claims.get(&position).map(|claim| claim.history);
-        claim.or_else(|| self.returned.get(&position).copied())
+        claim.or_else(|| self.requeued.get(&position).copied())
     }
 
     fn contains(&self, position: u64) -> bool {
@@ -123,7 +123,7 @@ impl Records {
         if let Some(claim) = self.claims.remove(&position) {
             self.timers.remove(&(claim.visible_at, position));
         }
-        self.returned.remove(&position);
+        self.requeued.remove(&position);
     }
 
     fn claim(&mut self, position: u64, visible_at: Timestamp, history: ReceiveHistory) {
@@ -136,8 +136,8 @@ impl Records {
     }
 
     fn ready_count(&self) -> u64 {
-        let returned = self.returned.len() as u64;
-        self.unreceived.len().saturating_add(returned)
+        let requeued = self.requeued.len() as u64;
+        self.unreceived.len().saturating_add(requeued)
     }
 
     /// Removes all records up to `through`, and returns their number.
@@ -146,11 +146,11 @@ impl Records {
         self.unreceived.remove_through(through, &mut removed);
         let mut count: u64 = removed.iter().map(|(first, end)| end - first).sum();
         let claimed = self.claims.range(..=through).map(|(position, _)| *position);
-        let returned = self
-            .returned
+        let requeued = self
+            .requeued
             .range(..=through)
             .map(|(position, _)| *position);
-        let received: Vec<u64> = claimed.chain(returned).collect();
+        let received: Vec<u64> = claimed.chain(requeued).collect();
         count += received.len() as u64;
         for position in received {
             self.remove_received(position);
@@ -172,8 +172,8 @@ pub(crate) struct QueueClaim {
 /// The state of a stream queue in one shard.
 pub(crate) struct ShardQueue {
     pub(crate) config: ShardQueueConfig,
-    live: Records,
-    dead: Records,
+    live: QueueRecords,
+    dead: QueueRecords,
     /// Records that expired before they were acknowledged.
     expired_count: u64,
 }
@@ -183,13 +183,13 @@ impl ShardQueue {
     pub(crate) fn new(config: ShardQueueConfig) -> Self {
         Self {
             config,
-            live: Records::default(),
-            dead: Records::default(),
+            live: QueueRecords::default(),
+            dead: QueueRecords::default(),
             expired_count: 0,
         }
     }
 
-    fn side(&mut self, side: Side) -> &mut Records {
+    fn side(&mut self, side: Side) -> &mut QueueRecords {
         match side {
             Side::Live => &mut self.live,
             Side::Dead => &mut self.dead,
@@ -219,13 +219,13 @@ impl ShardQueue {
     /// Existing dead letters are unaffected.
     pub(crate) fn configure(&mut self, config: ShardQueueConfig, effects: &mut Effects) {
         self.config = config;
-        let returned = self.live.returned.iter();
-        let returned = returned.map(|(position, history)| (*position, *history));
-        let exhausted = returned.filter(|(_, history)| self.is_at_receive_limit(*history));
+        let requeued = self.live.requeued.iter();
+        let requeued = requeued.map(|(position, history)| (*position, *history));
+        let exhausted = requeued.filter(|(_, history)| self.is_at_receive_limit(*history));
         let exhausted: Vec<_> = exhausted.collect();
         for (position, history) in exhausted {
-            self.live.returned.remove(&position);
-            self.return_record(Side::Live, position, history, effects);
+            self.live.requeued.remove(&position);
+            self.requeue_record(Side::Live, position, history, effects);
         }
     }
 
@@ -235,7 +235,7 @@ impl ShardQueue {
     }
 
     /// Makes a record visible again after its claim has ended, or dead-letters it if it is at the receive limit.
-    fn return_record(
+    fn requeue_record(
         &mut self,
         side: Side,
         position: u64,
@@ -247,7 +247,7 @@ impl ShardQueue {
         } else {
             side
         };
-        self.side(to).returned.insert(position, history);
+        self.side(to).requeued.insert(position, history);
         effects.add_wake(to.id(self.config.queue), 1);
     }
 
@@ -296,7 +296,7 @@ impl ShardQueue {
             }
         }
         for (position, history) in zero_timeout {
-            self.return_record(side, position, history, effects);
+            self.requeue_record(side, position, history, effects);
         }
         Some(claimed)
     }
@@ -348,7 +348,7 @@ impl ShardQueue {
             records.claim(position, visible_at, history);
         } else {
             records.claims.remove(&position);
-            self.return_record(side, position, history, effects);
+            self.requeue_record(side, position, history, effects);
         }
         VisibilityResult::Changed
     }
@@ -364,14 +364,14 @@ impl ShardQueue {
         if let Some(history) = dead.filter(|history| history.accepts_receipt(receipt)) {
             self.dead.remove_received(position);
             let history = ReceiveHistory {
-                restored_generation: history.generation,
+                receives_at_restore: history.generation,
                 ..history
             };
-            self.return_record(Side::Live, position, history, effects);
+            self.requeue_record(Side::Live, position, history, effects);
             return DeleteResult::Deleted;
         }
         let is_restored = |history: ReceiveHistory| {
-            (1..=history.restored_generation).contains(&receipt.generation)
+            (1..=history.receives_at_restore).contains(&receipt.generation)
         };
         if self.live.history(position).is_some_and(is_restored) {
             return DeleteResult::Deleted;
@@ -381,7 +381,7 @@ impl ShardQueue {
 
     /// Undoes the receive count of a record that could not be read, so that an outage of the object store creates no
     /// dead letters. The claim still lasts until its timeout, so that receivers get later records instead of this one.
-    pub(crate) fn uncount(&mut self, side: Side, receipt: &ReceiptRef, effects: &mut Effects) {
+    pub(crate) fn undo_receive(&mut self, side: Side, receipt: &ReceiptRef, effects: &mut Effects) {
         let position = receipt.position;
         let undone = |history: ReceiveHistory| {
             let is_latest =
@@ -397,10 +397,10 @@ impl ShardQueue {
         }
         // The claim has ended already, and may have made the record a dead letter.
         for current in [side, Side::Dead] {
-            let returned = &mut self.side(current).returned;
-            if let Some(history) = returned.get(&position).copied().and_then(undone) {
-                returned.remove(&position);
-                return self.return_record(side, position, history, effects);
+            let requeued = &mut self.side(current).requeued;
+            if let Some(history) = requeued.get(&position).copied().and_then(undone) {
+                requeued.remove(&position);
+                return self.requeue_record(side, position, history, effects);
             }
         }
     }
@@ -424,14 +424,14 @@ impl ShardQueue {
             let end = match change.resolution() {
                 Resolution::Release => at,
                 Resolution::Confirm | Resolution::Uncount => {
-                    Hold::lift(change.hold, claim.visible_at)
+                    Hold::end_without_hold(change.hold, claim.visible_at)
                 }
             };
             records.timers.remove(&(claim.visible_at, position));
             records.claim(position, end, claim.history);
         }
         if change.resolution() != Resolution::Confirm {
-            self.uncount(side, receipt, effects);
+            self.undo_receive(side, receipt, effects);
         }
     }
 
@@ -447,14 +447,14 @@ impl ShardQueue {
             {
                 self.side(side).timers.pop_first();
                 if let Some(claim) = self.side(side).claims.remove(&position) {
-                    self.return_record(side, position, claim.history, effects);
+                    self.requeue_record(side, position, claim.history, effects);
                 }
             }
         }
     }
 
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
-        let of = |records: &Records| records.timers.first().map(|(at, _)| *at);
+        let of = |records: &QueueRecords| records.timers.first().map(|(at, _)| *at);
         [of(&self.live), of(&self.dead)].into_iter().flatten().min()
     }
 
@@ -500,11 +500,11 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
             .iter()
             .flat_map(|(queue, of)| [(*queue, 0, &of.live), (*queue, 1, &of.dead)])
     };
-    let returned =
-        sides().flat_map(|(queue, side, of)| of.returned.iter().map(move |r| (queue, side, r)));
+    let requeued =
+        sides().flat_map(|(queue, side, of)| of.requeued.iter().map(move |r| (queue, side, r)));
     rows.put_all(
-        SECTION_RETURNED,
-        returned,
+        SECTION_REQUEUED,
+        requeued,
         |w, (queue, side, (position, history))| {
             w.u64(queue);
             w.u64(side);
@@ -553,9 +553,9 @@ pub(super) fn load(
         };
         let position = r.u64()?;
         match section {
-            SECTION_RETURNED => {
+            SECTION_REQUEUED => {
                 let history = read_history(r)?;
-                queue.side(side).returned.insert(position, history);
+                queue.side(side).requeued.insert(position, history);
             }
             SECTION_CLAIMS => {
                 let visible_at = r.time()?;
@@ -570,14 +570,14 @@ pub(super) fn load(
 
 fn write_history(w: &mut Writer, history: &ReceiveHistory) {
     w.u64(u64::from(history.generation));
-    w.u64(u64::from(history.restored_generation));
+    w.u64(u64::from(history.receives_at_restore));
     w.time(history.first_received_at);
 }
 
 fn read_history(r: &mut Reader<'_>) -> Result<ReceiveHistory, RestoreError> {
     Ok(ReceiveHistory {
         generation: r.u32()?,
-        restored_generation: r.u32()?,
+        receives_at_restore: r.u32()?,
         first_received_at: r.time()?,
     })
 }

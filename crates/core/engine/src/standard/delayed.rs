@@ -8,7 +8,7 @@ use super::tenants::TenantId;
 
 /// Consecutive positions `[first, end)` of one tenant with the same due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct DelayedRun {
+pub(super) struct DelayedRange {
     pub(super) first: u64,
     pub(super) end: u64,
     pub(super) tenant: TenantId,
@@ -16,16 +16,16 @@ pub(super) struct DelayedRun {
 
 /// All delayed messages of a queue.
 #[derive(Default)]
-pub(super) struct Delayed {
+pub(super) struct DelayedMessages {
     /// The ranges of delayed positions, keyed by due time and first position.
-    runs: BTreeMap<(Timestamp, u64), DelayedRun>,
+    ranges: BTreeMap<(Timestamp, u64), DelayedRange>,
     len: u64,
 }
 
-impl Delayed {
+impl DelayedMessages {
     /// Adds a delayed message, which must be the newest in the log.
     pub(super) fn push(&mut self, due: Timestamp, position: u64, tenant: TenantId) {
-        let new = DelayedRun {
+        let new = DelayedRange {
             first: position,
             end: position + 1,
             tenant,
@@ -35,49 +35,54 @@ impl Delayed {
 
     /// Adds a range of delayed positions, merging it into the preceding one if they are adjacent and have the same due
     /// time and tenant.
-    pub(super) fn insert(&mut self, due: Timestamp, run: DelayedRun) {
-        self.len = self.len.saturating_add(run.end - run.first);
-        let mut before = self.runs.range_mut((due, 0)..(due, run.first));
+    pub(super) fn insert(&mut self, due: Timestamp, range: DelayedRange) {
+        self.len = self.len.saturating_add(range.end - range.first);
+        let mut before = self.ranges.range_mut((due, 0)..(due, range.first));
         match before.next_back() {
-            Some((_, b)) if b.end == run.first && b.tenant == run.tenant => b.end = run.end,
+            Some((_, b)) if b.end == range.first && b.tenant == range.tenant => b.end = range.end,
             _ => {
-                self.runs.insert((due, run.first), run);
+                self.ranges.insert((due, range.first), range);
             }
         }
     }
 
     /// Removes and returns the range of messages whose delay ends first, if it has ended by `at`.
-    pub(super) fn pop_due(&mut self, at: Timestamp) -> Option<DelayedRun> {
+    pub(super) fn pop_due(&mut self, at: Timestamp) -> Option<DelayedRange> {
         self.next_due().filter(|due| *due <= at)?;
-        let (_, run) = self.runs.pop_first()?;
-        self.len -= run.end - run.first;
-        Some(run)
+        let (_, range) = self.ranges.pop_first()?;
+        self.len -= range.end - range.first;
+        Some(range)
     }
 
     pub(super) fn next_due(&self) -> Option<Timestamp> {
-        self.runs.keys().next().map(|(due, _)| *due)
+        self.ranges.keys().next().map(|(due, _)| *due)
     }
 
     /// Removes every message up to position `through`. Scans all ranges, but is needed only when the retention period
     /// is shorter than a delay.
-    pub(super) fn remove_through(&mut self, through: u64) -> Vec<DelayedRun> {
+    pub(super) fn remove_through(&mut self, through: u64) -> Vec<DelayedRange> {
         let touched: Vec<_> = self
-            .runs
+            .ranges
             .keys()
             .filter(|(_, f)| *f <= through)
             .copied()
             .collect();
         let mut removed = Vec::with_capacity(touched.len());
         for key in touched {
-            let Some(run) = self.runs.remove(&key) else {
+            let Some(range) = self.ranges.remove(&key) else {
                 continue;
             };
-            let cut = run.end.min(through.saturating_add(1));
-            self.len -= cut - run.first;
-            removed.push(DelayedRun { end: cut, ..run });
-            if cut < run.end {
-                self.runs
-                    .insert((key.0, cut), DelayedRun { first: cut, ..run });
+            let cut = range.end.min(through.saturating_add(1));
+            self.len -= cut - range.first;
+            removed.push(DelayedRange { end: cut, ..range });
+            if cut < range.end {
+                self.ranges.insert(
+                    (key.0, cut),
+                    DelayedRange {
+                        first: cut,
+                        ..range
+                    },
+                );
             }
         }
         removed
@@ -87,7 +92,7 @@ impl Delayed {
         self.len
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (Timestamp, DelayedRun)> + '_ {
-        self.runs.iter().map(|((due, _), run)| (*due, *run))
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Timestamp, DelayedRange)> + '_ {
+        self.ranges.iter().map(|((due, _), range)| (*due, *range))
     }
 }

@@ -53,12 +53,12 @@ impl Harness {
     }
 
     pub(super) fn configure(&mut self, config: QueueConfig) {
-        self.run(command::Kind::ConfigureQueue(ConfigureQueue {
+        self.apply(command::Kind::ConfigureQueue(ConfigureQueue {
             config: Some(config),
         }));
     }
 
-    pub(super) fn run(&mut self, kind: command::Kind) -> outcome::Kind {
+    pub(super) fn apply(&mut self, kind: command::Kind) -> outcome::Kind {
         let proposal = Proposal {
             commands: vec![Command { kind: Some(kind) }],
             ..Proposal::default()
@@ -104,7 +104,7 @@ impl Harness {
 
     pub(super) fn tick(&mut self, ms: u64) {
         self.now_ms += ms;
-        self.run(command::Kind::Tick(Tick {}));
+        self.apply(command::Kind::Tick(Tick {}));
     }
 
     pub(super) fn send_all(&mut self, messages: Vec<NewMessage>) -> Vec<u64> {
@@ -113,7 +113,7 @@ impl Harness {
             config_version: 1,
             messages,
         };
-        let outcome::Kind::Send(sent) = self.run(command::Kind::Send(send)) else {
+        let outcome::Kind::Send(sent) = self.apply(command::Kind::Send(send)) else {
             panic!()
         };
         sent.sent.iter().map(|s| s.position).collect()
@@ -129,7 +129,7 @@ impl Harness {
             messages_max: max,
             ..Receive::default()
         };
-        let outcome::Kind::Receive(r) = self.run(command::Kind::Receive(receive)) else {
+        let outcome::Kind::Receive(r) = self.apply(command::Kind::Receive(receive)) else {
             panic!()
         };
         r
@@ -149,7 +149,7 @@ impl Harness {
             generation,
             log: 0,
         }];
-        self.run(command::Kind::Delete(Delete {
+        self.apply(command::Kind::Delete(Delete {
             queue: Q.0,
             receipts,
         }));
@@ -175,7 +175,7 @@ impl Harness {
             queue: Q.0,
             changes,
         };
-        let outcome = self.run(command::Kind::ChangeVisibility(change));
+        let outcome = self.apply(command::Kind::ChangeVisibility(change));
         let outcome::Kind::ChangeVisibility(c) = outcome else {
             panic!()
         };
@@ -187,7 +187,7 @@ impl Harness {
         (c.ready, c.in_flight, c.delayed)
     }
 
-    pub(super) fn woken(&self) -> u32 {
+    pub(super) fn wakeup_count(&self) -> u32 {
         self.effects
             .wake
             .iter()
@@ -215,10 +215,10 @@ impl Harness {
         let through = shipment.through();
         let deliver = shipment.into_command();
         for _ in 0..2 {
-            let outcome = self.run(command::Kind::Deliver(deliver.clone()));
+            let outcome = self.apply(command::Kind::Deliver(deliver.clone()));
             assert!(matches!(outcome, outcome::Kind::Done(_)), "{outcome:?}");
         }
-        self.run(command::Kind::Delivered(Delivered {
+        self.apply(command::Kind::Delivered(Delivered {
             destination: PARTITION.0,
             through,
         }));

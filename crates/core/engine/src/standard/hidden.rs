@@ -22,8 +22,8 @@ impl StandardQueue {
     /// indexed by due time.
     pub(crate) fn delayed(&self, from: u64, max: usize) -> Vec<MessageView> {
         let (mut lowest, mut end) = (BTreeMap::new(), u64::MAX);
-        for (due, run) in self.delayed.iter() {
-            for position in (run.first.max(from)..run.end.min(end)).take(max) {
+        for (due, range) in self.delayed.iter() {
+            for position in (range.first.max(from)..range.end.min(end)).take(max) {
                 lowest.insert(position, due);
                 if lowest.len() > max
                     && let Some((last, _)) = lowest.pop_last()

@@ -27,7 +27,7 @@ enum Step {
     Delete {
         position: u64,
     },
-    Change {
+    ChangeVisibility {
         position: u64,
         ms: u64,
     },
@@ -57,7 +57,7 @@ fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(count, group, delay_ms, bytes)| Step::Send { count, group, delay_ms, bytes }),
         6 => (1..11_u32).prop_map(|max| Step::Receive { max }),
         4 => position().prop_map(|position| Step::Delete { position }),
-        2 => (position(), 0..40_000_u64).prop_map(|(position, ms)| Step::Change { position, ms }),
+        2 => (position(), 0..40_000_u64).prop_map(|(position, ms)| Step::ChangeVisibility { position, ms }),
         2 => (position(), 0..3_u32).prop_map(|(position, generation)| Step::MoveOut { position, generation }),
         2 => (position(), prop_oneof![Just(0), Just(DLQ.0)]).prop_map(|(position, to_queue)| Step::Remove { position, to_queue }),
         2 => Just(Step::Ship),
@@ -90,7 +90,7 @@ impl Harness {
             }
             Step::Receive { max } => drop(self.receive(max)),
             Step::Delete { position } => self.delete(position, 1),
-            Step::Change { position, ms } => drop(self.change_visibility(position, 1, ms)),
+            Step::ChangeVisibility { position, ms } => _ = self.change_visibility(position, 1, ms),
             Step::MoveOut {
                 position,
                 generation,
@@ -102,7 +102,7 @@ impl Harness {
                     new_message_id: bytes::Bytes::new(),
                     generation,
                 };
-                self.run(command::Kind::MoveOut(MoveOut {
+                self.apply(command::Kind::MoveOut(MoveOut {
                     queue: Q.0,
                     moves: vec![to],
                 }));
@@ -115,7 +115,7 @@ impl Harness {
                     to_partition: PARTITION.0,
                     ..Removal::default()
                 });
-                self.run(command::Kind::RemoveMessages(RemoveMessages {
+                self.apply(command::Kind::RemoveMessages(RemoveMessages {
                     queue: Q.0,
                     removals: removals.to_vec(),
                 }));
@@ -127,16 +127,16 @@ impl Harness {
                     destination: PARTITION.0,
                     through: 1_000_000,
                 };
-                self.run(command::Kind::Delivered(delivered));
+                self.apply(command::Kind::Delivered(delivered));
             }
             Step::AdvanceTime { ms } => self.tick(ms),
-            Step::Purge => drop(self.run(command::Kind::Purge(Purge { queue: Q.0 }))),
+            Step::Purge => drop(self.apply(command::Kind::Purge(Purge { queue: Q.0 }))),
         }
     }
 }
 
 /// Checks that every live position is pinned or in exactly one state, and that the indexes match freshly rebuilt ones.
-fn check(queue: &StandardQueue, log: &Log) {
+fn check_invariants(queue: &StandardQueue, log: &Log) {
     let counts = queue.counts();
     let known = counts.ready + counts.in_flight + counts.delayed;
     assert_eq!(known + log.pinned_count(), log.live_count());
@@ -159,11 +159,11 @@ fn check_tenants(tenants: &TenantQueues) {
     let keys: Vec<_> = all.filter_map(|tenant| tenants.keys(tenant)).collect();
     assert_eq!(grouped.order, keys.iter().map(|k| k.order).collect());
     assert_eq!(grouped.lowest, keys.iter().map(|k| k.lowest).collect());
-    let returned = grouped.by_id.iter().flat_map(|(id, tenant)| {
-        let returned = tenant.ready.returned.iter();
-        returned.map(move |(position, ..)| (position, *id))
+    let requeued = grouped.by_id.iter().flat_map(|(id, tenant)| {
+        let requeued = tenant.ready.requeued.iter();
+        requeued.map(move |(position, ..)| (position, *id))
     });
-    assert_eq!(grouped.tenant_by_returned, returned.collect());
+    assert_eq!(grouped.tenant_by_requeued, requeued.collect());
 }
 
 proptest! {
@@ -186,7 +186,7 @@ proptest! {
             harness.step(step);
             for queue in [Q, DLQ] {
                 let (index, log) = standard_queue(&harness.partition, queue);
-                check(index, log);
+                check_invariants(index, log);
             }
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use levada_types::Timestamp;
 
-use super::Returned;
+use super::RequeuedMessages;
 use super::tenants::TenantId;
 use crate::rank::DeliveryRank;
 
@@ -54,12 +54,12 @@ pub(super) struct PickedMessage {
 
 /// Positions as disjoint, non-adjacent ranges `[first, end)`.
 #[derive(Default)]
-pub(crate) struct Ranges {
+pub(crate) struct PositionRanges {
     ranges: BTreeMap<u64, u64>,
     len: u64,
 }
 
-impl Ranges {
+impl PositionRanges {
     /// Adds `[first, end)`, which must not overlap an existing range.
     pub(crate) fn add(&mut self, mut first: u64, mut end: u64) {
         self.len = self.len.saturating_add(end - first);
@@ -147,19 +147,19 @@ impl Ranges {
 
 /// The ready messages of one tenant.
 #[derive(Default)]
-pub(super) struct Ready {
-    pub(super) unreceived: Ranges,
-    pub(super) returned: Returned,
+pub(super) struct ReadyMessages {
+    pub(super) unreceived: PositionRanges,
+    pub(super) requeued: RequeuedMessages,
 }
 
-impl Ready {
+impl ReadyMessages {
     pub(super) fn len(&self) -> u64 {
-        self.unreceived.len.saturating_add(self.returned.len())
+        self.unreceived.len.saturating_add(self.requeued.len())
     }
 
     /// The rank and position of the next requeued message, if it is delivered before all unreceived messages.
-    fn first_returned(&self) -> Option<(DeliveryRank, u64)> {
-        let first = self.returned.first()?;
+    fn first_requeued(&self) -> Option<(DeliveryRank, u64)> {
+        let first = self.requeued.first()?;
         let unreceived = self.unreceived.first().map(DeliveryRank::at);
         unreceived
             .is_none_or(|unreceived| first.0 < unreceived)
@@ -167,40 +167,40 @@ impl Ready {
     }
 
     /// The rank of the message that `pop` would return.
-    pub(super) fn head(&self) -> Option<DeliveryRank> {
-        match self.first_returned() {
+    pub(super) fn first_rank(&self) -> Option<DeliveryRank> {
+        match self.first_requeued() {
             Some((rank, position)) => Some(rank.or_position(position)),
             None => self.unreceived.first().map(DeliveryRank::at),
         }
     }
 
     pub(super) fn pop(&mut self) -> Option<(u64, ReceiveHistory)> {
-        match self.first_returned() {
-            Some((_, position)) => Some((position, self.returned.remove(position)?)),
+        match self.first_requeued() {
+            Some((_, position)) => Some((position, self.requeued.remove(position)?)),
             None => Some((self.unreceived.pop_first()?, ReceiveHistory::default())),
         }
     }
 
     pub(super) fn lowest(&self) -> Option<u64> {
-        [self.returned.lowest(), self.unreceived.first()]
+        [self.requeued.lowest(), self.unreceived.first()]
             .into_iter()
             .flatten()
             .min()
     }
 
     pub(super) fn contains(&self, position: u64) -> bool {
-        self.returned.contains(position) || self.unreceived.contains(position)
+        self.requeued.contains(position) || self.unreceived.contains(position)
     }
 
     pub(super) fn remove(&mut self, position: u64) -> bool {
-        self.returned.remove(position).is_some() || self.unreceived.remove(position)
+        self.requeued.remove(position).is_some() || self.unreceived.remove(position)
     }
 
     /// The position of every ready message, starting with the requeued ones.
     pub(super) fn positions(&self) -> impl Iterator<Item = u64> + '_ {
         let unreceived = self.unreceived.iter().flat_map(|(first, end)| first..end);
-        let returned = self.returned.iter().map(|(position, ..)| position);
-        returned.chain(unreceived)
+        let requeued = self.requeued.iter().map(|(position, ..)| position);
+        requeued.chain(unreceived)
     }
 
     /// Adds the messages at or after position `from` to `found`, which retains only the `max` lowest positions.
@@ -212,7 +212,7 @@ impl Ready {
     ) {
         let unreceived = self.unreceived.positions_from(from);
         let unreceived = unreceived.map(|position| (position, ReceiveHistory::default()));
-        merge_lowest(self.returned.from(from), max, found);
+        merge_lowest(self.requeued.from(from), max, found);
         merge_lowest(unreceived, max, found);
     }
 }
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn adjacent_ranges_merge_and_removal_splits_them() {
-        let mut r = Ranges::default();
+        let mut r = PositionRanges::default();
         r.add(1, 4);
         r.add(6, 8);
         r.add(4, 6);
@@ -265,7 +265,7 @@ mod tests {
 
     #[test]
     fn positions_are_read_from_the_middle_of_a_range() {
-        let mut r = Ranges::default();
+        let mut r = PositionRanges::default();
         r.add(1, 4);
         r.add(6, 8);
         let from = |position| r.positions_from(position).collect::<Vec<_>>();
@@ -283,12 +283,12 @@ mod tests {
             receive_count: 2,
             first_received_at: Timestamp::from_millis(5),
         };
-        let mut ready = Ready::default();
+        let mut ready = ReadyMessages::default();
         ready.unreceived.add(10, 20);
         ready
-            .returned
+            .requeued
             .insert(12_000, history, DeliveryRank::default());
-        ready.returned.insert(3, history, DeliveryRank::default());
+        ready.requeued.insert(3, history, DeliveryRank::default());
         let mut found = BTreeMap::from([(11_000, history)]);
         ready.collect_lowest_from(1, 3, &mut found);
         assert_eq!(found.keys().copied().collect::<Vec<_>>(), [3, 10, 11]);

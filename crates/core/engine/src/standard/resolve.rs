@@ -14,7 +14,7 @@ impl StandardQueue {
         let (position, resolution) = (receipt.position, change.resolution());
         let Some(claim) = self.claims.get_mut(&position) else {
             if resolution != Resolution::Confirm {
-                self.tenants.uncount_returned(position, receipt.generation);
+                self.tenants.undo_last_receive(position, receipt.generation);
             }
             return;
         };
@@ -27,11 +27,11 @@ impl StandardQueue {
         self.timers.remove(&(claim.visible_at, position));
         if resolution == Resolution::Release {
             self.tenants
-                .return_message(claim.tenant, position, claim.history, 0);
+                .requeue_message(claim.tenant, position, claim.history, 0);
             self.claims.remove(&position);
             context.wake(1);
         } else {
-            claim.visible_at = Hold::lift(
+            claim.visible_at = Hold::end_without_hold(
                 change.hold.filter(|_| !claim.has_explicit_timeout),
                 claim.visible_at,
             );

@@ -4,9 +4,9 @@
 
 use levada_types::Timestamp;
 
-use super::delayed::DelayedRun;
+use super::delayed::DelayedRange;
 use super::ready::ReceiveHistory;
-use super::send_times::SendTimeRun;
+use super::send_times::SendTimeRange;
 use super::tenants::{TenantId, UNGROUPED};
 use super::{ClaimState, StandardQueue};
 use crate::rank::DeliveryRank;
@@ -19,7 +19,7 @@ const SECTION_TENANTS: u8 = 0x41;
 /// Snapshot section with the ranges of positions that were never received. Fields: tenant, first, end.
 const SECTION_UNRECEIVED: u8 = 0x42;
 /// Snapshot section with the requeued messages that have no delivery rank. Fields: tenant, position, receive history.
-const SECTION_RETURNED: u8 = 0x43;
+const SECTION_REQUEUED: u8 = 0x43;
 /// Snapshot section with the claims. Fields: position, visibility deadline, receive time, receive history, tenant.
 const SECTION_CLAIMS: u8 = 0x44;
 /// Snapshot section with the ranges of delayed positions. Fields: due time, first, end, tenant.
@@ -27,7 +27,7 @@ const SECTION_DELAYED: u8 = 0x45;
 /// Snapshot section with the original send times of dead letters. Fields: first, end, epoch second, tenant.
 const SECTION_SEND_TIMES: u8 = 0x46;
 /// Snapshot section with the requeued messages that have a delivery rank. Fields: tenant, position, history, rank.
-const SECTION_RANKED: u8 = 0x47;
+const SECTION_REQUEUED_WITH_RANK: u8 = 0x47;
 /// Snapshot section with the sequence number of the most recently assigned `DeliveryRank`, if any.
 const SECTION_LAST_SEQUENCE: u8 = 0x48;
 /// Snapshot section with the positions of claims whose visibility timeout a client set explicitly (format 6).
@@ -56,14 +56,14 @@ impl StandardQueue {
             w.u64(first);
             w.u64(end);
         });
-        let returned = || {
+        let requeued = || {
             let all = ready.clone();
-            all.flat_map(|(id, of)| of.returned.iter().map(move |one| (id, one)))
+            all.flat_map(|(id, of)| of.requeued.iter().map(move |one| (id, one)))
         };
         let has_rank = |rank: &DeliveryRank| *rank != DeliveryRank::default();
-        let unranked = returned().filter(|(_, (.., p))| !has_rank(p));
-        rows.put_all(SECTION_RETURNED, unranked, |w, (id, returned)| {
-            let (position, history, _) = returned;
+        let unranked = requeued().filter(|(_, (.., p))| !has_rank(p));
+        rows.put_all(SECTION_REQUEUED, unranked, |w, (id, requeued)| {
+            let (position, history, _) = requeued;
             w.u64(id);
             w.u64(position);
             write_history(w, &history);
@@ -75,21 +75,21 @@ impl StandardQueue {
             write_history(w, &claim.history);
             w.u64(claim.tenant);
         });
-        rows.put_all(SECTION_DELAYED, self.delayed.iter(), |w, (due, run)| {
+        rows.put_all(SECTION_DELAYED, self.delayed.iter(), |w, (due, range)| {
             w.time(due);
-            w.u64(run.first);
-            w.u64(run.end);
-            w.u64(run.tenant);
+            w.u64(range.first);
+            w.u64(range.end);
+            w.u64(range.tenant);
         });
-        rows.put_all(SECTION_SEND_TIMES, self.send_times.iter(), |w, run| {
-            w.u64(run.first);
-            w.u64(run.end);
-            w.u64(run.quantum);
-            w.u64(run.tenant);
+        rows.put_all(SECTION_SEND_TIMES, self.send_times.iter(), |w, range| {
+            w.u64(range.first);
+            w.u64(range.end);
+            w.u64(range.sent_second);
+            w.u64(range.tenant);
         });
-        let ranked = returned().filter(|(_, (.., p))| has_rank(p));
-        rows.put_all(SECTION_RANKED, ranked, |w, (id, returned)| {
-            let (position, history, rank) = returned;
+        let ranked = requeued().filter(|(_, (.., p))| has_rank(p));
+        rows.put_all(SECTION_REQUEUED_WITH_RANK, ranked, |w, (id, requeued)| {
+            let (position, history, rank) = requeued;
             w.u64(id);
             w.u64(position);
             write_history(w, &history);
@@ -130,10 +130,10 @@ impl StandardQueue {
                     let (first, end) = read_range(r)?;
                     self.tenants.add(tenant, first, end);
                 }
-                SECTION_RETURNED | SECTION_RANKED => {
+                SECTION_REQUEUED | SECTION_REQUEUED_WITH_RANK => {
                     let (tenant, position) = (r.u64()?, r.u64()?);
                     let history = read_history(r)?;
-                    let rank = if section == SECTION_RANKED {
+                    let rank = if section == SECTION_REQUEUED_WITH_RANK {
                         DeliveryRank {
                             after: r.u64()?,
                             sequence: r.u64()?,
@@ -142,7 +142,7 @@ impl StandardQueue {
                         DeliveryRank::default()
                     };
                     self.tenants
-                        .restore_returned(tenant, position, history, rank);
+                        .restore_requeued(tenant, position, history, rank);
                 }
                 SECTION_LAST_SEQUENCE => self.tenants.rank_allocator.last = r.u64()?,
                 SECTION_CLAIMS => self.load_claim(r)?,
@@ -156,15 +156,16 @@ impl StandardQueue {
                     let due = r.time()?;
                     let (first, end) = read_range(r)?;
                     let tenant: TenantId = r.u64()?;
-                    self.delayed.insert(due, DelayedRun { first, end, tenant });
+                    self.delayed
+                        .insert(due, DelayedRange { first, end, tenant });
                     self.tenants.add_delayed(tenant, end - first);
                 }
                 SECTION_SEND_TIMES => {
                     let (first, end) = read_range(r)?;
-                    self.send_times.insert(SendTimeRun {
+                    self.send_times.insert(SendTimeRange {
                         first,
                         end,
-                        quantum: r.u64()?,
+                        sent_second: r.u64()?,
                         tenant: r.u64()?,
                     });
                 }

@@ -13,46 +13,50 @@ use crate::log::expiry;
 
 /// Consecutive positions `[first, end)` of one tenant that were sent in the same second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SendTimeRun {
+pub(super) struct SendTimeRange {
     pub(super) first: u64,
     pub(super) end: u64,
-    pub(super) quantum: u64,
+    pub(super) sent_second: u64,
     pub(super) tenant: TenantId,
 }
 
 /// The original send times of a queue's dead letters, indexed by position and by time.
 #[derive(Default)]
 pub(super) struct OriginalSendTimes {
-    by_position: BTreeMap<u64, SendTimeRun>,
+    by_position: BTreeMap<u64, SendTimeRange>,
     /// (send second, first position) of each entry of `by_position`.
     by_time: BTreeSet<(u64, u64)>,
 }
 
 impl OriginalSendTimes {
     /// Records the original send time, in epoch seconds, of the newest message in the log.
-    pub(super) fn push(&mut self, quantum: u64, position: u64, tenant: TenantId) {
+    pub(super) fn push(&mut self, sent_second: u64, position: u64, tenant: TenantId) {
         if let Some(mut last) = self.by_position.last_entry() {
-            let run = last.get_mut();
-            if run.end == position && run.quantum == quantum && run.tenant == tenant {
-                run.end = position + 1;
+            let range = last.get_mut();
+            if range.end == position && range.sent_second == sent_second && range.tenant == tenant {
+                range.end = position + 1;
                 return;
             }
         }
-        self.insert(SendTimeRun {
+        self.insert(SendTimeRange {
             first: position,
             end: position + 1,
-            quantum,
+            sent_second,
             tenant,
         });
     }
 
-    pub(super) fn insert(&mut self, run: SendTimeRun) {
-        self.by_time.insert((run.quantum, run.first));
-        self.by_position.insert(run.first, run);
+    pub(super) fn insert(&mut self, range: SendTimeRange) {
+        self.by_time.insert((range.sent_second, range.first));
+        self.by_position.insert(range.first, range);
     }
 
     /// Removes the positions that expire first, if their retention period has ended at `at`.
-    pub(super) fn pop_expired(&mut self, at: Timestamp, retention_ms: u64) -> Option<SendTimeRun> {
+    pub(super) fn pop_expired(
+        &mut self,
+        at: Timestamp,
+        retention_ms: u64,
+    ) -> Option<SendTimeRange> {
         self.next_expiry(retention_ms).filter(|due| *due <= at)?;
         let (_, first) = self.by_time.pop_first()?;
         self.by_position.remove(&first)
@@ -61,21 +65,21 @@ impl OriginalSendTimes {
     pub(super) fn next_expiry(&self, retention_ms: u64) -> Option<Timestamp> {
         self.by_time
             .first()
-            .map(|(quantum, _)| expiry(*quantum, retention_ms))
+            .map(|(sent_second, _)| expiry(*sent_second, retention_ms))
     }
 
     /// Removes the send times whose positions are all below `live_from`.
     pub(super) fn trim(&mut self, live_from: u64) {
-        while let Some(run) = self.by_position.first_entry() {
-            if run.get().end > live_from {
+        while let Some(range) = self.by_position.first_entry() {
+            if range.get().end > live_from {
                 return;
             }
-            let run = run.remove();
-            self.by_time.remove(&(run.quantum, run.first));
+            let range = range.remove();
+            self.by_time.remove(&(range.sent_second, range.first));
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = SendTimeRun> + '_ {
+    pub(super) fn iter(&self) -> impl Iterator<Item = SendTimeRange> + '_ {
         self.by_position.values().copied()
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ready::{PickedMessage, Ready, ReceiveHistory};
+use super::ready::{PickedMessage, ReadyMessages, ReceiveHistory};
 use crate::rank::{DeliveryRank, RankAllocator};
 
 /// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
@@ -19,7 +19,7 @@ pub(super) const UNGROUPED: TenantId = 0;
 /// The ready messages and message counts of one message group.
 pub(super) struct Tenant {
     pub(super) group: Box<str>,
-    pub(super) ready: Ready,
+    pub(super) ready: ReadyMessages,
     in_flight: u64,
     delayed: u64,
 }
@@ -35,7 +35,7 @@ pub(super) struct GroupedTenants {
     /// (lowest ready position, tenant) of each tenant with a ready message.
     pub(super) lowest: BTreeSet<(u64, TenantId)>,
     /// The tenant of each requeued message, by position. Omits the messages of [`UNGROUPED`].
-    pub(super) tenant_by_returned: BTreeMap<u64, TenantId>,
+    pub(super) tenant_by_requeued: BTreeMap<u64, TenantId>,
 }
 
 /// A tenant's entries in `GroupedTenants::order` and `GroupedTenants::lowest`.
@@ -52,7 +52,7 @@ impl GroupedTenants {
             by_group: BTreeMap::new(),
             order: BTreeSet::new(),
             lowest: BTreeSet::new(),
-            tenant_by_returned: BTreeMap::new(),
+            tenant_by_requeued: BTreeMap::new(),
         }
     }
 }
@@ -60,7 +60,7 @@ impl GroupedTenants {
 /// The ready messages of a queue, by tenant.
 #[derive(Default)]
 pub(super) struct TenantQueues {
-    pub(super) ungrouped: Ready,
+    pub(super) ungrouped: ReadyMessages,
     ungrouped_in_flight: u64,
     /// The number of ready messages of all tenants.
     ready: u64,
@@ -97,13 +97,13 @@ impl TenantQueues {
         grouped.by_group.insert(group.into(), tenant);
         let new = Tenant {
             group: group.into(),
-            ready: Ready::default(),
+            ready: ReadyMessages::default(),
             in_flight: 0,
             delayed: 0,
         };
         grouped.by_id.insert(tenant, new);
         if first {
-            self.reorder(UNGROUPED, None);
+            self.update_indexes(UNGROUPED, None);
         }
         tenant
     }
@@ -116,7 +116,7 @@ impl TenantQueues {
             let found = self.grouped.as_ref()?.by_id.get(&tenant)?;
             (found.in_flight, &found.ready)
         };
-        let order = (in_flight, ready.head()?, tenant);
+        let order = (in_flight, ready.first_rank()?, tenant);
         Some(TenantIndexKeys {
             order,
             lowest: (ready.lowest()?, tenant),
@@ -127,7 +127,7 @@ impl TenantQueues {
     fn update_tenant<T>(
         &mut self,
         tenant: TenantId,
-        f: impl FnOnce(&mut Ready, &mut u64, &mut u64) -> T,
+        f: impl FnOnce(&mut ReadyMessages, &mut u64, &mut u64) -> T,
     ) -> Option<T> {
         // The tenant indexes exist only while some message has a group.
         let before = if self.grouped.is_some() {
@@ -150,11 +150,11 @@ impl TenantQueues {
             .ready
             .saturating_sub(ready_before)
             .saturating_add(ready.len());
-        self.reorder(tenant, before);
+        self.update_indexes(tenant, before);
         Some(result)
     }
 
-    fn reorder(&mut self, tenant: TenantId, before: Option<TenantIndexKeys>) {
+    fn update_indexes(&mut self, tenant: TenantId, before: Option<TenantIndexKeys>) {
         if self.grouped.is_none() {
             return;
         }
@@ -210,7 +210,7 @@ impl TenantQueues {
         });
     }
 
-    /// Removes the next message to deliver. It counts as in flight until `remove_in_flight` or `return_message`.
+    /// Removes the next message to deliver. It counts as in flight until `remove_in_flight` or `requeue_message`.
     pub(super) fn pick(&mut self) -> Option<PickedMessage> {
         let grouped = self.grouped.as_ref();
         let tenant = match grouped {
@@ -223,7 +223,7 @@ impl TenantQueues {
             *in_flight += u64::from(popped.is_some());
             popped
         })??;
-        self.unindex_returned(position);
+        self.unindex_requeued(position);
         Some(PickedMessage {
             position,
             tenant,
@@ -240,7 +240,7 @@ impl TenantQueues {
 
     /// Makes an in-flight message ready again, ranked after position `after`. 0 ranks it before all unreceived
     /// messages.
-    pub(super) fn return_message(
+    pub(super) fn requeue_message(
         &mut self,
         tenant: TenantId,
         position: u64,
@@ -250,13 +250,13 @@ impl TenantQueues {
         let rank = self.rank_allocator.next(after);
         self.update_tenant(tenant, |ready, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1);
-            ready.returned.insert(position, history, rank);
+            ready.requeued.insert(position, history, rank);
         });
-        self.index_returned(tenant, position);
+        self.index_requeued(tenant, position);
     }
 
     /// Restores a requeued message from a snapshot.
-    pub(super) fn restore_returned(
+    pub(super) fn restore_requeued(
         &mut self,
         tenant: TenantId,
         position: u64,
@@ -264,9 +264,9 @@ impl TenantQueues {
         rank: DeliveryRank,
     ) {
         self.update_tenant(tenant, |ready, _, _| {
-            ready.returned.insert(position, history, rank)
+            ready.requeued.insert(position, history, rank)
         });
-        self.index_returned(tenant, position);
+        self.index_requeued(tenant, position);
     }
 
     /// Increments the tenant's in-flight count for a claim that is restored from a snapshot.
@@ -274,31 +274,31 @@ impl TenantQueues {
         self.update_tenant(tenant, |_, in_flight, _| *in_flight += 1);
     }
 
-    /// Records the tenant of a requeued message, for `remove_returned`.
-    fn index_returned(&mut self, tenant: TenantId, position: u64) {
+    /// Records the tenant of a requeued message, for `remove_requeued`.
+    fn index_requeued(&mut self, tenant: TenantId, position: u64) {
         if tenant != UNGROUPED
             && let Some(grouped) = &mut self.grouped
         {
-            grouped.tenant_by_returned.insert(position, tenant);
+            grouped.tenant_by_requeued.insert(position, tenant);
         }
     }
 
     /// Removes a ready message that was received before.
-    pub(super) fn remove_returned(&mut self, position: u64) -> bool {
-        let tenant = self.tenant_of_returned(position);
+    pub(super) fn remove_requeued(&mut self, position: u64) -> bool {
+        let tenant = self.tenant_of_requeued(position);
         let removed = self.update_tenant(tenant, |ready, _, _| {
-            ready.returned.remove(position).is_some()
+            ready.requeued.remove(position).is_some()
         });
-        self.unindex_returned(position);
+        self.unindex_requeued(position);
         removed.unwrap_or(false)
     }
 
     /// Decrements the receive count of a requeued message, if it equals `generation`. The message is then served first.
-    pub(super) fn uncount_returned(&mut self, position: u64, generation: u32) {
-        self.update_tenant(self.tenant_of_returned(position), |ready, _, _| {
-            let history = ready.returned.history(position);
+    pub(super) fn undo_last_receive(&mut self, position: u64, generation: u32) {
+        self.update_tenant(self.tenant_of_requeued(position), |ready, _, _| {
+            let history = ready.requeued.history(position);
             if let Some(history) = history.filter(|history| history.receive_count == generation) {
-                ready.returned.insert(
+                ready.requeued.insert(
                     position,
                     history.without_last_receive(),
                     DeliveryRank::default(),
@@ -311,19 +311,19 @@ impl TenantQueues {
     pub(super) fn remove(&mut self, tenant: TenantId, position: u64) -> bool {
         let removed = self.update_tenant(tenant, |ready, _, _| ready.remove(position));
         if removed == Some(true) {
-            self.unindex_returned(position);
+            self.unindex_requeued(position);
         }
         removed.unwrap_or(false)
     }
 
     /// Removes a ready message, whichever tenant it belongs to.
     pub(super) fn remove_from_any_tenant(&mut self, position: u64) -> bool {
-        self.tenant_with(position)
+        self.tenant_of_ready(position)
             .is_some_and(|tenant| self.remove(tenant, position))
     }
 
     /// The tenant of the ready message at `position`, if there is such a message.
-    fn tenant_with(&self, position: u64) -> Option<TenantId> {
+    fn tenant_of_ready(&self, position: u64) -> Option<TenantId> {
         if self.ungrouped.contains(position) {
             return Some(UNGROUPED);
         }
@@ -340,7 +340,7 @@ impl TenantQueues {
 
     /// Whether any tenant has a ready message at `position`.
     pub(super) fn contains_ready(&self, position: u64) -> bool {
-        self.tenant_with(position).is_some()
+        self.tenant_of_ready(position).is_some()
     }
 
     /// Whether a message of this group is ready.
@@ -361,12 +361,12 @@ impl TenantQueues {
         {
             self.update_tenant(tenant, |ready, _, _| {
                 ready.unreceived.remove_through(through, &mut removed);
-                ready.returned.remove_through(through, &mut removed);
+                ready.requeued.remove_through(through, &mut removed);
             });
         }
         if let Some(grouped) = &mut self.grouped {
-            grouped.tenant_by_returned = grouped
-                .tenant_by_returned
+            grouped.tenant_by_requeued = grouped
+                .tenant_by_requeued
                 .split_off(&through.saturating_add(1));
         }
         removed
@@ -390,7 +390,7 @@ impl TenantQueues {
     pub(super) fn peek(&self, max: usize) -> Vec<u64> {
         let grouped = self.grouped.iter().flat_map(|t| t.by_id.values());
         let all = std::iter::once(&self.ungrouped).chain(grouped.map(|tenant| &tenant.ready));
-        let mut positions: Vec<u64> = all.flat_map(Ready::positions).take(max).collect();
+        let mut positions: Vec<u64> = all.flat_map(ReadyMessages::positions).take(max).collect();
         positions.sort_unstable();
         positions
     }
@@ -433,15 +433,15 @@ impl TenantQueues {
         }
     }
 
-    fn tenant_of_returned(&self, position: u64) -> TenantId {
+    fn tenant_of_requeued(&self, position: u64) -> TenantId {
         let grouped = self.grouped.as_ref();
-        let found = grouped.and_then(|grouped| grouped.tenant_by_returned.get(&position));
+        let found = grouped.and_then(|grouped| grouped.tenant_by_requeued.get(&position));
         found.copied().unwrap_or(UNGROUPED)
     }
 
-    fn unindex_returned(&mut self, position: u64) {
+    fn unindex_requeued(&mut self, position: u64) {
         if let Some(grouped) = &mut self.grouped {
-            grouped.tenant_by_returned.remove(&position);
+            grouped.tenant_by_requeued.remove(&position);
         }
     }
 }

@@ -22,9 +22,9 @@ fn message_with_expired_claim_is_redelivered_first() {
         Some(Timestamp::from_millis(1_030_000))
     );
     harness.tick(29_999);
-    assert_eq!(harness.woken(), 0);
+    assert_eq!(harness.wakeup_count(), 0);
     harness.tick(1);
-    assert_eq!(harness.woken(), 2);
+    assert_eq!(harness.wakeup_count(), 2);
     let again = harness.receive(10);
     let seen: Vec<_> = again
         .iter()
@@ -79,7 +79,7 @@ fn visibility_can_be_changed_for_twelve_hours_from_the_receive() {
         harness.change_visibility(1, 1, 0),
         VisibilityResult::Changed
     );
-    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.wakeup_count(), 1);
     assert_eq!(
         harness.change_visibility(1, 1, 5),
         VisibilityResult::NotInFlight
@@ -113,7 +113,7 @@ fn zero_visibility_receive_returns_each_message_once() {
     });
     harness.send(2);
     assert_eq!(harness.receive_positions(10), [1, 2]);
-    assert_eq!(harness.woken(), 2);
+    assert_eq!(harness.wakeup_count(), 2);
     assert_eq!(harness.counts(), (2, 0, 0));
     assert_eq!(harness.receive(10)[0].receive_count, 2);
 }
@@ -129,11 +129,11 @@ fn end_of_delay_wakes_receivers() {
         message("", Some(0)),
         message("", Some(1_000)),
     ]);
-    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.wakeup_count(), 1);
     assert_eq!(harness.counts(), (1, 0, 2));
     assert_eq!(harness.receive_positions(10), [2]);
     harness.tick(1_000);
-    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.wakeup_count(), 1);
     assert_eq!(harness.receive_positions(10), [3]);
     harness.tick(4_000);
     assert_eq!(harness.receive_positions(10), [1]);
@@ -154,7 +154,7 @@ fn receive_at_in_flight_limit_reports_over_limit() {
         version: 2,
         ..config(Q)
     });
-    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.wakeup_count(), 1);
     assert_eq!(harness.receive(10).len(), 1);
 }
 
@@ -268,11 +268,11 @@ fn purge_removes_all_messages_except_those_in_the_outbox() {
         new_message_id,
         generation: 0,
     };
-    harness.run(command::Kind::MoveOut(MoveOut {
+    harness.apply(command::Kind::MoveOut(MoveOut {
         queue: Q.0,
         moves: vec![step],
     }));
-    harness.run(command::Kind::Purge(Purge { queue: Q.0 }));
+    harness.apply(command::Kind::Purge(Purge { queue: Q.0 }));
     assert_eq!(harness.counts(), (0, 0, 0));
     assert_eq!(harness.partition.next_due(), None);
     harness.ship();
@@ -365,17 +365,17 @@ fn transfer_to_unknown_queue_is_rejected_but_to_dropped_queue_is_skipped() {
         dropped: false,
     };
     assert_eq!(
-        harness.run(deliver.clone()),
+        harness.apply(deliver.clone()),
         outcome::Kind::Misconfigured(rejected)
     );
     assert_eq!(harness.counts(), (1, 0, 0));
-    harness.run(command::Kind::DropQueue(DropQueue { queue: DLQ.0 }));
+    harness.apply(command::Kind::DropQueue(DropQueue { queue: DLQ.0 }));
     assert!(matches!(
-        harness.run(deliver.clone()),
+        harness.apply(deliver.clone()),
         outcome::Kind::Done(_)
     ));
     assert_eq!(harness.counts(), (2, 0, 0));
-    harness.run(deliver);
+    harness.apply(deliver);
     assert_eq!(harness.counts(), (2, 0, 0));
 }
 
@@ -393,7 +393,7 @@ fn moving_an_in_flight_message_requires_its_current_receive_count() {
             new_message_id: Bytes::from_static(b"fedcba9876543210"),
             generation,
         };
-        let outcome = harness.run(command::Kind::MoveOut(MoveOut {
+        let outcome = harness.apply(command::Kind::MoveOut(MoveOut {
             queue: Q.0,
             moves: vec![step],
         }));
@@ -422,15 +422,15 @@ fn dropping_a_queue_clears_its_outbox_items() {
         new_message_id: Bytes::new(),
         generation: 0,
     };
-    harness.run(command::Kind::MoveOut(MoveOut {
+    harness.apply(command::Kind::MoveOut(MoveOut {
         queue: Q.0,
         moves: vec![step],
     }));
     assert_eq!(harness.partition.outbox_len(PartitionId(3)), 1);
-    harness.run(command::Kind::DropQueue(DropQueue { queue: Q.0 }));
+    harness.apply(command::Kind::DropQueue(DropQueue { queue: Q.0 }));
     assert_eq!(harness.partition.outbox_len(PartitionId(3)), 0);
     assert_eq!(harness.partition.next_due(), None);
-    let late = harness.run(command::Kind::ConfigureQueue(ConfigureQueue {
+    let late = harness.apply(command::Kind::ConfigureQueue(ConfigureQueue {
         config: Some(config(Q)),
     }));
     let rejected = Misconfigured {
@@ -490,7 +490,7 @@ fn send_with_newer_config_version_returns_misconfigured() {
         dropped: false,
     };
     assert_eq!(
-        harness.run(command::Kind::Send(send)),
+        harness.apply(command::Kind::Send(send)),
         outcome::Kind::Misconfigured(rejected)
     );
     harness.configure(QueueConfig {

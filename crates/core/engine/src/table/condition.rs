@@ -22,7 +22,7 @@ enum Operand<'a> {
     Size(&'a AttributePath),
 }
 
-enum Step<'a> {
+enum ConditionOp<'a> {
     Compare(Comparator, Operand<'a>, Operand<'a>),
     Between(Operand<'a>, Operand<'a>, Operand<'a>),
     AnyOf(Operand<'a>, Vec<Operand<'a>>),
@@ -34,7 +34,7 @@ enum Step<'a> {
 }
 
 /// A decoded condition. An empty condition matches every item.
-pub(super) struct Condition<'a>(Vec<Step<'a>>);
+pub(super) struct Condition<'a>(Vec<ConditionOp<'a>>);
 
 impl<'a> Condition<'a> {
     /// Decodes and validates a condition expression, whose tests and logical operators are in postfix order.
@@ -42,10 +42,10 @@ impl<'a> Condition<'a> {
         let mut height = 0_usize;
         let mut read = Vec::with_capacity(steps.len());
         for step in steps {
-            let step = read_step(step)?;
+            let step = decode_step(step)?;
             let taken = match step {
-                Step::Combine(Combine::Not) => 1,
-                Step::Combine(_) => 2,
+                ConditionOp::Combine(Combine::Not) => 1,
+                ConditionOp::Combine(_) => 2,
                 _ => 0,
             };
             height = height.checked_sub(taken).ok_or(Malformed)? + 1;
@@ -62,7 +62,7 @@ impl<'a> Condition<'a> {
         let mut stack = Vec::new();
         for step in &self.0 {
             let holds = match step {
-                Step::Combine(how) => {
+                ConditionOp::Combine(how) => {
                     let last = stack.pop().unwrap_or(false);
                     match how {
                         Combine::Not => !last,
@@ -78,42 +78,44 @@ impl<'a> Condition<'a> {
     }
 }
 
-fn read_step(step: &proto::ConditionStep) -> Result<Step<'_>, Malformed> {
+fn decode_step(step: &proto::ConditionStep) -> Result<ConditionOp<'_>, Malformed> {
     use condition_step::Kind;
     Ok(match step.kind.as_ref().ok_or(Malformed)? {
-        Kind::Compare(c) => Step::Compare(
+        Kind::Compare(c) => ConditionOp::Compare(
             Comparator::try_from(c.comparator).map_err(|_| Malformed)?,
-            read_operand(c.left.as_ref())?,
-            read_operand(c.right.as_ref())?,
+            decode_operand(c.left.as_ref())?,
+            decode_operand(c.right.as_ref())?,
         ),
-        Kind::Between(b) => Step::Between(
-            read_operand(b.operand.as_ref())?,
-            read_operand(b.low.as_ref())?,
-            read_operand(b.high.as_ref())?,
+        Kind::Between(b) => ConditionOp::Between(
+            decode_operand(b.operand.as_ref())?,
+            decode_operand(b.low.as_ref())?,
+            decode_operand(b.high.as_ref())?,
         ),
         Kind::AnyOf(any) => {
-            let list = any.list.iter().map(|operand| read_operand(Some(operand)));
-            Step::AnyOf(
-                read_operand(any.operand.as_ref())?,
+            let list = any.list.iter().map(|operand| decode_operand(Some(operand)));
+            ConditionOp::AnyOf(
+                decode_operand(any.operand.as_ref())?,
                 list.collect::<Result<_, _>>()?,
             )
         }
-        Kind::Exists(path) => Step::Exists(path, true),
-        Kind::Absent(path) => Step::Exists(path, false),
-        Kind::HasType(has) => Step::HasType(has.path.as_ref().ok_or(Malformed)?, &has.r#type),
-        Kind::BeginsWith(pair) => Step::BeginsWith(
-            read_operand(pair.left.as_ref())?,
-            read_operand(pair.right.as_ref())?,
+        Kind::Exists(path) => ConditionOp::Exists(path, true),
+        Kind::Absent(path) => ConditionOp::Exists(path, false),
+        Kind::HasType(has) => {
+            ConditionOp::HasType(has.path.as_ref().ok_or(Malformed)?, &has.r#type)
+        }
+        Kind::BeginsWith(pair) => ConditionOp::BeginsWith(
+            decode_operand(pair.left.as_ref())?,
+            decode_operand(pair.right.as_ref())?,
         ),
-        Kind::Contains(pair) => Step::Contains(
-            read_operand(pair.left.as_ref())?,
-            read_operand(pair.right.as_ref())?,
+        Kind::Contains(pair) => ConditionOp::Contains(
+            decode_operand(pair.left.as_ref())?,
+            decode_operand(pair.right.as_ref())?,
         ),
-        Kind::Combine(how) => Step::Combine(Combine::try_from(*how).map_err(|_| Malformed)?),
+        Kind::Combine(how) => ConditionOp::Combine(Combine::try_from(*how).map_err(|_| Malformed)?),
     })
 }
 
-fn read_operand(operand: Option<&proto::Operand>) -> Result<Operand<'_>, Malformed> {
+fn decode_operand(operand: Option<&proto::Operand>) -> Result<Operand<'_>, Malformed> {
     let kind = operand.and_then(|operand| operand.kind.as_ref());
     Ok(match kind.ok_or(Malformed)? {
         operand::Kind::Path(path) => Operand::Path(path),
@@ -152,7 +154,7 @@ fn size(value: &AttributeValue) -> Option<usize> {
     }
 }
 
-impl Step<'_> {
+impl ConditionOp<'_> {
     fn holds(&self, item: &Item) -> bool {
         match self {
             Self::Compare(comparator, left, right) => compare(

@@ -15,7 +15,7 @@ const HASH_BYTES: usize = 8;
 
 impl ChangeFeed {
     /// The configuration that the feed's shard uses until the catalog configures it.
-    pub(crate) fn initial_shard(&self) -> ShardConfig {
+    pub(crate) fn initial_shard_config(&self) -> ShardConfig {
         ShardConfig {
             log: self.log,
             retention_ms: u64::from(FEED_RETENTION_HOURS) * 3_600_000,

@@ -49,13 +49,13 @@ pub(super) fn hash_key(key: &[u8]) -> Option<&[u8]> {
 }
 
 /// Appends a range key.
-pub(super) fn push_range(key: &mut Vec<u8>, range: &[u8]) {
-    push_range_prefix(key, range);
+pub(super) fn push_range_key(key: &mut Vec<u8>, range: &[u8]) {
+    push_range_key_prefix(key, range);
     key.extend([0, 0]);
 }
 
 /// Appends range key bytes without the terminator, which gives the prefix of every range key that starts with them.
-pub(super) fn push_range_prefix(key: &mut Vec<u8>, range: &[u8]) {
+pub(super) fn push_range_key_prefix(key: &mut Vec<u8>, range: &[u8]) {
     for byte in range {
         key.push(*byte);
         if *byte == 0 {
@@ -69,7 +69,7 @@ pub(super) fn encode_key(schema: &KeySchema, item: &Item) -> Option<Vec<u8>> {
     let hash = schema.hash.as_ref()?;
     let mut key = prefix(schema, item.get(&hash.name)?)?;
     if let Some(range) = &schema.range {
-        push_range(&mut key, &attribute_bytes(range, item.get(&range.name)?)?);
+        push_range_key(&mut key, &attribute_bytes(range, item.get(&range.name)?)?);
     }
     Some(key)
 }
@@ -92,7 +92,7 @@ pub(super) fn attributes<'a>(
 }
 
 /// The lowest key above all those with this prefix; `None` if there is none.
-pub(super) fn successor(mut bytes: Vec<u8>) -> Option<Vec<u8>> {
+pub(super) fn prefix_upper_bound(mut bytes: Vec<u8>) -> Option<Vec<u8>> {
     while let Some(last) = bytes.pop() {
         if last < u8::MAX {
             bytes.push(last + 1);
@@ -170,8 +170,8 @@ mod tests {
 
     #[test]
     fn successor_is_greater_than_all_keys_with_the_prefix() {
-        assert_eq!(successor(vec![1, 2]), Some(vec![1, 3]));
-        assert_eq!(successor(vec![1, 0xff]), Some(vec![2]));
-        assert_eq!(successor(vec![0xff]), None);
+        assert_eq!(prefix_upper_bound(vec![1, 2]), Some(vec![1, 3]));
+        assert_eq!(prefix_upper_bound(vec![1, 0xff]), Some(vec![2]));
+        assert_eq!(prefix_upper_bound(vec![0xff]), None);
     }
 }

@@ -222,7 +222,7 @@ impl Table {
             }
         };
         if let Some(after) = &after {
-            self.check(&row_key, after)?;
+            self.validate_item(&row_key, after)?;
         }
         let is_condition_check = matches!(write.action, Some(item_write::Action::Check(_)));
         let returned = returned(write, before.as_ref(), after.as_ref());
@@ -236,7 +236,7 @@ impl Table {
     }
 
     /// Checks that an item has the key `row_key`, and is within the limits on size, nesting and index keys.
-    fn check(&self, row_key: &[u8], item: &Item) -> Result<(), WriteError> {
+    fn validate_item(&self, row_key: &[u8], item: &Item) -> Result<(), WriteError> {
         if key::encode_key(&self.schema(), item).as_deref() != Some(row_key) {
             return Err(WriteStatus::KeyChanged.into());
         }
@@ -259,15 +259,15 @@ impl Table {
                 let bytes = key::attribute_bytes(attribute, value).ok_or_else(|| {
                     write_error(
                         WriteStatus::IndexKeyType,
-                        &index_detail(index, &attribute.name),
+                        &index_error_detail(index, &attribute.name),
                     )
                 })?;
                 if bytes.is_empty() {
-                    let detail = index_detail(index, &attribute.name);
+                    let detail = index_error_detail(index, &attribute.name);
                     return Err(write_error(WriteStatus::IndexKeyEmpty, &detail));
                 }
                 if bytes.len() > bytes_max {
-                    let detail = index_detail(index, &attribute.name);
+                    let detail = index_error_detail(index, &attribute.name);
                     return Err(write_error(WriteStatus::IndexKeyTooLarge, &detail));
                 }
             }
@@ -307,7 +307,7 @@ impl Table {
     }
 }
 
-fn index_detail(index: &IndexConfig, attribute: &str) -> String {
+fn index_error_detail(index: &IndexConfig, attribute: &str) -> String {
     format!("{}/{attribute}", index.name)
 }
 

@@ -104,7 +104,7 @@ fn query_key_range(schema: &KeySchema, query: &QueryTable) -> Option<KeyRange> {
     let prefix = key::prefix(schema, &hash)?;
     match &query.range {
         None => {
-            let end = key::successor(prefix.clone());
+            let end = key::prefix_upper_bound(prefix.clone());
             Some((prefix, end))
         }
         Some(range) => condition_key_range(schema, prefix, range),
@@ -124,11 +124,11 @@ fn condition_key_range(
     let value = bytes(&range.value)?;
     let at = |value: &[u8]| {
         let mut key = prefix.clone();
-        key::push_range(&mut key, value);
+        key::push_range_key(&mut key, value);
         key
     };
-    let behind = |value: &[u8]| key::successor(at(value));
-    let end = || key::successor(prefix.clone());
+    let behind = |value: &[u8]| key::prefix_upper_bound(at(value));
+    let end = || key::prefix_upper_bound(prefix.clone());
     Some(match RangeTest::try_from(range.test).ok()? {
         RangeTest::Eq => (at(&value), behind(&value)),
         RangeTest::Lt => (prefix.clone(), Some(at(&value))),
@@ -138,8 +138,8 @@ fn condition_key_range(
         RangeTest::Between => (at(&value), behind(&bytes(&range.high)?)),
         RangeTest::BeginsWith => {
             let mut first = prefix;
-            key::push_range_prefix(&mut first, &value);
-            let end = key::successor(first.clone());
+            key::push_range_key_prefix(&mut first, &value);
+            let end = key::prefix_upper_bound(first.clone());
             (first, end)
         }
     })

@@ -24,11 +24,11 @@ impl Table {
 
     /// Loads the items in one snapshot row, and adds them to the indexes.
     pub(crate) fn load(&mut self, value: &[u8]) -> Result<(), RestoreError> {
-        const WHAT: RestoreError = RestoreError::Row("table");
+        const INVALID_ROW: RestoreError = RestoreError::Row("table");
         let mut reader = Reader::new(value, "table");
         while !reader.is_empty() {
-            let item = decode_item(reader.bytes()?).map_err(|_| WHAT)?;
-            let row_key = key::encode_key(&self.schema(), &item).ok_or(WHAT)?;
+            let item = decode_item(reader.bytes()?).map_err(|_| INVALID_ROW)?;
+            let row_key = key::encode_key(&self.schema(), &item).ok_or(INVALID_ROW)?;
             for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
                 if let Some(entry) = index_entry_key(index, &item, &row_key) {
                     entries.insert(entry.into(), row_key.clone().into());
@@ -38,7 +38,7 @@ impl Table {
             self.bytes += u64::from(row.size);
             let before = self.rows.insert(row_key.into(), row);
             if before.is_some() {
-                return Err(WHAT);
+                return Err(INVALID_ROW);
             }
         }
         Ok(())

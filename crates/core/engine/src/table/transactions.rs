@@ -26,7 +26,7 @@ pub(crate) enum TokenStatus {
 #[derive(Default)]
 pub(crate) struct Transactions {
     /// By token: the time of the transaction, and the fingerprint of its request.
-    done: BTreeMap<Bytes, (Timestamp, Bytes)>,
+    by_token: BTreeMap<Bytes, (Timestamp, Bytes)>,
     by_time: BTreeSet<(Timestamp, Bytes)>,
 }
 
@@ -35,17 +35,17 @@ impl Transactions {
     pub(crate) fn advance(&mut self, at: Timestamp) {
         while let Some((done_at, token)) = self.by_time.first() {
             let is_old = done_at.plus_millis(TRANSACTION_TOKEN_MS) <= at;
-            if !is_old && self.done.len() <= TOKENS_MAX {
+            if !is_old && self.by_token.len() <= TOKENS_MAX {
                 return;
             }
-            self.done.remove(token);
+            self.by_token.remove(token);
             self.by_time.pop_first();
         }
     }
 
     /// Looks up a token for a request with this fingerprint.
     pub(crate) fn lookup(&self, token: &Bytes, fingerprint: &Bytes) -> TokenStatus {
-        match self.done.get(token) {
+        match self.by_token.get(token) {
             None => TokenStatus::Unknown,
             Some((_, known)) if known == fingerprint => TokenStatus::SameRequest,
             Some(_) => TokenStatus::OtherRequest,
@@ -53,15 +53,15 @@ impl Transactions {
     }
 
     /// Records a completed transaction.
-    pub(crate) fn remember(&mut self, at: Timestamp, token: Bytes, fingerprint: Bytes) {
-        if let Some((before, _)) = self.done.insert(token.clone(), (at, fingerprint)) {
+    pub(crate) fn record_token(&mut self, at: Timestamp, token: Bytes, fingerprint: Bytes) {
+        if let Some((before, _)) = self.by_token.insert(token.clone(), (at, fingerprint)) {
             self.by_time.remove(&(before, token.clone()));
         }
         self.by_time.insert((at, token));
     }
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
-        for (token, (at, fingerprint)) in &self.done {
+        for (token, (at, fingerprint)) in &self.by_token {
             let mut w = Writer::default();
             w.time(*at);
             w.bytes(fingerprint);
@@ -74,7 +74,7 @@ impl Transactions {
         let mut r = Reader::new(value, "transaction");
         let at = r.time()?;
         let fingerprint = Bytes::copy_from_slice(r.bytes()?);
-        self.remember(at, Bytes::copy_from_slice(token), fingerprint);
+        self.record_token(at, Bytes::copy_from_slice(token), fingerprint);
         Ok(())
     }
 }
@@ -89,7 +89,7 @@ mod tests {
         let (token, one, two) = (Bytes::from("t"), Bytes::from("1"), Bytes::from("2"));
         let mut known = Transactions::default();
         assert_eq!(known.lookup(&token, &one), TokenStatus::Unknown);
-        known.remember(t(5), token.clone(), one.clone());
+        known.record_token(t(5), token.clone(), one.clone());
         assert_eq!(known.lookup(&token, &one), TokenStatus::SameRequest);
         assert_eq!(known.lookup(&token, &two), TokenStatus::OtherRequest);
         known.advance(t(5 + TRANSACTION_TOKEN_MS - 1));

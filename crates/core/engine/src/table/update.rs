@@ -15,10 +15,10 @@ use crate::proto::{
 
 /// Once the values that `SET` assigns outside lists exceed this size, the item is certainly too large, so no more
 /// values are copied.
-const SET_BYTES_MAX: usize = 2 * ITEM_BYTES_MAX;
+const ASSIGNED_BYTES_MAX: usize = 2 * ITEM_BYTES_MAX;
 
 /// The value of a `SET` operand, not yet copied out of the item: a single value, or lists to concatenate.
-type Fragments<'a> = Vec<Cow<'a, AttributeValue>>;
+type OperandFragments<'a> = Vec<Cow<'a, AttributeValue>>;
 
 /// Applies an update expression to a copy of `before`, and returns the updated item.
 pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus> {
@@ -32,18 +32,18 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
         let mut steps = path.steps.iter();
         if steps.all(|step| matches!(step.kind, Some(path_step::Kind::Name(_)))) {
             for fragment in &fragments {
-                if set_bytes <= SET_BYTES_MAX {
+                if set_bytes <= ASSIGNED_BYTES_MAX {
                     set_bytes += fragment.size();
                 }
             }
-            if set_bytes > SET_BYTES_MAX {
+            if set_bytes > ASSIGNED_BYTES_MAX {
                 // The remaining actions still run, because their errors take precedence.
-                put(&mut after, path, AttributeValue::Null)?;
+                set_at_path(&mut after, path, AttributeValue::Null)?;
                 continue;
             }
         }
         let value = concatenate(fragments).ok_or(WriteStatus::Malformed)?;
-        put(&mut after, path, value)?;
+        set_at_path(&mut after, path, value)?;
     }
     for action in &update.add {
         add(before, &mut after, action)?;
@@ -57,13 +57,13 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
     for path in removed {
         remove(&mut after, path)?;
     }
-    if set_bytes > SET_BYTES_MAX {
+    if set_bytes > ASSIGNED_BYTES_MAX {
         return Err(WriteStatus::ItemTooLarge);
     }
     Ok(after)
 }
 
-fn concatenate(fragments: Fragments<'_>) -> Option<AttributeValue> {
+fn concatenate(fragments: OperandFragments<'_>) -> Option<AttributeValue> {
     fragments
         .into_iter()
         .map(Cow::into_owned)
@@ -108,8 +108,8 @@ fn decode(value: &[u8]) -> Result<AttributeValue, WriteStatus> {
 }
 
 /// Evaluates the right-hand side of a `SET` action, whose operands and operators are in postfix order.
-fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Fragments<'a>, WriteStatus> {
-    let mut stack: Vec<Fragments<'a>> = Vec::new();
+fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<OperandFragments<'a>, WriteStatus> {
+    let mut stack: Vec<OperandFragments<'a>> = Vec::new();
     let stored = |path| find(item, path).map(|value| vec![Cow::Borrowed(value)]);
     for step in steps {
         let mut take = || stack.pop().ok_or(WriteStatus::Malformed);
@@ -124,7 +124,7 @@ fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Fragments<'a>, Writ
                 let operator =
                     SetOperator::try_from(*operator).map_err(|_| WriteStatus::Malformed)?;
                 let right = take()?;
-                combine(operator, take()?, right)?
+                apply_set_operator(operator, take()?, right)?
             }
         };
         stack.push(value);
@@ -135,11 +135,11 @@ fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Fragments<'a>, Writ
     }
 }
 
-fn combine<'a>(
+fn apply_set_operator<'a>(
     operator: SetOperator,
-    mut left: Fragments<'a>,
-    right: Fragments<'a>,
-) -> Result<Fragments<'a>, WriteStatus> {
+    mut left: OperandFragments<'a>,
+    right: OperandFragments<'a>,
+) -> Result<OperandFragments<'a>, WriteStatus> {
     use AttributeValue::{L, N};
     let sum = match (
         operator,
@@ -194,7 +194,11 @@ enum Parent<'a> {
 }
 
 /// Sets a value. An index beyond the end of a list appends.
-fn put(item: &mut Item, path: &AttributePath, value: AttributeValue) -> Result<(), WriteStatus> {
+fn set_at_path(
+    item: &mut Item,
+    path: &AttributePath,
+    value: AttributeValue,
+) -> Result<(), WriteStatus> {
     match parent(item, path)? {
         (Parent::Map(map), path_step::Kind::Name(name)) => {
             map.insert(name.clone(), value);
@@ -250,7 +254,7 @@ fn add(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), WriteS
         }
         _ => return Err(WriteStatus::WrongOperandType),
     };
-    put(after, path, value)
+    set_at_path(after, path, value)
 }
 
 /// Removes elements from a set. A set that is left empty is removed.
@@ -275,7 +279,7 @@ fn delete(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), Wri
         _ => return Err(WriteStatus::WrongOperandType),
     };
     match left {
-        Some(left) => put(after, path, left),
+        Some(left) => set_at_path(after, path, left),
         None => remove(after, path),
     }
 }

@@ -16,7 +16,7 @@ use pages::{ObjectIndex, Page};
 
 /// The section tags in the keys of a shard's snapshot rows for tiered storage.
 pub(crate) const SECTION_KEY: u8 = 0x30;
-const SECTION_PENDING: u8 = 0x31;
+const SECTION_PENDING_UPLOAD: u8 = 0x31;
 pub(crate) const SECTION_OBJECTS: u8 = 0x32;
 
 /// The delay before an unused object is deleted from the store, so that reads in flight can finish.
@@ -87,7 +87,11 @@ impl ShardTier {
             rows.put(SECTION_KEY, 0, key.to_vec());
         }
         if let Some(object) = &self.pending {
-            rows.put(SECTION_PENDING, 0, Page::from_object(object).encoded());
+            rows.put(
+                SECTION_PENDING_UPLOAD,
+                0,
+                Page::from_object(object).encoded(),
+            );
         }
         for page in self.objects.pages() {
             rows.put(SECTION_OBJECTS, page.oldest().first, page.encoded());
@@ -104,7 +108,9 @@ impl ShardTier {
     ) -> Result<(), RestoreError> {
         match section {
             SECTION_KEY => self.key = Some(key_field(value, 0, "object key")?),
-            SECTION_PENDING => self.pending = Some(Page::decode(partition, log, value)?.oldest()),
+            SECTION_PENDING_UPLOAD => {
+                self.pending = Some(Page::decode(partition, log, value)?.oldest())
+            }
             _ => self
                 .objects
                 .load(Page::decode(partition, log, value)?, end)?,

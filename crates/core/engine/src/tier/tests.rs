@@ -233,7 +233,7 @@ fn restore_can_take_over_objects_and_convert_them_to_local_blocks() {
     assert_eq!(f.partition.tier_usage(10).inherited, 0);
     f.partition.expire_object(&object(1, 1, 1));
     f.partition
-        .localize_object(&object(2, 2, 4), &[(2, 3), (4, 4)]);
+        .replace_object_with_blocks(&object(2, 2, 4), &[(2, 3), (4, 4)]);
     f.advance(0);
     assert_eq!(
         (f.blocks(), f.partition.shard(LOG).unwrap().horizon),

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn dead(received_before: u32) -> OutboxKind {
+fn dead_letter(received_before: u32) -> OutboxKind {
     OutboxKind::DeadLetter {
         received_before,
         first_received_at: Timestamp::from_millis(u64::from(received_before) * 7),
@@ -13,8 +13,8 @@ fn dead(received_before: u32) -> OutboxKind {
 fn item_numbers_continue_after_the_outbox_is_drained() {
     let (to, q) = (PartitionId(3), QueueId(7));
     let mut transfers = Transfers::default();
-    transfers.push(to, q, (q, 10), dead(1));
-    transfers.push(to, q, (q, 11), dead(1));
+    transfers.push(to, q, (q, 10), dead_letter(1));
+    transfers.push(to, q, (q, 11), dead_letter(1));
     let positions =
         |items: Vec<OutboxItem>| -> Vec<u64> { items.iter().map(|item| item.position).collect() };
     assert_eq!(positions(transfers.remove_delivered(to, 1)), [10]);
@@ -22,7 +22,7 @@ fn item_numbers_continue_after_the_outbox_is_drained() {
     assert_eq!(transfers.item_count(), 1);
     assert_eq!(positions(transfers.remove_delivered(to, 2)), [11]);
     assert!(transfers.destinations().is_empty());
-    transfers.push(to, q, (q, 12), dead(1));
+    transfers.push(to, q, (q, 12), dead_letter(1));
     assert_eq!(transfers.items(to, 0, 9)[0].number, 3);
     assert!(transfers.items(to, 3, 9).is_empty());
 }
@@ -42,8 +42,8 @@ fn group_maps_to_a_stable_partition() {
 #[test]
 fn outbox_items_survive_a_snapshot_round_trip() {
     let mut transfers = Transfers::default();
-    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 77), dead(4));
-    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 76), dead(0));
+    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 77), dead_letter(4));
+    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 76), dead_letter(0));
     let message_id = Bytes::from_static(b"0123456789abcdef");
     let moved = OutboxKind::Move { message_id };
     transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 78), moved);
@@ -96,7 +96,7 @@ fn shipment_includes_a_shared_record_once() {
         shipment.add(item, record);
     }
     assert_eq!(
-        (shipment.payload_bytes(), shipment.arriving_bytes()),
+        (shipment.payload_bytes(), shipment.destination_bytes()),
         (10, 18)
     );
     assert_eq!(shipment.through(), 3);

@@ -25,15 +25,15 @@ fn message(subscriptions: &[u64]) -> proto::PublishedMessage {
 }
 
 /// A topic with two messages whose fan-out to the subscriptions with IDs up to 20 is still pending.
-fn published() -> Node {
+fn node_with_fan_outs() -> Node {
     let mut node = Node::new(1);
     let config = Some(proto::TopicConfig {
         topic: TOPIC,
         version: 5,
         ..Default::default()
     });
-    node.one(NOW, Kind::ConfigureTopic(proto::ConfigureTopic { config }));
-    node.one(
+    node.apply_one(NOW, Kind::ConfigureTopic(proto::ConfigureTopic { config }));
+    node.apply_one(
         NOW,
         Kind::Publish(proto::Publish {
             topic: TOPIC,
@@ -45,7 +45,7 @@ fn published() -> Node {
     node
 }
 
-fn page(node: &mut Node, position: u64, after: u64, through: u64) -> PublishStatus {
+fn fan_out_page(node: &mut Node, position: u64, after: u64, through: u64) -> PublishStatus {
     let command = proto::ContinueFanOut {
         topic: TOPIC,
         position,
@@ -53,7 +53,7 @@ fn page(node: &mut Node, position: u64, after: u64, through: u64) -> PublishStat
         through,
         message: Some(message(&[through])),
     };
-    let outcome::Kind::Publish(outcome) = node.one(NOW, Kind::ContinueFanOut(command)) else {
+    let outcome::Kind::Publish(outcome) = node.apply_one(NOW, Kind::ContinueFanOut(command)) else {
         panic!("the topic exists")
     };
     let shipment = node.shipment(node.id, 0, usize::MAX);
@@ -80,7 +80,7 @@ fn receive(node: &mut Node, subscription: u64) -> Kind {
         messages_max: 10,
         ..Default::default()
     };
-    let outcome::Kind::Receive(received) = node.one(NOW, Kind::Receive(command)) else {
+    let outcome::Kind::Receive(received) = node.apply_one(NOW, Kind::Receive(command)) else {
         panic!("the queue exists")
     };
     assert_eq!(received.claimed.len(), 1);
@@ -97,21 +97,24 @@ fn receive(node: &mut Node, subscription: u64) -> Kind {
 
 #[test]
 fn repeated_or_out_of_order_fan_out_page_is_rejected_as_stale() {
-    let mut node = published();
+    let mut node = node_with_fan_outs();
     for position in [1, 2] {
-        assert_eq!(page(&mut node, position, 10, 20), PublishStatus::Stale);
+        assert_eq!(
+            fan_out_page(&mut node, position, 10, 20),
+            PublishStatus::Stale
+        );
         for (after, through) in [(0, 10), (10, 20)] {
             assert!(node.record(TOPIC, position).is_some());
             assert_eq!(
-                page(&mut node, position, after, through),
+                fan_out_page(&mut node, position, after, through),
                 PublishStatus::Done
             );
             assert_eq!(
-                page(&mut node, position, after, through),
+                fan_out_page(&mut node, position, after, through),
                 PublishStatus::Stale
             );
             let delete = receive(&mut node, through);
-            node.one(NOW, delete);
+            node.apply_one(NOW, delete);
         }
     }
     let state = &node.partition;
@@ -128,13 +131,13 @@ fn repeated_or_out_of_order_fan_out_page_is_rejected_as_stale() {
 
 #[test]
 fn old_receipt_does_not_delete_message_in_recreated_delivery_queue() {
-    let mut node = published();
-    page(&mut node, 1, 0, 10);
+    let mut node = node_with_fan_outs();
+    fan_out_page(&mut node, 1, 0, 10);
     let delete = receive(&mut node, 10);
-    node.one(NOW, delete.clone());
-    page(&mut node, 2, 0, 10);
+    node.apply_one(NOW, delete.clone());
+    fan_out_page(&mut node, 2, 0, 10);
     receive(&mut node, 10);
-    node.one(NOW, delete);
+    node.apply_one(NOW, delete);
     assert_eq!(
         node.partition
             .queue(QueueId::implicit(10))
@@ -143,7 +146,7 @@ fn old_receipt_does_not_delete_message_in_recreated_delivery_queue() {
             .in_flight,
         1
     );
-    node.one(NOW.plus_millis(15 * 86_400_000), Kind::Tick(proto::Tick {}));
+    node.apply_one(NOW.plus_millis(15 * 86_400_000), Kind::Tick(proto::Tick {}));
     assert_eq!(node.partition.queues().count(), 0);
 }
 
@@ -156,13 +159,13 @@ fn encoded_stream_record_ends_with_the_payload_listed_in_effects() {
         retention_ms: 1_000,
         ..Default::default()
     });
-    node.one(NOW, Kind::ConfigureShard(proto::ConfigureShard { config }));
+    node.apply_one(NOW, Kind::ConfigureShard(proto::ConfigureShard { config }));
     let records = [0, 1, 300_000].map(|len| proto::NewRecord {
         partition_key: "key".to_owned(),
         data: Bytes::from_iter((0..len).map(|n: u32| n as u8)),
         trace: Default::default(),
     });
-    node.one(
+    node.apply_one(
         NOW,
         Kind::PutRecords(proto::PutRecords {
             log: 1,

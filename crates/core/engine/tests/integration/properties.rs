@@ -31,7 +31,7 @@ macro_rules! model {
 }
 
 /// One queue, in the engine and in the model.
-struct Side {
+struct QueueUnderTest {
     node: Node,
     model: Model,
     queue: u64,
@@ -44,7 +44,7 @@ struct Side {
 struct World {
     fifo: bool,
     at: u64,
-    sides: [Side; 2],
+    sides: [QueueUnderTest; 2],
     /// The current settings of the source queue.
     settings: Settings,
     version: u64,
@@ -93,12 +93,12 @@ impl World {
             };
             let queue = index as u64 + 1;
             let mut node = Node::new(index as u32 + 1);
-            node.one(Timestamp::ZERO, configure(queue, 1, fifo, &settings));
+            node.apply_one(Timestamp::ZERO, configure(queue, 1, fifo, &settings));
             let model = match fifo {
                 true => Model::Fifo(Fifo::new(settings)),
                 false => Model::Standard(Standard::new(settings)),
             };
-            Side {
+            QueueUnderTest {
                 node,
                 model,
                 queue,
@@ -124,11 +124,15 @@ impl World {
         let at = Timestamp::from_millis(self.at);
         let side = &mut self.sides[side];
         model!(&mut side.model, advance(self.at));
-        side.node.one(at, kind)
+        side.node.apply_one(at, kind)
     }
 
     fn step(&mut self, op: &Op) {
-        let before: Vec<bool> = self.sides.iter().map(Side::serves).collect();
+        let before: Vec<bool> = self
+            .sides
+            .iter()
+            .map(QueueUnderTest::has_claimable)
+            .collect();
         let mut woken = [false; 2];
         match *op {
             Op::Wait(ms) => {
@@ -163,9 +167,9 @@ impl World {
             Op::Delete { pick } => self.delete(pick),
             Op::Change { pick, timeout_ms } => self.change(pick, timeout_ms),
             Op::Purge { dead } => self.purge(usize::from(dead)),
-            Op::Ship { settle } => {
-                woken[1] |= self.ship(0, 1, settle);
-                woken[0] |= self.ship(1, 0, settle);
+            Op::Ship { acknowledge } => {
+                woken[1] |= self.ship(0, 1, acknowledge);
+                woken[0] |= self.ship(1, 0, acknowledge);
             }
             Op::MoveBack { max } => self.move_back(max),
             Op::Configure {
@@ -204,14 +208,14 @@ impl World {
                 let at = Timestamp::from_millis(self.at);
                 for side in &mut self.sides {
                     model!(&mut side.model, advance(self.at));
-                    side.node.repeat_last(at);
+                    side.node.retry_last_proposal(at);
                 }
                 return;
             }
         }
         for (index, side) in self.sides.iter().enumerate() {
             let woken = woken[index] || side.node.woken(side.queue) > 0;
-            let claimable = side.serves();
+            let claimable = side.has_claimable();
             assert!(
                 before[index] || !claimable || woken,
                 "waiting receivers are woken ({op:?})"
@@ -412,7 +416,7 @@ impl World {
     }
 
     /// Delivers the outbox of `from` to `to`, and returns whether a receiver was woken there.
-    fn ship(&mut self, from: usize, to: usize, settle: bool) -> bool {
+    fn ship(&mut self, from: usize, to: usize, acknowledge: bool) -> bool {
         let destination = self.sides[to].node.id;
         let items = self.sides[from].node.outbox(destination);
         let shipped_before = self.sides[from].shipped;
@@ -447,7 +451,7 @@ impl World {
             }
         }
         self.sides[from].shipped = self.sides[from].outbox.len();
-        if settle {
+        if acknowledge {
             let command = proto::Delivered {
                 destination: destination.0,
                 through,
@@ -515,7 +519,7 @@ impl World {
             listing::check(&side.node.partition, QueueId(side.queue));
             assert_eq!(view.claimable_now(), model!(model, claimable(at)));
             let due = side.node.partition.next_due().map(Timestamp::as_millis);
-            if let Some(next) = model!(model, next_change(at)) {
+            if let Some(next) = model!(model, next_deadline(at)) {
                 assert!(
                     due.is_some_and(|due| due <= next),
                     "due at {due:?}, not {next}"
@@ -552,9 +556,9 @@ impl World {
     }
 }
 
-impl Side {
+impl QueueUnderTest {
     /// Whether a receive would find a message now.
-    fn serves(&self) -> bool {
+    fn has_claimable(&self) -> bool {
         let view = self
             .node
             .partition
@@ -564,7 +568,7 @@ impl Side {
     }
 }
 
-fn run(fifo: bool, settings: &Settings, ops: &[Op]) {
+fn check_against_model(fifo: bool, settings: &Settings, ops: &[Op]) {
     let mut world = World::new(fifo, settings);
     assert_eq!(world.sides[1].node.id, PartitionId(2));
     for op in ops {
@@ -576,11 +580,11 @@ fn run(fifo: bool, settings: &Settings, ops: &[Op]) {
 proptest! {
     #[test]
     fn standard_queue_matches_the_model(settings in settings(), ops in ops(false)) {
-        run(false, &settings, &ops);
+        check_against_model(false, &settings, &ops);
     }
 
     #[test]
     fn fifo_queue_matches_the_model(settings in settings(), ops in ops(true)) {
-        run(true, &settings, &ops);
+        check_against_model(true, &settings, &ops);
     }
 }

@@ -69,7 +69,7 @@ struct Record {
 }
 
 impl Record {
-    fn accepts(&self, generation: u32) -> bool {
+    fn accepts_receipt(&self, generation: u32) -> bool {
         generation > self.restored_receives && generation <= self.receives
     }
 }
@@ -103,7 +103,7 @@ impl World {
     }
 
     fn apply(&mut self, kind: command::Kind) -> outcome::Kind {
-        self.node.one(Timestamp::from_millis(self.at), kind)
+        self.node.apply_one(Timestamp::from_millis(self.at), kind)
     }
 
     fn configure(&mut self, count_max: u32) {
@@ -131,7 +131,7 @@ impl World {
     }
 
     /// Updates the records for elapsed time and a changed receive limit.
-    fn settle(&mut self) {
+    fn advance_model(&mut self) {
         let (at, max) = (self.at, self.count_max);
         self.records
             .retain(|r| (r.arrived / 60_000 + 1) * 60_000 + RETENTION_MS > at);
@@ -240,7 +240,7 @@ impl World {
         };
         let expected = match self.find(log, position) {
             Some(r) if r.is_acknowledged => DeleteResult::Deleted,
-            Some(r) if r.dead == dead && r.accepts(generation) => {
+            Some(r) if r.dead == dead && r.accepts_receipt(generation) => {
                 r.is_acknowledged = true;
                 DeleteResult::Deleted
             }
@@ -288,7 +288,7 @@ impl World {
         };
         let expected = match self.find(log, position) {
             Some(r) if r.is_acknowledged => DeleteResult::NotFound,
-            Some(r) if r.dead && r.accepts(generation) => {
+            Some(r) if r.dead && r.accepts_receipt(generation) => {
                 r.dead = false;
                 r.restored_receives = r.receives;
                 r.hidden_until = None;
@@ -322,9 +322,11 @@ impl World {
             Op::Change(pick, ms) => drop(self.pick(pick).map(|h| self.change(h, ms))),
             Op::Restore(pick) => drop(self.pick(pick).map(|h| self.restore(h))),
             Op::Configure(count_max) => self.configure(count_max),
-            Op::Repeat => self.node.repeat_last(Timestamp::from_millis(self.at)),
+            Op::Repeat => self
+                .node
+                .retry_last_proposal(Timestamp::from_millis(self.at)),
         }
-        self.settle();
+        self.advance_model();
         self.check(&before, matches!(op, Op::Configure(_) | Op::Repeat));
     }
 

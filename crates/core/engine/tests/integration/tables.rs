@@ -52,18 +52,22 @@ fn config(version: u64, with_index: bool) -> command::Kind {
     })
 }
 
-fn s(text: &str) -> AttributeValue {
+fn string_value(text: &str) -> AttributeValue {
     AttributeValue::S(text.into())
 }
 
-fn n(number: i64) -> AttributeValue {
+fn number_value(number: i64) -> AttributeValue {
     AttributeValue::N(number.to_string().parse().unwrap())
 }
 
 type Key = (u8, i64);
 
 fn key_item((hash, range): Key) -> Item {
-    [("h".into(), s(&hash.to_string())), ("r".into(), n(range))].into()
+    [
+        ("h".into(), string_value(&hash.to_string())),
+        ("r".into(), number_value(range)),
+    ]
+    .into()
 }
 
 /// A write to one row.
@@ -74,9 +78,9 @@ enum Op {
     /// Puts a row with this owner, replacing any existing row.
     Put(Key, Option<u8>),
     /// Sets the `owner` attribute to the second number, if it currently equals the first.
-    Steal(Key, u8, u8),
+    ReplaceOwner(Key, u8, u8),
     /// Increments the row's `count` attribute.
-    Count(Key),
+    Increment(Key),
     Delete(Key),
 }
 
@@ -86,8 +90,8 @@ fn op() -> BoxedStrategy<Op> {
     prop_oneof![
         (key(), owner()).prop_map(|(key, owner)| Op::Create(key, owner)),
         (key(), owner()).prop_map(|(key, owner)| Op::Put(key, owner)),
-        (key(), 0..3_u8, 0..3_u8).prop_map(|(key, from, to)| Op::Steal(key, from, to)),
-        key().prop_map(Op::Count),
+        (key(), 0..3_u8, 0..3_u8).prop_map(|(key, from, to)| Op::ReplaceOwner(key, from, to)),
+        key().prop_map(Op::Increment),
         key().prop_map(Op::Delete),
     ]
     .boxed()
@@ -113,7 +117,7 @@ fn equals(name: &str, value: &AttributeValue) -> proto::ConditionStep {
 fn item_of(key: Key, owner: Option<u8>) -> Item {
     let mut item = key_item(key);
     if let Some(owner) = owner {
-        item.insert("owner".into(), s(&owner.to_string()));
+        item.insert("owner".into(), string_value(&owner.to_string()));
     }
     item
 }
@@ -135,9 +139,11 @@ fn write(op: &Op) -> proto::ItemWrite {
             new(*key, vec![proto::ConditionStep { kind }], put(*key, *owner))
         }
         Op::Put(key, owner) => new(*key, vec![], put(*key, *owner)),
-        Op::Steal(key, from, to) => {
+        Op::ReplaceOwner(key, from, to) => {
             let value = proto::SetStep {
-                kind: Some(proto::set_step::Kind::Value(s(&to.to_string()).encode())),
+                kind: Some(proto::set_step::Kind::Value(
+                    string_value(&to.to_string()).encode(),
+                )),
             };
             let update = proto::Update {
                 set: vec![proto::SetAction {
@@ -146,14 +152,14 @@ fn write(op: &Op) -> proto::ItemWrite {
                 }],
                 ..proto::Update::default()
             };
-            let condition = vec![equals("owner", &s(&from.to_string()))];
+            let condition = vec![equals("owner", &string_value(&from.to_string()))];
             new(*key, condition, item_write::Action::Update(update))
         }
-        Op::Count(key) => {
+        Op::Increment(key) => {
             let update = proto::Update {
                 add: vec![proto::AddAction {
                     path: Some(at("count")),
-                    value: n(1).encode(),
+                    value: number_value(1).encode(),
                 }],
                 ..proto::Update::default()
             };
@@ -169,28 +175,28 @@ fn write(op: &Op) -> proto::ItemWrite {
 type Model = BTreeMap<Key, Item>;
 
 /// Applies a write to the model, and returns whether its condition held.
-fn on_model(model: &mut Model, op: &Op) -> bool {
+fn apply_to_model(model: &mut Model, op: &Op) -> bool {
     match op {
         Op::Create(key, _) if model.contains_key(key) => return false,
         Op::Create(key, owner) | Op::Put(key, owner) => {
             model.insert(*key, item_of(*key, *owner));
         }
-        Op::Steal(key, from, to) => {
+        Op::ReplaceOwner(key, from, to) => {
             let Some(item) = model.get_mut(key) else {
                 return false;
             };
-            if item.get("owner") != Some(&s(&from.to_string())) {
+            if item.get("owner") != Some(&string_value(&from.to_string())) {
                 return false;
             }
-            item.insert("owner".into(), s(&to.to_string()));
+            item.insert("owner".into(), string_value(&to.to_string()));
         }
-        Op::Count(key) => {
+        Op::Increment(key) => {
             let item = model.entry(*key).or_insert_with(|| key_item(*key));
             let count = match item.get("count") {
                 Some(AttributeValue::N(count)) => count.to_string().parse().unwrap(),
                 _ => 0,
             };
-            item.insert("count".into(), n(count + 1));
+            item.insert("count".into(), number_value(count + 1));
         }
         Op::Delete(key) => drop(model.remove(key)),
     }
@@ -201,14 +207,14 @@ fn key_of(op: &Op) -> Key {
     match op {
         Op::Create(key, _)
         | Op::Put(key, _)
-        | Op::Steal(key, ..)
-        | Op::Count(key)
+        | Op::ReplaceOwner(key, ..)
+        | Op::Increment(key)
         | Op::Delete(key) => *key,
     }
 }
 
 /// Runs a query to its last page, and returns all items.
-fn pages(node: &Node, mut query: proto::QueryTable) -> Vec<Item> {
+fn query_all_pages(node: &Node, mut query: proto::QueryTable) -> Vec<Item> {
     let mut items = Vec::new();
     loop {
         let page = node.partition.query_table(&query);
@@ -236,22 +242,25 @@ fn sorted(mut items: Vec<Item>) -> Vec<Item> {
     items
 }
 
-fn check(node: &Node, model: &Model, rows_max: u64) {
+fn check_reads(node: &Node, model: &Model, rows_max: u64) {
     let all: Vec<Item> = model.values().cloned().collect();
-    assert_eq!(sorted(pages(node, query(rows_max))), sorted(all.clone()));
+    assert_eq!(
+        sorted(query_all_pages(node, query(rows_max))),
+        sorted(all.clone())
+    );
     let segments = (0..3).flat_map(|segment| {
         let segment_query = proto::QueryTable {
             segment,
             segments: 3,
             ..query(rows_max)
         };
-        pages(node, segment_query)
+        query_all_pages(node, segment_query)
     });
     assert_eq!(sorted(segments.collect()), sorted(all.clone()));
     for hash in 0..4_u8 {
         for backward in [false, true] {
             let of_hash = proto::QueryTable {
-                hash: s(&hash.to_string()).encode(),
+                hash: string_value(&hash.to_string()).encode(),
                 backward,
                 ..query(rows_max)
             };
@@ -264,35 +273,35 @@ fn check(node: &Node, model: &Model, rows_max: u64) {
                 expected.reverse();
             }
             assert_eq!(
-                pages(node, of_hash),
+                query_all_pages(node, of_hash),
                 expected,
                 "in the order of the range key"
             );
         }
         let between = proto::QueryTable {
-            hash: s(&hash.to_string()).encode(),
+            hash: string_value(&hash.to_string()).encode(),
             range: Some(proto::RangeCondition {
                 test: proto::RangeTest::Between.into(),
-                value: n(-1).encode(),
-                high: n(2).encode(),
+                value: number_value(-1).encode(),
+                high: number_value(2).encode(),
             }),
             ..query(rows_max)
         };
         let expected = model
             .range((hash, -1)..=(hash, 2))
             .map(|(_, item)| item.clone());
-        assert_eq!(pages(node, between), expected.collect::<Vec<_>>());
+        assert_eq!(query_all_pages(node, between), expected.collect::<Vec<_>>());
     }
     for owner in 0..3_u8 {
         let of_index = proto::QueryTable {
             index: INDEX.into(),
-            hash: s(&owner.to_string()).encode(),
+            hash: string_value(&owner.to_string()).encode(),
             ..query(rows_max)
         };
-        let found = pages(node, of_index);
+        let found = query_all_pages(node, of_index);
         let mut expected: Vec<Item> = all
             .iter()
-            .filter(|item| item.get("owner") == Some(&s(&owner.to_string())))
+            .filter(|item| item.get("owner") == Some(&string_value(&owner.to_string())))
             .cloned()
             .collect();
         expected
@@ -308,7 +317,7 @@ fn check(node: &Node, model: &Model, rows_max: u64) {
     );
 }
 
-fn t(ms: u64) -> Timestamp {
+fn millis(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)
 }
 
@@ -320,11 +329,11 @@ proptest! {
         index_from in 0..20_usize,
     ) {
         let mut node = Node::new(1);
-        node.one(t(0), config(1, false));
+        node.apply_one(millis(0), config(1, false));
         let mut model = Model::new();
         for (step, ops) in ops.iter().enumerate() {
             if step == index_from {
-                node.one(t(0), config(2, true));
+                node.apply_one(millis(0), config(2, true));
             }
             // A transaction may write each item once.
             let mut several: Vec<&Op> = Vec::new();
@@ -337,10 +346,10 @@ proptest! {
                 writes: several.iter().map(|op| write(op)).collect(),
                 ..proto::WriteItems::default()
             };
-            let done = node.one(t(step as u64), command::Kind::WriteItems(writes));
+            let done = node.apply_one(millis(step as u64), command::Kind::WriteItems(writes));
             let outcome::Kind::WriteItems(done) = done else { panic!("{done:?}") };
             let mut after = model.clone();
-            let would_be: Vec<bool> = several.iter().map(|op| on_model(&mut after, op)).collect();
+            let would_be: Vec<bool> = several.iter().map(|op| apply_to_model(&mut after, op)).collect();
             let all = would_be.iter().all(|done| *done);
             for ((result, would_be), op) in done.results.iter().zip(&would_be).zip(&several) {
                 let failed = result.status() == WriteStatus::ConditionFailed;
@@ -355,25 +364,25 @@ proptest! {
             }
         }
         if ops.len() <= index_from {
-            node.one(t(99), config(2, true));
+            node.apply_one(millis(99), config(2, true));
         }
-        check(&node, &model, rows_max);
+        check_reads(&node, &model, rows_max);
     }
 }
 
 #[test]
 fn repeated_transaction_token_is_not_applied_again() {
     let mut node = Node::new(1);
-    node.one(t(0), config(1, false));
+    node.apply_one(millis(0), config(1, false));
     let count = |fingerprint: &'static str| {
         command::Kind::WriteItems(proto::WriteItems {
-            writes: vec![write(&Op::Count((0, 0)))],
+            writes: vec![write(&Op::Increment((0, 0)))],
             token: "token".into(),
             fingerprint: fingerprint.into(),
             ..Default::default()
         })
     };
-    let mut request = |at, fingerprint| match node.one(t(at), count(fingerprint)) {
+    let mut request = |at, fingerprint| match node.apply_one(millis(at), count(fingerprint)) {
         outcome::Kind::WriteItems(done) => done.token(),
         other => panic!("{other:?}"),
     };
@@ -381,25 +390,25 @@ fn repeated_transaction_token_is_not_applied_again() {
     assert_eq!(request(2, "a"), proto::TokenResult::DoneBefore);
     assert_eq!(request(3, "b"), proto::TokenResult::OtherRequest);
     assert_eq!(request(600_001, "b"), proto::TokenResult::New);
-    let counted = pages(&node, query(10));
-    assert_eq!(counted[0]["count"], n(2));
+    let counted = query_all_pages(&node, query(10));
+    assert_eq!(counted[0]["count"], number_value(2));
 }
 
 #[test]
 fn outdated_or_dropped_table_returns_misconfigured() {
     let mut node = Node::new(1);
     let ahead = |version| {
-        let mut increment = write(&Op::Count((0, 0)));
+        let mut increment = write(&Op::Increment((0, 0)));
         increment.version = version;
         command::Kind::WriteItems(proto::WriteItems {
             writes: vec![increment],
             ..proto::WriteItems::default()
         })
     };
-    let missing = node.one(t(0), ahead(1));
+    let missing = node.apply_one(millis(0), ahead(1));
     assert!(matches!(missing, outcome::Kind::Misconfigured(m) if m.queue == TABLE && !m.dropped));
-    node.one(t(0), config(1, false));
-    let old = node.one(t(0), ahead(2));
+    node.apply_one(millis(0), config(1, false));
+    let old = node.apply_one(millis(0), ahead(2));
     assert!(matches!(old, outcome::Kind::Misconfigured(m) if m.have_version == 1));
     assert!(
         node.partition
@@ -410,13 +419,13 @@ fn outdated_or_dropped_table_returns_misconfigured() {
             .unavailable
             .is_some()
     );
-    node.one(
-        t(0),
+    node.apply_one(
+        millis(0),
         command::Kind::DropQueue(proto::DropQueue { queue: TABLE }),
     );
-    let deleted = node.one(t(0), ahead(1));
+    let deleted = node.apply_one(millis(0), ahead(1));
     assert!(matches!(deleted, outcome::Kind::Misconfigured(m) if m.dropped));
-    let back = node.one(t(0), config(3, false));
+    let back = node.apply_one(millis(0), config(3, false));
     assert!(
         matches!(back, outcome::Kind::Misconfigured(m) if m.dropped),
         "what was dropped stays dropped"

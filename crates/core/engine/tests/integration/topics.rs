@@ -32,14 +32,14 @@ enum Op {
         group: u8,
         deduplication: u8,
         /// For each queue, the index of the payload that it receives; `None` if it is not a destination.
-        forms: [Option<u8>; 3],
+        payloads: [Option<u8>; 3],
         large: bool,
     },
-    /// Ships up to `max` items to a partition. Without `settle`, the source gets no acknowledgement.
+    /// Ships up to `max` items to a partition. Without `acknowledge`, the source gets no acknowledgement.
     Ship {
         to: u32,
         max: usize,
-        settle: bool,
+        acknowledge: bool,
     },
     /// Sets the archive's retention; `None` turns the archive off.
     Archive {
@@ -62,10 +62,10 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
     let op = prop_oneof![
         2 => prop_oneof![0..2_000_u64, 30_000..200_000_u64].prop_map(Op::Wait),
         8 => (0..3_u8, 0..30_u8, [form(), form(), form()], prop::bool::weighted(0.15)).prop_map(
-            |(group, deduplication, forms, large)| Op::Publish { group, deduplication, forms, large }
+            |(group, deduplication, payloads, large)| Op::Publish { group, deduplication, payloads, large }
         ),
         4 => (1..3_u32, 1..6_usize, any::<bool>())
-            .prop_map(|(to, max, settle)| Op::Ship { to, max, settle }),
+            .prop_map(|(to, max, acknowledge)| Op::Ship { to, max, acknowledge }),
         1 => prop::option::of(1..5_u64).prop_map(|minutes| Op::Archive { minutes }),
         1 => any::<bool>().prop_map(|everything| Op::RequestReplay { everything }),
         2 => (1..4_u8).prop_map(|steps| Op::Replay { steps }),
@@ -88,14 +88,14 @@ struct World {
     archive_ms: u64,
     archive: Vec<Archived>,
     /// By deduplication ID: when it was used, and the returned position.
-    used: BTreeMap<u8, (u64, u64)>,
+    deduplication_ids: BTreeMap<u8, (u64, u64)>,
     /// By queue: the messages that it should get, in order, each with its group.
     expected: BTreeMap<u64, Vec<(Bytes, String)>>,
     positions: u64,
     bodies: u64,
     /// The number and start position of the latest requested replay, and the number of the latest replay that the topic
     /// partition knows.
-    requested: u64,
+    requested_replay: u64,
     start_at: u64,
     started: u64,
     /// The next position of the running replay; 0 until its start position is set.
@@ -131,7 +131,7 @@ impl World {
                 config: Some(config),
             };
             let node = &mut nodes[partition as usize - 1];
-            node.one(Timestamp::ZERO, command::Kind::ConfigureQueue(configure));
+            node.apply_one(Timestamp::ZERO, command::Kind::ConfigureQueue(configure));
         }
         let mut world = Self {
             at_ms: 1_000,
@@ -139,11 +139,11 @@ impl World {
             version: 0,
             archive_ms: 0,
             archive: Vec::new(),
-            used: BTreeMap::new(),
+            deduplication_ids: BTreeMap::new(),
             expected: BTreeMap::new(),
             positions: 0,
             bodies: 0,
-            requested: 0,
+            requested_replay: 0,
             start_at: 0,
             started: 0,
             replaying: None,
@@ -156,7 +156,7 @@ impl World {
 
     fn source(&mut self, kind: command::Kind) -> outcome::Kind {
         let at = Timestamp::from_millis(self.at_ms);
-        self.nodes[0].one(at, kind)
+        self.nodes[0].apply_one(at, kind)
     }
 
     fn configure(&mut self, retention_ms: u64) {
@@ -192,7 +192,7 @@ impl World {
             .map_or(u64::MAX, |archived| archived.position);
         self.deferred_positions
             .retain(|position| *position >= first);
-        self.used
+        self.deduplication_ids
             .retain(|_, (used_at, _)| at_ms - *used_at < DEDUPLICATION_WINDOW_MS);
     }
 
@@ -202,36 +202,42 @@ impl World {
                 self.at_ms += ms;
                 for node in &mut self.nodes {
                     let at = Timestamp::from_millis(self.at_ms);
-                    node.one(at, command::Kind::Tick(proto::Tick {}));
+                    node.apply_one(at, command::Kind::Tick(proto::Tick {}));
                 }
                 self.expire();
             }
             Op::Publish {
                 group,
                 deduplication,
-                forms,
+                payloads,
                 large,
-            } => self.publish(group, deduplication, forms, large),
-            Op::Ship { to, max, settle } => self.ship(to, max, settle),
+            } => self.publish(group, deduplication, payloads, large),
+            Op::Ship {
+                to,
+                max,
+                acknowledge,
+            } => self.ship(to, max, acknowledge),
             Op::Archive { minutes } => self.configure(minutes.unwrap_or(0) * MINUTE_MS),
             Op::RequestReplay { everything } => {
-                self.requested += 1;
+                self.requested_replay += 1;
                 self.start_at = if everything { 0 } else { u64::MAX };
             }
             Op::Replay { steps } => self.replay(steps),
             Op::RepeatProposal => {
                 let at = Timestamp::from_millis(self.at_ms);
-                self.nodes.iter_mut().for_each(|node| node.repeat_last(at));
+                self.nodes
+                    .iter_mut()
+                    .for_each(|node| node.retry_last_proposal(at));
             }
         }
         self.compare_archive();
     }
 
-    fn publish(&mut self, group: u8, deduplication: u8, forms: [Option<u8>; 3], large: bool) {
+    fn publish(&mut self, group: u8, deduplication: u8, payloads: [Option<u8>; 3], large: bool) {
         self.bodies += 1;
         let number = self.bodies;
         let group = format!("group {group}");
-        let destinations = QUEUES.iter().zip(forms).filter_map(|(to, form)| {
+        let destinations = QUEUES.iter().zip(payloads).filter_map(|(to, form)| {
             Some(proto::Destination {
                 queue: to.0,
                 partition: to.1,
@@ -240,7 +246,7 @@ impl World {
                 subscription: to.0 + 100,
                 numbered: to.0 == POSITION_SUFFIX_QUEUE,
                 replay: if to.0 == POSITION_SUFFIX_QUEUE {
-                    self.requested
+                    self.requested_replay
                 } else {
                     0
                 },
@@ -274,7 +280,7 @@ impl World {
         };
         assert_eq!(done.status(), proto::PublishStatus::Done);
         let published = &done.published[0];
-        if let Some((_, position)) = self.used.get(&deduplication) {
+        if let Some((_, position)) = self.deduplication_ids.get(&deduplication) {
             assert_eq!((published.duplicate, published.position), (true, *position));
             return;
         }
@@ -282,17 +288,17 @@ impl World {
         assert_eq!(published.message_id, message_id);
         assert!(published.position > self.positions, "positions rise");
         self.positions = published.position;
-        self.used
+        self.deduplication_ids
             .insert(deduplication, (self.at_ms, published.position));
-        let [.., replayed_form] = forms;
-        let begins = self.archive_ms > 0 && self.started < self.requested;
+        let [.., replayed_form] = payloads;
+        let begins = self.archive_ms > 0 && self.started < self.requested_replay;
         if begins && replayed_form.is_some() {
             self.start_replay(published.position);
         }
         if self.replaying.is_some() && replayed_form.is_some() {
             self.deferred_positions.insert(published.position);
         }
-        for (to, form) in QUEUES.iter().zip(forms) {
+        for (to, form) in QUEUES.iter().zip(payloads) {
             let is_replayed = to.0 == POSITION_SUFFIX_QUEUE && self.replaying.is_some();
             if let Some(form) = form.filter(|_| !is_replayed) {
                 self.expect(to.0, &body(number, form, large), &group, published.position);
@@ -320,7 +326,7 @@ impl World {
         expected.push((body, group.into()));
     }
 
-    fn ship(&mut self, to: u32, max: usize, settle: bool) {
+    fn ship(&mut self, to: u32, max: usize, acknowledge: bool) {
         let at = Timestamp::from_millis(self.at_ms);
         let shipment = self.nodes[0].shipment(PartitionId(to), 0, max);
         let through = shipment.through();
@@ -328,9 +334,9 @@ impl World {
             return;
         }
         let deliver = command::Kind::Deliver(shipment.into_command());
-        let outcome = self.nodes[to as usize - 1].one(at, deliver);
+        let outcome = self.nodes[to as usize - 1].apply_one(at, deliver);
         assert!(matches!(outcome, outcome::Kind::Done(_)), "{outcome:?}");
-        if settle {
+        if acknowledge {
             let delivered = proto::Delivered {
                 destination: to,
                 through,
@@ -381,24 +387,24 @@ impl World {
             Some(next) => self.deferred_from.max(next),
             None => next_position,
         };
-        self.started = self.requested;
+        self.started = self.requested_replay;
         self.replaying = Some(0);
     }
 
     /// Applies up to `steps` commands that replay the archive to the FIFO queue, two messages per command.
     fn replay(&mut self, steps: u8) {
-        if self.replaying.is_none() && self.started == self.requested {
-            self.requested += 1;
+        if self.replaying.is_none() && self.started == self.requested_replay {
+            self.requested_replay += 1;
         }
         for _ in 0..steps {
-            if self.archive_ms > 0 && self.started < self.requested {
+            if self.archive_ms > 0 && self.started < self.requested_replay {
                 let view = self.nodes[0].partition.archive(QueueId(TOPIC));
                 self.start_replay(view.expect("configured").next);
             }
             let mut step = proto::Replay {
                 topic: TOPIC,
                 subscription: SUBSCRIPTION,
-                replay: self.requested,
+                replay: self.requested_replay,
                 ..Default::default()
             };
             let mut scanned = Vec::new();
@@ -408,7 +414,7 @@ impl World {
                     scanned.truncate(2);
                     step.after = next;
                     step.through = scanned.last().map_or(u64::MAX, |last| last.position);
-                    step.messages = scanned.iter().map(replayed).collect();
+                    step.messages = scanned.iter().map(replayed_message).collect();
                 }
                 _ => step.start_at = Some(self.start_at),
             }
@@ -423,7 +429,7 @@ impl World {
             if self.archive_ms > 0 {
                 assert_eq!(
                     (done.replay, done.live_from),
-                    (self.requested, self.deferred_from)
+                    (self.requested_replay, self.deferred_from)
                 );
             }
             match done.status() {
@@ -436,7 +442,7 @@ impl World {
         }
     }
 
-    fn finish(mut self) {
+    fn drain_and_check(mut self) {
         while self.replaying.is_some() {
             self.replay(10);
         }
@@ -450,7 +456,7 @@ impl World {
         for to in [1, 2] {
             self.ship(to, usize::MAX, true);
         }
-        assert_eq!(self.nodes[0].partition.outbox_waiting(), 0);
+        assert_eq!(self.nodes[0].partition.outbox_item_count(), 0);
         let view = self.nodes[0].partition.archive(QueueId(TOPIC));
         for position in 0..view.expect("configured").next {
             let archived = self.nodes[0].partition.locate(QueueId(TOPIC), position);
@@ -488,7 +494,8 @@ impl World {
                 messages_max: 10,
                 ..Default::default()
             };
-            let outcome::Kind::Receive(received) = node.one(at, command::Kind::Receive(receive))
+            let outcome::Kind::Receive(received) =
+                node.apply_one(at, command::Kind::Receive(receive))
             else {
                 panic!("not received");
             };
@@ -505,12 +512,12 @@ impl World {
                     log: 0,
                 });
             }
-            node.one(at, command::Kind::Delete(proto::Delete { queue, receipts }));
+            node.apply_one(at, command::Kind::Delete(proto::Delete { queue, receipts }));
         }
     }
 }
 
-fn replayed(record: &proto::Record) -> proto::ReplayedMessage {
+fn replayed_message(record: &proto::Record) -> proto::ReplayedMessage {
     let destination = proto::Destination {
         queue: 13,
         partition: 2,
@@ -533,6 +540,6 @@ proptest! {
         for op in &ops {
             world.step(op);
         }
-        world.finish();
+        world.drain_and_check();
     }
 }

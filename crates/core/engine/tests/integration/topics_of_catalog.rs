@@ -87,7 +87,7 @@ impl World {
         self.at_ms += 1;
         let at = Timestamp::from_millis(self.at_ms);
         let command = command::Kind::Catalog(Box::new(proto::Catalog { kind: Some(kind) }));
-        let outcome::Kind::Catalog(outcome) = self.node.one(at, command) else {
+        let outcome::Kind::Catalog(outcome) = self.node.apply_one(at, command) else {
             panic!("not the catalog");
         };
         match outcome.kind.expect("an outcome") {
@@ -111,7 +111,7 @@ impl World {
 
     fn step(&mut self, op: &Op) {
         match *op {
-            Op::Create { account, name } => self.create(account, name),
+            Op::Create { account, name } => self.create_topic(account, name),
             Op::SetTopic { pick, is_stale } => self.set_topic(pick, is_stale),
             Op::DropTopic { pick } => self.drop_topic(pick),
             Op::Subscribe {
@@ -126,13 +126,13 @@ impl World {
                 is_stale,
                 confirms,
                 is_replayed,
-            } => self.change(pick, is_stale, confirms, is_replayed),
+            } => self.update_subscription(pick, is_stale, confirms, is_replayed),
             Op::Unsubscribe { pick, is_stale } => self.unsubscribe(pick, is_stale),
         }
         self.compare();
     }
 
-    fn create(&mut self, account: u8, name: u8) {
+    fn create_topic(&mut self, account: u8, name: u8) {
         let row = TopicRow {
             account: account.to_string(),
             region: REGION.into(),
@@ -263,7 +263,13 @@ impl World {
         self.subscriptions.push(row);
     }
 
-    fn change(&mut self, pick: usize, is_stale: bool, confirms: bool, is_replayed: bool) {
+    fn update_subscription(
+        &mut self,
+        pick: usize,
+        is_stale: bool,
+        confirms: bool,
+        is_replayed: bool,
+    ) {
         let Some(index) = self.pick_subscription(pick) else {
             return;
         };
@@ -293,7 +299,7 @@ impl World {
             return;
         }
         row.endpoint = old.endpoint;
-        row.version = self.touch(old.topic, false);
+        row.version = self.bump_topic_version(old.topic, false);
         if is_replayed {
             row.replay = row.version;
         }
@@ -317,10 +323,10 @@ impl World {
         }
         assert!(result.is_ok());
         self.subscriptions.remove(index);
-        self.touch(old.topic, true);
+        self.bump_topic_version(old.topic, true);
     }
 
-    fn touch(&mut self, topic: u64, is_deleted: bool) -> u64 {
+    fn bump_topic_version(&mut self, topic: u64, is_deleted: bool) -> u64 {
         let row = self.topics.iter_mut().find(|row| row.topic == topic);
         let row = row.expect("of a subscription");
         row.version += 1;
@@ -338,7 +344,7 @@ impl World {
                 let page = catalog.subscriptions_of_account(account, REGION, after, 2);
                 page.into_iter().map(|found| found.to_row()).collect()
             };
-            assert_eq!(all(page).iter().collect::<Vec<_>>(), owned);
+            assert_eq!(collect_pages(page).iter().collect::<Vec<_>>(), owned);
         }
         let queues = self.subscriptions.iter().filter(|row| row.queue != 0);
         assert_eq!(catalog.queues().count(), queues.count());
@@ -391,7 +397,7 @@ impl World {
             let page = catalog.subscriptions_of_topic(topic, after, 2);
             page.into_iter().map(|found| found.to_row()).collect()
         };
-        assert_eq!(all(page).iter().collect::<Vec<_>>(), expected);
+        assert_eq!(collect_pages(page).iter().collect::<Vec<_>>(), expected);
         let counts = catalog.subscription_counts(topic);
         let pending = expected.iter().filter(|row| !row.token.is_empty()).count();
         assert_eq!(counts.pending, pending);
@@ -407,7 +413,7 @@ fn outcome_of(row: &SubscriptionRow, existed: bool) -> catalog_outcome::Kind {
 }
 
 /// Concatenates all pages.
-fn all(page: impl Fn(u64) -> Vec<SubscriptionRow>) -> Vec<SubscriptionRow> {
+fn collect_pages(page: impl Fn(u64) -> Vec<SubscriptionRow>) -> Vec<SubscriptionRow> {
     let mut found: Vec<SubscriptionRow> = Vec::new();
     loop {
         let more = page(found.last().map_or(0, |row| row.subscription));

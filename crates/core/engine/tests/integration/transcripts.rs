@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::script::Script;
 
-fn check(name: &str) {
+fn check_transcript(name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/transcripts")
         .join(name);
@@ -48,7 +48,7 @@ macro_rules! transcripts {
         $(
             #[test]
             fn $test() {
-                check(concat!(stringify!($test), ".txt"));
+                check_transcript(concat!(stringify!($test), ".txt"));
             }
         )*
 

@@ -47,7 +47,7 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>
     (node, log, blocks)
 }
 
-async fn create(broker: &Broker) -> Arc<Queue> {
+async fn create_queue(broker: &Broker) -> Arc<Queue> {
     let created = broker.create_queue(CreateQueue {
         account: AccountId::DEFAULT.to_string(),
         region: Region::us_east_1().to_string(),
@@ -74,7 +74,7 @@ async fn send(broker: &Broker, queue: &Arc<Queue>, n: u8) {
 async fn old_log_entries_are_evicted_from_the_cache_as_new_ones_are_written() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (node, log, _) = start(&dir).await;
-    let queue = create(&node.broker()).await;
+    let queue = create_queue(&node.broker()).await;
     for n in 0..100 {
         send(&node.broker(), &queue, n).await;
         let cached = log.stats().cache_bytes.load(Relaxed) / MESSAGE_BYTES as u64;
@@ -88,7 +88,7 @@ async fn receives_prefetch_one_block_ahead() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (node, _, blocks) = start(&dir).await;
     let broker = node.broker();
-    let queue = create(&broker).await;
+    let queue = create_queue(&broker).await;
     for n in 0..30 {
         send(&broker, &queue, n).await;
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{
-    Broker, Change, Put, ReceiveOptions, RecordSet, Resharding, Stream, StreamQueue, StreamReceipt,
-    StreamRecord,
+    Broker, CatalogResult, ReceiveOptions, RecordOutcome, RecordSet, Resharding, Stream,
+    StreamQueue, StreamReceipt, StreamRecord,
 };
 use levada_engine::proto::{CatalogError, DeleteResult, StreamQueueRow, StreamRow, StreamStatus};
 use levada_node::{Node, NodeOptions};
@@ -45,7 +45,7 @@ async fn settled_stream(broker: &Broker) -> Arc<Stream> {
 }
 
 /// Changes the stream, and tries again if the broker has changed it meanwhile.
-async fn change<C: Future<Output = Change<Arc<Stream>>>>(
+async fn update_stream<C: Future<Output = CatalogResult<Arc<Stream>>>>(
     broker: &Broker,
     to: impl Fn(Arc<Stream>) -> C,
 ) {
@@ -69,7 +69,10 @@ async fn put_across_hash_range(broker: &Broker, first: u32) {
     });
     let puts = broker.put_records(&stream, records.collect()).await;
     let puts = puts.expect("a leader");
-    assert!(puts.iter().all(|put| matches!(put, Put::Stored { .. })));
+    assert!(
+        puts.iter()
+            .all(|put| matches!(put, RecordOutcome::Stored { .. }))
+    );
 }
 
 /// Receives and acknowledges `count` records, and returns their data.
@@ -134,7 +137,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         .expect("a new name");
     settled_stream(&broker).await;
     put_across_hash_range(&broker, 900).await;
-    change(&broker, |stream| {
+    update_stream(&broker, |stream| {
         let mut row = stream.row.clone();
         row.queues.push(StreamQueueRow {
             name: "q".into(),
@@ -162,7 +165,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
     let mut first = 16;
     for step in steps {
         let (broker, step) = (&broker, &step);
-        change(broker, |stream| async move {
+        update_stream(broker, |stream| async move {
             broker.reshard(&stream, step.clone()).await
         })
         .await;

@@ -35,7 +35,7 @@ fn account() -> AccountId {
     AccountId::DEFAULT
 }
 
-async fn create(broker: &Broker, name: &str) -> Arc<Queue> {
+async fn create_queue(broker: &Broker, name: &str) -> Arc<Queue> {
     let fifo = name.ends_with(".fifo");
     let attributes = if fifo {
         BTreeMap::from([("FifoQueue".to_owned(), "true".to_owned())])
@@ -90,7 +90,7 @@ async fn messages_are_sent_received_and_deleted_through_different_nodes() {
     let nodes = start_all(&dir, &addresses).await;
     let brokers: Vec<Broker> = nodes.iter().map(Node::broker).collect();
     for name in ["orders", "orders.fifo"] {
-        let queue = create(&brokers[0], name).await;
+        let queue = create_queue(&brokers[0], name).await;
         let found = brokers[1]
             .find_queue(queue.account, &queue.region, &queue.name)
             .await;
@@ -142,7 +142,7 @@ async fn new_cluster_retains_all_initial_members() {
         .await
         .expect("every member registers its address");
     for i in 0..20 {
-        create(&nodes[i % 3].broker(), &format!("q{i}")).await;
+        create_queue(&nodes[i % 3].broker(), &format!("q{i}")).await;
         for node in &nodes {
             let status = node.status();
             assert_eq!(status.members.len(), 3);
@@ -181,7 +181,7 @@ async fn waiting_long_poll_wakes_for_a_message_sent_through_another_node() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let nodes = start_all(&dir, &addresses).await;
-    let queue = create(&nodes[0].broker(), "wake").await;
+    let queue = create_queue(&nodes[0].broker(), "wake").await;
     for (sender, poller) in [(0, 1), (1, 2), (2, 0)] {
         let broker = nodes[poller].broker();
         let (polled, parked) = (
@@ -213,7 +213,7 @@ async fn restarted_cluster_retains_acknowledged_messages() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let nodes = start_all(&dir, &addresses).await;
-    let queue = create(&nodes[0].broker(), "kept").await;
+    let queue = create_queue(&nodes[0].broker(), "kept").await;
     for n in 0..30 {
         nodes[n as usize % 3]
             .broker()
@@ -268,7 +268,7 @@ async fn assert_rejoins_as_new_member(damage: impl FnOnce(&Path)) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let mut nodes = start_all(&dir, &addresses).await;
-    let queue = create(&nodes[0].broker(), "survivor").await;
+    let queue = create_queue(&nodes[0].broker(), "survivor").await;
     for n in 0..30 {
         nodes[n as usize % 3]
             .broker()

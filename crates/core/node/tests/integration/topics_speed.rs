@@ -124,7 +124,7 @@ async fn measure_fan_out_throughput_to_ten_queues() {
         delivered - published
     );
     let group = node.replicas().group(PartitionId(topic.row.partitions[0]));
-    let waiting = group.map(|group| group.read(|p| p.outbox_waiting()));
+    let waiting = group.map(|group| group.read(|p| p.outbox_item_count()));
     println!("waiting in the outboxes: {waiting:?}");
     node.shutdown().await;
 }

@@ -9,14 +9,14 @@ use levada_types::{NodeId, PartitionId};
 
 use super::{CONCURRENT_MOVES_MAX, ObservedState, Plan, replica_set};
 use crate::Liveness;
-use crate::replica_sets::{ReplicaSets, crowding, swap};
+use crate::replica_sets::{ReplicaSets, replace_node, zone_concentration};
 
 /// The free disk space that a node must have left after receiving a replica, for the Raft log and new writes.
-const HEADROOM_BYTES: u64 = 256 * 1024 * 1024;
+const DISK_HEADROOM_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Why a dead member's replica cannot be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blocked {
+pub enum RepairError {
     /// The partition has no reachable majority, so it cannot commit a membership change.
     NoMajority,
     /// Every live member already has a replica.
@@ -25,7 +25,7 @@ pub enum Blocked {
     NoSpace,
 }
 
-impl fmt::Display for Blocked {
+impl fmt::Display for RepairError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoMajority => {
@@ -42,7 +42,7 @@ impl fmt::Display for Blocked {
 impl ObservedState {
     fn has_space(&self, node: NodeId, bytes: u64) -> bool {
         let usable = self.usable_bytes.get(&node);
-        usable.is_none_or(|usable| *usable >= bytes.saturating_add(HEADROOM_BYTES))
+        usable.is_none_or(|usable| *usable >= bytes.saturating_add(DISK_HEADROOM_BYTES))
     }
 
     /// Whether a node has disk space for a replica of the partition. Always true for the catalog, which every member
@@ -73,7 +73,7 @@ impl Plan {
     /// Excludes members from receiving replicas in a rebalance if they lack space for the largest partition, or are
     /// unreachable and have no replicas. Such an unreachable member may be dead: the failure detector loses that state
     /// when the whole cluster restarts.
-    pub fn with_report(mut self, report: &ObservedState) -> Self {
+    pub fn with_observed_state(mut self, report: &ObservedState) -> Self {
         let largest = report.stored_bytes.values().copied().max().unwrap_or(0);
         let mut in_use: BTreeSet<NodeId> = self.rows().flat_map(replica_set).collect();
         in_use.extend(self.joining);
@@ -91,7 +91,10 @@ impl Plan {
     }
 
     /// The partitions that have a replica on a dead member, and whether it can be replaced.
-    pub fn repairs(&self, report: &ObservedState) -> BTreeMap<PartitionId, Result<(), Blocked>> {
+    pub fn repairs(
+        &self,
+        report: &ObservedState,
+    ) -> BTreeMap<PartitionId, Result<(), RepairError>> {
         let repairs = self.rows().filter(|row| row.started).filter_map(|row| {
             let (partition, set) = (PartitionId(row.partition), replica_set(row));
             set.iter().find(|node| self.is_dead(**node, report))?;
@@ -115,18 +118,18 @@ impl Plan {
         partition: PartitionId,
         set: &BTreeSet<NodeId>,
         report: &ObservedState,
-    ) -> Result<Vec<NodeId>, Blocked> {
+    ) -> Result<Vec<NodeId>, RepairError> {
         if !report.has_majority(partition) {
-            return Err(Blocked::NoMajority);
+            return Err(RepairError::NoMajority);
         }
         let mut targets: Vec<NodeId> = report.up.difference(set).copied().collect();
         targets.retain(|node| self.candidates.contains_key(node));
         if targets.is_empty() {
-            return Err(Blocked::NoSpareNode);
+            return Err(RepairError::NoSpareNode);
         }
         targets.retain(|node| report.has_space_for_replica(partition, *node));
         if targets.is_empty() {
-            return Err(Blocked::NoSpace);
+            return Err(RepairError::NoSpace);
         }
         Ok(targets)
     }
@@ -185,7 +188,7 @@ impl Plan {
                 .unwrap_or_default();
             let best = targets.into_iter().min_by_key(|node| {
                 (
-                    crowding(&self.candidates, &swap(set, dead, *node)),
+                    zone_concentration(&self.candidates, &replace_node(set, dead, *node)),
                     self.candidates
                         .get(node)
                         .is_none_or(|c| !c.accepts_replicas),
@@ -194,7 +197,7 @@ impl Plan {
                 )
             });
             if let Some(target) = best.filter(|node| !is_busy(node)) {
-                sets.insert(partition, swap(set, dead, target));
+                sets.insert(partition, replace_node(set, dead, target));
                 moves.insert(partition, target);
             }
         }
@@ -214,11 +217,11 @@ mod tests {
     /// A cluster with one partition, in which node 1 is dead.
     fn cluster(members: u64, set: &[u64], voters: &[u64]) -> (Plan, ObservedState) {
         let (mut plan, mut report) = (plan_of(members, &[Some(set)]), report(members, &[voters]));
-        fail(&mut plan, &mut report, 1, Liveness::Dead);
+        fail_node(&mut plan, &mut report, 1, Liveness::Dead);
         (plan, report)
     }
 
-    fn fail(plan: &mut Plan, report: &mut ObservedState, node: u64, state: Liveness) {
+    fn fail_node(plan: &mut Plan, report: &mut ObservedState, node: u64, state: Liveness) {
         let mut unhealthy = plan.unhealthy.clone();
         unhealthy.insert(NodeId(node), state);
         *plan = plan.clone().with_unhealthy(unhealthy);
@@ -229,7 +232,7 @@ mod tests {
     fn converge(plan: &mut Plan, report: &mut ObservedState) -> usize {
         let mut moves = 0;
         for _ in 0..500 {
-            let rows = plan.next_rows(report);
+            let rows = plan.next_placement_rows(report);
             if rows.is_empty() {
                 return moves;
             }
@@ -252,21 +255,21 @@ mod tests {
         let (plan, mut report) = cluster(5, &[1, 2, 3], &[1, 2, 3]);
         report.stored_bytes.insert(P1, 10 << 30);
         report.usable_bytes.insert(NodeId(4), 10 << 30);
-        assert_eq!(plan.next_rows(&report)[0].nodes, [2, 3, 5]);
+        assert_eq!(plan.next_placement_rows(&report)[0].nodes, [2, 3, 5]);
         report.usable_bytes.insert(NodeId(5), 1 << 30);
-        assert_eq!(plan.repairs(&report)[&P1], Err(Blocked::NoSpace));
-        assert!(plan.next_rows(&report).is_empty());
+        assert_eq!(plan.repairs(&report)[&P1], Err(RepairError::NoSpace));
+        assert!(plan.next_placement_rows(&report).is_empty());
     }
 
     #[test]
     fn replica_cannot_be_repaired_without_a_spare_node_or_a_majority() {
         let (plan, report) = cluster(3, &[1, 2, 3], &[1, 2, 3]);
-        assert_eq!(plan.repairs(&report)[&P1], Err(Blocked::NoSpareNode));
-        assert!(plan.next_rows(&report).is_empty());
+        assert_eq!(plan.repairs(&report)[&P1], Err(RepairError::NoSpareNode));
+        assert!(plan.next_placement_rows(&report).is_empty());
         let (mut plan, mut report) = cluster(5, &[1, 2, 3], &[1, 2, 3]);
-        fail(&mut plan, &mut report, 2, Liveness::Dead);
-        assert_eq!(plan.repairs(&report)[&P1], Err(Blocked::NoMajority));
-        assert!(plan.next_rows(&report).is_empty());
+        fail_node(&mut plan, &mut report, 2, Liveness::Dead);
+        assert_eq!(plan.repairs(&report)[&P1], Err(RepairError::NoMajority));
+        assert!(plan.next_placement_rows(&report).is_empty());
     }
 
     #[test]
@@ -276,7 +279,7 @@ mod tests {
             if is_full {
                 report.usable_bytes.insert(NodeId(4), 0);
             } else {
-                fail(&mut plan, &mut report, 4, Liveness::Down);
+                fail_node(&mut plan, &mut report, 4, Liveness::Down);
             }
             converge(&mut plan, &mut report);
             assert_eq!(plan.sets()[&P1], nodes(&[2, 3, 5]));
@@ -286,7 +289,7 @@ mod tests {
     #[test]
     fn replacement_node_that_dies_before_becoming_a_voter_is_replaced() {
         let (plan, report) = cluster(4, &[1, 2, 3], &[9, 2, 3]);
-        assert_eq!(plan.next_rows(&report)[0].nodes, [2, 3, 4]);
+        assert_eq!(plan.next_placement_rows(&report)[0].nodes, [2, 3, 4]);
     }
 
     proptest! {
@@ -306,9 +309,9 @@ mod tests {
                 set.iter().map(|n| zones[n.0 as usize - 1]).collect::<BTreeSet<_>>().len()
             };
             for node in [1, 4] {
-                fail(&mut plan, &mut report, node, Liveness::Down);
+                fail_node(&mut plan, &mut report, node, Liveness::Down);
                 prop_assert_eq!(converge(&mut plan, &mut report), 0);
-                fail(&mut plan, &mut report, node, Liveness::Dead);
+                fail_node(&mut plan, &mut report, node, Liveness::Dead);
                 converge(&mut plan, &mut report);
                 prop_assert_eq!(plan.pending_work(), None);
                 for set in plan.sets().values() {

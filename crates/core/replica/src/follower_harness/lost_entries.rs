@@ -6,7 +6,7 @@ use super::*;
 
 async fn follower_with_ten_entries(path: &Path) -> Follower {
     let roster = |me| Roster::start(me, Bytes::new(), 1, Arc::default()).expect("a roster");
-    let follower = Follower::start_as(path, NO_ELECTION_MS, roster).await;
+    let follower = Follower::start_with_roster(path, LONG_ELECTION_TIMEOUT_MS, roster).await;
     let appended = follower.append(1, None, &ids(1, 0..=9), id(1, 9)).await;
     assert!(appended.is_ok());
     follower.wait_applied(9).await;
@@ -40,7 +40,7 @@ async fn snapshot_conflicting_with_a_committed_entry_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
     assert!(follower.install(2, id(2, 8)).await.is_err());
-    assert_eq!(fence_reason(&follower), Some(Fence::Overwritten(P)));
+    assert_eq!(fence_reason(&follower), Some(Fence::Overwritten(PARTITION)));
     follower.stop().await;
 }
 
@@ -48,7 +48,7 @@ async fn snapshot_conflicting_with_a_committed_entry_is_not_installed() {
 async fn log_contains_is_unknown_only_for_purged_entries_of_earlier_terms() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
-    let log = GroupLog::new(P, follower.stores.log.clone());
+    let log = GroupLog::new(PARTITION, follower.stores.log.clone());
     let contains = |ids: [LogId; 3]| ids.map(|id| log.contains(&id).unwrap());
     let (yes, no) = (Some(true), Some(false));
     assert_eq!(contains([id(1, 9), id(2, 9), id(1, 10)]), [yes, no, no]);

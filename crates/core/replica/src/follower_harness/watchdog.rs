@@ -16,7 +16,7 @@ async fn unexpected_raft_exit_aborts_the_process() {
     let follower = Follower::start(directory.path()).await;
     follower.group.raft().shutdown().await.expect("Raft stops");
     let aborted = async {
-        while !follower.ended.load(Ordering::SeqCst) {
+        while !follower.has_aborted.load(Ordering::SeqCst) {
             sleep(Duration::from_millis(1)).await;
         }
     };
@@ -28,7 +28,7 @@ fn runtime_shutdown_does_not_abort_the_process() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let runtime = Runtime::new().expect("a runtime");
     let follower = runtime.block_on(Follower::start(directory.path()));
-    let aborted = follower.ended.clone();
+    let aborted = follower.has_aborted.clone();
     let host = Host {
         end_process: Arc::new(move || aborted.store(true, Ordering::SeqCst)),
         ..Host::default()
@@ -40,5 +40,5 @@ fn runtime_shutdown_does_not_abort_the_process() {
         follower.group.clone(),
         host,
     ));
-    assert!(!follower.ended.load(Ordering::SeqCst));
+    assert!(!follower.has_aborted.load(Ordering::SeqCst));
 }

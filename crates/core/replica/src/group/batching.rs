@@ -25,13 +25,13 @@ const BATCH_BYTES_MAX: usize = 1024 * 1024;
 const QUEUED_PROPOSALS_MAX: usize = 1_024;
 /// Maximum time that a batch waits to reach the size of the previous batch. One millisecond is the resolution of
 /// Tokio's timers.
-const BATCH_LINGER: Duration = Duration::from_millis(1);
+const BATCH_LINGER_MAX: Duration = Duration::from_millis(1);
 
 pub(super) type ProposeResult = Result<Vec<Outcome>, ProposeError>;
 
 /// The proposals of one partition that are queued at its leader.
 #[derive(Default)]
-pub(super) struct Batches {
+pub(super) struct ProposalBatcher {
     state: Mutex<State>,
     batch_ready: Notify,
 }
@@ -62,7 +62,7 @@ struct QueuedProposal {
     reply: oneshot::Sender<ProposeResult>,
 }
 
-impl Batches {
+impl ProposalBatcher {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -98,7 +98,7 @@ impl Batches {
     {
         loop {
             self.linger().await;
-            let (proposals, replies) = self.take();
+            let (proposals, replies) = self.take_batch();
             let written = if proposals.is_empty() {
                 Ok(Vec::new())
             } else {
@@ -128,7 +128,7 @@ impl Batches {
 
     /// Waits briefly for as many proposals as the previous entry had.
     async fn linger(&self) {
-        let until = Instant::now() + BATCH_LINGER;
+        let until = Instant::now() + BATCH_LINGER_MAX;
         loop {
             // `push` notifies when the batch is full. The notification may be stale, so check again.
             let more = self.batch_ready.notified();
@@ -142,7 +142,7 @@ impl Batches {
     }
 
     /// Takes the next entry's proposals, without those whose callers have given up.
-    fn take(&self) -> (Vec<Bytes>, Vec<oneshot::Sender<ProposeResult>>) {
+    fn take_batch(&self) -> (Vec<Bytes>, Vec<oneshot::Sender<ProposeResult>>) {
         let mut state = self.state();
         state.drop_abandoned();
         let mut bytes = 0;
@@ -180,7 +180,7 @@ mod tests {
 
     /// Batches with a fake writer that reports each entry to the test, and completes it when the test adds a permit.
     struct Harness {
-        batches: Arc<Batches>,
+        batches: Arc<ProposalBatcher>,
         entries: mpsc::UnboundedReceiver<Vec<Bytes>>,
         written: mpsc::UnboundedSender<Vec<Bytes>>,
         write_permits: Arc<tokio::sync::Semaphore>,
@@ -258,12 +258,12 @@ mod tests {
         assert_eq!(started.elapsed(), Duration::ZERO);
         let _fifth = harness.propose(5);
         assert_eq!(harness.entry().await, [5]);
-        assert_eq!(started.elapsed(), BATCH_LINGER);
+        assert_eq!(started.elapsed(), BATCH_LINGER_MAX);
         let _sixth = harness.propose(6);
         assert_eq!(harness.entry().await, [6]);
         assert_eq!(
             started.elapsed(),
-            BATCH_LINGER,
+            BATCH_LINGER_MAX,
             "the previous entry also had one proposal"
         );
     }
@@ -285,18 +285,22 @@ mod tests {
 
     #[tokio::test]
     async fn proposal_queue_length_and_entry_size_are_bounded() {
-        let batches = Batches::default();
+        let batches = ProposalBatcher::default();
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX / 2 + 1]);
         let retained: Vec<_> = (0..QUEUED_PROPOSALS_MAX)
             .map(|_| batches.push(large.clone()).unwrap().0)
             .collect();
         assert!(matches!(batches.push(large), Err(ProposeError::Unknown)));
-        assert_eq!(batches.take().0.len(), 1, "two are too large together");
+        assert_eq!(
+            batches.take_batch().0.len(),
+            1,
+            "two are too large together"
+        );
         let _last = batches.push(Bytes::new()).unwrap();
         drop(retained);
         // The queue is full, but all proposals except one are abandoned, so a new one is accepted.
         let _next = batches.push(Bytes::new()).unwrap();
-        assert_eq!(batches.take().0.len(), 2);
-        assert_eq!(batches.take().0.len(), 0);
+        assert_eq!(batches.take_batch().0.len(), 2);
+        assert_eq!(batches.take_batch().0.len(), 0);
     }
 }

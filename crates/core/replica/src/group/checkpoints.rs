@@ -25,7 +25,8 @@ impl Group {
     #[boxed]
     pub async fn checkpoint(&self) -> io::Result<()> {
         let applied = self.applied.last_index();
-        self.checkpoint_until(|saved| saved.newest >= applied).await
+        self.checkpoint_until(|checkpoint_indexes| checkpoint_indexes.newest >= applied)
+            .await
     }
 
     /// Like [`Self::checkpoint`], but writes a second checkpoint of an idle partition. The log is purged up to the
@@ -33,10 +34,10 @@ impl Group {
     #[boxed]
     pub async fn release_log(&self) -> io::Result<()> {
         self.checkpoint().await?;
-        let newest = self.applied.saved().borrow().newest;
+        let newest = self.applied.checkpoint_indexes().borrow().newest;
         // Purge the whole log only if every member has replicated it. A lagging member would otherwise need a snapshot.
         if self.applied.last_index() == newest && Some(self.replicated_index()) >= newest {
-            self.checkpoint_until(|saved| saved.previous >= newest)
+            self.checkpoint_until(|checkpoint_indexes| checkpoint_indexes.previous >= newest)
                 .await?;
         }
         Ok(())
@@ -46,16 +47,16 @@ impl Group {
     #[boxed]
     pub async fn purge_applied(&self) -> io::Result<()> {
         let applied = self.applied.last_index();
-        self.checkpoint_until(|saved| saved.previous >= applied)
+        self.checkpoint_until(|checkpoint_indexes| checkpoint_indexes.previous >= applied)
             .await
     }
 
     /// Purges the start of a long log, so that a new member receives a snapshot instead of the log. Sending the log
     /// would delay client writes, which use the same Raft link, and the member would write every message to disk twice.
     pub(super) async fn compact_for_learner(&self) -> io::Result<()> {
-        let has_checkpoint = self.applied.saved().borrow().newest.is_some();
+        let has_checkpoint = self.applied.checkpoint_indexes().borrow().newest.is_some();
         if has_checkpoint || self.bytes_since_checkpoint() > LEARNER_REPLAY_BYTES_MAX {
-            self.checkpoint_until(|saved| saved.previous.is_some())
+            self.checkpoint_until(|checkpoint_indexes| checkpoint_indexes.previous.is_some())
                 .await?;
         }
         Ok(())
@@ -66,9 +67,9 @@ impl Group {
         is_enough: impl Fn(&CheckpointIndexes) -> bool,
     ) -> io::Result<()> {
         let trigger = self.raft.trigger();
-        let mut saved = self.applied.saved();
+        let mut checkpoint_indexes = self.applied.checkpoint_indexes();
         let until = Instant::now() + CHECKPOINT_TIMEOUT;
-        while !is_enough(&saved.borrow_and_update()) {
+        while !is_enough(&checkpoint_indexes.borrow_and_update()) {
             if Instant::now() >= until {
                 let reason = format!(
                     "the checkpoint timed out after {} s",
@@ -77,9 +78,9 @@ impl Group {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
             trigger.snapshot().await.map_err(io::Error::other)?;
-            let _in_time = timeout(TRIGGER_RETRY_INTERVAL, saved.changed()).await;
+            let _in_time = timeout(TRIGGER_RETRY_INTERVAL, checkpoint_indexes.changed()).await;
         }
-        let previous = saved.borrow().previous;
+        let previous = checkpoint_indexes.borrow().previous;
         match previous {
             Some(index) => trigger.purge_log(index).await.map_err(io::Error::other),
             None => Ok(()),

@@ -14,7 +14,7 @@ use super::row_changes::{RowChanges, RowKey};
 /// Maximum number of unreadable blocks queued for repair from a peer. Any others are reported again on their next read.
 const UNREADABLE_BLOCKS_MAX: usize = 64;
 /// Maximum number of traced message arrivals queued for the listener. Further arrivals are omitted from their traces.
-const ARRIVALS_MAX: usize = 16_384;
+const QUEUED_ARRIVALS_MAX: usize = 16_384;
 
 /// Accumulates the effects of applied entries until the listener takes them.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub struct PendingEvents {
     /// Whether a member or a message move task changed in the catalog.
     pub catalog_other: bool,
     /// Whether the whole state was replaced by a snapshot.
-    pub replaced: bool,
+    pub snapshot_installed: bool,
     /// Blocks that this node failed to read while sending a snapshot.
     pub unreadable: BTreeSet<BlockId>,
 }
@@ -65,7 +65,7 @@ impl Default for Events {
 impl Events {
     /// Records when the caller of [`Self::next`] will wake up by itself. Applying an entry then wakes it for a timer,
     /// such as a visibility timeout, only if that timer expires earlier.
-    pub fn arm(&self, due: Option<Timestamp>) {
+    pub fn set_timer_deadline(&self, due: Option<Timestamp>) {
         self.timer_deadline_ms.store(
             due.map_or(u64::MAX, Timestamp::as_millis),
             Ordering::Release,
@@ -94,7 +94,7 @@ impl Events {
         }
         if has_catalog_changed {
             self.catalog_generation.fetch_add(1, Ordering::Release);
-            self.publish_rows(&effects);
+            self.publish_row_changes(&effects);
         }
         let mut pending = self.pending.lock().unwrap_or_else(|e| e.into_inner());
         for (queue, count) in effects.wake {
@@ -104,7 +104,7 @@ impl Events {
         for (queue, count) in effects.expired {
             *pending.expired.entry(queue).or_default() += count;
         }
-        let capacity = ARRIVALS_MAX - pending.arrivals.len();
+        let capacity = QUEUED_ARRIVALS_MAX - pending.arrivals.len();
         pending
             .arrivals
             .extend(effects.arrivals.into_iter().take(capacity));
@@ -118,7 +118,7 @@ impl Events {
         self.notify.notify_one();
     }
 
-    fn publish_rows(&self, effects: &Effects) {
+    fn publish_row_changes(&self, effects: &Effects) {
         for id in &effects.catalog_queues {
             self.row_changes.publish(RowKey::Id(id.0));
         }
@@ -140,13 +140,13 @@ impl Events {
         self.catalog_generation.load(Ordering::Acquire)
     }
 
-    pub(crate) fn replaced(&self) {
+    pub(crate) fn snapshot_installed(&self) {
         self.catalog_generation.fetch_add(1, Ordering::Release);
         self.row_changes.publish_all();
         self.pending
             .lock()
             .unwrap_or_else(|e| e.into_inner())
-            .replaced = true;
+            .snapshot_installed = true;
         self.notify.notify_one();
     }
 

@@ -26,7 +26,7 @@ impl Group {
             entries: Vec::new(),
             leader_commit: last,
         };
-        if !self.guard.admits(&append) {
+        if !self.guard.accepts_append(&append) {
             return Err("the snapshot lacks entries that this replica has committed".to_owned());
         }
         let response = self.raft.append_entries(append).await;

@@ -48,14 +48,14 @@ impl RowKey {
 #[derive(Debug, Default)]
 pub struct RowChanges {
     /// The broadcast channel for all changes. Created on first use, because only the catalog partition needs it.
-    feed: OnceLock<broadcast::Sender<Option<RowKey>>>,
+    all_rows: OnceLock<broadcast::Sender<Option<RowKey>>>,
     watches: Mutex<HashMap<RowKey, watch::Sender<()>>>,
 }
 
 impl RowChanges {
     /// Subscribes to the keys of changed rows. `None` stands for all rows.
     pub fn subscribe(&self) -> broadcast::Receiver<Option<RowKey>> {
-        self.feed
+        self.all_rows
             .get_or_init(|| broadcast::Sender::new(BUFFERED_CHANGES_MAX))
             .subscribe()
     }
@@ -91,9 +91,9 @@ impl RowChanges {
     }
 
     fn send(&self, change: Option<RowKey>) {
-        if let Some(feed) = self.feed.get() {
+        if let Some(all_rows) = self.all_rows.get() {
             // Fails only if there is no subscriber.
-            let _ = feed.send(change);
+            let _ = all_rows.send(change);
         }
     }
 

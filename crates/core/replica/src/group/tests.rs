@@ -13,7 +13,7 @@ fn replaced_voter_is_detected_by_duplicate_address() {
         applied_index: 1,
         voters: voters.iter().copied().map(NodeId).collect(),
         addresses: [(1, "a"), (2, "b"), (3, "c"), (4, "c")].map(address).into(),
-        changing: false,
+        is_joint_consensus: false,
         settled: true,
         learners: BTreeSet::new(),
         matched: BTreeMap::new(),

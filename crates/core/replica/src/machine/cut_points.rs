@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 
-use super::{Applied, State, block_id};
+use super::{AppliedState, State, block_id};
 use crate::backup::{CutPoint, FrozenState};
 
 impl State {
@@ -11,7 +11,7 @@ impl State {
         self.last.map_or(0, |id| id.index)
     }
 
-    fn due_cut_points(&self) -> impl Iterator<Item = Arc<CutPoint>> {
+    fn cut_points_at_last_index(&self) -> impl Iterator<Item = Arc<CutPoint>> {
         self.cut_points
             .iter()
             .filter_map(Weak::upgrade)
@@ -19,7 +19,7 @@ impl State {
     }
 }
 
-impl Applied {
+impl AppliedState {
     /// Registers a cut point at `index`, or at the last applied index if that is higher.
     pub(crate) fn add_cut_point(&self, index: u64) -> Arc<CutPoint> {
         let mut state = self.lock();
@@ -35,7 +35,10 @@ impl Applied {
     /// Serializes the current state if a cut point refers to it. Blocks the thread.
     pub(crate) fn freeze_cut_points(&self) {
         let mut state = self.lock();
-        let (index, due) = (state.index(), state.due_cut_points().collect::<Vec<_>>());
+        let (index, due) = (
+            state.index(),
+            state.cut_points_at_last_index().collect::<Vec<_>>(),
+        );
         state
             .cut_points
             .retain(|point| point.upgrade().is_some_and(|point| point.index > index));
@@ -62,7 +65,7 @@ impl Applied {
         loop {
             {
                 let state = self.lock();
-                if state.due_cut_points().next().is_none() {
+                if state.cut_points_at_last_index().next().is_none() {
                     return Ok(state);
                 }
             }

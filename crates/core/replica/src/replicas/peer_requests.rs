@@ -21,7 +21,7 @@ use crate::receive_limit::ReceiveLimit;
 use crate::{codec, proto};
 
 /// How long a vote request waits for this node to detect by itself that the leader's process has exited.
-const DEATH_DETECTION_TIMEOUT: Duration = Duration::from_millis(60);
+const EXIT_DETECTION_TIMEOUT: Duration = Duration::from_millis(60);
 
 impl Replicas {
     /// Whether the node's process is known to have exited. Waits briefly, because this node may detect the exit a few
@@ -29,7 +29,7 @@ impl Replicas {
     async fn is_dead(&self, node: NodeId) -> bool {
         let mut dead = self.dead.subscribe();
         let seen = dead.wait_for(|dead_nodes| dead_nodes.contains(&node));
-        tokio::time::timeout(DEATH_DETECTION_TIMEOUT, seen)
+        tokio::time::timeout(EXIT_DETECTION_TIMEOUT, seen)
             .await
             .is_ok()
     }
@@ -67,7 +67,7 @@ impl Replicas {
         match method {
             method::HEARTBEAT => self.heartbeat(from, &group, body).await,
             method::VOTE | method::PRE_VOTE => self.vote(&group, method, body).await,
-            method::TRANSFER => transfer(&group, body).await,
+            method::TRANSFER_LEADER => handle_leader_transfer(&group, body).await,
             method::READ_INDEX => self.read_index(&group, body).await,
             method::SNAPSHOT_BEGIN | method::SNAPSHOT_CHUNK
                 if self.receive_limit.space_limit().rejects(partition, true) =>
@@ -98,7 +98,7 @@ impl Replicas {
                 let end = codec::decode(body, "snapshot end").map_err(malformed)?;
                 let (vote, snapshot) =
                     self.incoming.end(from, partition, end).map_err(malformed)?;
-                let vote = group.install(vote, snapshot).await.map_err(stopped)?;
+                let vote = group.install(vote, snapshot).await.map_err(stopped_error)?;
                 self.receive_limit.record_snapshot_installed(partition);
                 let vote = Some(codec::vote_to_proto(&vote));
                 Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
@@ -118,8 +118,8 @@ impl Replicas {
     ) -> Result<Bytes, RemoteError> {
         let (rpc, to) = network::decode_append(body).map_err(malformed)?;
         self.check_recipient(to)?;
-        if !group.guard.admits(&rpc) {
-            return Err(stopped(
+        if !group.guard.accepts_append(&rpc) {
+            return Err(stopped_error(
                 "the leader lacks entries that this replica has committed",
             ));
         }
@@ -127,17 +127,21 @@ impl Replicas {
             rpc.prev_log_id,
             rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
         );
-        let reply = group.raft().append_entries(rpc).await.map_err(stopped)?;
+        let reply = group
+            .raft()
+            .append_entries(rpc)
+            .await
+            .map_err(stopped_error)?;
         match reply {
             AppendEntriesResponse::HigherVote(_) => {}
             // A heartbeat refers to the last entry that this replica has acknowledged, so a conflict means that the log
             // has lost entries. This check also works with older leaders, which exchange no timelines. It is skipped if
             // a replica was removed from this node, because a delayed heartbeat may be meant for that replica.
             AppendEntriesResponse::Conflict
-                if self.peers.roster().is_checked() && !self.was_removed(group.id()) =>
+                if self.peers.roster().has_timeline() && !self.was_removed(group.id()) =>
             {
                 self.peers.roster().fence(Fence::Reverted(from));
-                return Err(stopped(
+                return Err(stopped_error(
                     "this replica has lost entries that it had confirmed",
                 ));
             }
@@ -168,7 +172,7 @@ impl Replicas {
                 index,
                 ..Default::default()
             }),
-            has_committed: has_committed.map_err(stopped)?,
+            has_committed: has_committed.map_err(stopped_error)?,
         };
         Ok(reply.encode_to_vec().into())
     }
@@ -201,9 +205,9 @@ impl Replicas {
         };
         rpc.leadership_transfer = request.leadership_transfer || leader_is_dead;
         let reply = if method == method::VOTE {
-            group.raft().vote(rpc).await.map_err(stopped)?
+            group.raft().vote(rpc).await.map_err(stopped_error)?
         } else {
-            group.raft().pre_vote(rpc).await.map_err(stopped)?
+            group.raft().pre_vote(rpc).await.map_err(stopped_error)?
         };
         let reply = proto::VoteReply {
             vote: Some(codec::vote_to_proto(&reply.vote)),
@@ -229,10 +233,14 @@ impl Replicas {
             return;
         };
         let limit = self.receive_limit.clone();
-        let requests =
-            limit.append_requests(self.node, partition, group.status().last_log_index, inbound);
+        let requests = limit.decode_append_stream(
+            self.node,
+            partition,
+            group.status().last_log_index,
+            inbound,
+        );
         let guard = group.guard.clone();
-        let requests = requests.take_while(move |request| ready(guard.admits(request)));
+        let requests = requests.take_while(move |request| ready(guard.accepts_append(request)));
         let mut replies = std::pin::pin!(group.raft().stream_append(requests));
         while let Some(Ok(reply)) = replies.next().await {
             if outbound
@@ -247,7 +255,7 @@ impl Replicas {
     }
 }
 
-async fn transfer(group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
+async fn handle_leader_transfer(group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
     let request: proto::TransferRequest =
         codec::decode(body, "transfer request").map_err(malformed)?;
     let from = codec::required_vote(request.from).map_err(malformed)?;
@@ -260,7 +268,7 @@ async fn transfer(group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
         .raft()
         .handle_transfer_leader(rpc)
         .await
-        .map_err(stopped)?
+        .map_err(stopped_error)?
     {
         Ok(()) => proto::TransferReply {
             accepted: true,
@@ -278,6 +286,6 @@ fn malformed(error: io::Error) -> RemoteError {
     RemoteError::new(error_code::MALFORMED, error.to_string())
 }
 
-fn stopped(error: impl std::fmt::Display) -> RemoteError {
+fn stopped_error(error: impl std::fmt::Display) -> RemoteError {
     RemoteError::new(error_code::STOPPED, error.to_string())
 }

@@ -36,10 +36,10 @@ const COMMIT_LINGER_MAX: Duration = Duration::from_millis(10);
 /// committed adds two, and any other response subtracts one.
 const SLOW_SCORE_MIN: u32 = 4;
 /// Target number of entries per request to a batched follower.
-const BATCH_ENTRIES: u32 = 4;
+const ENTRIES_PER_BATCH: u32 = 4;
 /// Target number of entries per request to a batched follower, if that many fit in half the upper bound of
 /// [`HEAVY_LOAD_BYTES`].
-const BATCH_SMALL_ENTRIES: u32 = 8;
+const SMALL_ENTRIES_PER_BATCH: u32 = 8;
 /// Maximum delay between batches. If the faster follower stalls, one commit waits up to this long for the batched one.
 const BATCH_DELAY_MAX: Duration = Duration::from_millis(20);
 /// Batching stops after this time, because the follower may have become the faster one.
@@ -62,7 +62,7 @@ impl BatchingSlot {
 
     /// Acquires the slot if it is free. Returns `None` if the leader's disk is slow: batching would then cost more than
     /// it saves, because commits could no longer complete on the two fastest of the three disks.
-    fn take(&self) -> Option<OwnedSemaphorePermit> {
+    fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
         if self.disk.is_slow() {
             return None;
         }
@@ -143,11 +143,11 @@ impl FlowControl {
             self.record_entries_sent(is_heavy, now);
         }
         let entry_bytes = bytes / request.entries.len().max(1);
-        let are_small = entry_bytes * BATCH_SMALL_ENTRIES as usize <= HEAVY_LOAD_BYTES.end / 2;
+        let are_small = entry_bytes * SMALL_ENTRIES_PER_BATCH as usize <= HEAVY_LOAD_BYTES.end / 2;
         let entries = if are_small {
-            BATCH_SMALL_ENTRIES
+            SMALL_ENTRIES_PER_BATCH
         } else {
-            BATCH_ENTRIES
+            ENTRIES_PER_BATCH
         };
         let pause = (entries * self.mean_interval).min(BATCH_DELAY_MAX);
         self.batching.is_some().then_some(pause)
@@ -176,7 +176,7 @@ impl FlowControl {
         self.heavy_requests = (self.heavy_requests + 1).min(HEAVY_LOAD_REQUESTS);
         if self.is_heavily_loaded()
             && self.slow_score >= SLOW_SCORE_MIN
-            && let Some(batching_slot) = self.batching_slot.take()
+            && let Some(batching_slot) = self.batching_slot.try_acquire()
         {
             tracing::debug!(interval = ?self.mean_interval, "batching replication to a slower follower");
             self.batching = Some(Batching {
@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
-    const HEAVY: usize = HEAVY_LOAD_BYTES.start;
+    const HEAVY_REQUEST_BYTES: usize = HEAVY_LOAD_BYTES.start;
 
     /// Returns the state after entries of `bytes` were sent at each `interval`, and the time of the last one.
     fn flow_after_requests(interval: Duration, bytes: usize) -> (FlowControl, Instant) {
@@ -210,10 +210,10 @@ mod tests {
     }
 
     fn batching() -> (FlowControl, Instant) {
-        let (mut flow, now) = flow_after_requests(3 * MS, HEAVY);
+        let (mut flow, now) = flow_after_requests(3 * MS, HEAVY_REQUEST_BYTES);
         flow.record_response(true);
         flow.record_response(true);
-        let pause = flow.record_sent(&request_with(0, 1..2, HEAVY), now + 3 * MS);
+        let pause = flow.record_sent(&request_with(0, 1..2, HEAVY_REQUEST_BYTES), now + 3 * MS);
         assert_eq!(pause, Some(BATCH_DELAY_MAX));
         (flow, now + 15 * MS)
     }
@@ -224,9 +224,9 @@ mod tests {
         for (interval, bytes, linger) in [
             (3 * MS, 100, Some(COMMIT_LINGER)),
             (BUSY_INTERVAL, 100, None),
-            (3 * MS, HEAVY, Some(6 * MS)),
-            (9 * MS, HEAVY, Some(COMMIT_LINGER_MAX)),
-            (HEAVY_LOAD_INTERVAL, HEAVY, None),
+            (3 * MS, HEAVY_REQUEST_BYTES, Some(6 * MS)),
+            (9 * MS, HEAVY_REQUEST_BYTES, Some(COMMIT_LINGER_MAX)),
+            (HEAVY_LOAD_INTERVAL, HEAVY_REQUEST_BYTES, None),
             (9 * MS, HEAVY_LOAD_BYTES.end, None),
         ] {
             let (flow, _) = flow_after_requests(interval, bytes);
@@ -236,16 +236,19 @@ mod tests {
 
     #[test]
     fn long_commit_linger_stops_after_no_entries_arrive_during_it() {
-        let (mut flow, now) = flow_after_requests(5 * MS, HEAVY);
+        let (mut flow, now) = flow_after_requests(5 * MS, HEAVY_REQUEST_BYTES);
         flow.record_sent(&request(1, 0), now + 10 * MS);
-        flow.record_sent(&request_with(1, 2..3, HEAVY), now + 11 * MS);
+        flow.record_sent(&request_with(1, 2..3, HEAVY_REQUEST_BYTES), now + 11 * MS);
         assert_eq!(flow.commit_linger(), None);
     }
 
     #[test]
     fn follower_is_not_batched_unless_slow_and_heavily_loaded() {
         for (bytes, responses) in [
-            (HEAVY, &[true, false, false, true, false, false, true][..]),
+            (
+                HEAVY_REQUEST_BYTES,
+                &[true, false, false, true, false, false, true][..],
+            ),
             (100, &[true; 7]),
             (HEAVY_LOAD_BYTES.end, &[true; 7]),
         ] {
@@ -273,11 +276,11 @@ mod tests {
     #[test]
     fn only_one_follower_per_group_is_batched() {
         let (mut first, _) = batching();
-        let (mut second, now) = flow_after_requests(3 * MS, HEAVY);
+        let (mut second, now) = flow_after_requests(3 * MS, HEAVY_REQUEST_BYTES);
         second.batching_slot = first.batching_slot.clone();
         second.record_response(true);
         second.record_response(true);
-        let entry = request_with(0, 1..2, HEAVY);
+        let entry = request_with(0, 1..2, HEAVY_REQUEST_BYTES);
         assert_eq!(second.record_sent(&entry, now + 3 * MS), None);
         assert_eq!(first.record_sent(&request(1, 0), now + 5 * MS), None);
         assert_eq!(
@@ -288,12 +291,12 @@ mod tests {
 
     #[test]
     fn no_follower_is_batched_while_disk_is_slow() {
-        let (mut flow, now) = flow_after_requests(3 * MS, HEAVY);
+        let (mut flow, now) = flow_after_requests(3 * MS, HEAVY_REQUEST_BYTES);
         let disk = SlowDiskFlag::default();
         flow.batching_slot = BatchingSlot::new(disk.clone());
         flow.record_response(true);
         flow.record_response(true);
-        let entry = request_with(0, 1..2, HEAVY);
+        let entry = request_with(0, 1..2, HEAVY_REQUEST_BYTES);
         disk.set(true);
         assert_eq!(flow.record_sent(&entry, now + 3 * MS), None);
         disk.set(false);
@@ -305,19 +308,31 @@ mod tests {
 
     #[test]
     fn batching_continues_only_while_quorum_commits_without_the_follower() {
-        let merged = request_with(4, 2..6, HEAVY);
+        let merged = request_with(4, 2..6, HEAVY_REQUEST_BYTES);
         let (mut flow, now) = batching();
         assert_eq!(flow.record_sent(&merged, now), Some(BATCH_DELAY_MAX));
         for (reason, request, later) in [
-            ("needed", request_with(1, 2..6, HEAVY), Duration::ZERO),
-            ("one entry", request_with(2, 2..3, HEAVY), Duration::ZERO),
+            (
+                "needed",
+                request_with(1, 2..6, HEAVY_REQUEST_BYTES),
+                Duration::ZERO,
+            ),
+            (
+                "one entry",
+                request_with(2, 2..3, HEAVY_REQUEST_BYTES),
+                Duration::ZERO,
+            ),
             ("no entry", request(1, 0), Duration::ZERO),
             (
                 "far behind",
-                request_with(200, 2..200, HEAVY),
+                request_with(200, 2..200, HEAVY_REQUEST_BYTES),
                 Duration::ZERO,
             ),
-            ("expired", request_with(4, 2..6, HEAVY), BATCHING_DURATION),
+            (
+                "expired",
+                request_with(4, 2..6, HEAVY_REQUEST_BYTES),
+                BATCHING_DURATION,
+            ),
         ] {
             let (mut flow, now) = batching();
             assert_eq!(flow.record_sent(&request, now + later), None, "{reason}");

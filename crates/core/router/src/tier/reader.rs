@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::cache::Cache;
 use super::objects::{TRANSFER_TIMEOUT, verified_chunks};
-use super::section::{Content, Section, Span};
+use super::section::{DecodedSection, Section, Span};
 use super::store::{StoreError, TierError, TierStore};
 
 /// Maximum number of range requests in flight on a node. Read-ahead may use half of them.
@@ -58,7 +58,7 @@ pub struct ReadStats {
     pub damaged: AtomicU64,
 }
 
-type Download = Shared<BoxFuture<'static, Result<Content, StoreError>>>;
+type Download = Shared<BoxFuture<'static, Result<DecodedSection, StoreError>>>;
 
 /// A node's access to tiered storage. If no object store is configured, every read fails.
 pub struct Tier {
@@ -279,7 +279,7 @@ impl Tier {
         download
     }
 
-    async fn download_section(&self, section: Section) -> Result<Content, StoreError> {
+    async fn download_section(&self, section: Section) -> Result<DecodedSection, StoreError> {
         let (key, range) = (section.object.key(), section.range());
         let response = timeout(DOWNLOAD_TIMEOUT, self.store()?.get(&key, range)).await;
         let bytes = response.unwrap_or(Err(StoreError::TimedOut))?;

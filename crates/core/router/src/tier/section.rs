@@ -30,7 +30,7 @@ pub(super) struct Section {
 
 /// A decoded [`Section`].
 #[derive(Clone, Default)]
-pub(super) struct Content {
+pub(super) struct DecodedSection {
     /// The object's chunks, if the section includes the header.
     pub(super) chunks: Arc<[Chunk]>,
     /// The records of each chunk that the section includes.
@@ -64,9 +64,9 @@ impl Section {
         (self.range().len() + records * size_of::<(u64, Bytes)>()).max(ENTRY_BYTES_MIN)
     }
 
-    pub(super) fn decode(&self, bytes: Bytes) -> Result<Content, StoreError> {
+    pub(super) fn decode(&self, bytes: Bytes) -> Result<DecodedSection, StoreError> {
         let decode = |chunk: &Chunk, bytes| decode_chunk(&self.object, self.key, chunk, bytes);
-        let mut content = Content::default();
+        let mut content = DecodedSection::default();
         match &self.span {
             Span::Header => content.chunks = decode_header(&self.object, &bytes)?.into(),
             Span::Chunk(chunk) => content.records = [decode(chunk, bytes)?].into(),

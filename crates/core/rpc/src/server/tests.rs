@@ -248,7 +248,7 @@ async fn invalid_http2_closes_only_its_own_connection() {
     good.assert_echoes(1).await;
 }
 
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// Waits until the server closes the connection.
 async fn wait_for_close(mut raw: TcpStream) {
@@ -259,12 +259,12 @@ async fn wait_for_close(mut raw: TcpStream) {
 
 #[tokio::test]
 async fn only_connections_without_a_link_time_out() {
-    const FIRST_LINK: Duration = Duration::from_millis(500);
-    let (addr, _running) = serve_with_limits(Connections::new(8, FIRST_LINK)).await;
+    const LINK_OPEN_TIMEOUT: Duration = Duration::from_millis(500);
+    let (addr, _running) = serve_with_limits(Connections::new(8, LINK_OPEN_TIMEOUT)).await;
     let mut good = RawLink::open_valid(addr).await;
     let silent = TcpStream::connect(addr).await.expect("connected");
     let mut polite = TcpStream::connect(addr).await.expect("connected");
-    polite.write_all(PREFACE).await.expect("written");
+    polite.write_all(HTTP2_PREFACE).await.expect("written");
     tokio::join!(wait_for_close(silent), wait_for_close(polite));
     good.assert_echoes(1).await;
 }

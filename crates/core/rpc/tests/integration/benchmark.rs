@@ -131,7 +131,7 @@ async fn benchmark_prints_rpc_throughput_and_latency() {
     // By now the connection has been up for long enough to count as stable.
     let (killed, watch) = (Instant::now(), peer.state());
     node.kill();
-    until(watch, |state| *state == PeerState::Refused).await;
+    wait_until(watch, |state| *state == PeerState::Refused).await;
     println!(
         "from the death of a peer to Refused: {:?}",
         killed.elapsed()

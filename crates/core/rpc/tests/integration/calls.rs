@@ -142,11 +142,11 @@ async fn calls_beyond_the_in_flight_limit_return_overloaded() {
     }
     tokio::select! {
         response = calls.next() => panic!("{response:?}"),
-        () = handler.until_stalled(CALLS_MAX) => {}
+        () = handler.wait_for_stalled_calls(CALLS_MAX) => {}
     }
     // Dropping the calls cancels them at the peer.
     drop(calls);
-    handler.until_stalled(0).await;
+    handler.wait_for_stalled_calls(0).await;
     assert_eq!(handler.stalled_max.load(Ordering::Relaxed), CALLS_MAX);
     let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
@@ -162,7 +162,7 @@ async fn timed_out_call_is_cancelled_on_the_peer() {
     assert_eq!(first.await, Ok(Bytes::new()));
     let response = peer.call(Class::Request, STALL, 0, Bytes::new(), short);
     assert_eq!(response.await, Err(CallError::TimedOut));
-    handler.until_stalled(0).await;
+    handler.wait_for_stalled_calls(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -24,7 +24,7 @@ async fn killed_server_fails_calls_and_streams_immediately() {
     let call = |class| peer.call(class, STALL, 0, Bytes::new(), TIMEOUT);
     let calls = async { tokio::join!(call(Class::Raft), call(Class::Request), call(Class::Bulk)) };
     let kill = async {
-        handler.until_stalled(3).await;
+        handler.wait_for_stalled_calls(3).await;
         node.kill();
     };
     let (responses, ()) = tokio::join!(calls, kill);
@@ -33,7 +33,7 @@ async fn killed_server_fails_calls_and_streams_immediately() {
     assert_eq!(responses, expected);
     assert_eq!(receiver.next().await, None);
     assert_eq!(sender.send(Bytes::new()).await, Err(Closed::Ended));
-    until_state(&peer, PeerState::Refused).await;
+    wait_for_state(&peer, PeerState::Refused).await;
 
     let response = call(Class::Raft).await;
     assert_eq!(response, Err(CallError::Unreachable { sent: false }));
@@ -47,9 +47,9 @@ async fn peer_reconnects_after_server_restart() {
     let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
     node.kill();
-    until_state(&peer, PeerState::Refused).await;
+    wait_for_state(&peer, PeerState::Refused).await;
     let _node = Node::start(addr, Handler::new()).await;
-    until_state(&peer, PeerState::Up).await;
+    wait_for_state(&peer, PeerState::Up).await;
     let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
 }
@@ -67,7 +67,7 @@ async fn first_call_to_closed_port_returns_unreachable() {
     ));
 
     let nonsense = peers().get("not an address");
-    until_state(&nonsense, PeerState::Unreachable).await;
+    wait_for_state(&nonsense, PeerState::Unreachable).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,13 +87,13 @@ async fn paused_peer_is_reported_as_silent_until_it_responds_again() {
     let node = Node::new(Handler::new()).await;
     let proxy = Proxy::to(node.addr).await;
     let peer = peers().get(&proxy.addr.to_string());
-    until_state(&peer, PeerState::Up).await;
+    wait_for_state(&peer, PeerState::Up).await;
     for _ in 0..2 {
         let at = Instant::now();
         proxy.paused.send_replace(true);
         let call = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
         let silence = async {
-            until_state(&peer, PeerState::Silent).await;
+            wait_for_state(&peer, PeerState::Silent).await;
             let took = at.elapsed();
             proxy.paused.send_replace(false);
             took
@@ -102,7 +102,7 @@ async fn paused_peer_is_reported_as_silent_until_it_responds_again() {
         assert!(took >= Duration::from_millis(300), "{took:?}");
         // The call in flight completes late, and the peer is up again.
         assert_eq!(response, Ok(Bytes::new()));
-        until_state(&peer, PeerState::Up).await;
+        wait_for_state(&peer, PeerState::Up).await;
     }
 }
 
@@ -110,7 +110,7 @@ async fn paused_peer_is_reported_as_silent_until_it_responds_again() {
 async fn idle_peer_stays_up() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
-    until_state(&peer, PeerState::Up).await;
+    wait_for_state(&peer, PeerState::Up).await;
     let mut state = peer.state();
     state.mark_unchanged();
     // The absence of a change can only be observed by waiting.
@@ -125,13 +125,13 @@ async fn shutdown_closes_links_without_waiting_for_stalled_calls() {
     let peer = peers().get(&node.addr.to_string());
     let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), TIMEOUT);
     let stop = async {
-        handler.until_stalled(1).await;
+        handler.wait_for_stalled_calls(1).await;
         node.stop().await;
     };
     let (response, ()) = tokio::join!(stalled, stop);
     assert_eq!(response, Err(CallError::Unreachable { sent: true }));
-    until_state(&peer, PeerState::Refused).await;
-    handler.until_stalled(0).await;
+    wait_for_state(&peer, PeerState::Refused).await;
+    handler.wait_for_stalled_calls(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -143,13 +143,13 @@ async fn removing_a_peer_fails_its_calls() {
     let peer = peers.get(&address);
     let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), TIMEOUT);
     let remove = async {
-        handler.until_stalled(1).await;
+        handler.wait_for_stalled_calls(1).await;
         peers.remove(&address);
     };
     let (response, ()) = tokio::join!(stalled, remove);
     assert_eq!(response, Err(CallError::Unreachable { sent: true }));
-    until_state(&peer, PeerState::Unreachable).await;
-    handler.until_stalled(0).await;
+    wait_for_state(&peer, PeerState::Unreachable).await;
+    handler.wait_for_stalled_calls(0).await;
     let again = peers.get(&address);
     let response = again.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));

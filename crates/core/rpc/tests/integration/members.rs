@@ -16,7 +16,7 @@ use levada_rpc::{
 use levada_types::NodeId;
 use tokio::net::TcpStream;
 
-use crate::common::{ECHO, Handler, TIMEOUT, until_state};
+use crate::common::{ECHO, Handler, TIMEOUT, wait_for_state};
 
 type Members = BTreeMap<NodeId, String>;
 
@@ -49,16 +49,16 @@ impl PeerHandler for Member {
     }
 }
 
-/// TCP, except that dials of one address get no response while `is_cut` is set.
+/// TCP, except that dials of one address get no response while `is_blackholed` is set.
 #[derive(Debug)]
-struct CutLink {
+struct BlackholeTransport {
     to: String,
-    is_cut: AtomicBool,
+    is_blackholed: AtomicBool,
 }
 
-impl Transport for CutLink {
+impl Transport for BlackholeTransport {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>> {
-        if address == self.to && self.is_cut.load(Ordering::Relaxed) {
+        if address == self.to && self.is_blackholed.load(Ordering::Relaxed) {
             return Box::pin(std::future::pending());
         }
         let connecting = TcpStream::connect(address.to_owned());
@@ -77,11 +77,11 @@ struct Process {
 }
 
 impl Process {
-    /// Starts a process whose unique ID is `run`. `disk` holds its stored roster and write count.
+    /// Starts a process whose unique ID is `run`. `stored_state` holds its stored roster and write count.
     fn start(
         node: u64,
         run: u64,
-        disk: (Bytes, u64),
+        stored_state: (Bytes, u64),
         members: &Members,
         options: PeerOptions,
     ) -> Self {
@@ -89,8 +89,8 @@ impl Process {
             node: NodeId(node),
             cluster: Arc::new(AtomicU64::new(9)),
         };
-        let writes = Arc::new(AtomicU64::new(disk.1));
-        let roster = Roster::start(me, disk.0, run, writes.clone()).expect("a roster");
+        let writes = Arc::new(AtomicU64::new(stored_state.1));
+        let roster = Roster::start(me, stored_state.0, run, writes.clone()).expect("a roster");
         roster.set_members(members.clone());
         let peers = Peers::with_roster(roster, options);
         Self { peers, writes }
@@ -101,7 +101,7 @@ impl Process {
         tokio::spawn(server.serve(handler, std::future::pending()))
     }
 
-    fn disk(&self) -> (Bytes, u64) {
+    fn stored_state(&self) -> (Bytes, u64) {
         (
             self.peers.roster().encode(),
             self.writes.load(Ordering::Acquire),
@@ -110,7 +110,7 @@ impl Process {
 
     async fn connect(&self, address: &str) -> Peer {
         let peer = self.peers.get(address);
-        until_state(&peer, PeerState::Up).await;
+        wait_for_state(&peer, PeerState::Up).await;
         peer
     }
 }
@@ -148,7 +148,7 @@ async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
     for (process, server) in [&first, &second].into_iter().zip(servers) {
         process.serve(server);
     }
-    let old_disk = second.disk();
+    let old_disk = second.stored_state();
     let peer = second.connect(&members[&NodeId(1)]).await;
     second.writes.fetch_add(1, Ordering::Release);
     echo(&peer, Bytes::new()).await;
@@ -175,35 +175,41 @@ async fn one_stale_rejection_does_not_fence_node_that_has_since_replicated() {
     // A listener that is not served yet simulates the paused peer.
     let (mut servers, paused) = bind(1).await;
     members.insert(NodeId(3), paused[&NodeId(1)].clone());
-    until_state(
+    wait_for_state(
         &first.peers.get(&members[&NodeId(2)]),
         PeerState::Unreachable,
     )
     .await;
     let reverted = Process::start(2, 3, old_disk, &members, PeerOptions::default());
     let peer = reverted.peers.get(&members[&NodeId(3)]);
-    until_state(&peer, PeerState::Silent).await;
-    reverted.peers.roster().set_replicated();
+    wait_for_state(&peer, PeerState::Silent).await;
+    reverted.peers.roster().mark_replicated_since_start();
     first.serve(servers.remove(0));
-    until_state(&peer, PeerState::Unreachable).await;
+    wait_for_state(&peer, PeerState::Unreachable).await;
     assert_eq!(reverted.peers.roster().fence_reason(), None);
 }
 
 #[tokio::test]
 async fn duplicate_process_at_another_address_is_rejected() {
     let (_first, second, _, members) = connected_pair().await;
-    let copy = Process::start(2, 3, second.disk(), &members, PeerOptions::default());
+    let copy = Process::start(
+        2,
+        3,
+        second.stored_state(),
+        &members,
+        PeerOptions::default(),
+    );
     let address = &members[&NodeId(1)];
-    until_state(&copy.peers.get(address), PeerState::Unreachable).await;
+    wait_for_state(&copy.peers.get(address), PeerState::Unreachable).await;
     echo(&second.peers.get(address), Bytes::new()).await;
 }
 
 #[tokio::test]
 async fn third_member_relays_until_direct_path_recovers() {
     let (servers, members) = bind(3).await;
-    let link = Arc::new(CutLink {
+    let link = Arc::new(BlackholeTransport {
         to: members[&NodeId(3)].clone(),
-        is_cut: AtomicBool::new(true),
+        is_blackholed: AtomicBool::new(true),
     });
     let mut processes = Vec::new();
     for (node, server) in (1..).zip(servers) {
@@ -218,13 +224,13 @@ async fn third_member_relays_until_direct_path_recovers() {
     processes[0].connect(&members[&NodeId(2)]).await;
     processes[1].connect(&link.to).await;
     let peer = processes[0].connect(&link.to).await;
-    assert!(peer.relayed_for().is_some());
+    assert!(peer.relayed_duration().is_some());
     // The body is larger than the tunnel's flow control window.
     echo(&peer, vec![7; 6 << 20].into()).await;
 
-    link.is_cut.store(false, Ordering::Relaxed);
+    link.is_blackholed.store(false, Ordering::Relaxed);
     let switched = async {
-        while peer.relayed_for().is_some() {
+        while peer.relayed_duration().is_some() {
             echo(&peer, Bytes::new()).await;
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -110,7 +110,7 @@ async fn dropping_stream_sender_or_receiver_closes_that_direction() {
     assert_eq!(receiver.next().await, None);
     assert_eq!(sender.send(Bytes::new()).await, Err(Closed::Ended));
     assert!(sender.is_closed());
-    until(handler.streams_ended.subscribe(), |ended| *ended == 1).await;
+    wait_until(handler.streams_ended.subscribe(), |ended| *ended == 1).await;
 
     // This side drops its receiver: the peer's sending ends.
     let opened = peer.open(Class::Request, STREAM_FLOOD, 0).await;
@@ -120,12 +120,12 @@ async fn dropping_stream_sender_or_receiver_closes_that_direction() {
         assert_eq!(item, Some(Bytes::copy_from_slice(&number.to_be_bytes())));
     }
     drop(receiver);
-    until(handler.streams_ended.subscribe(), |ended| *ended == 2).await;
+    wait_until(handler.streams_ended.subscribe(), |ended| *ended == 2).await;
 
     // This side drops its sender: the peer sees the end.
     let opened = peer.open(Class::Request, STREAM_ECHO, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
     drop(sender);
     assert_eq!(receiver.next().await, None);
-    until(handler.streams_ended.subscribe(), |ended| *ended == 3).await;
+    wait_until(handler.streams_ended.subscribe(), |ended| *ended == 3).await;
 }

@@ -92,9 +92,9 @@ impl DiskFile for Monitored<Arc<dyn DiskFile>> {
         self.0.sync()
     }
 
-    fn uncache(&self) {
+    fn drop_page_cache(&self) {
         self.1.uncached.fetch_add(1, SeqCst);
-        self.0.uncache();
+        self.0.drop_page_cache();
     }
 }
 
@@ -174,7 +174,7 @@ fn concurrent_readers_of_a_block_share_one_disk_read() {
 
 /// Syncs the blocks at positions 0 and 100. During the `n`th disk write, puts another block at position `first(n)`.
 /// Returns the blocks found after a restart.
-fn synced_during_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
+fn sync_with_concurrent_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
     // Makes a block larger than half a segment, so that each block needs its own disk write.
     const RECORD_BYTES: usize = 4_000;
     let dir = tempfile::tempdir().unwrap();
@@ -207,13 +207,13 @@ fn synced_during_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
 
 #[test]
 fn sync_completes_despite_continuous_puts() {
-    let found = synced_during_puts(|write| (write < 50).then_some(200 + 100 * write));
+    let found = sync_with_concurrent_puts(|write| (write < 50).then_some(200 + 100 * write));
     assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
 }
 
 #[test]
 fn sync_includes_a_block_replaced_during_the_sync() {
-    let found = synced_during_puts(|write| (write == 0).then_some(100));
+    let found = sync_with_concurrent_puts(|write| (write == 0).then_some(100));
     assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
 }
 
@@ -313,7 +313,7 @@ fn read_enables_caching_of_next_eight_segments_of_backlog_blocks() {
 /// Opens a directory with three single-block segments per scanner thread.
 fn open_backlog(watch: &Arc<DiskMonitor>, work: WorkMode) -> io::Result<()> {
     let dir = tempfile::tempdir().unwrap();
-    let firsts = || (0..3 * scan::SCANNERS_MAX as u64).map(|n| 100 * n);
+    let firsts = || (0..3 * scan::SCAN_THREADS_MAX as u64).map(|n| 100 * n);
     let store = BlockStore::open(dir.path(), options()).unwrap();
     for first in firsts() {
         store.put(id(PARTITION, first), records(first, 7_000));
@@ -333,7 +333,7 @@ fn open_backlog(watch: &Arc<DiskMonitor>, work: WorkMode) -> io::Result<()> {
 #[test]
 fn startup_scan_is_parallel_except_in_manual_mode() {
     for (work, threads) in [
-        (WorkMode::OnThreads, scan::SCANNERS_MAX),
+        (WorkMode::OnThreads, scan::SCAN_THREADS_MAX),
         (WorkMode::Manual, 1),
     ] {
         let watch = Arc::default();

@@ -13,7 +13,7 @@ const P1: PartitionId = PartitionId(1);
 const BLOCKS: u64 = 600;
 const RECORD_BYTES: usize = 100;
 /// The size of one compaction step: a sixteenth of a segment, plus one block.
-const STEP_BYTES: u64 = (4 << 10) + 1_500;
+const COMPACTION_STEP_BYTES: u64 = (4 << 10) + 1_500;
 
 fn open(dir: &Path, disk: Arc<dyn Disk>) -> BlockStore {
     let options = BlockOptions {
@@ -29,7 +29,7 @@ fn open(dir: &Path, disk: Arc<dyn Disk>) -> BlockStore {
 }
 
 /// Stores blocks and drops one in every `period`. Returns the first positions of the remaining blocks.
-fn fill(store: &BlockStore, period: u64) -> Vec<u64> {
+fn fill_with_garbage(store: &BlockStore, period: u64) -> Vec<u64> {
     for first in 0..BLOCKS {
         store.put(id(P1, first), records(first, RECORD_BYTES));
     }
@@ -41,7 +41,7 @@ fn fill(store: &BlockStore, period: u64) -> Vec<u64> {
     live
 }
 
-fn check(store: &BlockStore, live: &[u64]) {
+fn assert_readable(store: &BlockStore, live: &[u64]) {
     for first in live {
         let read = store.read_block(id(P1, *first)).unwrap();
         assert_eq!(*read, records(*first, RECORD_BYTES));
@@ -49,7 +49,7 @@ fn check(store: &BlockStore, live: &[u64]) {
 }
 
 fn set_pressure(store: &BlockStore, pressure: Pressure) {
-    let bytes = STEP_BYTES;
+    let bytes = COMPACTION_STEP_BYTES;
     store.set_headroom(Headroom { pressure, bytes });
 }
 
@@ -60,18 +60,18 @@ fn higher_disk_pressure_compacts_segments_with_less_garbage() {
     for (period, enough, too_low) in [(2, Low, None), (20, Full, Low)] {
         let dir = tempfile::tempdir().unwrap();
         let store = open(dir.path(), Arc::new(RealDisk));
-        let live = fill(&store, period);
+        let live = fill_with_garbage(&store, period);
         let before = dir_bytes(dir.path()).unwrap();
         set_pressure(&store, too_low);
         assert!(!store.work());
         set_pressure(&store, enough);
         while store.work() {
-            assert!(dir_bytes(dir.path()).unwrap() <= before + STEP_BYTES);
+            assert!(dir_bytes(dir.path()).unwrap() <= before + COMPACTION_STEP_BYTES);
         }
         let after = dir_bytes(dir.path()).unwrap();
         assert!(before - after > before / period * 3 / 4, "{before} {after}");
         assert_eq!(store.stats().disk_bytes.load(Relaxed), after);
-        check(&store, &live);
+        assert_readable(&store, &live);
     }
 }
 
@@ -79,7 +79,7 @@ fn higher_disk_pressure_compacts_segments_with_less_garbage() {
 fn compaction_is_skipped_without_enough_free_disk_space() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
-    fill(&store, 2);
+    fill_with_garbage(&store, 2);
     let (pressure, bytes) = (Pressure::Full, 1_000);
     store.set_headroom(Headroom { pressure, bytes });
     assert!(!store.work());
@@ -89,7 +89,7 @@ fn compaction_is_skipped_without_enough_free_disk_space() {
 fn corrupt_block_delays_compaction_until_it_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
-    let live = fill(&store, 2);
+    let live = fill_with_garbage(&store, 2);
     let Lookup::OnDisk { location, .. } = store.shared.index().find(id(P1, 21)) else {
         panic!("the block is not on disk");
     };
@@ -102,20 +102,20 @@ fn corrupt_block_delays_compaction_until_it_is_replaced() {
     store.put(id(P1, 21), records(21, RECORD_BYTES));
     store.sync_all().unwrap();
     assert!(!location.file.path.exists());
-    check(&store, &live);
+    assert_readable(&store, &live);
 }
 
 #[test]
 fn reads_succeed_while_their_files_are_truncated_and_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
-    let (live, is_done) = (fill(&store, 2), AtomicBool::new(false));
+    let (live, is_done) = (fill_with_garbage(&store, 2), AtomicBool::new(false));
     set_pressure(&store, Pressure::Full);
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
                 while !is_done.load(Relaxed) {
-                    check(&store, &live);
+                    assert_readable(&store, &live);
                 }
             });
         }
@@ -130,7 +130,7 @@ fn blocks_survive_power_cuts_during_compaction() {
     for seed in seeds(8) {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(seed));
         let mut store = open(dir.path(), disk.clone());
-        let live = fill(&store, 2);
+        let live = fill_with_garbage(&store, 2);
         for iteration in 0..4 {
             set_pressure(&store, Pressure::Full);
             disk.arm(Fault::PowerCut, (seed * 7 + iteration * 31) % 60);
@@ -140,7 +140,7 @@ fn blocks_survive_power_cuts_during_compaction() {
             disk.restore().unwrap();
             store = open(dir.path(), disk.clone());
             store.retain(P1, &live.iter().map(|first| id(P1, *first)).collect());
-            check(&store, &live);
+            assert_readable(&store, &live);
         }
     }
 }

@@ -69,18 +69,18 @@ pub(super) struct Header {
 
 impl Header {
     /// Bytes of the payload, including those in a linked file.
-    pub(super) fn content_bytes(&self) -> u64 {
+    pub(super) fn total_payload_bytes(&self) -> u64 {
         self.payload_len + self.link.map_or(0, |link| link.bytes.into())
     }
 
     /// The size of the block's records in bytes, excluding the table of their positions and lengths.
     pub(super) fn record_bytes(&self) -> u64 {
-        self.content_bytes()
+        self.total_payload_bytes()
             .saturating_sub(u64::from(self.count) * TABLE_ROW_LEN as u64)
     }
 
     /// Bytes from the start of this block to the start of the next.
-    pub(super) fn footprint(&self) -> u64 {
+    pub(super) fn padded_len(&self) -> u64 {
         aligned(HEADER_LEN as u64 + self.payload_len)
     }
 
@@ -194,7 +194,7 @@ pub(super) fn encode(
         payload_crc: crc32c::crc32c(&out[payload..]),
     };
     out[start..payload].copy_from_slice(&header.encode(salt));
-    out.resize(start + header.footprint() as usize, 0);
+    out.resize(start + header.padded_len() as usize, 0);
     header
 }
 

@@ -39,7 +39,7 @@ struct Block {
     origins: Arc<[Origin]>,
     location: Option<BlockLocation>,
     /// The locations of earlier versions of the block, retained until this one is durable.
-    older: Vec<BlockLocation>,
+    old_versions: Vec<BlockLocation>,
     /// The value of `Index::lru_clock` when the block was last used. Only meaningful while the block is cached.
     last_use: u64,
     /// Serializes disk reads of the block. It exists only while there are readers.
@@ -72,7 +72,7 @@ pub(super) struct PendingWrite {
 pub(super) struct SyncRequest {
     pub(super) partition: Option<PartitionId>,
     /// The value of `Index::next_put` when the sync was requested. Blocks with lower numbers must be written.
-    requested_at: u64,
+    next_put_at_request: u64,
     pub(super) done: SyncSender<io::Result<()>>,
 }
 
@@ -92,14 +92,14 @@ pub(super) struct Index {
     cached: BTreeMap<u64, BlockId>,
     cached_bytes: usize,
     /// Blocks that have older versions on disk.
-    replacing: BTreeSet<BlockId>,
+    with_old_versions: BTreeSet<BlockId>,
     disk_bytes: u64,
     live_bytes: u64,
     /// Whether a segment may have become empty or sparse since the last check.
     needs_compaction_check: bool,
     next_put: u64,
     /// One more than the `Block::put` number of the last block that replaced an existing one.
-    replaced_before: u64,
+    replacement_put_limit: u64,
     /// Counts cache accesses, as the clock for LRU eviction.
     lru_clock: u64,
     /// The sequence number for the header of the next block to be written.
@@ -127,16 +127,16 @@ impl Index {
         backlog_threshold_blocks: usize,
     ) {
         self.subtract_log_bytes(id);
-        let (mut older, mut pins) = (Vec::new(), 0);
+        let (mut old_versions, mut pins) = (Vec::new(), 0);
         if let Some(mut old) = self.blocks.remove(&id) {
             self.release_memory(&old);
-            older = std::mem::take(&mut old.older);
-            older.extend(old.location);
+            old_versions = std::mem::take(&mut old.old_versions);
+            old_versions.extend(old.location);
             pins = old.pins;
-            self.replaced_before = self.next_put + 1;
+            self.replacement_put_limit = self.next_put + 1;
         }
-        if !older.is_empty() {
-            self.replacing.insert(id);
+        if !old_versions.is_empty() {
+            self.with_old_versions.insert(id);
         }
         let memory_bytes = memory_bytes(&records);
         let payload_bytes =
@@ -148,7 +148,7 @@ impl Index {
                 origins,
                 memory_bytes,
                 payload_bytes,
-                older,
+                old_versions,
                 pins,
                 ..Block::default()
             },
@@ -165,7 +165,7 @@ impl Index {
     pub(super) fn add_scanned_block(&mut self, location: BlockLocation) {
         let id = location.header.id;
         let block = Block {
-            payload_bytes: location.header.content_bytes(),
+            payload_bytes: location.header.total_payload_bytes(),
             ..Block::default()
         };
         self.insert(id, block);
@@ -215,7 +215,7 @@ impl Index {
     fn remove(&mut self, id: BlockId) {
         if let Some(block) = self.blocks.remove(&id) {
             self.release_memory(&block);
-            for location in block.older.iter().chain(&block.location) {
+            for location in block.old_versions.iter().chain(&block.location) {
                 self.release_location(location);
             }
         }
@@ -267,17 +267,18 @@ impl Index {
     }
 
     /// Releases the old versions of blocks whose new version is on disk. Must be called after a sync.
-    pub(super) fn release_replaced(&mut self) {
+    pub(super) fn release_old_versions(&mut self) {
         let mut old = Vec::new();
         let blocks = &mut self.blocks;
-        self.replacing.retain(|id| match blocks.get_mut(id) {
-            Some(block) if block.location.is_none() => true,
-            Some(block) => {
-                old.append(&mut block.older);
-                false
-            }
-            None => false,
-        });
+        self.with_old_versions
+            .retain(|id| match blocks.get_mut(id) {
+                Some(block) if block.location.is_none() => true,
+                Some(block) => {
+                    old.append(&mut block.old_versions);
+                    false
+                }
+                None => false,
+            });
         for location in &old {
             self.release_location(location);
         }
@@ -430,7 +431,7 @@ impl Index {
         } else {
             self.syncs.push(SyncRequest {
                 partition,
-                requested_at: self.next_put,
+                next_put_at_request: self.next_put,
                 done,
             });
         }
@@ -448,7 +449,7 @@ impl Index {
     /// continuous load. The limit includes later blocks that replaced existing ones, because the request may have
     /// covered the replaced versions.
     pub(super) fn sync_put_limit(&self, request: &SyncRequest) -> u64 {
-        request.requested_at.max(self.replaced_before)
+        request.next_put_at_request.max(self.replacement_put_limit)
     }
 
     /// Returns the unwritten blocks whose `Block::put` number is in `puts`, oldest first, optionally of one partition

@@ -55,7 +55,7 @@ impl LinkedBlock {
     ) -> Option<Self> {
         let last = origins.last()?.entry.location(timeout)?;
         let end = last.offset + u64::from(last.len);
-        if !last.file.is_dense(end) {
+        if !last.file.is_mostly_payloads(end) {
             return None;
         }
         let is_usable = |at: &Location| {

@@ -49,7 +49,7 @@ use crate::cipher::Cipher;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
 use crate::log::Origin;
-use crate::log::location::is_linked;
+use crate::log::location::has_hard_link;
 use crate::space::Headroom;
 use index::{Index, Lookup};
 use linked::EntryCache;
@@ -249,12 +249,12 @@ impl BlockStore {
     /// Adds or replaces a block. It is readable immediately and durable after the next sync; until then, a crash
     /// restores the previous version. Records must be sorted by position. No I/O.
     pub fn put(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
-        self.put_logged(id, records, Vec::new());
+        self.put_with_origins(id, records, Vec::new());
     }
 
     /// Like [`Self::put`], for records whose payloads are in the Raft log. The stored block may link to the payloads
     /// instead of copying them. `origins` must be sorted by position.
-    pub fn put_logged(&self, id: BlockId, records: Vec<(u64, Bytes)>, origins: Vec<Origin>) {
+    pub fn put_with_origins(&self, id: BlockId, records: Vec<(u64, Bytes)>, origins: Vec<Origin>) {
         debug_assert!(
             records.is_sorted_by(|a, b| a.0 < b.0),
             "positions of {id:?} must be increasing"
@@ -463,13 +463,13 @@ impl BlockStore {
 
     /// Finds the hard-linked files that the Raft log has deleted, and marks them as no longer shared. Compacting a file
     /// that is still shared would free no space yet. Blocks the thread.
-    pub fn find_released_files(&self) {
-        let shared = self.shared.index().shared_files();
+    pub fn detect_files_deleted_by_log(&self) {
+        let shared = self.shared.index().files_shared_with_log();
         for (number, path) in shared {
-            if matches!(is_linked(&path), Ok(false))
+            if matches!(has_hard_link(&path), Ok(false))
                 && let Some(segment) = self.shared.index().segments.get_mut(&number)
             {
-                segment.is_shared = false;
+                segment.is_shared_with_log = false;
             }
         }
     }

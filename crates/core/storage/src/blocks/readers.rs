@@ -5,7 +5,7 @@
 //! pages. See ADR 54 and 56.
 
 /// After the last read, this many segments' worth of new blocks is still cached, in case a consumer has only paused.
-const SEGMENTS_CACHED: u64 = 8;
+const SEGMENTS_CACHED_AFTER_READ: u64 = 8;
 
 /// Tracks whether blocks were read recently. Recency is measured in bytes written since the last read, not in time.
 pub(super) struct ReadActivity {
@@ -19,7 +19,7 @@ pub(super) struct ReadActivity {
 impl ReadActivity {
     pub(super) fn new(segment_bytes: u64) -> Self {
         Self {
-            cached_bytes_max: segment_bytes.saturating_mul(SEGMENTS_CACHED),
+            cached_bytes_max: segment_bytes.saturating_mul(SEGMENTS_CACHED_AFTER_READ),
             reads: 0,
             bytes_left: 0,
         }

@@ -22,13 +22,17 @@ use crate::cipher::Cipher;
 const HEADER_SEARCH_BYTES: usize = 1 << 20;
 /// Maximum number of segments scanned in parallel. Each header gives the offset of the next, so one segment must be
 /// scanned with sequential small reads. A disk serves many concurrent small reads almost as fast as one.
-pub(super) const SCANNERS_MAX: usize = 16;
+pub(super) const SCAN_THREADS_MAX: usize = 16;
 const SEGMENT_SUFFIX: &str = ".blocks";
 const LOG_SUFFIX: &str = ".payloads";
 
 /// The name of a segment's file: its number and its salt.
-pub(super) fn file_name(number: u64, salt: u64, is_log: bool) -> String {
-    let suffix = if is_log { LOG_SUFFIX } else { SEGMENT_SUFFIX };
+pub(super) fn file_name(number: u64, salt: u64, is_raft_log: bool) -> String {
+    let suffix = if is_raft_log {
+        LOG_SUFFIX
+    } else {
+        SEGMENT_SUFFIX
+    };
     format!("{number:016x}-{salt:016x}{suffix}")
 }
 
@@ -70,7 +74,7 @@ pub(super) fn scan(
     let mut index = Index::default();
     let mut locations: BTreeMap<BlockId, Vec<BlockLocation>> = BTreeMap::new();
     let mut damaged = 0;
-    let logs = segments.iter().filter(|segment| segment.file.is_log);
+    let logs = segments.iter().filter(|segment| segment.file.is_raft_log);
     let logs: BTreeMap<_, _> = logs
         .map(|log| (log.file.salt, (log.number, log.file.clone())))
         .collect();
@@ -132,14 +136,14 @@ fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scan
             .file_name()
             .and_then(|n| n.to_str())
             .and_then(parse_file_name);
-        let Some((number, salt, is_log)) = name else {
+        let Some((number, salt, is_raft_log)) = name else {
             tracing::warn!(path = %path.display(), "ignoring a file that is not a segment file");
             continue;
         };
         let file = Arc::new(SegmentFile {
             path,
             salt,
-            is_log,
+            is_raft_log,
             open_files: open_files.clone(),
         });
         segments.push(ScannedSegment {
@@ -154,7 +158,7 @@ fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scan
 }
 
 fn scan_in_parallel(segments: &mut [ScannedSegment]) -> io::Result<()> {
-    let share = segments.len().div_ceil(SCANNERS_MAX).max(1);
+    let share = segments.len().div_ceil(SCAN_THREADS_MAX).max(1);
     std::thread::scope(|scope| {
         let mut scanners = Vec::new();
         for segments in segments.chunks_mut(share) {
@@ -174,7 +178,7 @@ fn scan_segment(segment: &mut ScannedSegment) -> io::Result<()> {
     let (file, size) = (&segment.file, segment.size);
     let mut offset = 0;
     let mut bytes = [0; HEADER_LEN + LINK_LEN];
-    while offset < size && !file.is_log {
+    while offset < size && !file.is_raft_log {
         let read = file.with(|file| file.read_at(&mut bytes, offset))?;
         match Header::decode(&bytes[..read], file.salt)
             .filter(|h| block_fits_in_file(h, offset, size))
@@ -187,7 +191,7 @@ fn scan_segment(segment: &mut ScannedSegment) -> io::Result<()> {
                     header,
                     linked: None,
                 });
-                offset += header.footprint();
+                offset += header.padded_len();
             }
             None => {
                 segment.damaged += 1;
@@ -235,7 +239,7 @@ pub(super) fn read_block(
     cipher: Option<&Cipher>,
     cache: &EntryCache,
 ) -> Result<BlockRecords, BlockError> {
-    let stored = read_stored(id, location, cipher)?;
+    let stored = read_without_linked_payloads(id, location, cipher)?;
     let Some(((_, file), link)) = location.linked.as_ref().zip(location.header.link) else {
         return Ok(stored);
     };
@@ -259,7 +263,7 @@ pub(super) fn read_block(
 }
 
 /// Like [`read_block`], but reads only the segment file. Payloads that are stored in a Raft log file are not fetched.
-pub(super) fn read_stored(
+pub(super) fn read_without_linked_payloads(
     id: BlockId,
     location: &BlockLocation,
     cipher: Option<&Cipher>,

@@ -47,7 +47,7 @@ impl BlockStore {
     pub fn finish_scrub(&self, reader: ScrubReader) {
         for path in reader.files {
             // A failure only wastes page cache.
-            let _ = self.evict(&path);
+            let _ = self.evict_from_page_cache(&path);
         }
     }
 
@@ -68,7 +68,7 @@ impl BlockStore {
                 continue;
             }
             let (id, path) = (location.header.id, path.clone());
-            match self.evict(&path) {
+            match self.evict_from_page_cache(&path) {
                 Ok(()) => reader.files.push(path),
                 // A deleted file stays readable through an open handle, but would be missing after a restart, so report
                 // corruption.
@@ -83,8 +83,12 @@ impl BlockStore {
         Ok(())
     }
 
-    fn evict(&self, path: &Path) -> io::Result<()> {
-        self.shared.options.disk.open(path, false)?.uncache();
+    fn evict_from_page_cache(&self, path: &Path) -> io::Result<()> {
+        self.shared
+            .options
+            .disk
+            .open(path, false)?
+            .drop_page_cache();
         Ok(())
     }
 }

@@ -30,7 +30,7 @@ impl BlockLocation {
         let linked = self.linked.as_ref().zip(self.header.link);
         let linked =
             linked.map(|((segment, _), link)| (*segment, self.header.sequence, link.bytes.into()));
-        std::iter::once((self.segment, self.offset, self.header.footprint())).chain(linked)
+        std::iter::once((self.segment, self.offset, self.header.padded_len())).chain(linked)
     }
 }
 
@@ -40,7 +40,7 @@ pub(super) struct SegmentFile {
     pub(super) salt: u64,
     /// Whether the file is a hard link to a file of the Raft log. Such a file holds only payloads, and no block
     /// headers.
-    pub(super) is_log: bool,
+    pub(super) is_raft_log: bool,
     pub(super) open_files: Arc<OpenFiles>,
 }
 
@@ -85,9 +85,9 @@ pub(super) struct Segment {
     pub(super) sealed: bool,
     /// The key in `live` of a block that compaction failed to move. The segment is not compacted again until that block
     /// is replaced or dropped.
-    pub(super) blocked_by: Option<u64>,
+    pub(super) unmovable_block: Option<u64>,
     /// Whether the Raft log may still have this file, so that deleting it would free nothing.
-    pub(super) is_shared: bool,
+    pub(super) is_shared_with_log: bool,
     /// When the segment's share of live bytes was first seen below the compaction threshold.
     pub(super) sparse_since: Option<Instant>,
 }
@@ -95,19 +95,19 @@ pub(super) struct Segment {
 impl Segment {
     pub(super) fn new(file: Arc<SegmentFile>, bytes: u64, sealed: bool) -> Self {
         Self {
-            is_shared: file.is_log,
+            is_shared_with_log: file.is_raft_log,
             file,
             bytes,
             live_bytes: 0,
             live: BTreeMap::new(),
             sealed,
-            blocked_by: None,
+            unmovable_block: None,
             sparse_since: None,
         }
     }
 
-    pub(super) fn is_blocked(&self) -> bool {
-        self.blocked_by
+    pub(super) fn has_unmovable_block(&self) -> bool {
+        self.unmovable_block
             .is_some_and(|key| self.live.contains_key(&key))
     }
 }

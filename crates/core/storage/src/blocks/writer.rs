@@ -22,14 +22,14 @@ use super::{Index, Shared, scan};
 use crate::disk::{DiskFile, sync_dir};
 
 /// Target size of one disk write, in bytes.
-const WRITE_BYTES: usize = 1 << 20;
+const WRITE_TARGET_BYTES: usize = 1 << 20;
 /// The writer syncs after this many bytes. The value is small, because the Raft log shares the disk, and its next sync
 /// waits for these bytes to be written (ADR 55).
-const SYNC_BYTES: u64 = 1 << 20;
+const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
 /// Bytes between syncs while the writer lags behind new blocks. Fewer syncs give more throughput on a slow disk.
-const SYNC_BYTES_BEHIND: u64 = 8 << 20;
+const LAGGING_SYNC_INTERVAL_BYTES: u64 = 8 << 20;
 /// The writer counts as lagging when unwritten blocks exceed their memory limit by more than `limit / this`.
-const BEHIND_THRESHOLD_DIVISOR: usize = 4;
+const LAG_THRESHOLD_DIVISOR: usize = 4;
 /// Once unwritten blocks exceed their memory limit, they are written until only `limit / this` bytes remain.
 const LOW_WATERMARK_DIVISOR: usize = 2;
 /// How often an idle writer checks for a sparse segment whose compaction delay has passed.
@@ -37,7 +37,7 @@ const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer {
     shared: Arc<Shared>,
-    /// [`WRITE_BYTES`], or less if segments are smaller.
+    /// [`WRITE_TARGET_BYTES`], or less if segments are smaller.
     write_bytes: usize,
     /// The sync requests in progress.
     pending_syncs: Vec<SyncRequest>,
@@ -120,11 +120,11 @@ fn fail(shared: &Shared, e: &io::Error, waiting: Vec<SyncRequest>) {
         std::mem::take(&mut index.syncs)
     };
     for requests in [waiting, more] {
-        reply(requests, || Err(io::Error::other(e.to_string())));
+        reply_to_syncs(requests, || Err(io::Error::other(e.to_string())));
     }
 }
 
-fn reply(requests: Vec<SyncRequest>, result: impl Fn() -> io::Result<()>) {
+fn reply_to_syncs(requests: Vec<SyncRequest>, result: impl Fn() -> io::Result<()>) {
     for request in requests {
         // The caller waits without a timeout, so this fails only if its thread has died.
         let _ignored = request.done.send(result());
@@ -139,12 +139,13 @@ impl Writer {
             .keys()
             .last()
             .map_or(1, |last| last + 1);
-        let segment_bytes = usize::try_from(shared.options.segment_bytes).unwrap_or(WRITE_BYTES);
+        let segment_bytes =
+            usize::try_from(shared.options.segment_bytes).unwrap_or(WRITE_TARGET_BYTES);
         Self {
             readers: ReadActivity::new(shared.options.segment_bytes),
             disk_read_activity: ReadActivity::new(shared.options.segment_bytes),
             shared,
-            write_bytes: WRITE_BYTES.min(segment_bytes),
+            write_bytes: WRITE_TARGET_BYTES.min(segment_bytes),
             pending_syncs: Vec::new(),
             current: None,
             dirty: BTreeMap::new(),
@@ -176,7 +177,7 @@ impl Writer {
             Job::Stop => return false,
             Job::Sync(requests) => {
                 self.pending_syncs = requests;
-                self.serve_syncs()
+                self.handle_sync_requests()
             }
             Job::Delete(segments) => self.delete(&segments),
             Job::WriteBehind => self.write_behind(),
@@ -190,21 +191,21 @@ impl Writer {
         true
     }
 
-    fn serve_syncs(&mut self) -> io::Result<()> {
+    fn handle_sync_requests(&mut self) -> io::Result<()> {
         let requests = std::mem::take(&mut self.pending_syncs);
         let result = requests
             .iter()
-            .try_for_each(|r| self.write_all(r))
+            .try_for_each(|r| self.write_for_sync(r))
             .and_then(|()| self.sync_dirty());
         match result {
-            Ok(()) => reply(requests, || Ok(())),
+            Ok(()) => reply_to_syncs(requests, || Ok(())),
             Err(_) => self.pending_syncs = requests,
         }
         result
     }
 
     /// Writes the unwritten blocks that a sync request waits for (see `Index::sync_put_limit`).
-    fn write_all(&mut self, request: &SyncRequest) -> io::Result<()> {
+    fn write_for_sync(&mut self, request: &SyncRequest) -> io::Result<()> {
         let mut from = 0;
         loop {
             let chunk = {
@@ -241,10 +242,14 @@ impl Writer {
             .iter()
             .map(|block| self.stored_form(block))
             .collect::<io::Result<_>>()?;
-        self.write_forms(blocks, forms)
+        self.write_stored_forms(blocks, forms)
     }
 
-    fn write_forms(&mut self, blocks: &[PendingWrite], forms: Vec<StoredForm>) -> io::Result<()> {
+    fn write_stored_forms(
+        &mut self,
+        blocks: &[PendingWrite],
+        forms: Vec<StoredForm>,
+    ) -> io::Result<()> {
         if blocks.is_empty() {
             return Ok(());
         }
@@ -284,7 +289,7 @@ impl Writer {
         handle.write_at(&self.buffer, start)?;
         let written = self.buffer.len() as u64;
         // An unusually large block must not leave the buffer large permanently.
-        self.buffer.shrink_to(2 * WRITE_BYTES);
+        self.buffer.shrink_to(2 * WRITE_TARGET_BYTES);
         self.dirty.insert(number, handle);
         self.unsynced_bytes += written;
         let end = start + written;
@@ -303,12 +308,12 @@ impl Writer {
     fn is_sync_due(&self) -> bool {
         let budget = self.shared.options.unwritten_bytes;
         let beyond = self.shared.index().unwritten_bytes().saturating_sub(budget);
-        let is_behind = beyond > budget / BEHIND_THRESHOLD_DIVISOR;
+        let is_behind = beyond > budget / LAG_THRESHOLD_DIVISOR;
         self.unsynced_bytes
             >= if is_behind {
-                SYNC_BYTES_BEHIND
+                LAGGING_SYNC_INTERVAL_BYTES
             } else {
-                SYNC_BYTES
+                SYNC_INTERVAL_BYTES
             }
     }
 
@@ -354,7 +359,7 @@ impl Writer {
         let file = Arc::new(SegmentFile {
             path,
             salt,
-            is_log: false,
+            is_raft_log: false,
             open_files: self.shared.open_files.clone(),
         });
         self.shared
@@ -377,12 +382,12 @@ impl Writer {
         for (_, file) in std::mem::take(&mut self.dirty) {
             file.sync()?;
             if !is_read {
-                file.uncache();
+                file.drop_page_cache();
             }
             self.shared.stats.syncs.fetch_add(1, Relaxed);
         }
         self.unsynced_bytes = 0;
-        self.shared.index().release_replaced();
+        self.shared.index().release_old_versions();
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 use sled::{IVec, Tree};
 
 /// A scan makes one extra cache access per this many bytes, so that at most 64 MiB await eviction.
-const BYTES_PER_ACCESS: usize = 4 << 10;
+const SCAN_BYTES_PER_LOOKUP: usize = 4 << 10;
 
 /// Like [`Tree::scan_prefix`], with the additional lookups that make sled evict pages.
 pub(super) fn scan<'a>(
@@ -17,10 +17,10 @@ pub(super) fn scan<'a>(
     tree.scan_prefix(prefix).map(move |row| {
         let (key, value) = row?;
         bytes += key.len() + value.len();
-        for _ in 0..bytes / BYTES_PER_ACCESS {
+        for _ in 0..bytes / SCAN_BYTES_PER_LOOKUP {
             tree.contains_key(&key)?;
         }
-        bytes %= BYTES_PER_ACCESS;
+        bytes %= SCAN_BYTES_PER_LOOKUP;
         Ok((key, value))
     })
 }

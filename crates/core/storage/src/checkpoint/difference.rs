@@ -13,7 +13,7 @@ use bytes::Bytes;
 use sled::{Batch, Db, IVec, Tree};
 
 use super::row::{self, MANIFEST_KEY, ROW_PREFIX};
-use super::{SaveReport, cache};
+use super::{CheckpointWriteStats, cache};
 
 /// Maximum number of rows in one batch.
 const BATCH_ROWS_MAX: usize = 1_000;
@@ -55,7 +55,7 @@ impl Difference {
             }
             match rows.get(at).map(|row| (row.0[..].cmp(key), &row.1)) {
                 Some((Ordering::Equal, value)) => {
-                    if row::same_value(&stored, key, value) {
+                    if row::is_encoding_of(&stored, key, value) {
                         difference.unchanged += 1;
                     } else {
                         difference.changed.push(at);
@@ -71,7 +71,7 @@ impl Difference {
 
     /// Writes all batches but the last, and returns the last one so that the caller can add the manifest to it.
     pub(super) fn write(&self, db: &Db, tree: &Tree, rows: &[Row]) -> sled::Result<Batch> {
-        let mut batches = Batches::new(db, tree);
+        let mut batches = BatchWriter::new(db, tree);
         for key in &self.removed {
             batches.batch_for(key.len())?.remove(key);
         }
@@ -82,8 +82,8 @@ impl Difference {
         Ok(batches.last)
     }
 
-    pub(super) fn report(&self) -> SaveReport {
-        SaveReport {
+    pub(super) fn report(&self) -> CheckpointWriteStats {
+        CheckpointWriteStats {
             written: self.changed.len(),
             unchanged: self.unchanged,
             removed: self.removed.len(),
@@ -92,7 +92,7 @@ impl Difference {
 }
 
 /// Writes changes to a tree in batches.
-struct Batches<'a> {
+struct BatchWriter<'a> {
     db: &'a Db,
     tree: &'a Tree,
     last: Batch,
@@ -102,7 +102,7 @@ struct Batches<'a> {
     is_first: bool,
 }
 
-impl<'a> Batches<'a> {
+impl<'a> BatchWriter<'a> {
     fn new(db: &'a Db, tree: &'a Tree) -> Self {
         Self {
             db,

@@ -106,7 +106,7 @@ pub struct Checkpoint {
 
 /// The numbers of rows that [`CheckpointStore::save`] wrote, left unchanged and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SaveReport {
+pub struct CheckpointWriteStats {
     /// Rows that were missing from, or different in, the checkpoint that was overwritten.
     pub written: usize,
     /// Rows that were unchanged.
@@ -193,17 +193,17 @@ pub struct CheckpointStore {
     damaged: Mutex<BTreeSet<IVec>>,
     /// The newest checkpoint that was loaded or saved for each partition. [`Self::verify`] reports damage if the disk
     /// has only an older one.
-    newest: Mutex<BTreeMap<PartitionId, Recency>>,
+    newest: Mutex<BTreeMap<PartitionId, CheckpointVersion>>,
 }
 
 /// Orders a partition's checkpoints by applied index, then by write order. The newer one compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Recency {
+struct CheckpointVersion {
     applied_index: u64,
     save: u64,
 }
 
-impl Recency {
+impl CheckpointVersion {
     fn from_manifest(manifest: &Manifest) -> Self {
         Self {
             applied_index: manifest.meta.applied_index,
@@ -283,7 +283,7 @@ impl CheckpointStore {
         partition: PartitionId,
         meta: CheckpointMeta,
         rows: &[(Bytes, Bytes)],
-    ) -> Result<SaveReport, CheckpointError> {
+    ) -> Result<CheckpointWriteStats, CheckpointError> {
         let _saving = self
             .save_lock
             .lock()
@@ -292,17 +292,26 @@ impl CheckpointStore {
         levada_descriptors::wait_until_available();
         self.with_db(|db| {
             let trees = open_trees(db, partition)?;
-            let recencies = [self.recency(&trees[0])?, self.recency(&trees[1])?];
-            let saved = || recencies.iter().flatten();
-            if saved().any(|recency| recency.applied_index > meta.applied_index) {
-                return Ok(SaveReport::default());
+            let versions = [
+                self.checkpoint_version(&trees[0])?,
+                self.checkpoint_version(&trees[1])?,
+            ];
+            let saved = || versions.iter().flatten();
+            if saved()
+                .any(|checkpoint_version| checkpoint_version.applied_index > meta.applied_index)
+            {
+                return Ok(CheckpointWriteStats::default());
             }
-            let older = &trees[usize::from(recencies[1] < recencies[0])];
+            let older = &trees[usize::from(versions[1] < versions[0])];
             let difference = Difference::between(older, &rows)?;
             let mut crc = RowsCrc::default();
             rows.iter().for_each(|(key, value)| crc.add(key, value));
             let manifest = Manifest {
-                save: saved().map(|recency| recency.save).max().unwrap_or(0) + 1,
+                save: saved()
+                    .map(|checkpoint_version| checkpoint_version.save)
+                    .max()
+                    .unwrap_or(0)
+                    + 1,
                 meta,
                 count: rows.len() as u64,
                 rows_crc: crc.value(),
@@ -313,7 +322,7 @@ impl CheckpointStore {
             self.flush(db)?;
             self.damaged().remove(&older.name());
             self.newest()
-                .insert(partition, Recency::from_manifest(&manifest));
+                .insert(partition, CheckpointVersion::from_manifest(&manifest));
             Ok(difference.report())
         })
     }
@@ -345,7 +354,9 @@ impl CheckpointStore {
                 Err(reason) => reasons.push(reason),
             }
         }
-        intact.sort_by_key(|(manifest, _)| std::cmp::Reverse(Recency::from_manifest(manifest)));
+        intact.sort_by_key(|(manifest, _)| {
+            std::cmp::Reverse(CheckpointVersion::from_manifest(manifest))
+        });
         for (manifest, tree) in intact {
             let read = self.with_db(|_| read_rows(&tree, &manifest))?;
             let restored = |rows| {
@@ -355,7 +366,7 @@ impl CheckpointStore {
             match read.and_then(restored) {
                 Ok(rows) => {
                     self.newest()
-                        .insert(partition, Recency::from_manifest(&manifest));
+                        .insert(partition, CheckpointVersion::from_manifest(&manifest));
                     let generation = match reasons.is_empty() {
                         true => Generation::Newest,
                         false => Generation::Previous {
@@ -444,18 +455,18 @@ impl CheckpointStore {
         self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn newest(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Recency>> {
+    fn newest(&self) -> MutexGuard<'_, BTreeMap<PartitionId, CheckpointVersion>> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The version of the checkpoint in `tree`. `None` if it is missing or damaged, so that it is overwritten first.
-    fn recency(&self, tree: &Tree) -> sled::Result<Option<Recency>> {
+    fn checkpoint_version(&self, tree: &Tree) -> sled::Result<Option<CheckpointVersion>> {
         if self.damaged().contains(&tree.name()) {
             return Ok(None);
         }
         let manifest = tree.get(MANIFEST_KEY)?;
         let manifest = manifest.and_then(|bytes| Manifest::decode(&bytes).ok());
-        Ok(manifest.as_ref().map(Recency::from_manifest))
+        Ok(manifest.as_ref().map(CheckpointVersion::from_manifest))
     }
 
     /// Flushes sled and then syncs its files, because sled's own flush does not make everything durable.

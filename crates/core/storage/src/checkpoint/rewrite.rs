@@ -18,27 +18,27 @@ use crate::Space;
 use crate::disk::{remove_dir, sync_dir};
 
 /// Sizes of sled's blob files and of its main file below which rewriting the database is not worthwhile.
-const BLOB_BYTES_MIN: u64 = 4 << 20;
-const FILE_BYTES_MIN: u64 = 64 << 20;
+const REWRITE_BLOB_BYTES_MIN: u64 = 4 << 20;
+const REWRITE_FILE_BYTES_MIN: u64 = 64 << 20;
 /// Minimum size of a database that is rewritten while it is in use.
 const ONLINE_REWRITE_BYTES_MIN: u64 = 32 << 20;
 /// The main file is normally up to this many times as large as its rows.
 const SPACE_AMPLIFICATION_MAX: u64 = 8;
 /// Maximum size of the rows that a rewrite copies. Copying runs at a few tens of MiB per second, and must not delay
 /// startup for long.
-const COPIED_BYTES_MAX: u64 = 256 << 20;
+const REWRITE_ROW_BYTES_MAX: u64 = 256 << 20;
 
 impl CheckpointStore {
     /// Like [`Self::open`], but first rewrites a database that has a corrupt checkpoint or is mostly unused space. A
     /// failed rewrite is only logged.
     pub fn open_and_reclaim(dir: &Path) -> Result<Self, CheckpointError> {
         let (store, copy) = (Self::open(dir)?, scratch_dir(dir));
-        let copied = remove_dir(&copy).and_then(|()| store.copy_if_needed(&copy));
+        let copied = remove_dir(&copy).and_then(|()| store.copy_db_if_needed(&copy));
         if matches!(copied, Ok(false)) {
             return Ok(store);
         }
         drop(store);
-        let replaced = copied.and_then(|_| exchange(dir, &copy));
+        let replaced = copied.and_then(|_| swap_databases(dir, &copy));
         if let Err(error) = replaced.and(remove_dir(&copy)) {
             tracing::warn!(%error, "failed to rewrite the checkpoints");
         }
@@ -58,18 +58,18 @@ impl CheckpointStore {
         levada_descriptors::check_available()?;
         let parent = self.path.join("..");
         let is_mount_point = fs::metadata(parent)?.dev() != fs::metadata(&self.path)?.dev();
-        if is_mount_point || !self.is_wasteful(ONLINE_REWRITE_BYTES_MIN)? {
+        if is_mount_point || !self.is_worth_rewriting(ONLINE_REWRITE_BYTES_MIN)? {
             return Ok(());
         }
         tracing::info!("reclaiming the unused space of the checkpoints");
         let (copy, newest) = (scratch_dir(&self.path), self.newest().clone());
         remove_dir(&copy)?;
-        let copied = self.copy_except(&BTreeSet::new(), &copy);
-        let replaced = copied.and_then(|()| self.switch_to(&copy, newest));
+        let copied = self.copy_db_except(&BTreeSet::new(), &copy);
+        let replaced = copied.and_then(|()| self.switch_database(&copy, newest));
         replaced.and(remove_dir(&copy))
     }
 
-    fn copy_if_needed(&self, to: &Path) -> io::Result<bool> {
+    fn copy_db_if_needed(&self, to: &Path) -> io::Result<bool> {
         let corrupt = self
             .with_db(discardable_corrupt_trees)
             .map_err(io::Error::other)?;
@@ -78,40 +78,40 @@ impl CheckpointStore {
                 count = corrupt.len(),
                 "discarding corrupt checkpoints; each affected partition has another checkpoint. Check the disk"
             );
-        } else if self.is_wasteful(0)? {
+        } else if self.is_worth_rewriting(0)? {
             tracing::info!("reclaiming the unused space of the checkpoints");
         } else {
             return Ok(false);
         }
-        self.copy_except(&corrupt, to).map(|()| true)
+        self.copy_db_except(&corrupt, to).map(|()| true)
     }
 
-    fn is_wasteful(&self, bytes_min: u64) -> io::Result<bool> {
+    fn is_worth_rewriting(&self, bytes_min: u64) -> io::Result<bool> {
         // Ignore blob files that disappear, because sled removes them in the background.
         let blobs =
             fs::read_dir(self.path.join("blobs"))?.filter_map(|entry| entry.ok()?.metadata().ok());
         let blob_bytes = blobs
             .map(|blob| blob.len())
             .sum::<u64>()
-            .saturating_sub(BLOB_BYTES_MIN);
+            .saturating_sub(REWRITE_BLOB_BYTES_MIN);
         let file_bytes = fs::metadata(self.path.join("db"))?
             .len()
-            .saturating_sub(FILE_BYTES_MIN);
+            .saturating_sub(REWRITE_FILE_BYTES_MIN);
         let free_bytes = Space::for_path(&self.path)?
             .free_bytes
-            .saturating_sub(FILE_BYTES_MIN);
+            .saturating_sub(REWRITE_FILE_BYTES_MIN);
         let limit = (blob_bytes * 2 / 3)
             .max(file_bytes / SPACE_AMPLIFICATION_MAX)
             .min(free_bytes / SPACE_AMPLIFICATION_MAX)
-            .min(COPIED_BYTES_MAX);
+            .min(REWRITE_ROW_BYTES_MAX);
         if limit == 0 || blob_bytes + file_bytes < bytes_min {
             return Ok(false);
         }
-        self.with_db(|db| is_row_size_below(db, limit))
+        self.with_db(|db| is_total_row_size_below(db, limit))
             .map_err(io::Error::other)
     }
 
-    fn copy_except(&self, trees: &BTreeSet<IVec>, to: &Path) -> io::Result<()> {
+    fn copy_db_except(&self, trees: &BTreeSet<IVec>, to: &Path) -> io::Result<()> {
         fs::create_dir(to)?;
         fs::set_permissions(to, fs::metadata(&self.path)?.permissions())?;
         let copy = Self::open(to).map_err(io::Error::other)?;
@@ -133,14 +133,14 @@ pub(crate) fn scratch_dir(dir: &Path) -> PathBuf {
 }
 
 /// Swaps two closed databases atomically, so that a crash leaves one complete database at `dir`.
-pub(super) fn exchange(dir: &Path, copy: &Path) -> io::Result<()> {
+pub(super) fn swap_databases(dir: &Path, copy: &Path) -> io::Result<()> {
     wait_until_closed(dir)?;
     wait_until_closed(copy)?;
     renameat_with(CWD, dir, CWD, copy, RenameFlags::EXCHANGE)?;
     sync_dir(&dir.join(".."))
 }
 
-fn is_row_size_below(db: &Db, limit: u64) -> sled::Result<bool> {
+fn is_total_row_size_below(db: &Db, limit: u64) -> sled::Result<bool> {
     let mut bytes = 0;
     for name in db.tree_names() {
         for row in cache::scan(&db.open_tree(name)?, &[]) {

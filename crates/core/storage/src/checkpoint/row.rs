@@ -108,7 +108,7 @@ pub(super) fn encode_value(key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 /// Whether `stored` is the encoding of this key and value.
-pub(super) fn same_value(stored: &[u8], key: &[u8], value: &[u8]) -> bool {
+pub(super) fn is_encoding_of(stored: &[u8], key: &[u8], value: &[u8]) -> bool {
     stored
         .split_first_chunk::<CRC_LEN>()
         .is_some_and(|(crc, old)| old == value && u32::from_le_bytes(*crc) == row_crc(key, value))
@@ -166,7 +166,7 @@ mod tests {
         assert!(decode(&encode_key(b"kez"), &value).is_err());
         assert!(decode(b"\x02key", &value).is_err());
         assert!(decode(&encode_key(b"key"), &value[..3]).is_err());
-        assert!(same_value(&value, b"key", b"value"));
-        assert!(!same_value(&value, b"key", b"walue"));
+        assert!(is_encoding_of(&value, b"key", b"value"));
+        assert!(!is_encoding_of(&value, b"key", b"walue"));
     }
 }

@@ -23,7 +23,10 @@ pub(super) fn discardable_corrupt_trees(db: &Db) -> sled::Result<BTreeSet<IVec>>
             corrupt.insert(name);
         }
     }
-    for other in corrupt.iter().filter_map(|name| other_generation(name)) {
+    for other in corrupt
+        .iter()
+        .filter_map(|name| other_generation_tree(name))
+    {
         if corrupt.contains(&other) || !db.open_tree(other)?.contains_key(MANIFEST_KEY)? {
             return Ok(BTreeSet::new());
         }
@@ -47,7 +50,7 @@ fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
 
 /// Given the tree name of one of a partition's two checkpoints, returns that of the other. Returns `None` for sled's
 /// default tree, which is always empty.
-fn other_generation(name: &[u8]) -> Option<IVec> {
+fn other_generation_tree(name: &[u8]) -> Option<IVec> {
     let (generation, partition @ [TREE_PREFIX, ..]) = name.split_last()? else {
         return None;
     };

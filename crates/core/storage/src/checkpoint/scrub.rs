@@ -15,10 +15,12 @@ use levada_types::PartitionId;
 use sled::Db;
 
 use super::difference::Row;
-use super::rewrite::{exchange, scratch_dir};
+use super::rewrite::{scratch_dir, swap_databases};
 use super::row::{MANIFEST_KEY, Manifest};
 use super::sync::if_exists;
-use super::{CheckpointMeta, CheckpointStore, GENERATIONS, Recency, tree_name, visit_rows};
+use super::{
+    CheckpointMeta, CheckpointStore, CheckpointVersion, GENERATIONS, tree_name, visit_rows,
+};
 use crate::Space;
 use crate::disk::{Disk as _, RealDisk, remove_dir};
 use crate::fatal::panic_text;
@@ -43,11 +45,15 @@ impl CheckpointStore {
         throttle: &Throttle<'_>,
     ) -> io::Result<Option<String>> {
         self.with_scratch_dir(reserve_bytes, |copy| {
-            let uncache = |path: &Path| RealDisk.open(path, false).map(|file| file.uncache());
+            let drop_page_cache = |path: &Path| {
+                RealDisk
+                    .open(path, false)
+                    .map(|file| file.drop_page_cache())
+            };
             let files = self.files_to_copy()?;
             fs::create_dir(copy.join("blobs"))?;
             for name in &files {
-                if_exists(uncache(&self.path.join(name)))?;
+                if_exists(drop_page_cache(&self.path.join(name)))?;
                 update_copy(&self.path.join(name), &copy.join(name), throttle)?;
             }
             // Copy again with checkpoint writes blocked, for a consistent result. This is brief, because the
@@ -63,7 +69,7 @@ impl CheckpointStore {
                 self.newest().clone()
             };
             for name in &files {
-                if_exists(uncache(&self.path.join(name)))?;
+                if_exists(drop_page_cache(&self.path.join(name)))?;
             }
             find_damage(copy, &expected, throttle)
         })
@@ -87,10 +93,10 @@ impl CheckpointStore {
             let new = Self::open(scratch).map_err(io::Error::other)?;
             let new = new.with_cipher(self.cipher.clone());
             let stored = self.newest().clone();
-            for (partition, recency) in stored {
+            for (partition, checkpoint_version) in stored {
                 let (meta, rows) = capture(partition)?;
                 // An older checkpoint would leave a gap, because the Raft log may be purged up to the stored one.
-                if meta.applied_index < recency.applied_index {
+                if meta.applied_index < checkpoint_version.applied_index {
                     let reason = format!("{partition} is installing a snapshot");
                     return Err(io::Error::other(reason));
                 }
@@ -101,18 +107,18 @@ impl CheckpointStore {
             }
             let newest = new.newest().clone();
             drop(new);
-            self.switch_to(scratch, newest)
+            self.switch_database(scratch, newest)
         })
     }
 
-    pub(super) fn switch_to(
+    pub(super) fn switch_database(
         &self,
         scratch: &Path,
-        newest: BTreeMap<PartitionId, Recency>,
+        newest: BTreeMap<PartitionId, CheckpointVersion>,
     ) -> io::Result<()> {
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         super::close(db.take());
-        let exchanged = exchange(&self.path, scratch);
+        let exchanged = swap_databases(&self.path, scratch);
         if exchanged.is_ok() {
             *self.newest() = newest;
             self.damaged().clear();
@@ -201,7 +207,7 @@ fn update_copy(from: &Path, to: &Path, throttle: &Throttle<'_>) -> io::Result<()
 
 fn find_damage(
     copy: &Path,
-    expected: &BTreeMap<PartitionId, Recency>,
+    expected: &BTreeMap<PartitionId, CheckpointVersion>,
     throttle: &Throttle<'_>,
 ) -> io::Result<Option<String>> {
     let config = sled::Config::new()
@@ -227,7 +233,7 @@ fn find_damage(
 
 fn check_generations(
     db: &Db,
-    expected: &BTreeMap<PartitionId, Recency>,
+    expected: &BTreeMap<PartitionId, CheckpointVersion>,
     throttle: &Throttle<'_>,
 ) -> sled::Result<Result<(), String>> {
     let mut unthrottled_bytes = 0;
@@ -250,7 +256,9 @@ fn check_generations(
                 Err(reason) => Err(reason),
             };
             match checked {
-                Ok(manifest) => newest = newest.max(Some(Recency::from_manifest(&manifest))),
+                Ok(manifest) => {
+                    newest = newest.max(Some(CheckpointVersion::from_manifest(&manifest)))
+                }
                 Err(reason) => return Ok(Err(format!("{partition}: {reason}"))),
             }
         }

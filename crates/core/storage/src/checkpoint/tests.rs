@@ -41,7 +41,7 @@ fn saved_checkpoint_loads_after_reopening() {
 fn saving_a_checkpoint_writes_only_changed_rows() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
-    let report = |written, unchanged, removed| SaveReport {
+    let report = |written, unchanged, removed| CheckpointWriteStats {
         written,
         unchanged,
         removed,
@@ -247,9 +247,12 @@ fn interrupted_multi_batch_write_leaves_previous_checkpoint_intact() {
         let trees = open_trees(db, P)?;
         let difference = Difference::between(&trees[0], &rows_of_third)?;
         difference.write(db, &trees[0], &rows_of_third)?;
-        Ok((store.recency(&trees[0])?, store.recency(&trees[1])?))
+        Ok((
+            store.checkpoint_version(&trees[0])?,
+            store.checkpoint_version(&trees[1])?,
+        ))
     });
-    let second = Recency {
+    let second = CheckpointVersion {
         applied_index: 2,
         save: 2,
     };
@@ -295,7 +298,7 @@ fn saving_an_older_checkpoint_after_a_newer_one_is_ignored() {
     store.save(P, meta(40), &rows(0..9, 1)).unwrap();
     store.save(P, meta(101), &rows(0..9, 2)).unwrap();
     let report = store.save(P, meta(51), &rows(0..9, 3)).unwrap();
-    assert_eq!(report, SaveReport::default());
+    assert_eq!(report, CheckpointWriteStats::default());
     let loaded = store.load_for_log(P, 102).unwrap().unwrap();
     assert_eq!((loaded.meta, loaded.rows), (meta(101), rows(0..9, 2)));
     // The ignored checkpoint has not overwritten the older of the two stored checkpoints either.

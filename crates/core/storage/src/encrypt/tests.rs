@@ -38,7 +38,7 @@ fn log_options(cipher: Option<&Arc<Cipher>>) -> LogOptions {
 }
 
 /// Writes test data to each store.
-fn fill(dir: &DataDir) {
+fn write_test_data(dir: &DataDir) {
     let cipher = dir.cipher();
     let log = LogStore::open(&dir.log_path(), log_options(cipher)).unwrap();
     log.purge_through(P, 6);
@@ -76,8 +76,8 @@ fn fill(dir: &DataDir) {
         .unwrap();
 }
 
-/// Asserts that the stores contain the data from `fill`.
-fn check(dir: &DataDir) {
+/// Asserts that the stores contain the data from `write_test_data`.
+fn assert_test_data(dir: &DataDir) {
     let cipher = dir.cipher();
     let log = LogStore::open(&dir.log_path(), log_options(cipher)).unwrap();
     assert_eq!((log.bounds(P), log.floor(P)), (Some((7, 8)), 7));
@@ -121,8 +121,8 @@ fn new_directory_never_contains_plaintext() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();
-    fill(&data);
-    check(&data);
+    write_test_data(&data);
+    assert_test_data(&data);
     assert!(!contains_bytes(dir.path(), SECRET) && !contains_bytes(dir.path(), b"a name"));
 }
 
@@ -131,7 +131,7 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(None).unwrap();
-    fill(&data);
+    write_test_data(&data);
     assert!(contains_bytes(dir.path(), SECRET));
     // Interrupted while the copies are written: the originals remain valid.
     let stores = DataDir::store_dirs(dir.path());
@@ -148,9 +148,9 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     drop(data);
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(None).unwrap();
-    check(&data);
+    assert_test_data(&data);
     data.unlock(Some(&keys(1, None))).unwrap();
-    check(&data);
+    assert_test_data(&data);
     assert!(!contains_bytes(dir.path(), SECRET) && !contains_bytes(dir.path(), b"a name"));
     // Interrupted while the copies are installed: the next start installs the rest.
     std::fs::create_dir(dir.path().join(WORK_DIR)).unwrap();
@@ -158,7 +158,7 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     drop(data);
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();
-    check(&data);
+    assert_test_data(&data);
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn master_key_rotation_rewraps_the_data_key() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();
-    fill(&data);
+    write_test_data(&data);
     let expect_error = |data: &mut DataDir, keys: Option<&MasterKeys>| match data.unlock(keys) {
         Err(DataDirError::Locked { source, .. }) => source,
         other => panic!("{other:?}"),
@@ -187,5 +187,5 @@ fn master_key_rotation_rewraps_the_data_key() {
         MasterKeyError::WrongKey { .. }
     ));
     data.unlock(Some(&keys(2, None))).unwrap();
-    check(&data);
+    assert_test_data(&data);
 }

@@ -130,7 +130,7 @@ fn create_populated_dir(path: &Path) -> NodeId {
         std::fs::write(path.join(subdir).join("file"), subdir).unwrap();
     }
     std::fs::create_dir_all(path.join("lost+found")).unwrap();
-    for file in KEY_FILES {
+    for file in CREDENTIAL_FILES {
         std::fs::write(path.join(file), "a key").unwrap();
     }
     std::fs::write(path.join("notes"), "an operator's").unwrap();
@@ -152,7 +152,7 @@ fn assert_quarantined(path: &Path, old_id: NodeId, aside: &Path) {
     assert!(aside.join("notes").exists());
     assert!(path.join(TLS_DIR).join("file").exists(), "certificate lost");
     assert!(path.join("lost+found").exists());
-    assert!(KEY_FILES.iter().all(|file| path.join(file).exists()));
+    assert!(CREDENTIAL_FILES.iter().all(|file| path.join(file).exists()));
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub(super) struct Appender {
     file: Arc<dyn DiskFile>,
     /// The same file opened for direct I/O, if the file system supports it.
     direct: Option<Arc<dyn DiskFile>>,
-    pages: Pages,
+    pages: AlignedBuffer,
     /// The end offset of the last write. `pages` starts with the partial page that ends there.
     end: Option<u64>,
     /// A lower bound of the file's size.
@@ -43,7 +43,7 @@ impl Appender {
         Self {
             file,
             direct: disk.open_direct(path).ok(),
-            pages: Pages::default(),
+            pages: AlignedBuffer::default(),
             end: None,
             size: 0,
             unwritten: None,
@@ -138,13 +138,13 @@ impl Appender {
 
 /// A page-aligned buffer.
 #[derive(Default)]
-struct Pages {
+struct AlignedBuffer {
     memory: Vec<u8>,
     /// The offset of the first page in `memory`.
     start: usize,
 }
 
-impl Pages {
+impl AlignedBuffer {
     /// Returns a buffer of `len` bytes. The first page retains its contents when the buffer grows.
     fn with_len(&mut self, len: usize) -> &mut [u8] {
         if self.memory.len() < self.start + len {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
-use super::tests::{P0, entry, options, wait, waiter};
+use super::tests::{P0, completion_channel, entry, options, wait};
 use super::*;
 use crate::fault::{Fault, FaultDisk, flip_bit, seeds};
 
@@ -76,7 +76,7 @@ impl Driver {
         })
     }
 
-    fn step(&mut self, log: &LogStore, dead: &Arc<AtomicBool>) {
+    fn submit_random_operation(&mut self, log: &LogStore, dead: &Arc<AtomicBool>) {
         let p = self.random_below(u64::from(PARTITIONS)) as u32;
         let partition = PartitionId(p);
         let at = p as usize;
@@ -217,11 +217,11 @@ fn run_power_cut_cycles(seed: u64) {
         disk.arm(Fault::PowerCut, after);
         let mut steps = 0;
         while !dead.load(Ordering::SeqCst) && steps < 150 {
-            driver.step(&log, &dead);
+            driver.submit_random_operation(&log, &dead);
             steps += 1;
             if driver.random_below(4) == 0 {
                 // Waits for all earlier operations.
-                let (done, rx) = waiter();
+                let (done, rx) = completion_channel();
                 log.truncate_after(P0, u64::MAX, done);
                 let _result = rx.recv().unwrap();
             }

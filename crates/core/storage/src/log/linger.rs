@@ -26,7 +26,7 @@ const LINGER_BATCH_BYTES_MAX: usize = 512 * 1024;
 /// The maximum linger time, however slow the disk is, because votes and heartbeats may be queued behind it.
 const LINGER_MAX: Duration = Duration::from_millis(20);
 /// A partition's write timing is discarded after it has been idle for this multiple of the average sync latency.
-const EVICT_AFTER_SYNCS: u32 = 8;
+const PATTERN_IDLE_SYNCS_MAX: u32 = 8;
 
 /// A shared flag that says whether a log's disk is currently slow. Clones do not keep the log open.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +48,7 @@ impl SlowDiskFlag {
 struct WritePattern {
     completed_at: Instant,
     /// Moving average of the time from a completed write to the partition's next operation.
-    pause: Duration,
+    write_gap: Duration,
 }
 
 /// Tracks sync latency and the write patterns of partitions, and derives the linger time.
@@ -90,26 +90,26 @@ impl Linger {
         if sync < SLOW_SYNC_THRESHOLD {
             return self.patterns.clear();
         }
-        let pause_max = 2 * sync;
+        let write_gap_max = 2 * sync;
         for (partition, queued_at) in queued {
             let pattern = self.patterns.entry(partition).or_insert(WritePattern {
                 completed_at: now,
-                pause: pause_max,
+                write_gap: write_gap_max,
             });
             // Measure the time since the partition's last write only for its first operation in the batch.
             if pattern.completed_at < now {
-                let pause = queued_at.saturating_duration_since(pattern.completed_at);
-                pattern.pause = (3 * pattern.pause + pause.min(pause_max)) / 4;
+                let write_gap = queued_at.saturating_duration_since(pattern.completed_at);
+                pattern.write_gap = (3 * pattern.write_gap + write_gap.min(write_gap_max)) / 4;
                 pattern.completed_at = now;
                 // Wait only for a partition that usually writes again well within one sync. A longer wait would delay
                 // the other partitions by as much as it saves this one.
-                if pattern.pause < (sync * 4 / 5).min(LINGER_MAX) {
+                if pattern.write_gap < (sync * 4 / 5).min(LINGER_MAX) {
                     self.expected.insert(partition);
                 }
             }
         }
         self.patterns
-            .retain(|_, pattern| now - pattern.completed_at < EVICT_AFTER_SYNCS * sync);
+            .retain(|_, pattern| now - pattern.completed_at < PATTERN_IDLE_SYNCS_MAX * sync);
         self.until = Some(now + sync.min(LINGER_MAX));
     }
 
@@ -148,15 +148,18 @@ mod tests {
 
     /// Simulates partitions that each write again after their pause, on a disk whose syncs take `sync`. Returns the end
     /// time, and the mean latency of each partition's last entry.
-    fn run(
+    fn simulate_writes(
         linger: &mut Linger,
         sync: Duration,
-        pauses: &[Duration],
+        write_gaps: &[Duration],
         mut now: Instant,
     ) -> (Instant, Duration) {
         // The partitions start out of phase.
-        let mut due: Vec<_> = (0..).zip(pauses).map(|(n, _)| now + n * sync / 2).collect();
-        let mut waited = vec![Duration::ZERO; pauses.len()];
+        let mut due: Vec<_> = (0..)
+            .zip(write_gaps)
+            .map(|(n, _)| now + n * sync / 2)
+            .collect();
+        let mut waited = vec![Duration::ZERO; write_gaps.len()];
         for _ in 0..ITERATIONS {
             let mut queue: Vec<_> = (0..).map(PartitionId).zip(due.iter().copied()).collect();
             queue.sort_by_key(|(_, at)| *at);
@@ -173,7 +176,7 @@ mod tests {
             now += linger.wait(0, now).unwrap_or_default() + sync;
             for (partition, at) in &batch {
                 let n = partition.0 as usize;
-                (waited[n], due[n]) = (now - *at, now + pauses[n]);
+                (waited[n], due[n]) = (now - *at, now + write_gaps[n]);
             }
             linger.record_batch(batch, 0, sync, now);
         }
@@ -181,9 +184,9 @@ mod tests {
     }
 
     /// Returns a `Linger` that is waiting for partitions 0 and 1 to write again, and the simulated current time.
-    fn expecting_two(now: Instant) -> (Linger, Instant) {
+    fn awaiting_two_partitions(now: Instant) -> (Linger, Instant) {
         let mut linger = Linger::default();
-        let (now, _) = run(&mut linger, SYNC_LATENCY, &[MS; 2], now);
+        let (now, _) = simulate_writes(&mut linger, SYNC_LATENCY, &[MS; 2], now);
         assert_eq!(linger.expected.len(), 2);
         (linger, now)
     }
@@ -192,7 +195,7 @@ mod tests {
     fn busy_partitions_wait_for_only_one_sync() {
         for count in [1, 2, 3, 8] {
             for sync in [3 * MS, SYNC_LATENCY, 100 * MS] {
-                let (_, waited) = run(
+                let (_, waited) = simulate_writes(
                     &mut Linger::default(),
                     sync,
                     &vec![MS; count],
@@ -205,21 +208,21 @@ mod tests {
 
     #[test]
     fn no_linger_on_fast_disk_or_after_long_pauses() {
-        for (sync, pause) in [
+        for (sync, write_gap) in [
             (MS, MS / 10),
             (SYNC_LATENCY, SYNC_LATENCY),
             (100 * MS, LINGER_MAX),
         ] {
             let mut linger = Linger::default();
-            let (now, _) = run(&mut linger, sync, &[pause; 3], Instant::now());
-            assert_eq!(linger.wait(0, now), None, "{sync:?}, {pause:?}");
+            let (now, _) = simulate_writes(&mut linger, sync, &[write_gap; 3], Instant::now());
+            assert_eq!(linger.wait(0, now), None, "{sync:?}, {write_gap:?}");
             assert_eq!(linger.slow_disk.is_slow(), sync > MS);
         }
     }
 
     #[test]
     fn linger_ends_on_last_arrival_large_batch_or_timeout() {
-        let (mut linger, now) = expecting_two(Instant::now());
+        let (mut linger, now) = awaiting_two_partitions(Instant::now());
         let left = linger.wait(LINGER_BATCH_BYTES_MAX, now).unwrap();
         assert!(SYNC_LATENCY - left < MS / 100, "{left:?}");
         assert_eq!(linger.wait(LINGER_BATCH_BYTES_MAX + 1, now), None);
@@ -228,14 +231,14 @@ mod tests {
         assert_eq!(linger.wait(0, now + MS), Some(left - MS));
         linger.record_arrival(PartitionId(0));
         assert_eq!(linger.wait(0, now), None);
-        let (now, _) = run(&mut linger, 100 * MS, &[MS; 2], now);
+        let (now, _) = simulate_writes(&mut linger, 100 * MS, &[MS; 2], now);
         assert_eq!(linger.wait(0, now), Some(LINGER_MAX));
     }
 
     #[test]
     fn idle_partition_is_no_longer_awaited_after_one_batch() {
-        let (mut linger, mut now) = expecting_two(Instant::now());
-        for _ in 0..EVICT_AFTER_SYNCS {
+        let (mut linger, mut now) = awaiting_two_partitions(Instant::now());
+        for _ in 0..PATTERN_IDLE_SYNCS_MAX {
             linger.record_batch(
                 [(PartitionId(0), now + MS)],
                 0,
@@ -252,7 +255,7 @@ mod tests {
     #[test]
     fn single_stall_or_large_batches_do_not_mark_disk_slow() {
         let mut linger = Linger::default();
-        let (now, _) = run(&mut linger, MS, &[MS], Instant::now());
+        let (now, _) = simulate_writes(&mut linger, MS, &[MS], Instant::now());
         linger.record_batch([], 0, 5_000 * MS, now);
         (0..ITERATIONS)
             .for_each(|_| linger.record_batch([], SMALL_BATCH_BYTES_MAX + 1, SYNC_LATENCY, now));

@@ -17,7 +17,7 @@ use crate::disk::Disk;
 
 /// Minimum size of an entry whose location is tracked. Linking to smaller entries would need too many disk reads per
 /// block.
-const ENTRY_BYTES_MIN: usize = 8 << 10;
+const TRACKED_ENTRY_BYTES_MIN: usize = 8 << 10;
 /// The share of a file, in percent, that payloads must fill for the file to be worth retaining.
 const PAYLOAD_PERCENT_MIN: u64 = 75;
 
@@ -32,7 +32,7 @@ pub(super) struct LogFiles {
     /// The number of log files in use, excluding spare files.
     pub(super) count: AtomicU64,
     /// Serializes hard-linking a file with recycling it, so that a linked file is never overwritten.
-    names: Arc<Mutex<()>>,
+    link_lock: Arc<Mutex<()>>,
     last_write: Mutex<Option<(Arc<LogFile>, Range<u64>)>>,
 }
 
@@ -42,7 +42,7 @@ impl LogFiles {
             file_bytes,
             spares,
             count: AtomicU64::new(0),
-            names: Arc::default(),
+            link_lock: Arc::default(),
             last_write: Mutex::default(),
         }
     }
@@ -53,7 +53,7 @@ impl LogFiles {
             id: rand::random(),
             target_bytes: self.file_bytes,
             path: path.to_owned(),
-            names: self.names.clone(),
+            link_lock: self.link_lock.clone(),
             payload_bytes: AtomicU64::new(0),
         })
     }
@@ -75,15 +75,15 @@ impl LogFiles {
 
     /// Counts a new log file, and renames a spare file to its path if there is one.
     pub(super) fn add(&self, path: &Path) {
-        self.spares.pop_to(path);
+        self.spares.rename_spare_to(path);
         self.count.fetch_add(1, Relaxed);
     }
 
     /// Removes a purged file. It becomes a spare unless blocks refer to it.
     pub(super) fn remove(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
-        let _names = lock(&self.names);
+        let _guard = lock(&self.link_lock);
         self.count.fetch_sub(1, Relaxed);
-        if !is_linked(path)? && self.spares.push(path) {
+        if !has_hard_link(path)? && self.spares.push(path) {
             return Ok(());
         }
         disk.delete(path)
@@ -91,7 +91,7 @@ impl LogFiles {
 }
 
 /// Whether the file has hard links from both the log and the block store.
-pub(crate) fn is_linked(path: &Path) -> io::Result<bool> {
+pub(crate) fn has_hard_link(path: &Path) -> io::Result<bool> {
     Ok(std::fs::metadata(path)?.nlink() > 1)
 }
 
@@ -102,22 +102,22 @@ pub(crate) struct LogFile {
     /// The size at which the log moves on to the next file.
     pub(crate) target_bytes: u64,
     path: PathBuf,
-    names: Arc<Mutex<()>>,
+    link_lock: Arc<Mutex<()>>,
     /// Total size of the record payloads in this file that blocks can refer to (those with an [`Origin`]).
     payload_bytes: AtomicU64,
 }
 
 impl LogFile {
     /// Whether payloads fill most of the file's first `len` bytes.
-    pub(crate) fn is_dense(&self, len: u64) -> bool {
+    pub(crate) fn is_mostly_payloads(&self, len: u64) -> bool {
         self.payload_bytes.load(Relaxed) * 100 >= len * PAYLOAD_PERCENT_MIN
     }
 
     /// Creates a hard link. Fails with `NotFound` if the file has been purged.
     pub(crate) fn link(&self, disk: &dyn Disk, to: &Path) -> io::Result<()> {
-        let _names = lock(&self.names);
+        let _guard = lock(&self.link_lock);
         disk.link(&self.path, to)?;
-        if is_linked(&self.path).unwrap_or(false) {
+        if has_hard_link(&self.path).unwrap_or(false) {
             return Ok(());
         }
         disk.delete(to)?;
@@ -152,7 +152,7 @@ struct EntryState {
 
 impl TrackedEntry {
     pub(super) fn for_large_entry(bytes: &Bytes) -> Option<Arc<Self>> {
-        (bytes.len() >= ENTRY_BYTES_MIN).then(Arc::default)
+        (bytes.len() >= TRACKED_ENTRY_BYTES_MIN).then(Arc::default)
     }
 
     pub(super) fn set_location(&self, location: Location) {

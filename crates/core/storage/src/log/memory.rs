@@ -29,12 +29,12 @@ pub(super) struct PartitionLog {
     /// Whether the disk holds a truncation marker, which the next append must remove.
     has_truncation_mark: bool,
     /// The newest entries, ending at `last`.
-    cache: VecDeque<Cached>,
+    cache: VecDeque<CacheSlot>,
     pub(super) state: BTreeMap<u8, Bytes>,
 }
 
 #[derive(Debug)]
-struct Cached {
+struct CacheSlot {
     bytes: Bytes,
     tracked: Option<Arc<TrackedEntry>>,
     /// Sequence number of the operation that writes the entry.
@@ -69,7 +69,7 @@ impl PartitionLog {
         self.first
     }
 
-    fn cache_first(&self) -> u64 {
+    fn first_cached_index(&self) -> u64 {
         self.last + 1 - self.cache.len() as u64
     }
 }
@@ -99,7 +99,7 @@ pub(super) struct Purged {
     /// The first valid index.
     pub(super) first: u64,
     /// Whether no entry is left.
-    pub(super) empties: bool,
+    pub(super) is_log_empty: bool,
 }
 
 /// Why an append is rejected.
@@ -133,7 +133,7 @@ impl Memory {
         let log = self.get(partition)?;
         let cached = log
             .cache
-            .get(index.checked_sub(log.cache_first())? as usize)?;
+            .get(index.checked_sub(log.first_cached_index())? as usize)?;
         Some(CachedEntry {
             tracked: cached.tracked.clone()?,
             bytes: cached.bytes.clone(),
@@ -200,7 +200,7 @@ impl Memory {
         let overwrites = std::mem::take(&mut log.has_truncation_mark) || overlaps;
         log.last += entries.len() as u64;
         let last = log.last;
-        log.cache.extend(entries.iter().map(|e| Cached {
+        log.cache.extend(entries.iter().map(|e| CacheSlot {
             bytes: e.bytes.clone(),
             tracked: TrackedEntry::for_large_entry(&e.bytes),
             seq,
@@ -240,15 +240,18 @@ impl Memory {
             return None;
         }
         let mut freed = 0;
-        while !log.cache.is_empty() && log.cache_first() <= index {
+        while !log.cache.is_empty() && log.first_cached_index() <= index {
             freed += log.cache.pop_front().map_or(0, |c| memory_cost(&c.bytes));
         }
         log.first = first;
         log.last = log.last.max(index);
-        let empties = log.first > log.last;
-        log.has_truncation_mark |= empties;
+        let is_log_empty = log.first > log.last;
+        log.has_truncation_mark |= is_log_empty;
         self.cache_bytes -= freed;
-        Some(Purged { first, empties })
+        Some(Purged {
+            first,
+            is_log_empty,
+        })
     }
 
     pub(super) fn put_state(&mut self, partition: PartitionId, key: u8, value: Bytes) {
@@ -276,7 +279,7 @@ impl Memory {
             let stale = self
                 .partitions
                 .get(&partition)
-                .is_none_or(|log| log.cache.is_empty() || log.cache_first() > last);
+                .is_none_or(|log| log.cache.is_empty() || log.first_cached_index() > last);
             if seq > self.written_seq || !(over || stale) {
                 break;
             }
@@ -292,7 +295,9 @@ impl Memory {
             return;
         };
         let mut freed = 0;
-        while log.cache_first() <= last && log.cache.front().is_some_and(|c| c.seq <= written) {
+        while log.first_cached_index() <= last
+            && log.cache.front().is_some_and(|c| c.seq <= written)
+        {
             freed += log.cache.pop_front().map_or(0, |c| memory_cost(&c.bytes));
         }
         self.cache_bytes -= freed;
@@ -320,12 +325,12 @@ impl Memory {
         if start >= end {
             return none;
         }
-        let cache_first = log.cache_first();
-        let disk = start..end.min(cache_first).max(start);
+        let first_cached_index = log.first_cached_index();
+        let disk = start..end.min(first_cached_index).max(start);
         let mut cached = Vec::new();
         let mut bytes = 0;
-        for index in start.max(cache_first)..end {
-            let entry = &log.cache[(index - cache_first) as usize];
+        for index in start.max(first_cached_index)..end {
+            let entry = &log.cache[(index - first_cached_index) as usize];
             bytes += entry.bytes.len();
             if bytes > max_bytes && !cached.is_empty() {
                 break;

@@ -63,12 +63,12 @@ const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// State keys from this value up are reserved for the log itself.
 const STATE_KEY_RESERVED_MIN: u8 = 0xF0;
 /// The state key that stores a partition's last valid log index after a truncation.
-const KEY_END: u8 = 0xF0;
+const LAST_INDEX_KEY: u8 = 0xF0;
 /// The state key that stores a partition's first valid log index after a purge.
-const KEY_FLOOR: u8 = 0xF1;
-/// The value of [`KEY_END`] when no truncation is in effect. The key is never deleted, because raft-engine may lose a
+const FIRST_INDEX_KEY: u8 = 0xF1;
+/// The value of [`LAST_INDEX_KEY`] when no truncation is in effect. The key is never deleted, because raft-engine may lose a
 /// deletion when it rewrites old values.
-const NO_END: u64 = u64::MAX;
+const NOT_TRUNCATED: u64 = u64::MAX;
 
 /// A pseudo-partition that holds the node's own state. Older versions treat it as the tombstone of a removed replica,
 /// and preserve it.
@@ -103,7 +103,7 @@ impl StateKey {
     /// In [`NODE_STATE`]: the timelines of this node and its peers, which detect a data directory that has reverted to
     /// an older state.
     pub const TIMELINES: Self = Self(7);
-    /// In [`NODE_STATE`]: the number of batches written; see [`LogStore::count_writes`].
+    /// In [`NODE_STATE`]: the number of batches written; see [`LogStore::enable_write_counter`].
     const WRITES: Self = Self(8);
 
     /// A key of the caller's choice, below `0xF0`.
@@ -179,7 +179,7 @@ pub struct LogStore {
 struct Shared {
     engine: Engine<EngineDisk>,
     files: Arc<LogFiles>,
-    front: Mutex<Front>,
+    front: Mutex<MemoryAndQueue>,
     purge_threshold_bytes: u64,
     /// Makes the next purge ignore `purge_threshold_bytes`.
     must_shrink: AtomicBool,
@@ -194,24 +194,24 @@ struct Shared {
     slow_disk: SlowDiskFlag,
     fatal: FatalHook,
     cipher: Option<Arc<Cipher>>,
-    /// The count of synced write batches. Set only once [`LogStore::count_writes`] is called.
+    /// The count of synced write batches. Set only once [`LogStore::enable_write_counter`] is called.
     writes: OnceLock<Arc<AtomicU64>>,
     /// Set after the fatal hook was called: every later request fails.
     dead: AtomicBool,
 }
 
 /// The cache and the write queue. They share one lock, which keeps them consistent with each other.
-struct Front {
+struct MemoryAndQueue {
     memory: Memory,
     queue: VecDeque<Operation>,
     /// State values from [`LogStore::defer_state`], which are written with the next batch.
-    deferred: Deferred,
+    deferred: DeferredValues,
     queue_bytes: usize,
     next_seq: u64,
     closed: bool,
 }
 
-type Deferred = BTreeMap<(PartitionId, StateKey), Bytes>;
+type DeferredValues = BTreeMap<(PartitionId, StateKey), Bytes>;
 
 /// One operation in the queue.
 struct Operation {
@@ -247,7 +247,7 @@ enum OperationKind {
 }
 
 impl Shared {
-    fn front(&self) -> MutexGuard<'_, Front> {
+    fn front(&self) -> MutexGuard<'_, MemoryAndQueue> {
         // Only a failed allocation can panic while the lock is held.
         self.front.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -350,7 +350,7 @@ impl LogStore {
 
     /// Evicts the entries up to and including `index` from memory, except those that are not on disk yet. They remain
     /// readable.
-    pub fn release_through(&self, partition: PartitionId, index: u64) {
+    pub fn evict_through(&self, partition: PartitionId, index: u64) {
         let memory = &mut self.shared.front().memory;
         memory.evict(partition, index);
         let cache_bytes = &self.shared.stats.cache_bytes;
@@ -376,7 +376,7 @@ impl LogStore {
 
     /// Starts counting synced write batches, and returns the counter. Each batch stores the count, and the counter is
     /// updated before the batch's callbacks run. The count decreases only if the disk loses a synced write.
-    pub fn count_writes(&self) -> Arc<AtomicU64> {
+    pub fn enable_write_counter(&self) -> Arc<AtomicU64> {
         let stored = || {
             let value = self.state(NODE_STATE, StateKey::WRITES);
             let count = value.and_then(|value| open::decode_u64(&value));

@@ -22,8 +22,8 @@ use crate::fatal::panic_text;
 use crate::is_system_error;
 
 use super::{
-    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_RESERVED_MIN, Shared,
-    SlowDiskFlag, files, tail, writer,
+    FIRST_INDEX_KEY, LAST_INDEX_KEY, LogOptions, LogStats, MemoryAndQueue, NOT_TRUNCATED,
+    STATE_KEY_RESERVED_MIN, Shared, SlowDiskFlag, files, tail, writer,
 };
 
 /// Number of recovery threads. A few suffice, because the log is short, and the machine has other work at startup.
@@ -79,7 +79,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     Ok(Shared {
         engine,
         files,
-        front: Mutex::new(Front {
+        front: Mutex::new(MemoryAndQueue {
             memory,
             queue: VecDeque::new(),
             deferred: BTreeMap::new(),
@@ -125,7 +125,8 @@ fn recover_all(
                 format!("the Raft log refers to an invalid partition number {region}"),
             ));
         };
-        let log = recover(&engine, region).map_err(|reason| classify_error(dir, reason))?;
+        let log =
+            recover_partition(&engine, region).map_err(|reason| classify_error(dir, reason))?;
         memory.insert(PartitionId(partition), log);
     }
     Ok((engine, memory))
@@ -150,7 +151,7 @@ fn open_error(dir: &Path, e: raft_engine::Error) -> LogOpenError {
 }
 
 /// Reads one partition's bounds and state, and removes entries that were truncated or purged.
-fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, String> {
+fn recover_partition(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, String> {
     let mut state = BTreeMap::new();
     let mut end = None;
     let mut floor = None;
@@ -158,8 +159,8 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
     engine
         .scan_raw_messages(region, None, None, false, |key, value| {
             match *key {
-                [KEY_END] => end = decode_u64(value).filter(|&end| end != NO_END),
-                [KEY_FLOOR] => floor = decode_u64(value),
+                [LAST_INDEX_KEY] => end = decode_u64(value).filter(|&end| end != NOT_TRUNCATED),
+                [FIRST_INDEX_KEY] => floor = decode_u64(value),
                 [key] if key < STATE_KEY_RESERVED_MIN => {
                     state.insert(key, Bytes::copy_from_slice(value));
                 }
@@ -236,9 +237,11 @@ fn compact(engine: &Engine<EngineDisk>, region: u64, index: u64) -> Result<(), S
     let mut batch = LogBatch::default();
     batch.add_command(region, Command::Compact { index });
     // raft-engine panics when a sync fails.
-    catch_unwind(AssertUnwindSafe(|| engine.write(&mut batch, writer::SYNC)))
-        .map_err(|panic| panic_text(&*panic))?
-        .map_err(|e| e.to_string())?;
+    catch_unwind(AssertUnwindSafe(|| {
+        engine.write(&mut batch, writer::SYNC_EVERY_BATCH)
+    }))
+    .map_err(|panic| panic_text(&*panic))?
+    .map_err(|e| e.to_string())?;
     Ok(())
 }
 

@@ -81,7 +81,7 @@ impl SyncedLength {
         }
         let mut position = synced;
         if let Some((file, path)) = newest {
-            let end = tail::intact_end(&tail::read(disk, &path).map_err(io)?, file as u32);
+            let end = tail::find_valid_end(&tail::read(disk, &path).map_err(io)?, file as u32);
             let (Ok(len) | Err(len)) = end;
             let valid = Position {
                 file,
@@ -92,7 +92,7 @@ impl SyncedLength {
                 let reason = format!("synced data is corrupt or missing at byte {len}");
                 return Err(LogOpenError::Damaged { path, reason });
             }
-            drop_torn_end(disk, &path, valid.len).map_err(io)?;
+            truncate_torn_tail(disk, &path, valid.len).map_err(io)?;
             if len > tail::FILE_HEADER_LEN {
                 position = valid;
             }
@@ -125,13 +125,13 @@ impl SyncedLength {
 
 /// Truncates the file to its valid bytes and syncs it. No entry is lost, because raft-engine still has the sources of
 /// unsynced copies. Without this, raft-engine would accept a torn batch whose footer is intact.
-fn drop_torn_end(disk: &dyn Disk, path: &Path, valid_len: u64) -> io::Result<()> {
+fn truncate_torn_tail(disk: &dyn Disk, path: &Path, valid_len: u64) -> io::Result<()> {
     let file = disk.open(path, true)?;
     if file.size()? > valid_len {
         file.truncate(valid_len)?;
     }
     if valid_len == 0 {
-        file.write_at(&tail::file_header(tail::VERSION_SIGNED), 0)?;
+        file.write_at(&tail::file_header(tail::VERSION_NUMBERED_CRC), 0)?;
     }
     file.sync()
 }

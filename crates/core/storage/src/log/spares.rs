@@ -84,7 +84,7 @@ impl Spares {
     pub(super) fn push(&self, path: &Path) -> bool {
         // Reuse only a file whose checksums include its file number. In any other file, old entries would appear valid
         // after a crash during reuse.
-        let signed = tail::file_header(tail::VERSION_SIGNED);
+        let signed = tail::file_header(tail::VERSION_NUMBERED_CRC);
         let mut header = [0; tail::FILE_HEADER_LEN];
         let read = self.disk.open(path, false);
         if read.and_then(|file| file.read_at(&mut header, 0)).is_err() || *signed != header {
@@ -98,7 +98,7 @@ impl Spares {
     }
 
     /// Renames a spare to `path`, if there is one.
-    pub(super) fn pop_to(&self, path: &Path) {
+    pub(super) fn rename_spare_to(&self, path: &Path) {
         self.pop(|spare| self.disk.rename(spare, path));
     }
 

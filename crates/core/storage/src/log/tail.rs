@@ -26,9 +26,9 @@ const CRC_LEN: usize = 4;
 /// The compression type of every batch, because compression is never enabled.
 const UNCOMPRESSED: u8 = 0;
 /// The raft-engine file format version in which each batch's checksum includes the file number.
-pub(super) const VERSION_SIGNED: u64 = 2;
+pub(super) const VERSION_NUMBERED_CRC: u64 = 2;
 /// The file format version without file numbers in its checksums. raft-engine uses it when it replaces a torn header.
-const VERSION_UNSIGNED: u64 = 1;
+const VERSION_PLAIN_CRC: u64 = 1;
 const ZEROS: [u8; 4_096] = [0; 4_096];
 
 /// Fails if the last file of the log in `dir` is corrupt rather than just torn.
@@ -41,7 +41,7 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
         return Ok(());
     };
     let bytes = read(disk, &path).map_err(io)?;
-    match intact_end(&bytes, number as u32) {
+    match find_valid_end(&bytes, number as u32) {
         Ok(end) => {
             // Warn only if a batch header follows. Otherwise the rest of the file is preallocated or recycled space.
             if Batch::header_at(&bytes, end).is_some() {
@@ -64,7 +64,7 @@ pub fn newest_file(dir: &Path) -> io::Result<Option<(std::path::PathBuf, usize)>
     let Some((number, path)) = files::list_append_files(dir)?.pop_last() else {
         return Ok(None);
     };
-    let (Ok(end) | Err(end)) = intact_end(&std::fs::read(&path)?, number as u32);
+    let (Ok(end) | Err(end)) = find_valid_end(&std::fs::read(&path)?, number as u32);
     Ok(Some((path, end)))
 }
 
@@ -83,11 +83,11 @@ pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
 
 /// Returns the offset of the first byte that is not part of an intact batch: as `Ok` for a torn tail, or as `Err` if an
 /// intact batch follows, which means corruption.
-pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
+pub(super) fn find_valid_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
     let mut at = 0;
-    let is_unsigned = bytes.starts_with(&file_header(VERSION_UNSIGNED));
+    let is_unsigned = bytes.starts_with(&file_header(VERSION_PLAIN_CRC));
     let signature = if is_unsigned { 0 } else { signature };
-    if is_unsigned || bytes.starts_with(&file_header(VERSION_SIGNED)) {
+    if is_unsigned || bytes.starts_with(&file_header(VERSION_NUMBERED_CRC)) {
         at = FILE_HEADER_LEN;
         while let Some(batch) = Batch::at(bytes, at, signature) {
             // Check the entries separately, because a torn write can leave the footer intact.
@@ -97,7 +97,7 @@ pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
             at = batch.end;
         }
     }
-    if batch_follows(bytes, at + 1, signature) {
+    if has_later_valid_batch(bytes, at + 1, signature) {
         Err(at)
     } else {
         Ok(at)
@@ -105,7 +105,7 @@ pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
 }
 
 /// Whether an intact batch starts at or after `at`.
-fn batch_follows(bytes: &[u8], mut at: usize, signature: u32) -> bool {
+fn has_later_valid_batch(bytes: &[u8], mut at: usize, signature: u32) -> bool {
     while at < bytes.len() {
         // Skip zeros quickly: after a crash, most of a preallocated file consists of them.
         if bytes[at..].starts_with(&ZEROS) {
@@ -204,7 +204,7 @@ mod tests {
     fn truncation_at_any_offset_is_a_torn_tail() {
         let (dir, path, bytes, _) = log_with_three_batches();
         for len in 0..bytes.len() {
-            assert_eq!(intact_end(&bytes[..len], 1).err(), None, "cut to {len}");
+            assert_eq!(find_valid_end(&bytes[..len], 1).err(), None, "cut to {len}");
         }
         for len in [0, 40, bytes.len() - 1] {
             std::fs::write(&path, &bytes[..len]).unwrap();
@@ -224,7 +224,7 @@ mod tests {
                 at if at >= ends[2] => None,
                 at => ends.iter().rfind(|&&end| end <= at).copied(),
             };
-            assert_eq!(intact_end(&flipped, 1).err(), expected, "byte {at}");
+            assert_eq!(find_valid_end(&flipped, 1).err(), expected, "byte {at}");
         }
         let mut flipped = bytes;
         flipped[ends[1] + 20] ^= 1;
@@ -242,10 +242,10 @@ mod tests {
     #[test]
     fn stale_batches_of_a_recycled_file_are_ignored() {
         let (_, _, bytes, ends) = log_with_three_batches();
-        assert_eq!(intact_end(&bytes, 2).err(), None);
+        assert_eq!(find_valid_end(&bytes, 2).err(), None);
         let mut recycled = bytes.clone();
         recycled[ends[1]..ends[2]].fill(0);
-        assert_eq!(intact_end(&recycled, 1).err(), Some(ends[1]));
+        assert_eq!(find_valid_end(&recycled, 1).err(), Some(ends[1]));
     }
 
     #[test]

@@ -25,7 +25,7 @@ fn open(dir: &Path) -> LogStore {
     LogStore::open(&dir.join("log"), options()).unwrap()
 }
 
-pub(super) fn waiter() -> (Done, Receiver<io::Result<()>>) {
+pub(super) fn completion_channel() -> (Done, Receiver<io::Result<()>>) {
     let (tx, rx) = channel();
     let done = Box::new(move |result| {
         let _ignored = tx.send(result);
@@ -35,7 +35,7 @@ pub(super) fn waiter() -> (Done, Receiver<io::Result<()>>) {
 
 /// Calls `call` with a completion callback, and waits for the result.
 pub(super) fn wait(call: impl FnOnce(Done)) -> io::Result<()> {
-    let (done, rx) = waiter();
+    let (done, rx) = completion_channel();
     call(done);
     rx.recv_timeout(CALLBACK_TIMEOUT).unwrap()
 }
@@ -85,8 +85,8 @@ fn entries_and_state_survive_reopening() {
 fn read_returns_entries_that_are_not_yet_durable() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
-    let (first, first_done) = waiter();
-    let (second, second_done) = waiter();
+    let (first, first_done) = completion_channel();
+    let (second, second_done) = completion_channel();
     log.append(P0, entries(1..3, 10), first);
     log.append(P0, entries(3..5, 10), second);
     assert_eq!(log.bounds(P0), Some((1, 4)));
@@ -137,7 +137,7 @@ fn entries_released_from_the_cache_are_read_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 1_000);
-    log.release_through(P0, 7);
+    log.evict_through(P0, 7);
     assert!(log.stats().cache_bytes.load(Ordering::Relaxed) < 4_000);
     assert_eq!(log.read(P0, 1..11, 50_000).unwrap(), entries(1..11, 1_000));
     assert_eq!(log.stats().disk_reads.load(Ordering::Relaxed), 7);
@@ -283,7 +283,7 @@ fn removed_partition_can_be_reused_with_an_empty_log() {
         (log.bounds(P0), log.state(P0, StateKey::VOTE)),
         (None, None)
     );
-    let (done, removed) = waiter();
+    let (done, removed) = completion_channel();
     append(&log, P0, 1..4, 10);
     log.remove_partition(P0, done);
     append(&log, P0, 2..4, 20);
@@ -352,7 +352,7 @@ fn manual_mode_writes_only_when_work_is_called() {
         ..options()
     };
     let log = LogStore::open(&dir.path().join("log"), options.clone()).unwrap();
-    let (done, result) = waiter();
+    let (done, result) = completion_channel();
     log.append(P0, vec![entry(1, 10), entry(2, 10)], done);
     assert!(result.try_recv().is_err());
     assert_eq!(
@@ -364,7 +364,7 @@ fn manual_mode_writes_only_when_work_is_called() {
     result.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
     assert!(!log.work(), "there is nothing more to write");
     // In manual mode, closing the log discards the queued operations.
-    log.append(P0, vec![entry(3, 10)], waiter().0);
+    log.append(P0, vec![entry(3, 10)], completion_channel().0);
     drop(log);
     let log = LogStore::open(&dir.path().join("log"), options).unwrap();
     assert_eq!(log.bounds(P0), Some((1, 2)));
@@ -393,7 +393,7 @@ fn repeated_kills_leave_no_orphaned_files() {
         let log = LogStore::open(&at(run).join("log"), options).unwrap();
         // Creates more files than the log retains as spares.
         for _ in 0..20 {
-            let (done, written) = waiter();
+            let (done, written) = completion_channel();
             log.append(P0, entries(next..next + 10, 16 << 10), done);
             log.work();
             written.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();
@@ -419,7 +419,7 @@ fn partition_that_pins_old_files_gets_a_purge_request() {
     };
     let log = LogStore::open(&dir.path().join("log"), options).unwrap();
     let write = |partition, range: Range<u64>, len| {
-        let (done, written) = waiter();
+        let (done, written) = completion_channel();
         log.append(partition, entries(range, len), done);
         log.work();
         written.recv_timeout(CALLBACK_TIMEOUT).unwrap().unwrap();

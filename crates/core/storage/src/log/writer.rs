@@ -17,15 +17,15 @@ use super::linger::Linger;
 use super::location::{Location, TrackedEntry};
 use super::memory::Purged;
 use super::{
-    KEY_END, KEY_FLOOR, NO_END, NODE_STATE, Operation, OperationKind, QUEUE_BYTES_MAX, Shared,
-    StateKey, region,
+    FIRST_INDEX_KEY, LAST_INDEX_KEY, NODE_STATE, NOT_TRUNCATED, Operation, OperationKind,
+    QUEUE_BYTES_MAX, Shared, StateKey, region,
 };
 use crate::fatal::panic_text;
 
 /// Maximum bytes of entries in one batch. A larger batch would delay its first callers too much.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Every batch is synced, even one without callbacks, because `tail` assumes that only the last batch can be torn.
-pub(super) const SYNC: bool = true;
+pub(super) const SYNC_EVERY_BATCH: bool = true;
 
 /// raft-engine writes a header of this size, and then the batch's entries in order.
 const BATCH_HEADER_BYTES: u64 = 16;
@@ -48,7 +48,7 @@ impl BatchLayout {
     }
 
     /// Records the disk location of each large entry. Must be called after the batch is synced.
-    fn publish(self, shared: &Shared, batch_bytes: usize) {
+    fn record_locations(self, shared: &Shared, batch_bytes: usize) {
         let Some((file, start)) = shared.files.last_write(batch_bytes) else {
             return;
         };
@@ -114,7 +114,7 @@ impl Writer {
             let bytes = operations.iter().map(|op| op.bytes).sum();
             linger.record_batch(queued, bytes, took, Instant::now());
         }
-        finish(shared, operations);
+        complete_operations(shared, operations);
         let used = shared.engine.get_used_size();
         shared.stats.disk_bytes.store(used as u64, Relaxed);
         if purged || used != self.disk_bytes {
@@ -182,7 +182,7 @@ fn write(
         return Ok(None);
     }
     let number = shared.writes.get().map(|count| count.load(Relaxed) + 1);
-    add_deferred(shared, batch, number)
+    add_deferred_values(shared, batch, number)
         .map_err(|e| format!("failed to add state to the Raft log: {e}"))?;
     let overwrites = operations.iter().any(|op| {
         matches!(
@@ -201,20 +201,22 @@ fn write(
     });
     let started = Instant::now();
     // raft-engine panics when a sync fails.
-    let bytes = catch_unwind(AssertUnwindSafe(|| shared.engine.write(batch, SYNC)))
-        .map_err(|panic| format!("writing the Raft log failed: {}", panic_text(&*panic)))?
-        .map_err(|e| format!("writing the Raft log failed: {e}"))?;
+    let bytes = catch_unwind(AssertUnwindSafe(|| {
+        shared.engine.write(batch, SYNC_EVERY_BATCH)
+    }))
+    .map_err(|panic| format!("writing the Raft log failed: {}", panic_text(&*panic)))?
+    .map_err(|e| format!("writing the Raft log failed: {e}"))?;
     let took = started.elapsed();
     if let Some((count, number)) = shared.writes.get().zip(number) {
         count.store(number, Release);
     }
     shared.stats.count_write(took, bytes);
-    layout.publish(shared, bytes);
+    layout.record_locations(shared, bytes);
     Ok(Some(took))
 }
 
 /// Adds the values from `LogStore::defer_state` to the batch, and the new count of write batches if it is enabled.
-fn add_deferred(
+fn add_deferred_values(
     shared: &Shared,
     batch: &mut LogBatch,
     number: Option<u64>,
@@ -243,7 +245,11 @@ fn add(
             overwrites,
         } => {
             if *overwrites {
-                batch.put(region, vec![KEY_END], NO_END.to_le_bytes().to_vec())?;
+                batch.put(
+                    region,
+                    vec![LAST_INDEX_KEY],
+                    NOT_TRUNCATED.to_le_bytes().to_vec(),
+                )?;
             }
             if let Some(cipher) = &shared.cipher {
                 for record in records.iter_mut() {
@@ -263,14 +269,21 @@ fn add(
             records.clear();
         }
         OperationKind::Truncate { last } => {
-            batch.put(region, vec![KEY_END], last.to_le_bytes().to_vec())?;
+            batch.put(region, vec![LAST_INDEX_KEY], last.to_le_bytes().to_vec())?;
         }
-        OperationKind::Purge(Purged { first, empties }) => {
-            batch.put(region, vec![KEY_FLOOR], first.to_le_bytes().to_vec())?;
-            if *empties {
+        OperationKind::Purge(Purged {
+            first,
+            is_log_empty,
+        }) => {
+            batch.put(region, vec![FIRST_INDEX_KEY], first.to_le_bytes().to_vec())?;
+            if *is_log_empty {
                 // Also record the end of the log. Overwritten entries may still be in the rewrite queue, and recovery
                 // would treat them as valid again once the entries that replaced them are purged.
-                batch.put(region, vec![KEY_END], (*first - 1).to_le_bytes().to_vec())?;
+                batch.put(
+                    region,
+                    vec![LAST_INDEX_KEY],
+                    (*first - 1).to_le_bytes().to_vec(),
+                )?;
             }
             batch.add_command(region, Command::Compact { index: *first });
         }
@@ -283,7 +296,7 @@ fn add(
 }
 
 /// Marks a batch as written, and calls its callbacks with `Ok`.
-fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
+fn complete_operations(shared: &Shared, operations: &mut Vec<Operation>) {
     let mut front = shared.front();
     if let Some(last) = operations.last() {
         front.memory.mark_written(last.seq);
@@ -384,7 +397,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let open = || LogStore::open(&dir.path().join("log"), options()).unwrap();
         let (log, key) = (open(), StateKey::KNOWN_COMMIT);
-        let writes = log.count_writes();
+        let writes = log.enable_write_counter();
         wait_for(|done| log.append(P0, vec![entry(1, 10)], done)).unwrap();
         log.defer_state(P0, key, "written".into());
         log.defer_state(PartitionId(1), key, "removed".into());
@@ -393,7 +406,7 @@ mod tests {
         assert_eq!(writes.load(Acquire), 2);
         drop(log);
         let log = open();
-        assert_eq!(log.count_writes().load(Acquire), 2);
+        assert_eq!(log.enable_write_counter().load(Acquire), 2);
         assert_eq!(log.state(P0, key), Some("written".into()));
         assert_eq!(log.state(PartitionId(1), key), None);
     }

@@ -40,7 +40,7 @@ fn open_with_two_generations(parent: &Path) -> (CheckpointStore, PathBuf) {
     (store, dir)
 }
 
-fn damage(store: &CheckpointStore) -> Option<String> {
+fn find_damage(store: &CheckpointStore) -> Option<String> {
     store.verify(0, &|_| Ok(())).unwrap()
 }
 
@@ -70,11 +70,11 @@ fn replacing_the_database_repairs_damage_in_either_checkpoint() {
     for pattern in [marker(1).into_bytes(), marker(2).into(), vec![2; 100_000]] {
         let parent = tempfile::tempdir().unwrap();
         let (store, dir) = open_with_two_generations(parent.path());
-        assert_eq!(damage(&store), None);
+        assert_eq!(find_damage(&store), None);
         corrupt(&dir, &pattern);
-        assert!(damage(&store).is_some());
+        assert!(find_damage(&store).is_some());
         store.replace(0, &|_| Ok(checkpoint(3))).unwrap();
-        assert_eq!(damage(&store), None);
+        assert_eq!(find_damage(&store), None);
         save(&store, 4);
         drop(store);
         let loaded = CheckpointStore::open(&dir).unwrap().load(PARTITION);

@@ -77,10 +77,10 @@ impl Host {
         }
         let local = || match arn.service {
             "sqs" => broker
-                .known_queue(&(arn.account, arn.region.clone(), arn.resource.parse().ok()?))
+                .find_local_queue(&(arn.account, arn.region.clone(), arn.resource.parse().ok()?))
                 .map(Source::Queue),
             "kinesis" => broker
-                .known_stream(
+                .find_local_stream(
                     arn.account,
                     &arn.region,
                     arn.resource.strip_prefix("stream/")?,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Admission, Broker, Queue, RouteError};
+use levada_broker::{Broker, Queue, QuotaMode, RouteError};
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use levada_types::{AccountId, QueueName, Region, boxed};
@@ -70,7 +70,7 @@ impl InternalQueue<'_> {
             ..CreateQueue::default()
         };
         match broker
-            .with_admission(Admission::Reserve)
+            .with_quota_mode(QuotaMode::Reserve)
             .create_queue(request)
             .await?
         {

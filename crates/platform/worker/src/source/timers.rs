@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
-use levada_broker::{BlobStore, Broker, Changes, RouteError, RowKey};
+use levada_broker::{BlobStore, Broker, CatalogChanges, RouteError, RowKey};
 use levada_engine::partition_of_group;
 use levada_engine::proto::{Blob, BlobCondition, BlobWrite, ListBlobs};
 use levada_host::Host;
@@ -216,11 +216,11 @@ impl<H: TimerHandler> Routes for Stores<H> {
     type Config = ();
     const NAME: &'static str = H::KIND;
 
-    fn keys(&self, changes: &Changes) -> Vec<u64> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
         let prefix = format!("{}:", H::KIND);
         let stores = match changes {
-            Changes::All => self.0.blob_stores(&prefix),
-            Changes::Rows(rows) => rows
+            CatalogChanges::All => self.0.blob_stores(&prefix),
+            CatalogChanges::Rows(rows) => rows
                 .iter()
                 .filter_map(|row| self.0.blob_store_with_id(row.id()?))
                 .filter(|store| store.name().starts_with(&prefix))

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use levada_broker::{Stream, Table, hash_of};
+use levada_broker::{Stream, Table, decode_hash_key};
 use levada_engine::proto::ShardRow;
 use levada_worker::LagMeter;
 
@@ -33,7 +33,12 @@ fn has_shard(stream: &Stream, lease: &Lease) -> bool {
         _ => true,
     };
     let has_range = |(hashes, shard): ((u128, u128), &ShardRow)| {
-        lease.is_of_table || hashes == (hash_of(&shard.first_hash), hash_of(&shard.last_hash))
+        lease.is_of_table
+            || hashes
+                == (
+                    decode_hash_key(&shard.first_hash),
+                    decode_hash_key(&shard.last_hash),
+                )
     };
     is_issued
         && lease.shard < stream.row.next_shard

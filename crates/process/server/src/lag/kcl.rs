@@ -244,7 +244,8 @@ impl<'a> Finder<'a> {
     fn stream(&self, table: &Table, name: &str) -> Option<Arc<Stream>> {
         let own = format!(":{}:{}:stream/", table.region, table.account);
         let name = name.split_once(&own).map_or(name, |(_, name)| name);
-        self.broker.known_stream(table.account, &table.region, name)
+        self.broker
+            .find_local_stream(table.account, &table.region, name)
     }
 
     fn table_stream(&mut self, table: &Table, shard_id: &str) -> Option<Arc<Stream>> {

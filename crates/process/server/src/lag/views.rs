@@ -37,7 +37,7 @@ async fn consumers(
     name: &str,
 ) -> Result<ConsumerList, ViewError> {
     let (host, broker) = (call.host, &scope.broker);
-    let stream = broker.known_stream(scope.account, &scope.region, name);
+    let stream = broker.find_local_stream(scope.account, &scope.region, name);
     let stream = stream.ok_or_else(|| scope.missing("stream", name))?;
     let (id, meter) = (stream.row.stream, LagMeter::new(broker));
     let (mut list, mut consumers) = (ConsumerList::default(), Vec::new());

@@ -29,7 +29,7 @@ pub(crate) async fn status(broker: Option<Broker>) -> AdminResponse {
     };
     let names = NodeNames::new(broker.peer_addresses());
     let mut tiering = Tiering::default();
-    for (node, status) in broker.tiering_of_members().await {
+    for (node, status) in broker.members_tiering_status().await {
         let reachable = status.is_some();
         let status = status.unwrap_or_default();
         tiering.supported |= status.is_supported;

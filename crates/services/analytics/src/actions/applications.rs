@@ -93,7 +93,7 @@ impl Call<'_> {
                 .await?;
             code.store(self.broker, key, content).await?;
         }
-        let inserted = Application::change(self.broker, key, |stored| match stored {
+        let inserted = Application::update_row(self.broker, key, |stored| match stored {
             Some(_) => Err(exists()),
             None => Ok((Some(row.clone()), ())),
         });
@@ -186,7 +186,7 @@ impl Call<'_> {
         let run = input.run_configuration_update.unwrap_or_default();
         let restore = run.application_restore_configuration.as_ref();
         let changed = self
-            .change(&key, |row| {
+            .update_row(&key, |row| {
                 if row.created_ms != previous.created_ms {
                     let message = "The application was recreated. Describe it again, and retry.";
                     return Err(ErrorKind::ConcurrentModification.error(message));
@@ -232,7 +232,7 @@ impl Call<'_> {
         input: DeleteApplicationRequest,
     ) -> Result<DeleteApplicationResponse, Failure> {
         let key = self.authorize_name(&input.application_name)?;
-        self.change(&key, |row| {
+        self.update_row(&key, |row| {
             check_creation_time("CreateTimestamp", input.create_timestamp, row.created_ms)?;
             Ok(row.delete()?)
         })

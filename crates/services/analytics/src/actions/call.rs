@@ -72,12 +72,12 @@ impl Call<'_> {
     }
 
     /// Edits an application atomically. Returns the new row and the result of `edit`.
-    pub(super) async fn change<T>(
+    pub(super) async fn update_row<T>(
         &self,
         key: &ApplicationKey,
         edit: impl Fn(&mut Application) -> Result<T, AwsError> + Sync,
     ) -> Result<(Application, T), Failure> {
-        let changed = Application::change(self.broker, key, |stored| {
+        let changed = Application::update_row(self.broker, key, |stored| {
             let mut row = stored.ok_or_else(|| not_found(key))?;
             let result = edit(&mut row)?;
             Ok((Some(row.clone()), (row, result)))

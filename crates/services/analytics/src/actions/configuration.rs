@@ -13,24 +13,24 @@ use crate::shapes::{
     RuntimeEnvironment,
 };
 
-const DEFAULT: Option<ConfigurationType> = Some(ConfigurationType::Default);
+const DEFAULT_TYPE: Option<ConfigurationType> = Some(ConfigurationType::Default);
 
-/// The values that AWS's API reference gives for `ConfigurationType` `DEFAULT`.
+/// The values that AWS's API reference gives for `ConfigurationType` `DEFAULT_TYPE`.
 pub(super) fn flink_defaults() -> FlinkApplicationConfigurationDescription {
     FlinkApplicationConfigurationDescription {
         checkpoint_configuration_description: Some(CheckpointConfigurationDescription {
-            configuration_type: DEFAULT,
+            configuration_type: DEFAULT_TYPE,
             checkpointing_enabled: Some(true),
             checkpoint_interval: Some(60_000),
             min_pause_between_checkpoints: Some(5_000),
         }),
         monitoring_configuration_description: Some(MonitoringConfigurationDescription {
-            configuration_type: DEFAULT,
+            configuration_type: DEFAULT_TYPE,
             metrics_level: Some(MetricsLevel::Application),
             log_level: Some(LogLevel::Info),
         }),
         parallelism_configuration_description: Some(ParallelismConfigurationDescription {
-            configuration_type: DEFAULT,
+            configuration_type: DEFAULT_TYPE,
             parallelism: Some(1),
             parallelism_per_kpu: Some(1),
             current_parallelism: None,
@@ -50,13 +50,13 @@ pub(super) fn apply(
         // As at AWS, a configuration section whose type is DEFAULT ignores its other members.
         custom
             .checkpoint_configuration_description
-            .take_if(|group| group.configuration_type == DEFAULT);
+            .take_if(|group| group.configuration_type == DEFAULT_TYPE);
         custom
             .monitoring_configuration_description
-            .take_if(|group| group.configuration_type == DEFAULT);
+            .take_if(|group| group.configuration_type == DEFAULT_TYPE);
         custom
             .parallelism_configuration_description
-            .take_if(|group| group.configuration_type == DEFAULT);
+            .take_if(|group| group.configuration_type == DEFAULT_TYPE);
         levada_shapes::merge(&mut row.flink, &custom);
     }
     if let Some(properties) = &update.environment_property_updates {

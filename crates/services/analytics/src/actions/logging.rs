@@ -49,7 +49,7 @@ impl Call<'_> {
         input: AddApplicationCloudWatchLoggingOptionRequest,
     ) -> Result<AddApplicationCloudWatchLoggingOptionResponse, Failure> {
         let key = self.authorize_name(&input.application_name)?;
-        let changed = self.change(&key, |row| {
+        let changed = self.update_row(&key, |row| {
             check_version(
                 row,
                 input.current_application_version_id,
@@ -76,7 +76,7 @@ impl Call<'_> {
         input: DeleteApplicationCloudWatchLoggingOptionRequest,
     ) -> Result<DeleteApplicationCloudWatchLoggingOptionResponse, Failure> {
         let key = self.authorize_name(&input.application_name)?;
-        let changed = self.change(&key, |row| {
+        let changed = self.update_row(&key, |row| {
             check_version(
                 row,
                 input.current_application_version_id,

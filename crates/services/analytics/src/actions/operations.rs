@@ -44,7 +44,7 @@ impl Call<'_> {
             run.flink_run_configuration.as_ref(),
         )?;
         let start = |row: &mut Application| Ok(row.start(restore.clone(), self.host.now_ms())?);
-        let (_, id) = self.change(&key, start).await?;
+        let (_, id) = self.update_row(&key, start).await?;
         Ok(StartApplicationResponse {
             operation_id: Some(id),
         })
@@ -57,7 +57,7 @@ impl Call<'_> {
         let key = self.authorize_name(&input.application_name)?;
         let is_forced = input.force == Some(true);
         let stop = |row: &mut Application| Ok(row.stop(is_forced, self.host.now_ms())?);
-        let (_, id) = self.change(&key, stop).await?;
+        let (_, id) = self.update_row(&key, stop).await?;
         Ok(StopApplicationResponse {
             operation_id: Some(id),
         })

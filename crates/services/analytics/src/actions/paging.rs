@@ -3,7 +3,7 @@
 use levada_host::pagination;
 
 /// The default and the largest page size.
-const PAGE_MAX: u32 = 50;
+const PAGE_ITEMS_MAX: u32 = 50;
 
 /// Reduces `items` to the page that follows the item `after`, and returns the next token.
 pub(super) fn paginate<T>(
@@ -16,6 +16,6 @@ pub(super) fn paginate<T>(
         let last = items.iter().position(|item| *id(item) == after);
         items.drain(..last.map_or(items.len(), |last| last + 1));
     }
-    let limit = limit.unwrap_or(PAGE_MAX) as usize;
+    let limit = limit.unwrap_or(PAGE_ITEMS_MAX) as usize;
     pagination::truncate(items, limit, |last| id(last).clone())
 }

@@ -19,7 +19,7 @@ impl Call<'_> {
         input: CreateApplicationSnapshotRequest,
     ) -> Result<CreateApplicationSnapshotResponse, Failure> {
         let key = self.authorize_name(&input.application_name)?;
-        self.change(&key, |row| {
+        self.update_row(&key, |row| {
             Ok(row.create_snapshot(&input.snapshot_name, self.host.now_ms())?)
         })
         .await?;
@@ -66,7 +66,7 @@ impl Call<'_> {
     ) -> Result<DeleteApplicationSnapshotResponse, Failure> {
         let key = self.authorize_name(&input.application_name)?;
         let (name, created) = (input.snapshot_name, input.snapshot_creation_timestamp);
-        self.change(&key, |row| {
+        self.update_row(&key, |row| {
             if let Some(snapshot) = row.snapshots.iter().find(|snapshot| snapshot.name == name) {
                 check_creation_time("SnapshotCreationTimestamp", created, snapshot.created_ms)?;
             }

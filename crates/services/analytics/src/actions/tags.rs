@@ -47,7 +47,7 @@ impl Call<'_> {
         let tags = pairs(input.tags);
         self.caller.set_request_tags(added(tags.clone()));
         let key = self.authorize_arn(&input.resource_arn)?;
-        self.change(&key, |row| add(row, &tags)).await?;
+        self.update_row(&key, |row| add(row, &tags)).await?;
         Ok(TagResourceResponse {})
     }
 
@@ -57,7 +57,7 @@ impl Call<'_> {
     ) -> Result<UntagResourceResponse, Failure> {
         self.caller.set_request_tags(removed(&input.tag_keys));
         let key = self.authorize_arn(&input.resource_arn)?;
-        self.change(&key, |row| {
+        self.update_row(&key, |row| {
             row.tags.retain(|tag, _| !input.tag_keys.contains(tag));
             Ok(())
         })

@@ -5,7 +5,7 @@ mod step;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use levada_broker::{Changes, Document as _, RouteError};
+use levada_broker::{CatalogChanges, Document as _, RouteError};
 use levada_host::Host;
 use levada_types::{PartitionId, boxed};
 use levada_worker::{ConfigSource as _, RouteWatch, Routes, RowReader, reconcile};
@@ -30,7 +30,7 @@ impl Routes for Applications {
     type Config = u64;
     const NAME: &'static str = "flink-application";
 
-    fn keys(&self, changes: &Changes) -> Vec<String> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
         self.host
             .broker()
             .changed_values(changes, Application::KIND)
@@ -57,14 +57,14 @@ impl Routes for Applications {
         tokio::select! {
             biased;
             () = deposed => {}
-            () = self.drive(&name, &versions) => {}
+            () = self.reconcile_application(&name, &versions) => {}
         }
     }
 }
 
 impl Applications {
     /// Drives an application to its desired state. Returns once it is idle or deleted.
-    async fn drive(&self, name: &str, versions: &RouteWatch<u64>) {
+    async fn reconcile_application(&self, name: &str, versions: &RouteWatch<u64>) {
         let broker = self.host.broker();
         while let Some(version) = versions.current()
             && let Some(key) = ApplicationKey::read(name)

@@ -12,7 +12,7 @@ use levada_host::Host;
 use tracing::{info, warn};
 
 use crate::engine::{Engine, NO_CLUSTER, SubmitError};
-use crate::limits::{FAST_POLL_INTERVAL, JOB_RECOVERY_TIMEOUT, SLOW_POLL_INTERVAL, START_MAX};
+use crate::limits::{FAST_POLL_INTERVAL, JOB_RECOVERY_TIMEOUT, SLOW_POLL_INTERVAL, START_TIMEOUT};
 use crate::model::{Application, ApplicationKey, Outcome, Run, Snapshot, Status, Stop};
 use crate::shapes::SnapshotStatus;
 
@@ -41,7 +41,7 @@ impl Step<'_> {
     /// Reconciles the application once, and returns the delay before the next reconciliation.
     pub(crate) async fn execute(&self) -> Duration {
         let Some(cluster) = &self.engine.cluster else {
-            return self.without_flink().await;
+            return self.reconcile_without_flink().await;
         };
         self.reconcile_snapshots(cluster).await;
         let (run, stop) = (self.row.run.as_ref(), self.row.stop.as_ref());
@@ -65,7 +65,7 @@ impl Step<'_> {
     async fn edit(&self, edit: impl Fn(&mut Application) + Sync) {
         let seen = self.row;
         let job = |row: &Application| row.run.as_ref().map(|run| run.job.clone());
-        let changed = Application::change(self.broker, self.key, |found| {
+        let changed = Application::update_row(self.broker, self.key, |found| {
             let same = found.filter(|row| {
                 row.created_ms == seen.created_ms
                     && row.status == seen.status
@@ -90,7 +90,7 @@ impl Step<'_> {
     }
 
     /// Without a configured cluster there is no job to cancel, so deletions and forced stops complete immediately.
-    async fn without_flink(&self) -> Duration {
+    async fn reconcile_without_flink(&self) -> Duration {
         match self.row.status {
             Status::Deleting => self.remove().await,
             Status::ForceStopping | Status::Ready => {
@@ -124,7 +124,7 @@ impl Step<'_> {
                     false => None,
                 };
                 let reason = failure.map(|problem| problem.to_string());
-                if !run.has_run && self.has_elapsed(run.since_ms, START_MAX) {
+                if !run.has_run && self.has_elapsed(run.since_ms, START_TIMEOUT) {
                     let reason = reason
                         .unwrap_or_else(|| "timed out waiting for free task slots".to_owned());
                     return self.cancel_and_fail(cluster, run, &reason).await;
@@ -140,7 +140,7 @@ impl Step<'_> {
     /// Handles a retryable error. A start or update fails once it has timed out.
     async fn retry_later(&self, run: &Run, reason: &str) -> Duration {
         if matches!(self.row.status, Status::Starting | Status::Updating)
-            && self.has_elapsed(run.since_ms, START_MAX)
+            && self.has_elapsed(run.since_ms, START_TIMEOUT)
         {
             self.fail(reason).await;
             return FAST_POLL_INTERVAL;
@@ -150,7 +150,9 @@ impl Step<'_> {
 
     async fn fail(&self, reason: &str) {
         let next = self.row.run.as_ref();
-        if let Some(next) = next.and_then(|run| run.after_lost_checkpoint(reason, self.now_ms())) {
+        if let Some(next) =
+            next.and_then(|run| run.retry_with_next_checkpoint(reason, self.now_ms()))
+        {
             self.edit(|row| row.run = Some(next.clone())).await;
             return;
         }
@@ -193,7 +195,9 @@ impl Step<'_> {
         if let Ok(Some(_)) = cluster.job(&run.job).await {
             return FAST_POLL_INTERVAL;
         }
-        let is_lost = run.after_lost_checkpoint(&reason, self.now_ms()).is_some();
+        let is_lost = run
+            .retry_with_next_checkpoint(&reason, self.now_ms())
+            .is_some();
         if self.row.status == Status::Running && !is_lost {
             return self.record_error(&reason).await;
         }
@@ -307,7 +311,7 @@ impl Step<'_> {
                     if let Some(pause) = self.wait_for_recovery(cluster).await {
                         return pause;
                     }
-                    self.edit(|row| row.lost_while_stopping(self.now_ms()))
+                    self.edit(|row| row.on_lost_while_stopping(self.now_ms()))
                         .await;
                     return FAST_POLL_INTERVAL;
                 }
@@ -379,7 +383,7 @@ impl Step<'_> {
         {
             return self.record_error(&error.to_string()).await;
         }
-        let removed = Application::change(self.broker, self.key, |found| {
+        let removed = Application::update_row(self.broker, self.key, |found| {
             let remaining = found.filter(|row| row.status != Status::Deleting);
             Ok::<_, ()>((remaining, ()))
         });

@@ -16,7 +16,7 @@ use crate::session::SERVICE_PRINCIPAL;
 use crate::shapes::{Action, ErrorKind, StackStatus};
 use crate::state::State;
 use crate::store::events;
-use crate::store::stacks::Stored;
+use crate::store::stacks::StoredStack;
 use crate::store::table::Store;
 
 /// The error when a stack changed during a request. The request is retried, and is throttled if the conflicts continue.
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// Condition keys of an action.
-pub(super) type Keys<'a> = &'a [(&'a str, Option<&'a str>)];
+pub(super) type ConditionKeys<'a> = &'a [(&'a str, Option<&'a str>)];
 
 pub(crate) struct Call<'a> {
     pub(super) host: &'a Host,
@@ -88,7 +88,7 @@ impl<'a> Call<'a> {
         &self,
         name_or_arn: &str,
         keys: &[(&str, Option<&str>)],
-    ) -> Result<Option<Stored>, Failure> {
+    ) -> Result<Option<StoredStack>, Failure> {
         let stored = self.store.find(self.caller, name_or_arn).await?;
         let resource = match &stored {
             Some(stored) => stored.stack.id.arn(),
@@ -113,8 +113,8 @@ impl<'a> Call<'a> {
     pub(super) async fn require(
         &self,
         name_or_arn: &str,
-        keys: Keys<'_>,
-    ) -> Result<Stored, Failure> {
+        keys: ConditionKeys<'_>,
+    ) -> Result<StoredStack, Failure> {
         self.find(name_or_arn, keys)
             .await?
             .ok_or_else(|| self.not_found(name_or_arn))
@@ -136,13 +136,13 @@ impl<'a> Call<'a> {
     }
 
     /// Creates an empty stack that is not stored yet.
-    pub(super) fn new_stack(&self, name: &str) -> Result<Stored, Failure> {
+    pub(super) fn new_stack(&self, name: &str) -> Result<StoredStack, Failure> {
         if name.len() > STACK_NAME_LEN_MAX || name.contains(':') {
             return Err(invalid(format!(
                 "A stack name must consist of at most {STACK_NAME_LEN_MAX} letters, digits and hyphens."
             )));
         }
-        Ok(Stored {
+        Ok(StoredStack {
             stack: Stack::new(StackId::new(self.caller, name), self.host.now_ms()),
             bytes: None,
         })
@@ -198,7 +198,7 @@ impl<'a> Call<'a> {
     /// Starts the stack's new operation, and discards the change sets that it makes obsolete.
     pub(crate) async fn start(
         &self,
-        old: &Stored,
+        old: &StoredStack,
         mut stack: Stack,
         status: StackStatus,
         texts: &[String],
@@ -206,16 +206,16 @@ impl<'a> Call<'a> {
         stack
             .change_sets
             .retain(|set| Some(&set.arn) == stack.operation.change_set_arn.as_ref());
-        let event = stack.enter(status, USER_INITIATED);
-        self.save(old, &stack, texts, vec![event]).await?;
+        let event = stack.set_status(status, USER_INITIATED);
+        self.save_stack(old, &stack, texts, vec![event]).await?;
         self.state.operation_started.notify_one();
         Ok(())
     }
 
     #[boxed]
-    pub(crate) async fn save(
+    pub(crate) async fn save_stack(
         &self,
-        old: &Stored,
+        old: &StoredStack,
         stack: &Stack,
         texts: &[String],
         events: Vec<Event>,
@@ -252,7 +252,7 @@ impl<'a> Call<'a> {
     }
 }
 
-fn specified_keys<'a>(keys: Keys<'a>) -> Vec<(&'a str, &'a str)> {
+fn specified_keys<'a>(keys: ConditionKeys<'a>) -> Vec<(&'a str, &'a str)> {
     keys.iter()
         .filter_map(|(key, value)| Some((*key, (*value)?)))
         .collect()

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::call::{Call, USER_INITIATED};
 use super::describe::{non_empty, parameters, tags};
-use super::operations::{check_updatable, set_deployment, without_rollback};
+use super::operations::{check_updatable, on_failure_override, set_deployment};
 use super::submission::submission;
 use crate::limits::{CHANGE_SET_BYTES_MAX, CHANGE_SETS_MAX};
 use crate::model::{Blob, ChangeSet, ChangeSetDetail, Operation, Stack, new_uuid};
@@ -17,8 +17,8 @@ use crate::shapes::{
     ErrorKind, ExecuteChangeSetInput, ExecuteChangeSetOutput, ExecutionStatus, ListChangeSetsInput,
     ListChangeSetsOutput, OnFailure, OnStackFailure, RollbackConfiguration, StackStatus,
 };
-use crate::store::stacks::Stored;
-use crate::store::table::{Group, decode};
+use crate::store::stacks::StoredStack;
+use crate::store::table::{RowGroup, decode};
 
 /// The status reason of a change set without changes. Deployment tools match this text.
 const NO_CHANGES: &str = "The submitted information didn't contain changes. Submit different information to create a change set.";
@@ -69,8 +69,8 @@ pub(super) async fn create(
         ExecutionStatus::Unavailable
     };
     let templates = prepared.deployment.blobs().cloned().collect();
-    let no_rollback =
-        without_rollback(None, input.deployment_config.as_ref()).map(|_| OnStackFailure::DoNothing);
+    let no_rollback = on_failure_override(None, input.deployment_config.as_ref())
+        .map(|_| OnStackFailure::DoNothing);
     let detail = ChangeSetDetail {
         deployment: prepared.deployment,
         role_arn: prepared.role_arn,
@@ -101,8 +101,8 @@ pub(super) async fn create(
     let event = old
         .bytes
         .is_none()
-        .then(|| stack.enter(StackStatus::ReviewInProgress, USER_INITIATED));
-    call.save(&old, &stack, &prepared.texts, Vec::from_iter(event))
+        .then(|| stack.set_status(StackStatus::ReviewInProgress, USER_INITIATED));
+    call.save_stack(&old, &stack, &prepared.texts, Vec::from_iter(event))
         .await?;
     Ok(CreateChangeSetOutput {
         id: Some(arn),
@@ -113,8 +113,8 @@ pub(super) async fn create(
 fn target_stack(
     call: &Call<'_>,
     input: &CreateChangeSetInput,
-    found: Option<Stored>,
-) -> Result<Stored, Failure> {
+    found: Option<StoredStack>,
+) -> Result<StoredStack, Failure> {
     let (stack_name, name) = (&input.stack_name, &input.change_set_name);
     let is_new = found
         .as_ref()
@@ -153,11 +153,11 @@ async fn find(
     call: &Call<'_>,
     name_or_arn: &str,
     stack_name: Option<&str>,
-) -> Result<Option<(Stored, usize)>, Failure> {
+) -> Result<Option<(StoredStack, usize)>, Failure> {
     let is_arn = name_or_arn.starts_with("arn:");
     let indexed = call
         .store
-        .get(&Group::change_sets(call.caller), name_or_arn)
+        .get(&RowGroup::change_sets(call.caller), name_or_arn)
         .await?;
     let indexed: Option<String> = indexed.as_deref().map(decode).transpose()?;
     let Some(stack_name) = indexed.as_deref().or(stack_name) else {
@@ -187,7 +187,7 @@ pub(super) async fn require(
     call: &Call<'_>,
     name: &str,
     stack_name: Option<&str>,
-) -> Result<(Stored, usize, ChangeSetDetail), Failure> {
+) -> Result<(StoredStack, usize, ChangeSetDetail), Failure> {
     let missing =
         || ErrorKind::ChangeSetNotFound.error(format!("ChangeSet [{name}] does not exist"));
     let (stored, index) = find(call, name, stack_name).await?.ok_or_else(missing)?;
@@ -223,7 +223,7 @@ pub(super) async fn describe(
     call: &Call<'_>,
     input: &DescribeChangeSetInput,
 ) -> Result<DescribeChangeSetOutput, Failure> {
-    let (Stored { stack, .. }, index, detail) =
+    let (StoredStack { stack, .. }, index, detail) =
         require(call, &input.change_set_name, input.stack_name.as_deref()).await?;
     let (summary, deployment) = (
         summary(&stack, &stack.change_sets[index]),
@@ -289,7 +289,7 @@ pub(super) async fn execute(
         updated_ms: Some(call.host.now_ms()),
         operation: Operation {
             change_set_arn: Some(set.arn.clone()),
-            on_failure: without_rollback(input.disable_rollback, None).or(on_failure),
+            on_failure: on_failure_override(input.disable_rollback, None).or(on_failure),
             retains_except_on_create: input.retain_except_on_create == Some(true),
             ..call.operation(&old.stack, token)
         },
@@ -297,7 +297,7 @@ pub(super) async fn execute(
     };
     stack.change_sets[index].status = ExecutionStatus::ExecuteInProgress;
     call.store
-        .admit(&stack.id, detail.deployment.resource_bytes)
+        .check_quota(&stack.id, detail.deployment.resource_bytes)
         .await?;
     let status = set_deployment(&mut stack, detail.deployment);
     call.start(&old, stack, status, &[]).await?;
@@ -318,7 +318,7 @@ pub(super) async fn delete(
         if set.status == ExecutionStatus::ExecuteInProgress {
             return Err(invalid_status(&set, "deleted"));
         }
-        call.save(&old, &stack, &[], Vec::new()).await?;
+        call.save_stack(&old, &stack, &[], Vec::new()).await?;
     }
     Ok(DeleteChangeSetOutput {})
 }

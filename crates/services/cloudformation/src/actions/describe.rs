@@ -8,7 +8,7 @@ use super::call::Call;
 use crate::model::{Deployment, Event, Instance, Stack, current_instances};
 use crate::shapes::{self as api, OnFailure, StackDriftStatus, StackResourceDriftStatus};
 use crate::store::exports::Export;
-use crate::store::table::{Group, decode};
+use crate::store::table::{RowGroup, decode};
 
 /// Replaces the value of a `NoEcho` parameter.
 pub(super) const MASK: &str = "****";
@@ -155,7 +155,7 @@ pub(super) async fn events(
     let id = call.require(&input.stack_name, &[]).await?.stack.id;
     let (rows, next_token) = call
         .store
-        .response_page(&Group::events(&id), input.next_token.as_deref())
+        .response_page(&RowGroup::events(&id), input.next_token.as_deref())
         .await?;
     let mut events = Vec::new();
     for (_, bytes) in rows {
@@ -316,7 +316,7 @@ pub(super) async fn exports(
     call.permit_account()?;
     let (rows, next_token) = call
         .store
-        .response_page(&Group::exports(call.caller), input.next_token.as_deref())
+        .response_page(&RowGroup::exports(call.caller), input.next_token.as_deref())
         .await?;
     let mut exports = Vec::new();
     for (name, bytes) in rows {

@@ -19,7 +19,7 @@ use crate::shapes::{
 
 pub(crate) const NO_UPDATES: &str = "No updates are to be performed.";
 
-pub(super) fn without_rollback(
+pub(super) fn on_failure_override(
     flag: Option<bool>,
     config: Option<&DeploymentConfig>,
 ) -> Option<OnFailure> {
@@ -99,7 +99,7 @@ pub(crate) async fn create(
             .error(format!("Stack [{}] already exists", input.stack_name))
             .into());
     }
-    let no_rollback = without_rollback(input.disable_rollback, input.deployment_config.as_ref());
+    let no_rollback = on_failure_override(input.disable_rollback, input.deployment_config.as_ref());
     if no_rollback.is_some() && input.on_failure.is_some() {
         return Err(invalid(
             "Either DisableRollback or OnFailure can be specified, not both.",
@@ -152,7 +152,7 @@ pub(crate) async fn update(
             role_arn: prepared.role_arn,
             updated_ms: Some(call.host.now_ms()),
             operation: Operation {
-                on_failure: without_rollback(
+                on_failure: on_failure_override(
                     input.disable_rollback,
                     input.deployment_config.as_ref(),
                 ),
@@ -204,7 +204,7 @@ pub(crate) async fn delete(call: &Call<'_>, input: &DeleteStackInput) -> Result<
         let running = &mut stack.operation;
         (running.is_cancelled, running.on_failure, running.requester) =
             (true, Some(OnFailure::Delete), operation.requester);
-        return call.save(&old, &stack, &[], Vec::new()).await;
+        return call.save_stack(&old, &stack, &[], Vec::new()).await;
     }
     if stack.is_busy() {
         return Err(invalid(format!(
@@ -222,12 +222,12 @@ pub(crate) async fn delete(call: &Call<'_>, input: &DeleteStackInput) -> Result<
         // AWS accepts the request, and reports an export that is in use in the stack's status reason.
         Err(in_use) => {
             let mut stack = old.stack.clone();
-            let started = stack.enter(Status::DeleteInProgress, USER_INITIATED);
-            let cancelled = stack.enter(
+            let started = stack.set_status(Status::DeleteInProgress, USER_INITIATED);
+            let cancelled = stack.set_status(
                 old.stack.status,
                 Some(&format!("Delete canceled. {}", reason(in_use))),
             );
-            call.save(&old, &stack, &[], vec![started, cancelled])
+            call.save_stack(&old, &stack, &[], vec![started, cancelled])
                 .await?;
         }
     }
@@ -280,7 +280,7 @@ pub(super) async fn cancel_update(
     }
     check_status(call, &stack, &[Status::UpdateInProgress])?;
     stack.operation.is_cancelled = true;
-    call.save(&old, &stack, &[], Vec::new()).await
+    call.save_stack(&old, &stack, &[], Vec::new()).await
 }
 
 #[boxed]
@@ -355,7 +355,7 @@ pub(super) async fn set_protection(
         is_protected: input.enable_termination_protection,
         ..old.stack.clone()
     };
-    call.save(&old, &stack, &[], Vec::new()).await?;
+    call.save_stack(&old, &stack, &[], Vec::new()).await?;
     Ok(UpdateTerminationProtectionOutput {
         stack_id: Some(stack.id.arn()),
     })

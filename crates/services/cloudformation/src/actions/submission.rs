@@ -18,7 +18,7 @@ use crate::plan::validate::{Plan, validate};
 use crate::plan::{capabilities, definition};
 use crate::session::StackSession;
 use crate::shapes::{self, Action, Capability, Change, ErrorKind, Tag};
-use crate::store::stacks::Stored;
+use crate::store::stacks::StoredStack;
 use crate::store::table::encode;
 use crate::template::evaluate::Scope;
 use crate::template::scalar::Dialect;
@@ -81,7 +81,7 @@ impl Submission<'_> {
         &self,
         call: &Call<'_>,
         change_set_name: Option<&str>,
-    ) -> Result<Option<Stored>, Failure> {
+    ) -> Result<Option<StoredStack>, Failure> {
         call.caller.set_request_tags(tags::added(
             self.tags
                 .unwrap_or_default()
@@ -149,7 +149,7 @@ impl Submission<'_> {
             .quotas
             .admit_write("cloudformation", call.caller, old.id.account, bytes)
             .await?;
-        call.store.admit(&old.id, bytes).await?;
+        call.store.check_quota(&old.id, bytes).await?;
 
         let instances = call.store.instances(&old.id).await?;
         let comparison = Comparison {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::stack_store::StackWrite;
 use super::stacks::lease_key;
-use super::table::{Group, Store, decode};
+use super::table::{RowGroup, Store, decode};
 use crate::limits::EVENTS_MAX;
 use crate::model::{Event, Stack, StackId};
 
@@ -29,10 +29,10 @@ pub(crate) fn append(
     now_ms: u64,
 ) -> Vec<StackWrite> {
     let (history, topics) = (
-        Group::events(&stack.id),
+        RowGroup::events(&stack.id),
         &stack.deployment.notification_arns,
     );
-    let outbox = Group::outbox(&lease_key(&stack.id, stack.operation.number));
+    let outbox = RowGroup::outbox(&lease_key(&stack.id, stack.operation.number));
     let mut writes = Vec::new();
     for (mut event, number) in events.into_iter().zip(count + 1..) {
         event.time_ms = now_ms;
@@ -58,7 +58,7 @@ impl Store {
     /// The errors of the operations with the stack's latest client token, oldest first.
     pub(crate) async fn failure_reasons(&self, stack: &Stack) -> Result<Vec<String>, Failure> {
         let mut reasons = Vec::new();
-        for (_, bytes) in self.all(&Group::events(&stack.id)).await?.iter().rev() {
+        for (_, bytes) in self.all(&RowGroup::events(&stack.id)).await?.iter().rev() {
             let event: Event = decode(bytes)?;
             if event.client_token == stack.operation.client_token
                 && (event.status.ends_with("FAILED") || event.status.contains("ROLLBACK"))
@@ -75,7 +75,7 @@ impl Store {
 
     /// The number of events that the stack has ever had.
     pub(crate) async fn event_count(&self, stack: &StackId) -> Result<u64, Failure> {
-        let newest = self.page(&Group::events(stack), None, 1).await?;
+        let newest = self.page(&RowGroup::events(stack), None, 1).await?;
         Ok(newest
             .first()
             .and_then(|(key, _)| key.parse::<u64>().ok())

@@ -8,7 +8,7 @@ use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::stack_store::StackWrite;
-use super::table::{Group, Store, decode, encode, unchanged_precondition};
+use super::table::{RowGroup, Store, decode, encode, unchanged_precondition};
 use crate::model::{Stack, StackId};
 use crate::shapes::StackStatus;
 
@@ -95,7 +95,7 @@ impl Store {
         caller: &Caller,
         name: &str,
     ) -> Result<Option<Export>, Failure> {
-        self.get(&Group::exports(caller), name)
+        self.get(&RowGroup::exports(caller), name)
             .await?
             .as_deref()
             .map(decode)
@@ -108,7 +108,7 @@ impl Store {
         old: &Stack,
         new: &Stack,
     ) -> Result<Vec<StackWrite>, Failure> {
-        let (before, after, group) = (links(old), links(new), Group::exports(&new.id.owner()));
+        let (before, after, group) = (links(old), links(new), RowGroup::exports(&new.id.owner()));
         let mut names: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect();
         names.retain(|name| before.get(name) != after.get(name));
         let mut writes = Vec::new();

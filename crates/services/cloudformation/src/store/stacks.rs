@@ -9,7 +9,7 @@ use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::stack_store::StackWrite;
-use super::table::{Group, Store, decode, encode, unchanged_precondition};
+use super::table::{RowGroup, Store, decode, encode, unchanged_precondition};
 use super::usage::Usage;
 use crate::model::{Blob, Deployment, Instance, Stack, StackId};
 
@@ -18,7 +18,7 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const DELETED_PREFIX: char = '~';
 
 /// A stack as it was read.
-pub(crate) struct Stored {
+pub(crate) struct StoredStack {
     pub(crate) stack: Stack,
     /// The row as it was read, for a conditional write. `None` for a stack that is not stored yet.
     pub(crate) bytes: Option<Bytes>,
@@ -70,20 +70,20 @@ impl Store {
         &self,
         caller: &Caller,
         name_or_arn: &str,
-    ) -> Result<Option<Stored>, Failure> {
+    ) -> Result<Option<StoredStack>, Failure> {
         let id = StackId::parse(name_or_arn);
         let keys = id.as_ref().map_or_else(
             || vec![name_or_arn.to_owned()],
             |id| vec![id.name.clone(), deleted_key(id)],
         );
         for key in keys {
-            if let Some(bytes) = self.get(&Group::stacks(caller), &key).await? {
+            if let Some(bytes) = self.get(&RowGroup::stacks(caller), &key).await? {
                 let stack: Stack = decode(&bytes)?;
                 if id
                     .as_ref()
                     .map_or(stack.id.name == key, |id| *id == stack.id)
                 {
-                    return Ok(Some(Stored {
+                    return Ok(Some(StoredStack {
                         stack,
                         bytes: Some(bytes),
                     }));
@@ -101,7 +101,7 @@ impl Store {
         token: Option<&str>,
         includes_deleted: bool,
     ) -> Result<(Vec<Stack>, Option<String>), Failure> {
-        let (rows, next) = self.response_page(&Group::stacks(caller), token).await?;
+        let (rows, next) = self.response_page(&RowGroup::stacks(caller), token).await?;
         let is_included = |key: &String| includes_deleted || !key.starts_with(DELETED_PREFIX);
         let stacks = rows
             .iter()
@@ -110,12 +110,12 @@ impl Store {
         Ok((stacks.collect::<Result<_, _>>()?, next.filter(is_included)))
     }
 
-    pub(crate) async fn reload(&self, id: &StackId) -> Result<Option<Stored>, Failure> {
+    pub(crate) async fn reload(&self, id: &StackId) -> Result<Option<StoredStack>, Failure> {
         self.find(&id.owner(), &id.arn()).await
     }
 
     pub(crate) async fn instances(&self, stack: &StackId) -> Result<Vec<Instance>, Failure> {
-        self.all(&Group::instances(stack))
+        self.all(&RowGroup::instances(stack))
             .await?
             .iter()
             .map(|(_, bytes)| decode(bytes))
@@ -129,7 +129,7 @@ impl Store {
             // A missing chunk means that the stack has changed since it was read, so the client should retry.
             bytes.extend_from_slice(
                 &self
-                    .get(&Group::blobs(stack), &name)
+                    .get(&RowGroup::blobs(stack), &name)
                     .await?
                     .ok_or(RouteError::Unavailable)?,
             );
@@ -143,7 +143,7 @@ impl Store {
     #[boxed]
     pub(crate) async fn writes(
         &self,
-        old: &Stored,
+        old: &StoredStack,
         new: &Stack,
         texts: &[String],
     ) -> Result<Vec<StackWrite>, Failure> {
@@ -156,7 +156,7 @@ impl Store {
             writes.extend(
                 chunk_names(blob)
                     .iter()
-                    .map(|name| Group::blobs(id).delete(name)),
+                    .map(|name| RowGroup::blobs(id).delete(name)),
             );
         }
         for text in texts {
@@ -166,7 +166,7 @@ impl Store {
                     .iter()
                     .zip(text.as_bytes().chunks(CHUNK_BYTES))
                 {
-                    writes.push(Group::blobs(id).write(
+                    writes.push(RowGroup::blobs(id).write(
                         name,
                         Some(Bytes::copy_from_slice(chunk)),
                         Precondition::Any,
@@ -175,11 +175,12 @@ impl Store {
             }
         }
         let bytes = row.len() + new_blobs.iter().map(|blob| blob.bytes).sum::<usize>();
-        writes.push(Group::usage(id.account).put(&id.uuid, &Usage::new(new, bytes, event_count)));
+        writes
+            .push(RowGroup::usage(id.account).put(&id.uuid, &Usage::new(new, bytes, event_count)));
 
         let [old_sets, new_sets] = [&old.stack, new]
             .map(|stack| BTreeSet::from_iter(stack.change_sets.iter().map(|set| &set.arn)));
-        let index = Group::change_sets(&owner);
+        let index = RowGroup::change_sets(&owner);
         writes.extend(old_sets.difference(&new_sets).map(|arn| index.delete(arn)));
         writes.extend(new_sets.difference(&old_sets).map(|arn| index.put(arn, id)));
 
@@ -191,9 +192,9 @@ impl Store {
                 version: 0,
                 depth: new.depth(),
             };
-            writes.push(Group::leases().put(&lease_key(id, lease.operation), &lease));
+            writes.push(RowGroup::leases().put(&lease_key(id, lease.operation), &lease));
         }
-        let stacks = Group::stacks(&owner);
+        let stacks = RowGroup::stacks(&owner);
         if new.is_deleted() {
             writes.push(stacks.put(&deleted_key(id), new));
         }
@@ -209,12 +210,16 @@ impl Store {
     #[boxed]
     pub(crate) async fn purge_deleted(&self, owner: &Caller) -> Result<(), Failure> {
         for id in self.excess_deleted_stacks(owner.account).await? {
-            self.commit(&[Group::stacks(&id.owner()).delete(&deleted_key(&id))])
+            self.commit(&[RowGroup::stacks(&id.owner()).delete(&deleted_key(&id))])
                 .await?;
-            for group in [Group::events(&id), Group::instances(&id), Group::blobs(&id)] {
+            for group in [
+                RowGroup::events(&id),
+                RowGroup::instances(&id),
+                RowGroup::blobs(&id),
+            ] {
                 self.clear(&group).await?;
             }
-            self.commit(&[Group::usage(id.account).delete(&id.uuid)])
+            self.commit(&[RowGroup::usage(id.account).delete(&id.uuid)])
                 .await?;
         }
         Ok(())

@@ -17,9 +17,9 @@ const NAME_BYTES_MAX: usize = 1_024;
 
 /// A group of rows that can be listed together.
 #[derive(Clone)]
-pub(crate) struct Group(String);
+pub(crate) struct RowGroup(String);
 
-impl Group {
+impl RowGroup {
     /// Stacks by name, followed by deleted stacks by `~UUID`.
     pub(crate) fn stacks(owner: &Caller) -> Self {
         Self::regional("stacks", owner)
@@ -135,7 +135,7 @@ impl Store {
         Self(StackStore(host.broker().clone()))
     }
 
-    pub(crate) async fn get(&self, group: &Group, name: &str) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn get(&self, group: &RowGroup, name: &str) -> Result<Option<Bytes>, Failure> {
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
             return Ok(None);
         }
@@ -144,7 +144,7 @@ impl Store {
 
     pub(crate) async fn page(
         &self,
-        group: &Group,
+        group: &RowGroup,
         after: Option<&str>,
         max: usize,
     ) -> Result<Vec<(String, Bytes)>, Failure> {
@@ -154,7 +154,7 @@ impl Store {
     /// One page of a listing, and the token of the next page if there is one.
     pub(crate) async fn response_page(
         &self,
-        group: &Group,
+        group: &RowGroup,
         token: Option<&str>,
     ) -> Result<(Vec<(String, Bytes)>, Option<String>), Failure> {
         let rows = self.page(group, token, PAGE_ROWS).await?;
@@ -164,7 +164,7 @@ impl Store {
     }
 
     #[boxed]
-    pub(crate) async fn all(&self, group: &Group) -> Result<Vec<(String, Bytes)>, Failure> {
+    pub(crate) async fn all(&self, group: &RowGroup) -> Result<Vec<(String, Bytes)>, Failure> {
         let mut rows: Vec<(String, Bytes)> = Vec::new();
         loop {
             let after = rows.last().map(|(name, _)| name.as_str());
@@ -189,7 +189,7 @@ impl Store {
 
     /// Deletes all rows of a group.
     #[boxed]
-    pub(crate) async fn clear(&self, group: &Group) -> Result<(), Failure> {
+    pub(crate) async fn clear(&self, group: &RowGroup) -> Result<(), Failure> {
         loop {
             let page = self.page(group, None, PAGE_ROWS).await?;
             if page.is_empty() {

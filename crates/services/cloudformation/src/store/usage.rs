@@ -6,7 +6,7 @@ use levada_host::Failure;
 use levada_types::AccountId;
 use serde::{Deserialize, Serialize};
 
-use super::table::{Group, Store, decode};
+use super::table::{RowGroup, Store, decode};
 use crate::limits::{ACCOUNT_BYTES_MAX, DELETED_STACKS_MAX, EVENTS_MAX, STACKS_MAX};
 use crate::model::{Stack, StackId};
 use crate::shapes::ErrorKind;
@@ -36,7 +36,7 @@ impl Usage {
 
 impl Store {
     async fn usage(&self, account: AccountId) -> Result<Vec<Usage>, Failure> {
-        self.all(&Group::usage(account))
+        self.all(&RowGroup::usage(account))
             .await?
             .iter()
             .map(|(_, bytes)| decode(bytes))
@@ -44,7 +44,7 @@ impl Store {
     }
 
     /// Checks that a new or existing stack may store `bytes` more.
-    pub(crate) async fn admit(&self, stack: &StackId, bytes: usize) -> Result<(), Failure> {
+    pub(crate) async fn check_quota(&self, stack: &StackId, bytes: usize) -> Result<(), Failure> {
         let mut usage = self.usage(stack.account).await?;
         usage.retain(|row| row.deleted_ms.is_none());
         let other_stacks = usage.iter().filter(|row| row.stack != *stack).count();

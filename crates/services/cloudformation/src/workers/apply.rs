@@ -60,7 +60,7 @@ pub(super) async fn run(
     let mut failed: Vec<Instance> = Vec::new();
     loop {
         let will_roll_back = !failed.is_empty()
-            && phase.is_forward()
+            && phase.is_deploying()
             && phase.stack.operation.on_failure != Some(OnFailure::DoNothing);
         let is_stopping = will_roll_back || phase.cancellation.get().is_some();
         while !is_stopping
@@ -169,7 +169,7 @@ async fn converge(phase: &Phase<'_>, mut target: Target<'_>) -> Result<Instance,
         event_properties.filter(|text| text.len() <= EVENT_PROPERTIES_BYTES_MAX);
     let mut saved = selected;
     match definition {
-        _ if phase.stack.operation.skipped.contains(target.logical_id) => step.enter(
+        _ if phase.stack.operation.skipped.contains(target.logical_id) => step.set_status(
             Status::UpdateComplete,
             Some("Resource skipped during UpdateRollback"),
         ),
@@ -205,7 +205,7 @@ async fn converge(phase: &Phase<'_>, mut target: Target<'_>) -> Result<Instance,
         }
     }
     if !step.writes.is_empty() || saved.as_ref() != Some(&step.instance) {
-        step.save().await?;
+        step.save_instance().await?;
     }
     Ok(step.instance)
 }
@@ -218,7 +218,7 @@ fn select(
 ) -> Option<usize> {
     let (stack, schema) = (phase.stack, phase.registry.schema(target.type_name));
     let is_eligible = |instance: &Instance| {
-        if !phase.is_forward() {
+        if !phase.is_deploying() {
             return instance.is_usable() && instance.operation <= stack.committed;
         }
         let is_updatable = |new: &Definition| {

@@ -38,7 +38,7 @@ pub(super) struct Phase<'a> {
 
 impl Phase<'_> {
     /// Whether the phase deploys a new template.
-    pub(super) fn is_forward(&self) -> bool {
+    pub(super) fn is_deploying(&self) -> bool {
         matches!(
             self.stack.status,
             StackStatus::CreateInProgress | StackStatus::UpdateInProgress

@@ -19,10 +19,10 @@ const REPLACEMENT: &str =
 pub(super) async fn run(step: &mut Step<'_>, replaces: Option<&Physical>) -> Result<(), Failure> {
     let is_resumed = step.instance.may_exist;
     if !is_resumed {
-        step.enter(Status::CreateInProgress, replaces.map(|_| REPLACEMENT));
+        step.set_status(Status::CreateInProgress, replaces.map(|_| REPLACEMENT));
     }
     match attempt(step, replaces, is_resumed).await {
-        Ok(()) => step.enter(Status::CreateComplete, None),
+        Ok(()) => step.set_status(Status::CreateComplete, None),
         Err(failure) => {
             // If no write was sent, the resource cannot exist. Nested stacks are an exception: their requests bypass
             // the session.
@@ -33,7 +33,7 @@ pub(super) async fn run(step: &mut Step<'_>, replaces: Option<&Physical>) -> Res
         }
     }
     step.release_name();
-    step.save().await
+    step.save_instance().await
 }
 
 async fn attempt(
@@ -51,12 +51,12 @@ async fn attempt(
             }
             let physical = retry(&|| find_or_create(step, &*handler, is_resumed)).await?;
             step.instance.physical = Some(physical.clone());
-            step.enter(
+            step.set_status(
                 Status::CreateInProgress,
                 Some("Resource creation Initiated"),
             );
             step.release_name();
-            step.save().await?;
+            step.save_instance().await?;
             physical
         }
     };
@@ -92,7 +92,7 @@ async fn store_intent(
         None => {}
     }
     step.instance.may_exist = true;
-    step.save().await
+    step.save_instance().await
 }
 
 #[boxed]

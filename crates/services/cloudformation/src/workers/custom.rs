@@ -19,7 +19,7 @@ use super::context::Phase;
 use crate::errors::retry;
 use crate::model::digest;
 use crate::responses::{PATH, PENDING, Response};
-use crate::store::table::{Group, decode};
+use crate::store::table::{RowGroup, decode};
 use crate::template::tree;
 
 /// The default and maximum of `ServiceTimeout`. Source: the reference of `AWS::CloudFormation::CustomResource`.
@@ -110,7 +110,7 @@ impl<'a> CustomResource<'a> {
         let stored = self
             .phase
             .store
-            .get(&Group::responses(&self.phase.lease_key()), secret)
+            .get(&RowGroup::responses(&self.phase.lease_key()), secret)
             .await?;
         stored
             .filter(|bytes| *bytes != PENDING)
@@ -137,7 +137,11 @@ impl<'a> CustomResource<'a> {
         }
         phase
             .store
-            .commit(&[Group::responses(&lease).write(&secret, Some(PENDING), Precondition::Absent)])
+            .commit(&[RowGroup::responses(&lease).write(
+                &secret,
+                Some(PENDING),
+                Precondition::Absent,
+            )])
             .await?;
         let request = json!(Request {
             request_type,

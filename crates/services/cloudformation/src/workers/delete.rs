@@ -175,16 +175,16 @@ pub(super) async fn remove(
 ) -> Result<Instance, Failure> {
     let mut step = Step::new(phase, instance);
     if !step.instance.may_exist {
-        step.enter(Status::DeleteComplete, None);
+        step.set_status(Status::DeleteComplete, None);
     } else if is_retained {
-        step.enter(Status::DeleteSkipped, None);
+        step.set_status(Status::DeleteSkipped, None);
     } else {
-        step.enter(Status::DeleteInProgress, None);
-        step.save().await?;
+        step.set_status(Status::DeleteInProgress, None);
+        step.save_instance().await?;
         match attempt(&mut step, survivors).await {
-            Ok(()) => step.enter(Status::DeleteComplete, None),
+            Ok(()) => step.set_status(Status::DeleteComplete, None),
             Err(failure) if phase.stack.operation.is_forced => {
-                step.enter(Status::DeleteSkipped, Some(&reason(failure)))
+                step.set_status(Status::DeleteSkipped, Some(&reason(failure)))
             }
             Err(failure) => step.fail(Status::DeleteFailed, failure),
         }
@@ -194,7 +194,7 @@ pub(super) async fn remove(
         if step.instance.status != Status::DeleteFailed {
             step.instance.definition.properties.take();
         }
-        step.save().await?;
+        step.save_instance().await?;
     } else {
         step.remove_instance().await?;
     }

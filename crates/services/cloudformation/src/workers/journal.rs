@@ -20,7 +20,7 @@ use crate::model::{Event, Stack};
 use crate::store::events;
 use crate::store::stack_store::StackWrite;
 use crate::store::stacks::{Lease, lease_key};
-use crate::store::table::{Group, Store, encode};
+use crate::store::table::{RowGroup, Store, encode};
 
 /// How long the owner may continue after it sent its last successful transaction.
 pub(super) const LEASE_TIME: Duration = Duration::from_secs(4);
@@ -191,7 +191,7 @@ impl Writer<'_> {
             lease: Instant::now() + LEASE_TIME,
             writes_ms: self.host.now_ms() + WRITE_EXPIRY_MS,
         };
-        writes.push(Group::leases().write(
+        writes.push(RowGroup::leases().write(
             &key,
             Some(renewed.clone()),
             Precondition::Value(self.stored.clone()),

@@ -17,7 +17,7 @@ use super::context::Phase;
 use crate::actions::call::Call;
 use crate::actions::operations::NO_UPDATES;
 use crate::errors::{is_ambiguous, retry};
-use crate::limits::{NESTED_STACKS_MAX, NESTING_MAX, STACK_NAME_LEN_MAX};
+use crate::limits::{NESTED_STACKS_MAX, STACK_DEPTH_MAX, STACK_NAME_LEN_MAX};
 use crate::model::{Nesting, STACK_TYPE, Stack};
 use crate::plan::nested::{OUTPUT_PREFIX, StackProperties};
 use crate::session::{SERVICE_PRINCIPAL, StackSession};
@@ -25,8 +25,8 @@ use crate::shapes::{
     Action, CreateStackInput, DeleteStackInput, DeletionMode, OnFailure, Parameter, Request,
     StackStatus as Status, Tag, UpdateStackInput,
 };
-use crate::store::stacks::Stored;
-use crate::store::table::{Group, encode};
+use crate::store::stacks::StoredStack;
+use crate::store::table::{RowGroup, encode};
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
@@ -89,7 +89,7 @@ impl<'a> NestedStack<'a> {
         match send(self.phase, request).await {
             Err(failure) if failure == invalid(NO_UPDATES) => Ok(before.stack),
             Err(failure) => Err(failure),
-            Ok(()) => expect(self.phase, arn, Status::UpdateComplete, "updated").await,
+            Ok(()) => wait_for_status(self.phase, arn, Status::UpdateComplete, "updated").await,
         }
     }
 
@@ -99,7 +99,7 @@ impl<'a> NestedStack<'a> {
             return Ok(child.stack);
         }
         resume(self.phase, &child, Status::UpdateRollbackInProgress).await?;
-        expect(
+        wait_for_status(
             self.phase,
             arn,
             Status::UpdateRollbackComplete,
@@ -119,13 +119,13 @@ impl Handler for NestedStack<'_> {
 
     fn create<'a>(&'a self, cx: &'a StackContext<'a>) -> Pending<'a, Physical> {
         Box::pin(async move {
-            if self.phase.stack.depth() >= NESTING_MAX {
+            if self.phase.stack.depth() >= STACK_DEPTH_MAX {
                 return Err(invalid(format!(
-                    "Stacks can be nested at most {NESTING_MAX} levels deep."
+                    "Stacks can be nested at most {STACK_DEPTH_MAX} levels deep."
                 )));
             }
             let name = cx.name(None, STACK_NAME_LEN_MAX);
-            admit(self.phase, &name).await?;
+            count_nested_stack(self.phase, &name).await?;
             send(self.phase, Request::CreateStack(self.input(name.clone()))).await?;
             self.find(cx).await?.ok_or_else(|| child_not_found(&name))
         })
@@ -139,8 +139,11 @@ impl Handler for NestedStack<'_> {
     ) -> Pending<'a, Physical> {
         Box::pin(async move {
             Ok(physical(match old {
-                None => expect(self.phase, &child.id, Status::CreateComplete, "created").await?,
-                Some(_) if self.phase.is_forward() => self.update(&child.id).await?,
+                None => {
+                    wait_for_status(self.phase, &child.id, Status::CreateComplete, "created")
+                        .await?
+                }
+                Some(_) if self.phase.is_deploying() => self.update(&child.id).await?,
                 Some(_) => self.roll_back(&child.id).await?,
             }))
         })
@@ -159,7 +162,7 @@ impl Handler for NestedStack<'_> {
                 ..DeleteStackInput::default()
             };
             send(self.phase, Request::DeleteStack(input)).await?;
-            match expect(self.phase, &child.id, Status::DeleteComplete, "deleted").await {
+            match wait_for_status(self.phase, &child.id, Status::DeleteComplete, "deleted").await {
                 Err(failure) if failure != child_not_found(&child.id) => Err(failure),
                 _ => Ok(()),
             }
@@ -194,7 +197,7 @@ async fn commit(phase: &Phase<'_>, arn: &str) -> Result<(), Failure> {
 
 /// Starts the cleanup or the rollback of a child's update.
 #[boxed]
-async fn resume(phase: &Phase<'_>, child: &Stored, status: Status) -> Result<(), Failure> {
+async fn resume(phase: &Phase<'_>, child: &StoredStack, status: Status) -> Result<(), Failure> {
     let caller = caller(phase).await?;
     let call = Call::new(phase.host, &caller, phase.state, Action::UpdateStack);
     let mut stack = child.stack.clone();
@@ -264,8 +267,8 @@ fn origin(phase: &Phase<'_>) -> String {
 
 /// Counts a new child toward the limit of the client's operation. A child that is rolled back still counts.
 #[boxed]
-async fn admit(phase: &Phase<'_>, name: &str) -> Result<(), Failure> {
-    let group = Group::children(&origin(phase));
+async fn count_nested_stack(phase: &Phase<'_>, name: &str) -> Result<(), Failure> {
+    let group = RowGroup::children(&origin(phase));
     phase.store.commit(&[group.put(name, &true)]).await?;
     if phase.store.all(&group).await?.len() > NESTED_STACKS_MAX {
         return Err(invalid(format!(
@@ -276,13 +279,13 @@ async fn admit(phase: &Phase<'_>, name: &str) -> Result<(), Failure> {
 }
 
 #[boxed]
-async fn find(phase: &Phase<'_>, name_or_arn: &str) -> Result<Option<Stored>, Failure> {
+async fn find(phase: &Phase<'_>, name_or_arn: &str) -> Result<Option<StoredStack>, Failure> {
     phase.store.find(&phase.stack.id.owner(), name_or_arn).await
 }
 
 /// Waits for a child's operation, and passes the parent's cancellation on to it.
 #[boxed]
-async fn wait(phase: &Phase<'_>, arn: &str) -> Result<Stored, Failure> {
+async fn wait(phase: &Phase<'_>, arn: &str) -> Result<StoredStack, Failure> {
     let mut interval = POLL_INTERVAL_MIN;
     loop {
         let child = retry(&|| find(phase, arn))
@@ -294,13 +297,13 @@ async fn wait(phase: &Phase<'_>, arn: &str) -> Result<Stored, Failure> {
         }
         let is_own = stack.operation.client_token == Some(phase.lease_key());
         // After a crash, the parent can start its rollback without having waited for the child.
-        let is_abandoned = phase.cancellation.get().is_some() || !phase.is_forward();
+        let is_abandoned = phase.cancellation.get().is_some() || !phase.is_deploying();
         if is_own && is_abandoned && !stack.operation.is_cancelled {
             stack.operation.is_cancelled = true;
             let owner = stack.id.owner();
             let call = Call::new(phase.host, &owner, phase.state, Action::CancelUpdateStack);
             // The next iteration retries.
-            let _ = call.save(&child, &stack, &[], Vec::new()).await;
+            let _ = call.save_stack(&child, &stack, &[], Vec::new()).await;
         }
         tokio::time::sleep(interval).await;
         interval = POLL_INTERVAL_MAX.min(2 * interval);
@@ -309,7 +312,7 @@ async fn wait(phase: &Phase<'_>, arn: &str) -> Result<Stored, Failure> {
 
 /// Waits for a child's operation, and reports its errors unless it ends in `status`.
 #[boxed]
-async fn expect(
+async fn wait_for_status(
     phase: &Phase<'_>,
     arn: &str,
     status: Status,

@@ -15,7 +15,7 @@ use crate::model::{Event, StackId};
 use crate::session::SERVICE_PRINCIPAL;
 use crate::store::events::Notification;
 use crate::store::stacks::{Lease, lease_key};
-use crate::store::table::{Group, Store, decode};
+use crate::store::table::{RowGroup, Store, decode};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const BATCH_ROWS: usize = 32;
@@ -41,7 +41,7 @@ pub(super) async fn publish(
 ) -> Result<(), Failure> {
     let (store, outbox) = (
         Store::new(host),
-        Group::outbox(&lease_key(&lease.stack, lease.operation)),
+        RowGroup::outbox(&lease_key(&lease.stack, lease.operation)),
     );
     let stack = lease.stack.arn();
     let mut has_warned = false;

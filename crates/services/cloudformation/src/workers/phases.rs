@@ -90,7 +90,7 @@ async fn execute(
         cancellation: OnceLock::new(),
     };
     match (stack.status, &stack.previous) {
-        _ if phase.is_forward() => tokio::select! {
+        _ if phase.is_deploying() => tokio::select! {
             biased;
             never = watch_cancellation(&phase) => match never {},
             result = apply::run(&phase, &stack.deployment) => result,
@@ -174,7 +174,7 @@ fn advance(stack: &mut Stack, mut outcome: Outcome, now_ms: u64) -> Event {
             if stack.operation.is_provisional {
                 stack.operation.requester = Requester::default();
                 let warning = stack.deployment.warning.clone();
-                return stack.enter(Status::UpdateComplete, warning.as_deref());
+                return stack.set_status(Status::UpdateComplete, warning.as_deref());
             }
             stack.committed = stack.operation.number;
         }
@@ -208,7 +208,7 @@ fn advance(stack: &mut Stack, mut outcome: Outcome, now_ms: u64) -> Event {
         Status::DeleteComplete => stack.change_sets.clear(),
         _ => {}
     }
-    let event = stack.enter(status, reason.as_deref());
+    let event = stack.set_status(status, reason.as_deref());
     if !stack.is_busy() {
         stack.operation.requester = Requester::default();
     }

@@ -15,7 +15,7 @@ use crate::registry::is_custom;
 use crate::session::StackSession;
 use crate::shapes::ResourceStatus;
 use crate::store::stack_store::StackWrite;
-use crate::store::table::{Group, decode, encode, unchanged_precondition};
+use crate::store::table::{RowGroup, decode, encode, unchanged_precondition};
 
 const TOKEN_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 const TOKEN_LEN: usize = 12;
@@ -85,10 +85,10 @@ impl<'a> Step<'a> {
         self.instance.type_name == STACK_TYPE
     }
 
-    /// Sets the resource's status in memory. [`Self::save`] stores the status and its event.
-    pub(super) fn enter(&mut self, status: ResourceStatus, reason: Option<&str>) {
+    /// Sets the resource's status in memory. [`Self::save_instance`] stores the status and its event.
+    pub(super) fn set_status(&mut self, status: ResourceStatus, reason: Option<&str>) {
         self.instance.updated_ms = self.phase.host.now_ms();
-        let event = self.instance.enter(status, reason);
+        let event = self.instance.set_status(status, reason);
         self.events.push(Event {
             properties: self.event_properties.clone(),
             ..event
@@ -96,14 +96,14 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn fail(&mut self, status: ResourceStatus, failure: Failure) {
-        self.enter(status, Some(&reason(failure)));
+        self.set_status(status, Some(&reason(failure)));
     }
 
-    pub(super) fn rows(&self) -> Group {
-        Group::instances(&self.phase.stack.id)
+    pub(super) fn rows(&self) -> RowGroup {
+        RowGroup::instances(&self.phase.stack.id)
     }
 
-    pub(super) async fn save(&mut self) -> Result<(), Failure> {
+    pub(super) async fn save_instance(&mut self) -> Result<(), Failure> {
         self.commit(self.rows().put(&self.instance.token, &self.instance))
             .await
     }
@@ -136,7 +136,7 @@ impl<'a> Step<'a> {
         Ok(found.filter(|physical| Some(&physical.id) != self.instance.baseline.as_ref()))
     }
 
-    /// Records the resource's actual data retention period for a rollback. [`Self::save`] stores it.
+    /// Records the resource's actual data retention period for a rollback. [`Self::save_instance`] stores it.
     #[boxed]
     pub(super) async fn record_retention(&mut self) -> Result<(), Failure> {
         let (phase, handler) = (
@@ -174,13 +174,17 @@ impl<'a> Step<'a> {
         let parents: Vec<_> = parents.filter(|value| value.starts_with("arn:")).collect();
         let key = digest(&json!([schema.name, name, parents]).to_string());
         let (locks, holder) = (
-            Group::locks(phase.stack.id.account),
+            RowGroup::locks(phase.stack.id.account),
             (phase.lease_key(), self.instance.logical_id.clone()),
         );
         let stored = phase.store.get(&locks, &key).await?;
         let other: Option<(String, String)> = stored.as_deref().map(decode).transpose()?;
         let is_free = match other.filter(|other| *other != holder) {
-            Some((lease, _)) => phase.store.get(&Group::leases(), &lease).await?.is_none(),
+            Some((lease, _)) => phase
+                .store
+                .get(&RowGroup::leases(), &lease)
+                .await?
+                .is_none(),
             None => true,
         };
         if is_free

@@ -20,7 +20,7 @@ use super::{notifications, phases};
 use crate::errors::reason;
 use crate::state::State;
 use crate::store::stacks::{Lease, lease_key};
-use crate::store::table::{Group, Store, decode};
+use crate::store::table::{RowGroup, Store, decode};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for a former owner's writes to finish before a takeover. The router retries a write for 10 s, even after its
@@ -44,7 +44,7 @@ pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallibl
         operations.reap();
         let scanned = Instant::now();
         if store.0.exists()
-            && let Ok(rows) = store.all(&Group::leases()).await
+            && let Ok(rows) = store.all(&RowGroup::leases()).await
         {
             let earlier = std::mem::take(&mut first_seen);
             for (key, bytes) in rows {
@@ -115,12 +115,12 @@ async fn execute(host: &Host, state: &State, lease: &Lease, stored: Bytes) -> Re
             Ok::<_, Failure>(())
         };
         futures::future::try_join(phases, notifications::publish(host, lease, is_finished)).await?;
-        store.clear(&Group::children(&key)).await?;
-        store.clear(&Group::responses(&key)).await
+        store.clear(&RowGroup::children(&key)).await?;
+        store.clear(&RowGroup::responses(&key)).await
     };
     writer.run(work.boxed()).await?;
     store
-        .commit(&[Group::leases().delete(&key)])
+        .commit(&[RowGroup::leases().delete(&key)])
         .await
         .map(drop)
 }

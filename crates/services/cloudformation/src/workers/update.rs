@@ -23,11 +23,11 @@ pub(super) async fn run(step: &mut Step<'_>, definition: Definition) {
     if is_settled && instance.definition == definition && !step.is_nested_stack() {
         return;
     }
-    step.enter(Status::UpdateInProgress, None);
+    step.set_status(Status::UpdateInProgress, None);
     match attempt(step, &definition).await {
         Ok(()) => {
             (step.instance.definition, step.instance.attempted) = (definition, None);
-            step.enter(Status::UpdateComplete, None);
+            step.set_status(Status::UpdateComplete, None);
         }
         Err(failure) => step.fail(Status::UpdateFailed, failure),
     }
@@ -39,7 +39,7 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
         &definition.properties,
     );
     if step.is_nested_stack() {
-        step.save().await?;
+        step.save_instance().await?;
         step.instance.physical = Some(configure(step, &old, new).await?);
         return Ok(());
     }
@@ -61,12 +61,12 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
     }
     // Invalid properties must not be stored, because a rollback has to parse them.
     step.handler(new)?;
-    if step.phase.is_forward() && step.instance.attempted.is_none() {
+    if step.phase.is_deploying() && step.instance.attempted.is_none() {
         step.record_retention().await?;
     }
     let is_resumed = step.instance.attempted.replace(new.clone()).is_some();
-    step.save().await?;
-    let result = if step.phase.is_forward() {
+    step.save_instance().await?;
+    let result = if step.phase.is_deploying() {
         configure(step, &old, new).await
     } else {
         revert(step, &old, new).await
@@ -76,7 +76,7 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
     }
     let physical = result?;
     if is_custom
-        && step.phase.is_forward()
+        && step.phase.is_deploying()
         && step.instance.physical_id().as_ref() != Some(&physical.id)
     {
         // The provider has replaced the resource. Cleanup deletes the old one; a rollback deletes the new one.

@@ -17,7 +17,7 @@ use crate::shapes::{
     Statistic,
 };
 
-const PAGE_DEFAULT: u32 = 50;
+const PAGE_ITEMS_DEFAULT: u32 = 50;
 
 /// The types that `AlarmTypes` selects, without duplicates. The default is metric alarms only.
 pub(super) fn selected_types(types: Option<&[AlarmType]>) -> Vec<AlarmType> {
@@ -108,7 +108,7 @@ fn select(
         names.sort();
         names.dedup();
         let alarms = names.iter().filter_map(|name| call.alarms.get(name));
-        let limit = input.max_records.unwrap_or(PAGE_DEFAULT) as usize;
+        let limit = input.max_records.unwrap_or(PAGE_ITEMS_DEFAULT) as usize;
         Ok(page::take(alarms.filter(matches), limit, |alarm| {
             &alarm.name
         }))

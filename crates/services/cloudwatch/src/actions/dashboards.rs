@@ -15,7 +15,7 @@ use crate::shapes::{
     PutDashboardOutput,
 };
 
-const PAGE: usize = 1_000;
+const DASHBOARDS_PER_PAGE: usize = 1_000;
 /// AWS's limit of widgets per dashboard.
 const WIDGETS_MAX: usize = 500;
 /// Limits per account. Dashboards are in the catalog, which every node holds in memory.
@@ -110,7 +110,12 @@ pub(super) fn list(
     let after = after.map(|name: String| call.dashboard_key(&name));
     let prefix = call.dashboard_key(&input.dashboard_name_prefix.unwrap_or_default());
     let broker = call.host.broker();
-    let rows = broker.values(Dashboard::KIND, &prefix, after.as_deref(), PAGE + 1);
+    let rows = broker.values(
+        Dashboard::KIND,
+        &prefix,
+        after.as_deref(),
+        DASHBOARDS_PER_PAGE + 1,
+    );
     let entries = rows.iter().filter_map(|(key, row)| {
         let (_, name) = key.split_once('/')?;
         let dashboard: Dashboard = serde_json::from_slice(row).ok()?;
@@ -121,7 +126,8 @@ pub(super) fn list(
             size: dashboard.body.len().try_into().ok(),
         })
     });
-    let (entries, next_token) = page::take(entries, PAGE, |entry| &entry.dashboard_name);
+    let (entries, next_token) =
+        page::take(entries, DASHBOARDS_PER_PAGE, |entry| &entry.dashboard_name);
     Ok(ListDashboardsOutput {
         dashboard_entries: Some(entries),
         next_token,

@@ -14,7 +14,7 @@ use crate::shapes::{
     AlarmHistoryItem, DescribeAlarmHistoryInput, DescribeAlarmHistoryOutput, ScanBy,
 };
 
-const PAGE_DEFAULT: u32 = 100;
+const PAGE_ITEMS_DEFAULT: u32 = 100;
 
 /// An item's sequence number and its alarm's name, which order all items.
 type Key = (u64, String);
@@ -52,7 +52,7 @@ pub(super) async fn describe(
     let _permit = call.metrics.reader().await?;
     let cursor: Option<Key> = page::decode(input.next_token.as_deref())?;
     let is_ascending = input.scan_by == Some(ScanBy::TimestampAscending);
-    let limit = input.max_records.unwrap_or(PAGE_DEFAULT) as usize;
+    let limit = input.max_records.unwrap_or(PAGE_ITEMS_DEFAULT) as usize;
     let sequence = |time: Timestamp| time.as_millis() * SEQUENCES_PER_MS;
     let start = input.start_date.map_or(0, sequence);
     let end = input

@@ -22,7 +22,7 @@ use crate::store::{Metrics, RangeQuery};
 /// Metrics per page of `ListMetrics`.
 const METRICS_PER_PAGE: usize = 500;
 /// The window of `RecentlyActive`.
-const RECENT_SECS: u32 = 3 * 3_600;
+const RECENTLY_ACTIVE_SECS: u32 = 3 * 3_600;
 /// Periods per `GetMetricStatistics` request.
 const PERIODS_MAX: u64 = 1_440;
 
@@ -87,9 +87,9 @@ async fn recently_active(
             unit: String::new(),
             ..series.clone()
         },
-        from_ms: now_ms.saturating_sub(u64::from(RECENT_SECS) * 1_000),
+        from_ms: now_ms.saturating_sub(u64::from(RECENTLY_ACTIVE_SECS) * 1_000),
         to_ms: now_ms,
-        period_secs: RECENT_SECS,
+        period_secs: RECENTLY_ACTIVE_SECS,
     };
     let queries = batch.iter().map(query).collect();
     let mut results = metrics.read(queries).await?.into_iter();

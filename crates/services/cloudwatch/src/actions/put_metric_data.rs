@@ -7,7 +7,7 @@ use levada_types::Timestamp;
 
 use super::call::{Call, fail};
 use crate::builtin;
-use crate::limits::{DATA_MAX, FUTURE_MS_MAX, MAGNITUDE_MAX, TIMESTAMP_AGE_MS_MAX};
+use crate::limits::{MAGNITUDE_MAX, METRIC_DATA_MAX, TIMESTAMP_AGE_MS_MAX, TIMESTAMP_LEAD_MS_MAX};
 use crate::point::Point;
 use crate::series::Series;
 use crate::shapes::ErrorKind::{
@@ -33,9 +33,9 @@ pub(super) async fn put(call: &Call<'_>, input: PutMetricDataInput) -> Result<()
     let (now_ms, mut samples) = (call.host.now_ms(), Vec::new());
     for (parent, data) in lists {
         for (datum, number) in data.into_iter().flatten().zip(1..) {
-            if samples.len() == DATA_MAX {
+            if samples.len() == METRIC_DATA_MAX {
                 let message = format!(
-                    "The collection MetricData must not have a size greater than {DATA_MAX}."
+                    "The collection MetricData must not have a size greater than {METRIC_DATA_MAX}."
                 );
                 return fail(InvalidParameterValue, message);
             }
@@ -67,7 +67,7 @@ fn sample(
     now_ms: u64,
 ) -> Result<Sample, Failure> {
     let at_ms = datum.timestamp.map_or(now_ms, Timestamp::as_millis);
-    if at_ms + TIMESTAMP_AGE_MS_MAX < now_ms || at_ms > now_ms + FUTURE_MS_MAX {
+    if at_ms + TIMESTAMP_AGE_MS_MAX < now_ms || at_ms > now_ms + TIMESTAMP_LEAD_MS_MAX {
         let bound = if at_ms < now_ms {
             "two weeks in the past"
         } else {

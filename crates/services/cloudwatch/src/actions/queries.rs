@@ -7,7 +7,7 @@ use levada_host::Failure;
 use levada_types::Timestamp;
 
 use super::call::{fail, invalid};
-use crate::limits::{DAY_MS, FIVES_DAYS, HOUR_MS, MINUTE_MS, MINUTES_DAYS};
+use crate::limits::{DAY_MS, HOUR_MS, MINUTE_MS, RETENTION_1M_DAYS, RETENTION_5M_DAYS};
 use crate::query::{self, DataQuery};
 use crate::shapes::{ErrorKind, MetricDataQuery};
 
@@ -36,8 +36,8 @@ pub(super) fn time_range(
         );
     }
     let step_ms = match now_ms.saturating_sub(start_ms) / DAY_MS {
-        ..MINUTES_DAYS => 1,
-        MINUTES_DAYS..FIVES_DAYS => 5 * MINUTE_MS,
+        ..RETENTION_1M_DAYS => 1,
+        RETENTION_1M_DAYS..RETENTION_5M_DAYS => 5 * MINUTE_MS,
         _ => HOUR_MS,
     };
     Ok(start_ms - start_ms % step_ms..end_ms)

@@ -5,7 +5,7 @@
 
 use std::iter::successors;
 
-use levada_broker::{Admission, Broker, DropReason, RouteError};
+use levada_broker::{Broker, DropReason, QuotaMode, RouteError};
 use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_host::Failure;
 use levada_host::tags::Tags;
@@ -182,7 +182,7 @@ impl<'a> Alarms<'a> {
             Ok(alarm)
         };
         // An alarm must be able to change state even if its account has reached its storage quota.
-        let broker = &self.broker.with_admission(Admission::Reserve);
+        let broker = &self.broker.with_quota_mode(QuotaMode::Reserve);
         Alarms { broker, ..self }.update(name, &edit).await
     }
 

@@ -5,7 +5,7 @@
 use thiserror::Error;
 
 /// Maximum length of an expression, in characters.
-const LEN_MAX: usize = 2_048;
+const EXPRESSION_CHARS_MAX: usize = 2_048;
 /// The nesting limit for parentheses, calls and signs.
 const DEPTH_MAX: usize = 32;
 
@@ -133,10 +133,11 @@ impl Expression {
             rest: text,
             depth: 0,
         };
-        if text.chars().count() > LEN_MAX {
-            return Err(
-                parser.error_at(text, format!("the expression exceeds {LEN_MAX} characters"))
-            );
+        if text.chars().count() > EXPRESSION_CHARS_MAX {
+            return Err(parser.error_at(
+                text,
+                format!("the expression exceeds {EXPRESSION_CHARS_MAX} characters"),
+            ));
         }
         parser.skip_spaces();
         if parser.word().eq_ignore_ascii_case("SELECT") {

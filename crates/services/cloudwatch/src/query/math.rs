@@ -12,7 +12,7 @@ use super::expression::{Expression, FillMode, Function, Operator};
 use crate::limits::MINUTE_MS;
 
 /// Points that one request may process. Each takes at most 16 bytes.
-const WORK_MAX: usize = 5_000_000;
+const PROCESSED_POINTS_MAX: usize = 5_000_000;
 /// Points that `FILL` and `TIME_SERIES` may generate for one series. CloudWatch's 455 days have 655,200 minutes.
 const GRID_POINTS_MAX: u64 = 1_000_000;
 /// The cost of referencing a series, in points.
@@ -72,7 +72,7 @@ impl Scope {
                     } else {
                         1
                     };
-                    self.spend(count * REFERENCE_WORK)?;
+                    self.charge_work(count * REFERENCE_WORK)?;
                     Ok(value)
                 }
                 None => fail(format!("unknown query {id}")),
@@ -114,11 +114,11 @@ impl Scope {
     }
 
     /// Charges work against the request's budget before it is done.
-    pub(super) fn spend(&mut self, points: usize) -> Result<()> {
+    pub(super) fn charge_work(&mut self, points: usize) -> Result<()> {
         self.work += points + 1;
-        if self.work > WORK_MAX {
+        if self.work > PROCESSED_POINTS_MAX {
             return fail(format!(
-                "the request's expressions process more than {WORK_MAX} data points in total; use fewer series, a longer period or a shorter time range"
+                "the request's expressions process more than {PROCESSED_POINTS_MAX} data points in total; use fewer series, a longer period or a shorter time range"
             ));
         }
         Ok(())
@@ -143,7 +143,7 @@ impl Scope {
         change: impl Fn(&TimeSeries) -> Vec<(u64, f64)>,
     ) -> Result<Value> {
         let mut changed = |series: TimeSeries| {
-            self.spend(series.points.len())?;
+            self.charge_work(series.points.len())?;
             let points = Arc::new(change(&series));
             Ok(TimeSeries { points, ..series })
         };
@@ -194,7 +194,7 @@ impl Scope {
     }
 
     fn join(&mut self, a: &TimeSeries, b: &TimeSeries, operator: Operator) -> Result<TimeSeries> {
-        self.spend(a.points.len() + b.points.len())?;
+        self.charge_work(a.points.len() + b.points.len())?;
         let joined = OuterJoin::new(a, b)
             .map(|(at, a, b)| (at, apply(operator, a.unwrap_or(0.0), b.unwrap_or(0.0))));
         Ok(TimeSeries {
@@ -277,7 +277,7 @@ impl Scope {
             _ => None,
         });
         let list: Vec<TimeSeries> = list.collect();
-        self.spend(self.metrics.len() + list.len() * REFERENCE_WORK)?;
+        self.charge_work(self.metrics.len() + list.len() * REFERENCE_WORK)?;
         Ok(Value::List(list))
     }
 
@@ -291,7 +291,7 @@ impl Scope {
                 ));
             }
             Value::Series(series) => {
-                self.spend(series.points.len())?;
+                self.charge_work(series.points.len())?;
                 let values = series.points.iter().map(|(_, value)| *value);
                 let total = values.fold(initial(function), |total, value| {
                     accumulate(function, total, value)
@@ -300,7 +300,7 @@ impl Scope {
             }
             Value::List(list) => list,
         };
-        self.spend(list.iter().map(|series| series.points.len()).sum())?;
+        self.charge_work(list.iter().map(|series| series.points.len()).sum())?;
         let mut by_time: BTreeMap<u64, f64> = BTreeMap::new();
         for (at, value) in list.iter().flat_map(|series| series.points.iter()) {
             let total = by_time.entry(*at).or_insert(initial(function));
@@ -330,7 +330,7 @@ impl Scope {
                 "the expression generates {count} points, and the limit is {GRID_POINTS_MAX}; use a longer period or a shorter time range"
             ));
         }
-        self.spend(usize::try_from(count).unwrap_or(usize::MAX / 2))?;
+        self.charge_work(usize::try_from(count).unwrap_or(usize::MAX / 2))?;
         Ok((0..count).map(move |n| first + n * step_ms))
     }
 
@@ -350,7 +350,7 @@ impl Scope {
             None => return fail("FILL requires a second argument"),
         };
         let filled = |scope: &mut Self, series: TimeSeries| {
-            scope.spend(series.points.len())?;
+            scope.charge_work(series.points.len())?;
             let mut times: Vec<u64> = scope.grid(series.step_ms)?.collect();
             times.extend(series.points.iter().map(|(at, _)| *at));
             times.sort_unstable();
@@ -394,7 +394,7 @@ impl Scope {
             (Ok(yes), Ok(no)) => (yes, no),
             _ => return fail("IF takes one time series or a number for each case"),
         };
-        self.spend(condition.points.len() * 2)?;
+        self.charge_work(condition.points.len() * 2)?;
         let points = condition.points.iter().filter_map(|(at, condition)| {
             let value = if *condition == 0.0 {
                 no.as_ref()?.at(*at)?

@@ -281,7 +281,7 @@ pub fn results(
             let work =
                 label_work + template.len() + placeholders * (label_work + series.points.len() / 8);
             scope
-                .spend(work)
+                .charge_work(work)
                 .map_err(|error| expression_error(&query.id, error))?;
             // A single result of an expression is labelled with its id; a list keeps its metrics' labels.
             let default: &str = if metric.is_none() && is_single {

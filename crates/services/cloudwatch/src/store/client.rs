@@ -139,13 +139,14 @@ impl Metrics {
     }
 
     pub(crate) fn is_owner(&self) -> bool {
-        self.broker.is_leader_of(self.broker.owner_of(OWNER_KEY))
+        self.broker
+            .is_leader_of(self.broker.owner_partition(OWNER_KEY))
     }
 
     pub(crate) async fn becomes_owner(&self, within: Duration) -> bool {
         let leading = self
             .broker
-            .wait_until_leader(self.broker.owner_of(OWNER_KEY));
+            .wait_until_leader(self.broker.owner_partition(OWNER_KEY));
         tokio::time::timeout(within, leading).await.is_ok()
     }
 
@@ -299,7 +300,7 @@ impl Metrics {
         let reply = if self.is_owner() {
             self.owner.handle(request).await
         } else {
-            let owner = self.broker.owner_of(OWNER_KEY);
+            let owner = self.broker.owner_partition(OWNER_KEY);
             let body = request.encode_to_vec().into();
             let reply = self
                 .broker

@@ -12,7 +12,7 @@ use crate::store::names::Names;
 use crate::store::packed::PackedSeries;
 use crate::store::points::Points;
 use crate::store::records::{Entry, StoredPoint};
-use crate::store::seconds::Seconds;
+use crate::store::seconds::HighResolutionPoints;
 
 /// The time resolution of a block of flushed points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub(crate) enum Level {
 
 /// An immutable block with the points of one hour or one day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Run {
+pub(crate) struct SortedRun {
     pub(crate) level: Level,
     /// The first minute that the block covers, counted from the epoch.
     #[serde(rename = "begin")]
@@ -37,7 +37,7 @@ pub(crate) struct Run {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Index {
-    pub(crate) runs: Vec<Run>,
+    pub(crate) runs: Vec<SortedRun>,
     /// Minutes before this one are flushed.
     pub(crate) open_from: u64,
     /// The journal position at which replay starts.
@@ -53,7 +53,7 @@ pub(crate) struct Index {
 }
 
 /// A series, a minute and its point.
-pub(crate) type Put = (Series, u64, Point);
+pub(crate) type MinutePoint = (Series, u64, Point);
 
 #[derive(Clone, Debug)]
 pub(crate) struct FrozenHour {
@@ -68,7 +68,7 @@ pub(crate) struct FrozenHour {
 pub(crate) struct Head {
     pub(crate) names: Names,
     open: Points,
-    pub(crate) seconds: Seconds,
+    pub(crate) seconds: HighResolutionPoints,
     /// Hours being flushed; held until they are indexed.
     flushing: Vec<FrozenHour>,
     pub(crate) sampled: BTreeSet<u64>,
@@ -94,7 +94,11 @@ impl Head {
     }
 
     /// Builds a journal entry, assigning ids to new series. The series of a point that exceeds the limit is passed to `omit`.
-    pub(crate) fn entry(&mut self, points: Vec<Put>, mut omit: impl FnMut(Series)) -> Entry {
+    pub(crate) fn entry(
+        &mut self,
+        points: Vec<MinutePoint>,
+        mut omit: impl FnMut(Series),
+    ) -> Entry {
         let mut new_series = Vec::new();
         let points = points.into_iter().filter_map(|(series, minute, point)| {
             Some(StoredPoint {
@@ -203,7 +207,7 @@ mod tests {
     use super::*;
     use crate::store::tests::series;
 
-    fn named(series: &Series, minute: u64, value: f64) -> Put {
+    fn named(series: &Series, minute: u64, value: f64) -> MinutePoint {
         (series.clone(), minute, Point::from_samples(value, 1.0))
     }
 

@@ -41,14 +41,14 @@ impl Owner {
             if waiting.is_empty() {
                 // Write in a separate task, so that a cancelled request cannot leave ids in memory that the journal
                 // lacks.
-                tokio::spawn(Arc::clone(self).write_waiting());
+                tokio::spawn(Arc::clone(self).commit_queued_writes());
             }
             waiting.push((add, done));
         }
         added.await.unwrap_or(Err(RouteError::Unavailable))
     }
 
-    async fn write_waiting(self: Arc<Self>) {
+    async fn commit_queued_writes(self: Arc<Self>) {
         let guard = self.lock_journal().await;
         let waiting = std::mem::take(
             &mut *self

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Admission, Broker, Put, RouteError, Stream, StreamRecord};
+use levada_broker::{Broker, QuotaMode, RecordOutcome, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{Record, StreamRow, StreamStatus};
 use levada_types::{AccountId, Region, Timestamp};
 use tokio::sync::OnceCell;
@@ -15,7 +15,7 @@ use crate::limits::{BATCH_POINTS_MAX, LOG_APPEND_BYTES};
 
 /// How long to wait for a new stream to become writable.
 const STREAM_READY_TIMEOUT: Duration = Duration::from_secs(10);
-const READ_BYTES: usize = 4 << 20;
+const READ_BATCH_BYTES: usize = 4 << 20;
 const RECORD_KIB_MAX: u32 = 10 * 1_024;
 
 pub(crate) struct Log {
@@ -49,7 +49,7 @@ impl Log {
             ..StreamRow::default()
         };
         // All accounts share the stream, so no storage quota applies to it.
-        let broker = broker.with_admission(Admission::Always);
+        let broker = broker.with_quota_mode(QuotaMode::Exempt);
         let ready = async {
             loop {
                 // Read the catalog's change counter before looking up the stream, so that no change is missed.
@@ -101,8 +101,10 @@ impl Log {
             }
             for put in broker.put_records(&stream, batch).await? {
                 match put {
-                    Put::Stored { position, .. } => positions.push(position),
-                    Put::Throttled | Put::Failed => return Err(RouteError::Unavailable),
+                    RecordOutcome::Stored { position, .. } => positions.push(position),
+                    RecordOutcome::Throttled | RecordOutcome::Failed => {
+                        return Err(RouteError::Unavailable);
+                    }
                 }
             }
         }
@@ -134,7 +136,7 @@ impl Log {
         mut visit: impl FnMut(u64, T),
     ) -> Result<(), RouteError> {
         while !positions.is_empty() {
-            let read = self.read(broker, positions.start, BATCH_POINTS_MAX, READ_BYTES);
+            let read = self.read(broker, positions.start, BATCH_POINTS_MAX, READ_BATCH_BYTES);
             let (records, next) = read.await?;
             for record in records.iter().filter(|item| item.position < positions.end) {
                 visit(

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::limits::{DATA_MAX, HOURS_DAYS, LISTING_IDLE_DAYS_MAX};
+use crate::limits::{LISTING_IDLE_DAYS_MAX, METRIC_DATA_MAX, RETENTION_1H_DAYS};
 use crate::series::Series;
 use crate::store::records::{self, SeriesBatch, SeriesEntry};
 use crate::store::rpc::SeriesName;
@@ -87,13 +87,13 @@ impl Names {
             bytes: new.iter().map(|item| item.bytes()).sum(),
         };
         new.first()
-            .is_none_or(|first| self.shares.admits(first, usage))
+            .is_none_or(|first| self.shares.has_quota_for(first, usage))
     }
 
     /// Whether the series limit may have rejected `query`'s series: none matches, and its account has no capacity for
     /// another full request.
     pub(crate) fn may_have_rejected(&self, query: &Series) -> bool {
-        !self.has_capacity(query, DATA_MAX) && self.matching(query).is_empty()
+        !self.has_capacity(query, METRIC_DATA_MAX) && self.matching(query).is_empty()
     }
 
     pub(crate) fn matching(&self, pattern: &Series) -> Vec<u32> {
@@ -135,9 +135,9 @@ impl Names {
             let has_capacity = self.rows.get(&id).is_some_and(|Row { series, .. }| {
                 let Usage { count, bytes } = self.shares.usage(series);
                 let (count, bytes) = (count / GROWTH_DIVISOR, bytes / GROWTH_DIVISOR);
-                self.shares.admits(series, Usage { count, bytes })
+                self.shares.has_quota_for(series, Usage { count, bytes })
             });
-            if !has_capacity || day + HOURS_DAYS < today {
+            if !has_capacity || day + RETENTION_1H_DAYS < today {
                 self.remove(id);
             }
         }
@@ -173,7 +173,7 @@ impl Names {
     /// Whether `count` series like this one fit.
     fn has_capacity(&self, series: &Series, count: usize) -> bool {
         let bytes = count * series.bytes();
-        self.shares.admits(series, Usage { count, bytes })
+        self.shares.has_quota_for(series, Usage { count, bytes })
     }
 
     fn insert(&mut self, id: u32, series: Series, day: u64) {

@@ -10,7 +10,9 @@ use levada_broker::{Broker, RouteError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::builtin;
-use crate::limits::{DAY_MS, FIVES_DAYS, HOURS_DAYS, MINUTE_MS, MINUTES_DAYS, READ_BYTES_MAX};
+use crate::limits::{
+    DAY_MS, MINUTE_MS, READ_BYTES_MAX, RETENTION_1H_DAYS, RETENTION_1M_DAYS, RETENTION_5M_DAYS,
+};
 use crate::point::Point;
 use crate::series::Series;
 use crate::store::head::{Head, minute_of};
@@ -24,7 +26,7 @@ use crate::store::runs::DirectoryCache;
 
 /// The checkpoint key of the index.
 pub(crate) const INDEX_CHECKPOINT_KEY: &str = "metrics";
-pub(crate) const INDEX: &str = "index";
+pub(crate) const INDEX_CHECKPOINT_NAME: &str = "index";
 /// The journal's retention: long enough for unflushed points to survive a shutdown over a long weekend.
 const JOURNAL_RETENTION_DAYS: u64 = 4;
 /// The retention of the high-resolution log, which is the minimum that a stream allows.
@@ -75,12 +77,15 @@ impl Owner {
         Self {
             broker,
             logs: Logs {
-                names: Log::new(":metrics-names", HOURS_DAYS),
+                names: Log::new(":metrics-names", RETENTION_1H_DAYS),
                 journal: Log::new(":metrics-journal", JOURNAL_RETENTION_DAYS),
                 seconds: Log::new(":metrics-seconds", HIGH_RESOLUTION_LOG_DAYS),
-                minutes: Log::new(":metrics-minutes", MINUTES_DAYS + RETENTION_MARGIN_DAYS),
-                fives: Log::new(":metrics-fives", FIVES_DAYS + RETENTION_MARGIN_DAYS),
-                hours: Log::new(":metrics-hours", HOURS_DAYS),
+                minutes: Log::new(
+                    ":metrics-minutes",
+                    RETENTION_1M_DAYS + RETENTION_MARGIN_DAYS,
+                ),
+                fives: Log::new(":metrics-fives", RETENTION_5M_DAYS + RETENTION_MARGIN_DAYS),
+                hours: Log::new(":metrics-hours", RETENTION_1H_DAYS),
             },
             directories: DirectoryCache::default(),
             waiting: WriteQueue::default(),
@@ -91,10 +96,10 @@ impl Owner {
 
     /// Drops the in-memory state. The next request reloads it.
     pub(crate) fn unload(&self) {
-        *self.in_memory() = None;
+        *self.cached_state() = None;
     }
 
-    fn in_memory(&self) -> MutexGuard<'_, Option<Arc<State>>> {
+    fn cached_state(&self) -> MutexGuard<'_, Option<Arc<State>>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -103,12 +108,12 @@ impl Owner {
         let permit = self.write_lock.acquire().await;
         let permit = permit.map_err(|_closed| RouteError::Unavailable)?;
         let end = self.logs.journal.end(&self.broker).await?;
-        let state = match self.state_through(end) {
+        let state = match self.state_if_caught_up(end) {
             Some(state) => state,
             None => {
                 self.unload();
                 let state = self.load().await?;
-                Arc::clone(self.in_memory().insert(state))
+                Arc::clone(self.cached_state().insert(state))
             }
         };
         Ok(JournalGuard {
@@ -120,19 +125,22 @@ impl Owner {
     /// A state that includes every acknowledged write. Takes the write lock only to reload.
     async fn current(&self) -> Result<Arc<State>, RouteError> {
         let end = self.logs.journal.end(&self.broker).await?;
-        match self.state_through(end) {
+        match self.state_if_caught_up(end) {
             Some(state) => Ok(state),
             None => Ok(self.lock_journal().await?.state),
         }
     }
 
-    fn state_through(&self, journal_end: u64) -> Option<Arc<State>> {
-        let in_memory = self.in_memory().clone();
-        in_memory.filter(|state| state.head().journal_end >= journal_end)
+    fn state_if_caught_up(&self, journal_end: u64) -> Option<Arc<State>> {
+        let cached_state = self.cached_state().clone();
+        cached_state.filter(|state| state.head().journal_end >= journal_end)
     }
 
     async fn load(&self) -> Result<Arc<State>, RouteError> {
-        let stored_index = self.broker.checkpoint(INDEX_CHECKPOINT_KEY, INDEX).await?;
+        let stored_index = self
+            .broker
+            .checkpoint(INDEX_CHECKPOINT_KEY, INDEX_CHECKPOINT_NAME)
+            .await?;
         let mut head = Head::default();
         if let Some(stored_index) = &stored_index {
             let read = serde_json::from_slice(stored_index);
@@ -237,13 +245,13 @@ impl Owner {
         let (ids, runs) = {
             let head = state.head();
             let ids = head.names.matching(series);
-            periods.add_open(&head, &ids);
+            periods.add_unflushed(&head, &ids);
             (ids, head.index.runs.clone())
         };
         self.read_runs(&runs, &ids, chunks, &mut periods).await?;
         if u64::from(query.period_secs) * 1_000 < MINUTE_MS {
             let head = state.head();
-            return Ok(head.seconds.divide(periods.points, &ids, &query));
+            return Ok(head.seconds.split_minutes(periods.points, &ids, &query));
         }
         Ok(periods.points)
     }
@@ -294,7 +302,7 @@ impl Periods {
         }
     }
 
-    fn add_open(&mut self, head: &Head, ids: &[u32]) {
+    fn add_unflushed(&mut self, head: &Head, ids: &[u32]) {
         let mut seen = BTreeSet::new();
         for id in ids {
             for (minute, point) in head.points(*id) {

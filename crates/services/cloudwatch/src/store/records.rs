@@ -101,7 +101,7 @@ impl Directory {
     }
 
     /// The directory's chunk numbers, converted to the current chunk size.
-    pub(crate) fn numbers(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn chunk_numbers(&self) -> impl Iterator<Item = u32> {
         let metrics = self.metrics();
         let ids = self.chunks.iter().map(move |chunk| chunk * metrics);
         ids.flat_map(move |first| {
@@ -144,7 +144,7 @@ mod tests {
             [63, 64, 130].map(|id| directory.position(id)),
             [Some(7), None, Some(9)]
         );
-        let numbers: Vec<u32> = directory.numbers().collect();
-        assert_eq!(numbers, [0, 1, 2, 3, 8, 9, 10, 11]);
+        let chunk_numbers: Vec<u32> = directory.chunk_numbers().collect();
+        assert_eq!(chunk_numbers, [0, 1, 2, 3, 8, 9, 10, 11]);
     }
 }

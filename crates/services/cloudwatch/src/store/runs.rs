@@ -8,13 +8,13 @@ use bytes::Bytes;
 use levada_broker::RouteError;
 
 use crate::limits::{
-    CACHED_DIRECTORIES_MAX, CHUNK_CACHE_BYTES_MAX, DAY, FIVES_DAYS, HOUR, HOURS_DAYS,
-    LOG_APPEND_BYTES, MINUTES_DAYS, RUNS_PER_HOUR_MAX, SERIES_PER_CHUNK,
+    CACHED_DIRECTORIES_MAX, CHUNK_CACHE_BYTES_MAX, DAY, HOUR, LOG_APPEND_BYTES, RETENTION_1H_DAYS,
+    RETENTION_1M_DAYS, RETENTION_5M_DAYS, RUNS_PER_HOUR_MAX, SERIES_PER_CHUNK,
 };
 use crate::point::Point;
-use crate::store::head::{FrozenHour, Index, Level, Run, minute_of};
+use crate::store::head::{FrozenHour, Index, Level, SortedRun, minute_of};
 use crate::store::logs::Log;
-use crate::store::owner::{INDEX, INDEX_CHECKPOINT_KEY, Owner, Periods, State};
+use crate::store::owner::{INDEX_CHECKPOINT_KEY, INDEX_CHECKPOINT_NAME, Owner, Periods, State};
 use crate::store::packed::PackedSeries;
 use crate::store::records::{self, Chunk, Directory, StoredPoint};
 
@@ -47,7 +47,7 @@ pub(crate) struct DirectoryCache(Mutex<BTreeMap<(Level, u64), Arc<Directory>>>);
 
 impl Level {
     /// The minutes that one block of points covers at this resolution.
-    const fn span(self) -> u64 {
+    const fn span_minutes(self) -> u64 {
         match self {
             Self::Minutes => HOUR,
             Self::Fives | Self::Hours => DAY,
@@ -55,7 +55,7 @@ impl Level {
     }
 
     /// Minutes per point.
-    const fn step(self) -> u64 {
+    const fn step_minutes(self) -> u64 {
         match self {
             Self::Minutes => 1,
             Self::Fives => 5,
@@ -65,23 +65,24 @@ impl Level {
 
     const fn retention_days(self) -> u64 {
         match self {
-            Self::Minutes => MINUTES_DAYS,
-            Self::Fives => FIVES_DAYS,
-            Self::Hours => HOURS_DAYS,
+            Self::Minutes => RETENTION_1M_DAYS,
+            Self::Fives => RETENTION_5M_DAYS,
+            Self::Hours => RETENTION_1H_DAYS,
         }
     }
 }
 
 /// The blocks of points that overlap a time range, at the finest resolution available for each day.
-fn finest_runs(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
-    let overlaps =
-        |run: &&Run| run.start < minutes.end && run.start + run.level.span() > minutes.start;
+fn finest_runs(runs: &[SortedRun], minutes: &std::ops::Range<u64>) -> Vec<SortedRun> {
+    let overlaps = |run: &&SortedRun| {
+        run.start < minutes.end && run.start + run.level.span_minutes() > minutes.start
+    };
     let mut by_day: BTreeMap<u64, Level> = BTreeMap::new();
     for run in runs.iter().filter(overlaps) {
         let level = by_day.entry(run.start / DAY).or_insert(run.level);
         *level = run.level.min(*level);
     }
-    let is_finest = |run: &&Run| by_day.get(&(run.start / DAY)) == Some(&run.level);
+    let is_finest = |run: &&SortedRun| by_day.get(&(run.start / DAY)) == Some(&run.level);
     runs.iter()
         .filter(overlaps)
         .filter(is_finest)
@@ -90,7 +91,7 @@ fn finest_runs(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
 }
 
 /// The minutes of a block in which built-in metrics were sampled.
-fn sampled(run: Run, directory: &Directory) -> impl Iterator<Item = u64> {
+fn sampled(run: SortedRun, directory: &Directory) -> impl Iterator<Item = u64> {
     let hours = directory.sampled.iter().zip(0_u64..);
     let minutes = hours.flat_map(move |(bits, hour)| {
         let bits = *bits;
@@ -110,7 +111,7 @@ impl Owner {
         }
     }
 
-    async fn directory(&self, run: Run) -> Result<Arc<Directory>, RouteError> {
+    async fn directory(&self, run: SortedRun) -> Result<Arc<Directory>, RouteError> {
         let key = (run.level, run.directory);
         let lookup = |cache: &DirectoryCache| {
             let found = cache.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -139,7 +140,7 @@ impl Owner {
 
     async fn chunk(
         &self,
-        run: Run,
+        run: SortedRun,
         directory: &Directory,
         id: u32,
         chunks: &mut ChunkCache,
@@ -162,7 +163,7 @@ impl Owner {
     /// Adds the flushed points of some series to `periods`.
     pub(crate) async fn read_runs(
         &self,
-        runs: &[Run],
+        runs: &[SortedRun],
         ids: &[u32],
         chunks: &mut ChunkCache,
         periods: &mut Periods,
@@ -177,9 +178,10 @@ impl Owner {
                     periods.add(stored.minute, &stored.point.clone().unwrap_or_default());
                 }
             }
-            let step = run.level.step();
+            let step_minutes = run.level.step_minutes();
             let missing = sampled(run, &directory);
-            let missing = missing.filter(|minute| !seen.contains(&(minute - minute % step)));
+            let missing =
+                missing.filter(|minute| !seen.contains(&(minute - minute % step_minutes)));
             periods.add_zeros(missing);
         }
         Ok(())
@@ -254,7 +256,7 @@ impl Owner {
         Ok(())
     }
 
-    async fn flush_hour(&self, hour: &FrozenHour) -> Result<Run, RouteError> {
+    async fn flush_hour(&self, hour: &FrozenHour) -> Result<SortedRun, RouteError> {
         let mut writer = Writer::new(self, Level::Minutes);
         let mut series = hour.points.series().peekable();
         while let Some((id, _)) = series.peek() {
@@ -267,15 +269,15 @@ impl Owner {
     }
 
     /// Merges an hour's blocks of points into one, if there are too many.
-    async fn merge_hour(&self, runs: &mut Vec<Run>, start: u64) -> Result<(), RouteError> {
-        let is_of_hour = |run: &Run| run.level == Level::Minutes && run.start == start;
-        let parts: Vec<Run> = runs.iter().copied().filter(is_of_hour).collect();
+    async fn merge_hour(&self, runs: &mut Vec<SortedRun>, start: u64) -> Result<(), RouteError> {
+        let is_of_hour = |run: &SortedRun| run.level == Level::Minutes && run.start == start;
+        let parts: Vec<SortedRun> = runs.iter().copied().filter(is_of_hour).collect();
         if parts.len() <= RUNS_PER_HOUR_MAX {
             return Ok(());
         }
         let reader = Reader::open(self, parts).await?;
         let mut writer = Writer::new(self, Level::Minutes);
-        for number in reader.numbers() {
+        for number in reader.chunk_numbers() {
             let mut series: BTreeMap<u32, PackedSeries> = BTreeMap::new();
             let add = |id, minute, point: &Point| {
                 series.entry(id).or_default().add(minute, point);
@@ -291,8 +293,14 @@ impl Owner {
     }
 
     /// Downsamples a day's hourly blocks to five-minute and one-hour resolution.
-    async fn roll_up(&self, state: &State, runs: &[Run], day: u64) -> Result<[Run; 2], RouteError> {
-        let is_of_day = |run: &Run| run.level == Level::Minutes && run.start / DAY * DAY == day;
+    async fn roll_up(
+        &self,
+        state: &State,
+        runs: &[SortedRun],
+        day: u64,
+    ) -> Result<[SortedRun; 2], RouteError> {
+        let is_of_day =
+            |run: &SortedRun| run.level == Level::Minutes && run.start / DAY * DAY == day;
         let reader = Reader::open(self, runs.iter().copied().filter(is_of_day).collect()).await?;
         let hours = 0..DAY / HOUR;
         let sampled: Vec<u64> = hours
@@ -300,7 +308,7 @@ impl Owner {
             .collect();
         let levels = [Level::Fives, Level::Hours];
         let mut writers = levels.map(|level| Writer::new(self, level));
-        for number in reader.numbers() {
+        for number in reader.chunk_numbers() {
             let mut days: BTreeMap<u32, DayRollup> = BTreeMap::new();
             let add = |id, minute, point: &Point| {
                 days.entry(id).or_default().add(day, minute, point);
@@ -336,7 +344,12 @@ impl Owner {
             .clone();
         if !self
             .broker
-            .set_checkpoint(INDEX_CHECKPOINT_KEY, INDEX, value.clone(), stored_index)
+            .set_checkpoint(
+                INDEX_CHECKPOINT_KEY,
+                INDEX_CHECKPOINT_NAME,
+                value.clone(),
+                stored_index,
+            )
             .await?
         {
             // The conditional write failed, so another node has become the store's owner.
@@ -353,7 +366,7 @@ impl Owner {
 
 /// The past days to roll up. A day that later received points is rolled up again just before its minutes expire.
 /// `runs` must be in write order.
-fn pending_rollups(runs: &[Run], today: u64) -> Vec<u64> {
+fn pending_rollups(runs: &[SortedRun], today: u64) -> Vec<u64> {
     let (mut rollups, mut pending_rollups) = (BTreeSet::new(), BTreeSet::new());
     for run in runs {
         let day = run.start / DAY * DAY;
@@ -366,7 +379,7 @@ fn pending_rollups(runs: &[Run], today: u64) -> Vec<u64> {
     }
     let is_due = |day: &u64| {
         if rollups.contains(day) {
-            day + MINUTES_DAYS * DAY == today
+            day + RETENTION_1M_DAYS * DAY == today
         } else {
             *day < today
         }
@@ -377,11 +390,11 @@ fn pending_rollups(runs: &[Run], today: u64) -> Vec<u64> {
 /// Reads several blocks of points chunk by chunk, because a day of all series does not fit in memory.
 struct Reader<'a> {
     owner: &'a Owner,
-    runs: Vec<(Run, Arc<Directory>)>,
+    runs: Vec<(SortedRun, Arc<Directory>)>,
 }
 
 impl<'a> Reader<'a> {
-    async fn open(owner: &'a Owner, selected: Vec<Run>) -> Result<Self, RouteError> {
+    async fn open(owner: &'a Owner, selected: Vec<SortedRun>) -> Result<Self, RouteError> {
         let mut runs = Vec::with_capacity(selected.len());
         for run in selected {
             runs.push((run, owner.directory(run).await?));
@@ -389,9 +402,9 @@ impl<'a> Reader<'a> {
         Ok(Self { owner, runs })
     }
 
-    fn numbers(&self) -> BTreeSet<u32> {
+    fn chunk_numbers(&self) -> BTreeSet<u32> {
         let directories = self.runs.iter().map(|(_, directory)| directory);
-        directories.flat_map(|of| of.numbers()).collect()
+        directories.flat_map(|of| of.chunk_numbers()).collect()
     }
 
     /// One bit per minute of an hour in which built-in metrics were sampled.
@@ -472,13 +485,13 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    async fn end(mut self, start: u64, sampled: Vec<u64>) -> Result<Run, RouteError> {
+    async fn end(mut self, start: u64, sampled: Vec<u64>) -> Result<SortedRun, RouteError> {
         self.flush().await?;
         self.directory.sampled = sampled;
         let log = self.owner.log(self.level);
         let directory = vec![records::pack(&self.directory)];
         let put = log.put(&self.owner.broker, directory).await?;
-        Ok(Run {
+        Ok(SortedRun {
             level: self.level,
             start,
             directory: put.first().copied().unwrap_or(0),
@@ -518,16 +531,16 @@ impl DayRollup {
 
     fn sum(&mut self, minute: u64, point: &Point) {
         for (packed, level) in self.rollups.iter_mut().zip([Level::Fives, Level::Hours]) {
-            packed.add(minute - minute % level.step(), point);
+            packed.add(minute - minute % level.step_minutes(), point);
         }
     }
 
     /// Materializes implicit zeros, so that they count in averages and minimums.
     fn add_zeros(&mut self, day: u64, sampled: &[u64]) {
-        let step = Level::Fives.step();
+        let step_minutes = Level::Fives.step_minutes();
         for ((hour, sampled), seen) in (0..).zip(sampled).zip(self.seen) {
-            for start in (0..HOUR).step_by(usize::try_from(step).unwrap_or(1)) {
-                let missing = (sampled & !seen) >> start & ((1 << step) - 1);
+            for start in (0..HOUR).step_by(usize::try_from(step_minutes).unwrap_or(1)) {
+                let missing = (sampled & !seen) >> start & ((1 << step_minutes) - 1);
                 if missing > 0 {
                     let zeros = Point::from_samples(0.0, f64::from(missing.count_ones()));
                     self.sum(day + hour * HOUR + start, &zeros);

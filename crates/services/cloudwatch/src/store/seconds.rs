@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use levada_broker::RouteError;
 use levada_types::Timestamp;
 
-use crate::limits::{HIGH_RESOLUTION_BYTES_MAX, MINUTE_MS, SECONDS_MS};
+use crate::limits::{HIGH_RESOLUTION_BYTES_MAX, HIGH_RESOLUTION_RETENTION_MS, MINUTE_MS};
 use crate::point::Point;
 use crate::store::head::Head;
 use crate::store::owner::{Owner, State};
@@ -21,12 +21,12 @@ const EVICTION_SLICE_SECS: u64 = 600;
 
 /// Points by the first second of their slice.
 #[derive(Debug, Default)]
-pub(crate) struct Seconds(BTreeMap<u64, Points>);
+pub(crate) struct HighResolutionPoints(BTreeMap<u64, Points>);
 
-impl Seconds {
+impl HighResolutionPoints {
     /// Adds a point, then evicts the oldest slices that are expired or over the memory limit.
     pub(crate) fn add(&mut self, id: u32, second: u64, point: &Point, now_ms: u64) {
-        let oldest = now_ms.saturating_sub(SECONDS_MS) / 1_000;
+        let oldest = now_ms.saturating_sub(HIGH_RESOLUTION_RETENTION_MS) / 1_000;
         if second < oldest {
             return;
         }
@@ -62,7 +62,7 @@ impl Seconds {
     }
 
     /// Splits minutes into shorter periods. A minute without high-resolution points is reported at its first second.
-    pub(crate) fn divide(
+    pub(crate) fn split_minutes(
         &self,
         mut periods: BTreeMap<u64, Point>,
         ids: &[u32],
@@ -129,7 +129,7 @@ impl Owner {
 
     pub(crate) async fn load_seconds(&self, head: &mut Head) -> Result<(), RouteError> {
         let now_ms = self.broker.now_ms();
-        let since = Timestamp::from_millis(now_ms.saturating_sub(SECONDS_MS));
+        let since = Timestamp::from_millis(now_ms.saturating_sub(HIGH_RESOLUTION_RETENTION_MS));
         let log = &self.logs.seconds;
         let (from, end) = log.since(&self.broker, since).await?;
         let take = |_, add: Add| head.apply_seconds(add.points, now_ms);
@@ -143,13 +143,17 @@ mod tests {
 
     const NOW_MS: u64 = 1_800_000_000_000;
 
-    fn divided(seconds: &Seconds, minutes: &[u64], period_secs: u32) -> Vec<(u64, f64)> {
+    fn divided(
+        seconds: &HighResolutionPoints,
+        minutes: &[u64],
+        period_secs: u32,
+    ) -> Vec<(u64, f64)> {
         divided_until(60_000, seconds, minutes, period_secs)
     }
 
     fn divided_until(
         end_ms: u64,
-        seconds: &Seconds,
+        seconds: &HighResolutionPoints,
         minutes: &[u64],
         period_secs: u32,
     ) -> Vec<(u64, f64)> {
@@ -162,14 +166,14 @@ mod tests {
         let minutes = minutes
             .iter()
             .map(|at| (NOW_MS + at, Point::from_samples(100.0, 1.0)));
-        let divided = seconds.divide(minutes.collect(), &[7], &query);
+        let divided = seconds.split_minutes(minutes.collect(), &[7], &query);
         let seen = divided.into_iter();
         seen.map(|(at, point)| (at - NOW_MS, point.sum)).collect()
     }
 
     #[test]
     fn only_high_resolution_minutes_are_split() {
-        let mut seconds = Seconds::default();
+        let mut seconds = HighResolutionPoints::default();
         for (second, value) in [(0, 1.0), (9, 2.0), (10, 4.0), (31, 8.0)] {
             let point = Point::from_samples(value, 1.0);
             seconds.add(7, NOW_MS / 1_000 + second, &point, NOW_MS);
@@ -184,7 +188,7 @@ mod tests {
             divided_until(30_000, &seconds, &[0], 10),
             [(0, 3.0), (10_000, 4.0)]
         );
-        let mut late = Seconds::default();
+        let mut late = HighResolutionPoints::default();
         late.add(
             7,
             NOW_MS / 1_000 + 41,
@@ -196,7 +200,7 @@ mod tests {
             "points after the range are excluded"
         );
         assert_eq!(
-            divided(&Seconds::default(), &[0], 10),
+            divided(&HighResolutionPoints::default(), &[0], 10),
             [(0, 100.0)],
             "standard-resolution points are not split"
         );
@@ -204,12 +208,17 @@ mod tests {
 
     #[test]
     fn oldest_seconds_are_evicted_when_expired_or_over_the_memory_limit() {
-        let (mut seconds, now) = (Seconds::default(), NOW_MS / 1_000);
+        let (mut seconds, now) = (HighResolutionPoints::default(), NOW_MS / 1_000);
         let item = Point::from_samples(1.0, 1.0);
-        seconds.add(1, now - SECONDS_MS / 1_000 - 1, &item, NOW_MS);
+        seconds.add(
+            1,
+            now - HIGH_RESOLUTION_RETENTION_MS / 1_000 - 1,
+            &item,
+            NOW_MS,
+        );
         assert!(seconds.0.is_empty());
         seconds.add(1, now, &item, NOW_MS);
-        let later_ms = NOW_MS + SECONDS_MS + EVICTION_SLICE_SECS * 1_000;
+        let later_ms = NOW_MS + HIGH_RESOLUTION_RETENTION_MS + EVICTION_SLICE_SECS * 1_000;
         seconds.add(1, later_ms / 1_000, &item, later_ms);
         assert_eq!(seconds.0.len(), 1);
         // Distinct values take more memory.

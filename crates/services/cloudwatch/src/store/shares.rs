@@ -38,7 +38,7 @@ impl SeriesQuotas {
     }
 
     /// Whether the account of `series` can add `new` to the pool of `series`.
-    pub(super) fn admits(&self, series: &Series, new: Usage) -> bool {
+    pub(super) fn has_quota_for(&self, series: &Series, new: Usage) -> bool {
         let (own, total) = (self.usage(series), self.0[pool_index(series)].total);
         // A pool is one and a half times the limit of one account.
         let fits = |own, total, new, limit| (own + new) + 2 * (total + new) <= 3 * limit;

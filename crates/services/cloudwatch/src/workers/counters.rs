@@ -1,6 +1,6 @@
 //! Converts the broker's request and delivery counters into built-in metrics.
 
-use levada_broker::{Broker, DeliveredTo, SampleKind, SampleSource, Samples};
+use levada_broker::{Broker, DestinationKind, SampleKind, SampleSource, Samples};
 use levada_types::QueueId;
 
 use crate::builtin::{FIREHOSE, KINESIS, SNS, SQS};
@@ -9,7 +9,7 @@ use crate::series::Series;
 
 /// Drains the counters. Those of deleted resources are discarded.
 pub(crate) fn take(broker: &Broker) -> Vec<(Series, Point)> {
-    let taken = broker.take_counts().into_iter();
+    let taken = broker.drain_samples().into_iter();
     let points = taken.filter_map(|((counted, of), samples)| {
         Some((series(broker, counted, &of)?, point(samples)))
     });
@@ -90,7 +90,7 @@ const fn metric(counted: SampleKind) -> &'static str {
     }
 }
 
-const fn delivery_metrics(to: DeliveredTo) -> [&'static str; 4] {
+const fn delivery_metrics(to: DestinationKind) -> [&'static str; 4] {
     macro_rules! names {
         ($to:literal) => {
             [
@@ -102,10 +102,10 @@ const fn delivery_metrics(to: DeliveredTo) -> [&'static str; 4] {
         };
     }
     match to {
-        DeliveredTo::Bucket => names!("S3"),
-        DeliveredTo::HttpEndpoint => names!("HttpEndpoint"),
-        DeliveredTo::OpenSearch => names!("AmazonOpenSearchService"),
-        DeliveredTo::Splunk => names!("Splunk"),
-        DeliveredTo::Warehouse => names!("Redshift"),
+        DestinationKind::Bucket => names!("S3"),
+        DestinationKind::HttpEndpoint => names!("HttpEndpoint"),
+        DestinationKind::OpenSearch => names!("AmazonOpenSearchService"),
+        DestinationKind::Splunk => names!("Splunk"),
+        DestinationKind::Warehouse => names!("Redshift"),
     }
 }

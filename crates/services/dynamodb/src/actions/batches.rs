@@ -11,7 +11,9 @@ use levada_types::attribute::encode_item;
 use levada_types::limits::BATCH_GET_BYTES_MAX;
 
 use super::context::Context;
-use super::items::{is_capacity_requested, key_of, read_of, read_units, write_of, write_units};
+use super::items::{
+    encode_key, is_capacity_requested, new_item_read, new_item_write, read_units, write_units,
+};
 use super::size::EncodedSize;
 use super::{convert, errors, keys};
 use crate::codec::{
@@ -59,7 +61,7 @@ pub(super) async fn get(
             let keys = &all[done..all.len().min(done + ITEMS_PER_READ)];
             let reads = keys.iter().map(|key| ItemRead {
                 projection: projection.clone(),
-                ..read_of(&table, key)
+                ..new_item_read(&table, key)
             });
             let read = ReadItems {
                 reads: reads.collect(),
@@ -116,7 +118,7 @@ pub(super) async fn write(
                     keys::check_key(&table, &key)?;
                     ItemWrite {
                         action: Some(item_write::Action::Delete(WriteDelete {})),
-                        ..write_of(&table, &key)
+                        ..new_item_write(&table, &key)
                     }
                 }
             };
@@ -136,7 +138,7 @@ pub(super) async fn write(
             writes,
             ..WriteItems::default()
         };
-        super::quota::admit(cx, &tables, &writes.writes).await?;
+        super::quota::check_storage_quota(cx, &tables, &writes.writes).await?;
         let done = super::feeds::write_traced(cx, &tables, writes).await?;
         for ((result, action), index) in done.results.iter().zip(&actions).zip(of_table) {
             let Some(table) = tables.get(index) else {
@@ -162,8 +164,8 @@ pub(super) async fn write(
 fn build_put(table: &Table, item: &Item) -> Result<ItemWrite, DynamoDbError> {
     keys::check_item(table, item)?;
     Ok(ItemWrite {
-        key: key_of(table, item),
+        key: encode_key(table, item),
         action: Some(item_write::Action::Put(encode_item(item))),
-        ..write_of(table, item)
+        ..new_item_write(table, item)
     })
 }

@@ -35,7 +35,7 @@ pub(super) async fn call(
     }
     let (account, region) = (cx.caller.account, &cx.caller.region);
     cx.broker.catch_up_catalog().await?;
-    if cx.broker.has_table_count(account, region, TABLES_MAX) {
+    if cx.broker.has_at_least_tables(account, region, TABLES_MAX) {
         return Err(DynamoDbError::new(
             DynamoDbErrorKind::LimitExceeded,
             format!(
@@ -67,7 +67,7 @@ fn build_table_row(
     let on_demand = request.billing_mode.as_deref() == Some("PAY_PER_REQUEST");
     let mut indexes: Vec<IndexRow> = Vec::new();
     for input in request.global_secondary_indexes.iter().flatten() {
-        let index = index_of(input, &definitions)?;
+        let index = build_index_row(input, &definitions)?;
         reject_duplicate(&indexes, &index)?;
         indexes.push(index);
     }
@@ -202,7 +202,7 @@ fn build_key_schema(
 }
 
 /// Validates an index definition and converts it to its stored form.
-pub(super) fn index_of(
+pub(super) fn build_index_row(
     input: &IndexInput,
     definitions: &Definitions,
 ) -> Result<IndexRow, DynamoDbError> {

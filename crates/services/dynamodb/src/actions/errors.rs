@@ -48,12 +48,12 @@ pub(super) fn returned(result: &WriteResult) -> Result<Option<Item>, Failure> {
     if result.item.is_empty() {
         return Ok(None);
     }
-    let item = decode_item(&result.item).map_err(|_| unreadable())?;
+    let item = decode_item(&result.item).map_err(|_| unreadable_item_error())?;
     Ok(Some(item))
 }
 
 /// The error for an item from the engine that cannot be decoded.
-pub(super) fn unreadable() -> RouteError {
+pub(super) fn unreadable_item_error() -> RouteError {
     RouteError::Unreadable("failed to decode a table item".to_owned())
 }
 

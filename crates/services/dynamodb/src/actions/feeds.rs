@@ -33,7 +33,11 @@ pub(super) fn streams(
         .filter(|stream| stream.feed.stream > table.row.table)
 }
 
-fn add(cx: &Context<'_>, row: &mut TableRow, feed: ChangeFeed) -> Result<(), DynamoDbError> {
+fn add_change_feed(
+    cx: &Context<'_>,
+    row: &mut TableRow,
+    feed: ChangeFeed,
+) -> Result<(), DynamoDbError> {
     cx.host
         .check_upgraded("Table streams")
         .map_err(|error| DynamoDbError::validation(error.message))?;
@@ -62,7 +66,7 @@ pub(super) fn set_stream(
         (_, None) => Err(DynamoDbError::invalid(
             "StreamViewType is required if StreamEnabled is true",
         )),
-        (_, Some(view)) => add(
+        (_, Some(view)) => add_change_feed(
             cx,
             row,
             ChangeFeed {
@@ -175,7 +179,7 @@ pub(super) async fn enable_destination(
                 "The table already has an active Kinesis streaming destination. Disable it first",
             ));
         }
-        add(
+        add_change_feed(
             cx,
             row,
             ChangeFeed {

@@ -68,7 +68,7 @@ fn returned(values: ReturnValues) -> i32 {
 }
 
 /// Encodes the key attributes of an item.
-pub(super) fn key_of(table: &Table, item: &Item) -> bytes::Bytes {
+pub(super) fn encode_key(table: &Table, item: &Item) -> bytes::Bytes {
     let schema = keys::schema(table);
     let parts = keys::key_attributes(&schema);
     let found = parts.filter_map(|part| item.get_key_value(&part.name));
@@ -79,11 +79,11 @@ pub(super) fn key_of(table: &Table, item: &Item) -> bytes::Bytes {
 }
 
 /// Builds a write for one item. The caller sets the action.
-pub(super) fn write_of(table: &Table, key: &Item) -> ItemWrite {
+pub(super) fn new_item_write(table: &Table, key: &Item) -> ItemWrite {
     ItemWrite {
         table: table.row.table,
         version: table.row.config_version,
-        key: key_of(table, key),
+        key: encode_key(table, key),
         ..ItemWrite::default()
     }
 }
@@ -101,7 +101,7 @@ async fn write_one(
         writes: vec![write],
         ..WriteItems::default()
     };
-    super::quota::admit(cx, std::slice::from_ref(&table), &writes.writes).await?;
+    super::quota::check_storage_quota(cx, std::slice::from_ref(&table), &writes.writes).await?;
     let done = super::feeds::write_traced(cx, std::slice::from_ref(&table), writes).await?;
     let result = done.results.into_iter().next().unwrap_or_default();
     errors::check_write_result(&table, action.as_ref(), &result)?;
@@ -124,7 +124,7 @@ pub(super) async fn put(
         action: Some(item_write::Action::Put(encode_item(&item))),
         returned: returned(request.returned()),
         item_on_failure: request.item_on_failure(),
-        ..write_of(&table, &item)
+        ..new_item_write(&table, &item)
     };
     write_one(cx, table, write, request.return_consumed_capacity.as_ref()).await
 }
@@ -142,7 +142,7 @@ pub(super) async fn delete(
         action: Some(item_write::Action::Delete(WriteDelete {})),
         returned: returned(request.returned()),
         item_on_failure: request.item_on_failure(),
-        ..write_of(&table, &key)
+        ..new_item_write(&table, &key)
     };
     write_one(cx, table, write, request.return_consumed_capacity.as_ref()).await
 }
@@ -155,19 +155,19 @@ pub(super) async fn update(
     let table = cx.table(request.table_name.as_deref()).await?;
     let key = request.key.as_ref().cloned().unwrap_or_default();
     keys::check_key(&table, &key)?;
-    keys::check_updated(&table, update.paths().map(|path| path.first()))?;
+    keys::reject_key_update(&table, update.paths().map(|path| path.first()))?;
     let write = ItemWrite {
         condition: convert::condition(condition),
         action: Some(item_write::Action::Update(convert::update(update))),
         returned: returned(request.returned()),
         item_on_failure: request.item_on_failure(),
-        ..write_of(&table, &key)
+        ..new_item_write(&table, &key)
     };
     write_one(cx, table, write, request.return_consumed_capacity.as_ref()).await
 }
 
 /// Builds a read for the item with this key.
-pub(super) fn read_of(table: &Table, key: &Item) -> ItemRead {
+pub(super) fn new_item_read(table: &Table, key: &Item) -> ItemRead {
     ItemRead {
         table: table.row.table,
         version: table.row.config_version,
@@ -181,7 +181,7 @@ pub(super) fn decode_found_item(item: &[u8]) -> Result<Option<Item>, Failure> {
     if item.is_empty() {
         return Ok(None);
     }
-    let item = decode_item(item).map_err(|_| errors::unreadable())?;
+    let item = decode_item(item).map_err(|_| errors::unreadable_item_error())?;
     Ok(Some(item))
 }
 
@@ -195,7 +195,7 @@ pub(super) async fn get(
     keys::check_key(&table, &key)?;
     let read = ItemRead {
         projection: convert::paths(projection),
-        ..read_of(&table, &key)
+        ..new_item_read(&table, &key)
     };
     let read = ReadItems {
         reads: vec![read],

@@ -62,7 +62,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
             )));
         }
     }
-    check_sizes(&schema, item)?;
+    check_key_sizes(&schema, item)?;
     if item.values().any(|value| !value.is_within_nesting_limit()) {
         return Err(DynamoDbError::validation(errors::nesting_error_message()));
     }
@@ -82,11 +82,11 @@ pub(super) fn check_key(table: &Table, key: &Item) -> Result<(), DynamoDbError> 
             "The provided key element does not match the schema",
         ));
     }
-    check_sizes(&schema, key)
+    check_key_sizes(&schema, key)
 }
 
 /// Checks that a page's start key has exactly the attributes of the table's key and the index's key.
-pub(super) fn check_start(
+pub(super) fn check_start_key(
     table: &Table,
     index: Option<&IndexConfig>,
     start: &Item,
@@ -127,7 +127,7 @@ fn has_exact_key_attributes<'a>(
     key.len() == count
 }
 
-fn check_sizes(schema: &KeySchema, item: &Item) -> Result<(), DynamoDbError> {
+fn check_key_sizes(schema: &KeySchema, item: &Item) -> Result<(), DynamoDbError> {
     let bounds = [
         ("hashkey", HASH_KEY_BYTES_MAX),
         ("rangekey", RANGE_KEY_BYTES_MAX),
@@ -154,7 +154,7 @@ fn check_sizes(schema: &KeySchema, item: &Item) -> Result<(), DynamoDbError> {
 }
 
 /// Rejects an update of a key attribute.
-pub(super) fn check_updated<'a>(
+pub(super) fn reject_key_update<'a>(
     table: &Table,
     mut updated: impl Iterator<Item = &'a str>,
 ) -> Result<(), DynamoDbError> {

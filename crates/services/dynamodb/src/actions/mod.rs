@@ -65,12 +65,12 @@ pub(crate) async fn call(
     // Boxed: otherwise every connection's future would be as large as that of the largest action.
     let result = Box::pin(async move {
         let retry = request.clone();
-        match attempt(cx, request).await {
+        match call_handler(cx, request).await {
             // Nothing was applied. The local catalog may be stale, because the table may have been deleted and
             // recreated through another node.
             Err(Failure::Route(RouteError::NoSuchTable)) => {
                 cx.broker.catch_up_catalog().await?;
-                attempt(cx, retry).await
+                call_handler(cx, retry).await
             }
             result => result,
         }
@@ -81,7 +81,7 @@ pub(crate) async fn call(
         .map_err(errors::map_route_error)
 }
 
-async fn attempt(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
+async fn call_handler(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
     Ok(dispatch!(cx, request, {
         BatchGetItem => batches::get,
         BatchWriteItem => batches::write,

@@ -50,7 +50,7 @@ pub(super) async fn query(
     let range = schema.range.as_ref().map(|part| part.name.as_str());
     let expressions = request.parse_expressions(hash, range)?;
     if let Some(chosen) = &expressions.keys {
-        check_types(schema, chosen)?;
+        check_key_types(schema, chosen)?;
     }
     let options = PageOptions {
         index: request.index_name.as_deref(),
@@ -119,7 +119,7 @@ async fn page(
     more: impl FnOnce(&mut QueryTable) + Send,
 ) -> Result<PageResponse, Failure> {
     if let Some(start) = options.start {
-        keys::check_start(table, index, start)?;
+        keys::check_start_key(table, index, start)?;
     }
     let limit = options.limit.and_then(|limit| u64::try_from(limit).ok());
     let mut query = QueryTable {
@@ -153,7 +153,7 @@ async fn page(
 }
 
 /// Rejects key conditions whose value types differ from the key schema.
-fn check_types(
+fn check_key_types(
     schema: &levada_engine::proto::KeySchema,
     chosen: &KeyQuery,
 ) -> Result<(), DynamoDbError> {

@@ -23,7 +23,7 @@ pub(super) async fn put(cx: &Context<'_>, request: ResourcePolicyRequest) -> Pol
     let text = request.policy.as_deref().unwrap_or_default();
     let is_confirmed = request.confirm_remove_self_resource_access == Some(true);
     let edit = |table: &Table| {
-        let mut row = expected_row(table, &request)?;
+        let mut row = row_if_revision_matches(table, &request)?;
         attach(&mut row, text)?;
         if !is_confirmed
             && cx
@@ -59,7 +59,7 @@ pub(super) async fn get(cx: &Context<'_>, request: ResourcePolicyRequest) -> Pol
 
 pub(super) async fn delete(cx: &Context<'_>, request: ResourcePolicyRequest) -> PolicyResult {
     let edit = |table: &Table| {
-        let mut row = expected_row(table, &request)?;
+        let mut row = row_if_revision_matches(table, &request)?;
         row.tags.remove(POLICY);
         Ok(row)
     };
@@ -84,7 +84,10 @@ pub(super) fn attach(row: &mut TableRow, text: &str) -> Result<(), DynamoDbError
 }
 
 /// Returns the table's row, unless the policy's revision differs from the request's `ExpectedRevisionId`.
-fn expected_row(table: &Table, request: &ResourcePolicyRequest) -> Result<TableRow, DynamoDbError> {
+fn row_if_revision_matches(
+    table: &Table,
+    request: &ResourcePolicyRequest,
+) -> Result<TableRow, DynamoDbError> {
     match &request.expected_revision_id {
         Some(expected) if expected != revision(table).as_deref().unwrap_or(NO_POLICY) => {
             Err(not_found(table))

@@ -19,7 +19,7 @@ const LEASE_TABLE_BYTES_MAX: u64 = 1024 * 1024;
 /// In a table smaller than this, existing items may grow even when the account is over quota.
 const CHECKPOINT_TABLE_BYTES_MAX: u64 = StoredBytes::SMALL_TABLE_BYTES_MAX;
 
-pub(super) async fn admit(
+pub(super) async fn check_storage_quota(
     cx: &Context<'_>,
     tables: &[Arc<Table>],
     writes: &[ItemWrite],
@@ -42,7 +42,7 @@ pub(super) async fn admit(
             continue;
         }
         for write in writes {
-            if !is_checkpoint(cx, table, write).await? {
+            if !is_quota_exempt(cx, table, write).await? {
                 return Err(quotas
                     .reject_write(table.account)
                     .error("dynamodb", "PutItem")
@@ -53,7 +53,7 @@ pub(super) async fn admit(
     Ok(())
 }
 
-async fn is_checkpoint(
+async fn is_quota_exempt(
     cx: &Context<'_>,
     table: &Arc<Table>,
     write: &ItemWrite,
@@ -84,16 +84,20 @@ async fn is_checkpoint(
             return Ok(true);
         }
         return Ok(existing.item.len() <= CHECKPOINT_BYTES_MAX
-            && may_grow(cx, table, CHECKPOINT_TABLE_BYTES_MAX).await?);
+            && is_below_growth_limit(cx, table, CHECKPOINT_TABLE_BYTES_MAX).await?);
     }
     let may_be_lease =
         !write.condition.is_empty() || matches!(write.action, Some(Action::Update(_)));
-    Ok(may_be_lease && may_grow(cx, table, LEASE_TABLE_BYTES_MAX).await?)
+    Ok(may_be_lease && is_below_growth_limit(cx, table, LEASE_TABLE_BYTES_MAX).await?)
 }
 
 /// Whether both the table's size and the combined growth of the account's tables are below `bytes_max`. The second
 /// check prevents an account from gaining space by creating more tables.
-async fn may_grow(cx: &Context<'_>, table: &Table, bytes_max: u64) -> Result<bool, Failure> {
+async fn is_below_growth_limit(
+    cx: &Context<'_>,
+    table: &Table,
+    bytes_max: u64,
+) -> Result<bool, Failure> {
     Ok(cx.broker.table_size(table).await?.bytes < bytes_max
         && cx.host.quotas.table_growth(table.account) < bytes_max)
 }

@@ -10,7 +10,7 @@ use crate::codec::DynamoDbError;
 const ENCODED_BYTES_MAX: usize = 15 << 20;
 /// Maximum evaluation cost of a page: its row count times the encoded size of its filter and projection, which run on
 /// each row.
-const PAGE_WORK_MAX: usize = 64 << 20;
+const PAGE_EVALUATION_COST_MAX: usize = 64 << 20;
 
 /// The encoded bytes of a request so far.
 #[derive(Default)]
@@ -37,5 +37,5 @@ pub(super) fn page_rows_max(query: &QueryTable) -> u64 {
     let bytes: usize = filter
         .chain(query.projection.iter().map(Message::encoded_len))
         .sum();
-    PAGE_WORK_MAX.div_ceil(bytes.max(1)) as u64
+    PAGE_EVALUATION_COST_MAX.div_ceil(bytes.max(1)) as u64
 }

@@ -17,7 +17,7 @@ use prost::Message as _;
 use sha2::{Digest, Sha256};
 
 use super::context::Context;
-use super::items::{is_capacity_requested, read_of, read_units, write_of, write_units};
+use super::items::{is_capacity_requested, new_item_read, new_item_write, read_units, write_units};
 use super::size::EncodedSize;
 use super::{convert, errors, keys};
 use crate::codec::{
@@ -76,7 +76,7 @@ pub(super) async fn write(
         fingerprint,
         ..WriteItems::default()
     };
-    super::quota::admit(cx, &tables, &writes.writes).await?;
+    super::quota::check_storage_quota(cx, &tables, &writes.writes).await?;
     let done = super::feeds::write_traced(cx, &tables, writes).await?;
     match done.token() {
         TokenResult::New => {}
@@ -153,7 +153,7 @@ async fn to_item_write(
         TransactAction::Check(key) => (key, item_write::Action::Check(WriteCheck {})),
         TransactAction::Delete(key) => (key, item_write::Action::Delete(WriteDelete {})),
         TransactAction::Update(key, update) => {
-            keys::check_updated(&table, update.paths().map(|path| path.first()))?;
+            keys::reject_key_update(&table, update.paths().map(|path| path.first()))?;
             (key, item_write::Action::Update(convert::update(update)))
         }
     };
@@ -165,7 +165,7 @@ async fn to_item_write(
         condition: convert::condition(parsed.condition),
         action: Some(action),
         item_on_failure: parsed.item_on_failure,
-        ..write_of(&table, item)
+        ..new_item_write(&table, item)
     };
     Ok((table, write))
 }
@@ -212,7 +212,7 @@ pub(super) async fn get(
         keys::check_key(&table, &key)?;
         let read = ItemRead {
             projection: convert::paths(get.projection()?),
-            ..read_of(&table, &key)
+            ..new_item_read(&table, &key)
         };
         size.add(&read)?;
         reads.push(read);

@@ -7,7 +7,9 @@ use levada_host::Failure;
 use levada_types::limits::TABLE_INDEXES_MAX;
 
 use super::context::Context;
-use super::create_table::{Definitions, definitions_of, index_of, name_of, sort, throughput_of};
+use super::create_table::{
+    Definitions, build_index_row, definitions_of, name_of, sort, throughput_of,
+};
 use super::describe::describe;
 use super::{encryption, feeds, keys};
 use crate::codec::{
@@ -106,7 +108,7 @@ fn change_index(
 ) -> Result<(), DynamoDbError> {
     match (&update.create, &update.update, &update.delete) {
         (Some(create), None, None) => {
-            let index = index_of(create, definitions)?;
+            let index = build_index_row(create, definitions)?;
             let name = name_of(&index);
             if row.indexes.iter().any(|has| name_of(has) == name) {
                 return Err(DynamoDbError::validation(format!(

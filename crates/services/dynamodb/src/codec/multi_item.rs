@@ -392,15 +392,16 @@ pub struct ParsedWrite<'a> {
 impl TransactWriteItem {
     /// Parses the write's expressions.
     pub fn parse(&self) -> Result<ParsedWrite<'_>, DynamoDbError> {
-        const WHAT: &str = "ConditionExpression";
-        static NONE: Item = Item::new();
+        const MEMBER_NAME: &str = "ConditionExpression";
+        static EMPTY_ITEM: Item = Item::new();
         fn item_or_empty(item: &Option<Item>) -> &Item {
-            item.as_ref().unwrap_or(&NONE)
+            item.as_ref().unwrap_or(&EMPTY_ITEM)
         }
         macro_rules! simple {
             ($one:ident, $action:ident, $member:ident) => {{
                 let mut variables = $one.variables()?;
-                let steps = variables.condition(WHAT, $one.condition_expression.as_deref())?;
+                let steps =
+                    variables.condition(MEMBER_NAME, $one.condition_expression.as_deref())?;
                 variables.finish()?;
                 Ok($one.parse(TransactAction::$action(item_or_empty(&$one.$member)), steps))
             }};
@@ -412,7 +413,8 @@ impl TransactWriteItem {
             (None, None, None, Some(one)) => {
                 let mut variables = one.variables()?;
                 let update = variables.update(one.update_expression.as_deref())?;
-                let steps = variables.condition(WHAT, one.condition_expression.as_deref())?;
+                let steps =
+                    variables.condition(MEMBER_NAME, one.condition_expression.as_deref())?;
                 variables.finish()?;
                 Ok(one.parse(
                     TransactAction::Update(item_or_empty(&one.key), update),

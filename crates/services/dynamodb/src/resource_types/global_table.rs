@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::feeds::{KinesisSpecification, StreamSpecification};
 use super::table::{Attribute, Encryption, Index, KeyElement, ResourcePolicy, Table};
 
-const ONE_REPLICA: &str =
+const ONE_REPLICA_ERROR: &str =
     "property Replicas must contain exactly one replica, in the stack's region";
 
 #[derive(Deserialize)]
@@ -60,7 +60,7 @@ impl GlobalTable {
     fn check_region(&self, cx: &StackContext<'_>) -> Result<(), Failure> {
         match &self.replicas[..] {
             [replica] if replica.region == cx.region.as_str() => Ok(()),
-            _ => Err(invalid(ONE_REPLICA)),
+            _ => Err(invalid(ONE_REPLICA_ERROR)),
         }
     }
 }
@@ -90,7 +90,7 @@ impl ResourceType for GlobalTable {
 
     fn check(&self, findings: &mut Findings) {
         if self.replicas.len() != 1 {
-            findings.errors.push(ONE_REPLICA.to_owned());
+            findings.errors.push(ONE_REPLICA_ERROR.to_owned());
         }
     }
 

@@ -27,7 +27,7 @@ pub(super) async fn create(
             .into());
     }
     let now_ms = call.host.now_ms();
-    call.change::<BusRow>(key.row_name(), &|row| {
+    call.update_row::<BusRow>(key.row_name(), &|row| {
         if row.is_some() || key.is_default() {
             return Err(ErrorKind::ResourceAlreadyExists
                 .error(format!("Event bus {} already exists.", key.name)));

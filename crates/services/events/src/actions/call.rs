@@ -135,14 +135,14 @@ impl<'a> Call<'a> {
 
     /// Fails if `max` rows of a kind already have names that start with `prefix`.
     pub(super) fn check_count(self, kind: &str, prefix: &str, max: usize) -> Result<(), AwsError> {
-        if self.broker().has_value_count(kind, prefix, max) {
+        if self.broker().has_at_least_values(kind, prefix, max) {
             return Err(limit_exceeded());
         }
         Ok(())
     }
 
     /// Creates, modifies or deletes a row.
-    pub(super) async fn change<T: Document>(
+    pub(super) async fn update_row<T: Document>(
         self,
         name: String,
         edit: Edit<'_, Option<T>>,
@@ -156,7 +156,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) async fn delete<T: Document>(self, name: String) -> Result<(), Failure> {
-        self.change::<T>(name, &|row| {
+        self.update_row::<T>(name, &|row| {
             *row = None;
             Ok(())
         })
@@ -168,7 +168,7 @@ impl<'a> Call<'a> {
         key: &BusKey,
         edit: Edit<'_, BusRow>,
     ) -> Result<(), Failure> {
-        self.change::<BusRow>(key.row_name(), &|row| {
+        self.update_row::<BusRow>(key.row_name(), &|row| {
             let mut bus = key
                 .stored_or_default(row.take())
                 .ok_or_else(|| key.not_found())?;
@@ -183,7 +183,7 @@ impl<'a> Call<'a> {
         key: &RuleKey,
         edit: Edit<'_, RuleRow>,
     ) -> Result<(), Failure> {
-        self.change::<RuleRow>(key.row_name(), &|row| {
+        self.update_row::<RuleRow>(key.row_name(), &|row| {
             edit(row.as_mut().ok_or_else(|| key.not_found())?)
         })
         .await

@@ -69,7 +69,7 @@ pub(super) async fn create<T: Settings>(
         created_ms: now_ms,
         modified_ms: now_ms,
     };
-    call.change(
+    call.update_row(
         row_name(call, &name),
         &|row| match row.replace(new.clone()) {
             Some(_) => Err(ErrorKind::ResourceAlreadyExists
@@ -87,7 +87,7 @@ pub(super) async fn update<T: Settings>(
     edit: Edit<'_, T>,
 ) -> Result<Row<T>, Failure> {
     authorize::<T>(call, name)?;
-    call.change::<Row<T>>(row_name(call, name), &|row| {
+    call.update_row::<Row<T>>(row_name(call, name), &|row| {
         let row = row.as_mut().ok_or_else(|| not_found::<T>(name))?;
         // The time must increase with each update, because it is part of the OAuth token cache's key.
         row.modified_ms = call.host.now_ms().max(row.modified_ms + 1);

@@ -51,7 +51,7 @@ pub(super) async fn put(
         call.host.check_pattern_supported(text)?;
     }
     let now_ms = call.host.now_ms();
-    call.change::<RuleRow>(key.row_name(), &|row| {
+    call.update_row::<RuleRow>(key.row_name(), &|row| {
         let is_new = row.is_none();
         let rule = row.get_or_insert_default();
         // As on AWS, an update ignores the tags.
@@ -114,7 +114,7 @@ pub(super) async fn delete(
     input: &shapes::DeleteRuleRequest,
 ) -> Result<(), Failure> {
     let key = call.rule(input.event_bus_name.as_deref(), &input.name, &[])?;
-    call.change::<RuleRow>(key.row_name(), &|row| match row.take() {
+    call.update_row::<RuleRow>(key.row_name(), &|row| match row.take() {
         Some(rule) if !rule.targets.is_empty() => {
             Err(ErrorKind::Validation.error("Rule can't be deleted since it has targets."))
         }

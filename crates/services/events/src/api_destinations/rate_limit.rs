@@ -54,7 +54,7 @@ pub(super) async fn acquire(
     let response = broker
         .call_owner(
             OwnerKind::RateLimits,
-            broker.owner_of(&destination.arn),
+            broker.owner_partition(&destination.arn),
             request.into(),
             RPC_TIMEOUT,
         )

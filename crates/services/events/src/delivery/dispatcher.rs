@@ -124,7 +124,7 @@ impl Dispatcher {
         }
         if let Some(span) = span {
             event.span = span.context.encode();
-            trace::accepted(host, span, key, bus.as_deref(), matched, event);
+            trace::record_accepted(host, span, key, bus.as_deref(), matched, event);
         }
     }
 
@@ -173,12 +173,12 @@ impl Dispatcher {
     ) -> Result<(), RouteError> {
         let timed_out = || {
             let error = ErrorCode::Internal.error("The target did not respond in time.");
-            trace::failure(host, target, event, &error);
+            trace::record_failure(host, target, event, &error);
             error
         };
         let error = if matches!(target.destination, Destination::Api) {
             // A producer must wait neither for an external endpoint nor for its rate limit.
-            trace::queued(host, target, event);
+            trace::record_queued(host, target, event);
             ErrorCode::NotAttempted.error(NOT_ATTEMPTED)
         } else if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
             timed_out()
@@ -238,7 +238,7 @@ impl Dispatcher {
             .await
             .inspect_err(|error| {
                 host.deliveries.set(&route, Some(&error.message));
-                trace::failure(host, target, event, error);
+                trace::record_failure(host, target, event, error);
             })?;
         let credit = retry.unwrap_or(Credit::reserved(route.account));
         host.deliver(&route, Record { credit, ..record }).await?;

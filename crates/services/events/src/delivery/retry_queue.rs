@@ -26,7 +26,7 @@ pub(crate) struct FailedDelivery {
 
 /// The target's queue in the local catalog.
 pub(crate) fn find(broker: &Broker, account: AccountId, target_uuid: &str) -> Option<Arc<Queue>> {
-    broker.known_queue(&key(account, target_uuid)?)
+    broker.find_local_queue(&key(account, target_uuid)?)
 }
 
 fn key(account: AccountId, target_uuid: &str) -> Option<(AccountId, Region, QueueName)> {

@@ -12,7 +12,7 @@ use crate::rules::compiled::{CompiledBus, CompiledRule};
 use crate::rules::target::CompiledTarget;
 
 /// Records that a bus accepted an event, and which rules it matched. `matched` is ordered by name.
-pub(super) fn accepted(
+pub(super) fn record_accepted(
     host: &Host,
     span: Span,
     key: &BusKey,
@@ -75,7 +75,12 @@ pub(super) fn accepted(
 }
 
 /// Records a failure that `Host::deliver` does not see.
-pub(super) fn failure(host: &Host, target: &CompiledTarget, event: &Event, error: &DeliveryError) {
+pub(super) fn record_failure(
+    host: &Host,
+    target: &CompiledTarget,
+    event: &Event,
+    error: &DeliveryError,
+) {
     if let Some(parent) = SpanContext::decode(&event.span) {
         host.tracer
             .step(parent, StepKind::Failed, &target.rule_arn)
@@ -85,7 +90,7 @@ pub(super) fn failure(host: &Host, target: &CompiledTarget, event: &Event, error
     }
 }
 
-pub(super) fn queued(host: &Host, target: &CompiledTarget, event: &Event) {
+pub(super) fn record_queued(host: &Host, target: &CompiledTarget, event: &Event) {
     if let Some(parent) = SpanContext::decode(&event.span) {
         host.tracer
             .step(parent, StepKind::Queued, &target.rule_arn)

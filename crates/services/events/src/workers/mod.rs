@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{
-    Broker, Changes, Document as _, EVENT_RETRIES_REGION, RULE_ARN_ATTRIBUTE, RouteError, RowKey,
+    Broker, CatalogChanges, Document as _, EVENT_RETRIES_REGION, RULE_ARN_ATTRIBUTE, RouteError,
+    RowKey,
 };
 use levada_host::Host;
 use levada_types::{PartitionId, QueueId};
@@ -46,7 +47,7 @@ impl Routes for Schedules {
     type Config = u64;
     const NAME: &'static str = "schedule";
 
-    fn keys(&self, changes: &Changes) -> Vec<String> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
         self.0.broker().changed_values(changes, RuleRow::KIND)
     }
 
@@ -81,7 +82,7 @@ impl Routes for RetryQueues {
     type Config = Arc<CompiledTarget>;
     const NAME: &'static str = "event-retries";
 
-    fn keys(&self, changes: &Changes) -> Vec<u64> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
         (self.0.broker()).changed_queues(changes, &|region| region == EVENT_RETRIES_REGION)
     }
 
@@ -129,7 +130,9 @@ async fn clean_up_periodically(broker: &Broker) -> Infallible {
 }
 
 async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
-    let ids = broker.changed_queues(&Changes::All, &|region| region == EVENT_RETRIES_REGION);
+    let ids = broker.changed_queues(&CatalogChanges::All, &|region| {
+        region == EVENT_RETRIES_REGION
+    });
     for queue in ids.into_iter().filter_map(|id| broker.queue(QueueId(id))) {
         retry_queue::delete_if_orphaned(broker, &queue).await?;
     }

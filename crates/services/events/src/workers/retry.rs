@@ -125,7 +125,7 @@ impl Retries {
         failures.retry_after = error.retry_after_ms.map(Duration::from_millis);
         policy(settings, error.code())
             .retry_or_dead_letter(failures, |reason| {
-                self.give_up(
+                self.dead_letter_or_drop(
                     target,
                     Record {
                         credit,
@@ -163,7 +163,7 @@ impl Retries {
             .await
     }
 
-    async fn give_up(
+    async fn dead_letter_or_drop(
         &self,
         target: &CompiledTarget,
         mut dead_letter: Record,

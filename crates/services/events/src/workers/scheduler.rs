@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Admission, Broker, Precondition, PutResult, RouteError};
+use levada_broker::{Broker, Precondition, PutResult, QuotaMode, RouteError};
 use levada_host::Host;
 use levada_host::quotas::Reservation;
 use levada_wire::message::Uuid;
@@ -28,7 +28,7 @@ const KIND: &str = "events/schedule";
 /// How long a claim excludes other nodes.
 const CLAIM_TTL_MS: u64 = 30_000;
 /// After an outage, each occurrence that was missed within this period fires. All older ones fire as one.
-const CATCH_UP_MS: u64 = 300_000;
+const CATCH_UP_WINDOW_MS: u64 = 300_000;
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often a paused schedule checks whether its account is still over its storage quota.
@@ -65,7 +65,7 @@ impl TimerHandler for RuleTimers {
 /// Makes the rule's timer due. Until an upgraded cluster supports timers, it fires the rule itself.
 pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
     // The rule is already stored, so its timer must be written even if its account is over its quota.
-    let broker = &host.broker().with_admission(Admission::Always);
+    let broker = &host.broker().with_quota_mode(QuotaMode::Exempt);
     let timers = Timers {
         broker,
         kind: RuleTimers::KIND,
@@ -129,7 +129,7 @@ async fn fire_if_due(
         return Ok(progress.claimed_until_ms);
     }
     let (event, rules) = (scheduled_event(&rule, due_ms, now_ms), [rule]);
-    let _reservation = match admit(host, dispatcher, &rules, event.as_ref()).await {
+    let _reservation = match reserve_quota(host, dispatcher, &rules, event.as_ref()).await {
         Ok(reservation) => reservation,
         Err(error) => {
             report_paused(host, &rules[0], &error);
@@ -158,7 +158,7 @@ async fn fire_if_due(
         dispatcher.trigger(host, &rules, event).await?;
     }
     let completed = Progress {
-        completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_MS)),
+        completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_WINDOW_MS)),
         claimed_until_ms: 0,
     };
     let claim = Precondition::Value(claim);
@@ -182,7 +182,7 @@ fn report_paused(host: &Host, rule: &CompiledRule, reason: &str) {
 }
 
 /// Reserves storage quota for a scheduled event, which is new data like an entry of `PutEvents`.
-async fn admit(
+async fn reserve_quota(
     host: &Host,
     dispatcher: &Dispatcher,
     rules: &[Arc<CompiledRule>; 1],

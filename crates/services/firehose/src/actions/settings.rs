@@ -14,9 +14,11 @@ use crate::sinks::splunk::ACK_SECS_DEFAULT;
 
 pub(crate) const DESTINATION_ID: &str = "destinationId-000000000001";
 
-type Requested = (Kind, DestinationSettings);
+type RequestedDestination = (Kind, DestinationSettings);
 
-pub(super) fn from_create(input: &shapes::CreateDeliveryStreamInput) -> Result<Requested, Failure> {
+pub(super) fn from_create(
+    input: &shapes::CreateDeliveryStreamInput,
+) -> Result<RequestedDestination, Failure> {
     require_one_destination([
         convert(Kind::S3, &input.s3_destination_configuration),
         convert(Kind::S3, &input.extended_s3_destination_configuration),
@@ -37,7 +39,9 @@ pub(super) fn from_create(input: &shapes::CreateDeliveryStreamInput) -> Result<R
     ])
 }
 
-pub(super) fn from_update(input: &shapes::UpdateDestinationInput) -> Result<Requested, Failure> {
+pub(super) fn from_update(
+    input: &shapes::UpdateDestinationInput,
+) -> Result<RequestedDestination, Failure> {
     require_one_destination([
         convert(Kind::S3, &input.s3_destination_update),
         convert(Kind::S3, &input.extended_s3_destination_update),
@@ -52,13 +56,16 @@ pub(super) fn from_update(input: &shapes::UpdateDestinationInput) -> Result<Requ
     ])
 }
 
-fn convert(kind: Kind, member: &Option<impl Convert<DestinationSettings>>) -> Option<Requested> {
+fn convert(
+    kind: Kind,
+    member: &Option<impl Convert<DestinationSettings>>,
+) -> Option<RequestedDestination> {
     Some((kind, member.as_ref()?.convert()))
 }
 
 fn require_one_destination(
-    members: impl IntoIterator<Item = Option<Requested>>,
-) -> Result<Requested, Failure> {
+    members: impl IntoIterator<Item = Option<RequestedDestination>>,
+) -> Result<RequestedDestination, Failure> {
     let mut present = members.into_iter().flatten();
     match (present.next(), present.next()) {
         (Some(only), None) => Ok(only),

@@ -80,7 +80,8 @@ pub(super) async fn create(
         denied_buckets,
         ..DeliveryStream::default()
     };
-    if (call.broker).has_value_count(STREAM_KIND, &format!("{account}/{region}/"), STREAMS_MAX) {
+    if (call.broker).has_at_least_values(STREAM_KIND, &format!("{account}/{region}/"), STREAMS_MAX)
+    {
         let message =
             format!("An account can have at most {STREAMS_MAX} delivery streams in a region.");
         return Err(ErrorKind::LimitExceeded.error(message).into());

@@ -1,6 +1,6 @@
 //! The stored settings of a destination.
 
-use levada_broker::DeliveredTo;
+use levada_broker::DestinationKind;
 use levada_shapes::Convert as _;
 use levada_wire::kinesis::{ChannelBucket, ChannelEncryption, ChannelLogging, RecordConfiguration};
 use serde::{Deserialize, Serialize};
@@ -28,13 +28,13 @@ pub(crate) enum Kind {
 
 impl Kind {
     /// Selects the `DeliveryTo*` metrics. Channels have none.
-    pub(crate) const fn metric_group(self) -> Option<DeliveredTo> {
+    pub(crate) const fn metric_group(self) -> Option<DestinationKind> {
         match self {
-            Self::S3 => Some(DeliveredTo::Bucket),
-            Self::HttpEndpoint => Some(DeliveredTo::HttpEndpoint),
-            Self::OpenSearch | Self::Elasticsearch => Some(DeliveredTo::OpenSearch),
-            Self::Splunk => Some(DeliveredTo::Splunk),
-            Self::Redshift => Some(DeliveredTo::Warehouse),
+            Self::S3 => Some(DestinationKind::Bucket),
+            Self::HttpEndpoint => Some(DestinationKind::HttpEndpoint),
+            Self::OpenSearch | Self::Elasticsearch => Some(DestinationKind::OpenSearch),
+            Self::Splunk => Some(DestinationKind::Splunk),
+            Self::Redshift => Some(DestinationKind::Warehouse),
             Self::Channel => None,
         }
     }

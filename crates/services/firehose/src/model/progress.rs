@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_broker::{Admission, Broker};
+use levada_broker::{Broker, QuotaMode};
 use levada_engine::proto::CatalogError;
 use levada_worker::{ClosedShards, Settled};
 use serde::{Deserialize, Serialize};
@@ -175,7 +175,7 @@ impl Progress {
         stream_key: &StreamKey,
         version: u64,
     ) -> Result<bool, String> {
-        let broker = &broker.with_admission(Admission::Reserve);
+        let broker = &broker.with_quota_mode(QuotaMode::Reserve);
         let write = row_write(PROGRESS_KIND, stream_key, Some(self), Some(version));
         match broker.set_values(vec![write]).await.map_err(|error| error.to_string())? {
             Ok(()) => Ok(true),

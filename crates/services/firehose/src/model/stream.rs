@@ -108,10 +108,10 @@ impl fmt::Display for StreamKey {
 
 pub(crate) type DeliveryStream = StreamRow<StoredDestination>;
 /// A read-only row without its destination, which is the expensive part to decode.
-pub(crate) type StreamHeader = StreamRow<Skipped>;
+pub(crate) type StreamHeader = StreamRow<SkippedDestination>;
 
 #[derive(Default, Deserialize)]
-pub(crate) struct Skipped {}
+pub(crate) struct SkippedDestination {}
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

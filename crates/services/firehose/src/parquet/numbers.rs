@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 /// `text` times 10^`scale`, rounded down, and whether that is exact. None if it is no number or does not fit.
-pub(super) fn scaled(text: &str, scale: u32) -> Option<(i128, bool)> {
+pub(super) fn parse_scaled(text: &str, scale: u32) -> Option<(i128, bool)> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -35,7 +35,7 @@ pub(super) fn scaled(text: &str, scale: u32) -> Option<(i128, bool)> {
 
 /// The unscaled value of a decimal, if it fits without rounding.
 pub(super) fn decimal(text: &str, precision: u32, scale: u32) -> Option<i128> {
-    let (number, is_exact) = scaled(text, scale)?;
+    let (number, is_exact) = parse_scaled(text, scale)?;
     (is_exact && number.unsigned_abs() < 10_u128.checked_pow(precision)?).then_some(number)
 }
 

@@ -4,7 +4,7 @@ use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{DateTime, Datelike as _, FixedOffset, NaiveDate, NaiveDateTime, TimeZone as _};
 use levada_host::time_zones::{Database, Zone};
 
-use super::numbers::scaled;
+use super::numbers::parse_scaled;
 
 /// Epoch times at or above this value are read as milliseconds. As seconds, they would be in the year 5138 or later.
 const EPOCH_SECS_MAX: u128 = 100_000_000_000;
@@ -50,7 +50,7 @@ pub(super) fn parse(
     };
     let guessed_epoch = || {
         let may_guess = formats.is_empty() && (is_number || text.len() >= EPOCH_STRING_LEN_MIN);
-        let (whole, _) = scaled(text, 0).filter(|_| may_guess)?;
+        let (whole, _) = parse_scaled(text, 0).filter(|_| may_guess)?;
         parse_epoch_time(
             text,
             if whole.unsigned_abs() < EPOCH_SECS_MAX {
@@ -86,7 +86,7 @@ fn has_full_year(text: &str) -> bool {
 
 /// Parses an epoch time whose unit is 10^`scale` microseconds.
 fn parse_epoch_time(text: &str, scale: u32) -> Option<Time> {
-    let micros = i64::try_from(scaled(text, scale)?.0).ok()?;
+    let micros = i64::try_from(parse_scaled(text, scale)?.0).ok()?;
     Some(DateTime::from_timestamp_micros(micros)?.fixed_offset())
 }
 

@@ -20,7 +20,7 @@ use crate::model::{Progress, StreamKey};
 use crate::record::{KINESIS_KEY_BYTES_MAX, Record};
 use crate::shapes::{Processor, ProcessorParameterName as Parameter};
 use crate::workers::context::WorkerContext;
-use crate::workers::retry::{Stop, Updates};
+use crate::workers::retry::{AttemptError, Updates};
 
 pub(crate) const ERROR_TYPE: &str = "processing-failed";
 const SIZE_MB_DEFAULT: f64 = 1.0;
@@ -28,9 +28,9 @@ const RETRIES_DEFAULT: u32 = 3;
 const RETRIES_MAX: u32 = 300;
 const BYTES_PER_MIB: f64 = 1_048_576.0;
 /// Upper bounds for the JSON around an event's records, a record's data, and its partition key.
-const EVENT_OVERHEAD: usize = 1_024;
-const RECORD_OVERHEAD: usize = 128;
-const ORIGIN_OVERHEAD: usize = 256;
+const EVENT_OVERHEAD_BYTES: usize = 1_024;
+const RECORD_OVERHEAD_BYTES: usize = 128;
+const ORIGIN_OVERHEAD_BYTES: usize = 256;
 /// JSON escaping expands one byte to at most six.
 const ESCAPE_FACTOR: usize = 6;
 /// The delays between invocations with the same records.
@@ -157,8 +157,8 @@ impl Function {
     /// Returns an upper bound for the number of invocations. An event is closed only when it is full, so any two
     /// consecutive events together exceed a limit.
     pub(crate) fn invocations_max(&self, records: u64, bytes: u64, with_origins: bool) -> u64 {
-        let origin_bytes =
-            usize::from(with_origins) * (ORIGIN_OVERHEAD + ESCAPE_FACTOR * KINESIS_KEY_BYTES_MAX);
+        let origin_bytes = usize::from(with_origins)
+            * (ORIGIN_OVERHEAD_BYTES + ESCAPE_FACTOR * KINESIS_KEY_BYTES_MAX);
         1 + 2 * bytes / self.bytes_max as u64
             + records / EVENT_RECORDS_MAX as u64
             + 2 * records * origin_bytes as u64 / FUNCTION_RESPONSE_BYTES_MAX as u64
@@ -169,7 +169,7 @@ impl Function {
         &self,
         invoker: &Invoker<'_>,
         batch: &[Record],
-    ) -> Result<Vec<Transformed>, Stop> {
+    ) -> Result<Vec<Transformed>, AttemptError> {
         let ids: Vec<String> = batch
             .iter()
             .map(|record| format!("{}{:010}", invoker.sealed_ms, record.number))
@@ -180,7 +180,7 @@ impl Function {
             invoker
                 .context
                 .authorize_function(invoker.stream_key, &self.arn)
-                .map_err(Stop::Blocked)?;
+                .map_err(AttemptError::Failed)?;
             let invocation = self.invocation(invoker, &ids, batch);
             let response = invoker
                 .updates
@@ -206,12 +206,12 @@ impl Function {
                     () = tokio::time::sleep(INVOCATION_RETRY_POLICY.delay(attempts)) => {}
                     () = invoker.updates.updated() => {}
                     // A long series of retries must not hold memory that other delivery streams need.
-                    () = invoker.memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),
+                    () = invoker.memory.contended(), if attempts > RETRIES_DEFAULT => return Err(AttemptError::Uncertain(reason)),
                 }
             }
             // Stop retrying if the destination was updated, because the update may have corrected the function.
             if invoker.updates.is_updated() {
-                return Err(Stop::Blocked(reason));
+                return Err(AttemptError::Failed(reason));
             }
             if is_final {
                 return Ok(vec![
@@ -369,11 +369,12 @@ fn split(records: &[Record], bytes_max: usize) -> impl Iterator<Item = &[Record]
         let count = limit(EVENT_RECORDS_MAX, bytes_max).fit(rest, |record| record.data.len());
         let encoded = |record: &Record| {
             let origin = record.origin.as_ref().map_or(0, |origin| {
-                ORIGIN_OVERHEAD + ESCAPE_FACTOR * origin.truncated_key().len()
+                ORIGIN_OVERHEAD_BYTES + ESCAPE_FACTOR * origin.truncated_key().len()
             });
-            record.data.len().div_ceil(3) * 4 + RECORD_OVERHEAD + origin
+            record.data.len().div_ceil(3) * 4 + RECORD_OVERHEAD_BYTES + origin
         };
-        let count = limit(count, FUNCTION_RESPONSE_BYTES_MAX - EVENT_OVERHEAD).fit(rest, encoded);
+        let count =
+            limit(count, FUNCTION_RESPONSE_BYTES_MAX - EVENT_OVERHEAD_BYTES).fit(rest, encoded);
         let (batch, others) = rest.split_at(count);
         rest = others;
         (count > 0).then_some(batch)

@@ -60,12 +60,12 @@ impl Partitioner {
     /// Groups the next records, and returns those for which no key could be computed.
     pub(crate) fn step(&mut self) -> Result<Vec<(Record, RecordError)>, String> {
         match self.query.clone() {
-            Some(query) => query.with_compiled(|query| self.step_with(Some(query))),
-            None => Ok(self.step_with(None)),
+            Some(query) => query.with_compiled(|query| self.group_next_records(Some(query))),
+            None => Ok(self.group_next_records(None)),
         }
     }
 
-    fn step_with(&mut self, query: Option<&Compiled>) -> Vec<(Record, RecordError)> {
+    fn group_next_records(&mut self, query: Option<&Compiled>) -> Vec<(Record, RecordError)> {
         let (mut rejected, started) = (Vec::new(), Instant::now());
         while let Some(record) = self.remaining.next() {
             match self.object_key_of(query, &record) {

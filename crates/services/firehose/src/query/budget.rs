@@ -10,12 +10,12 @@ use crate::json;
 
 /// A record's budget is the base plus a multiple of its size, up to the maximum.
 const BASE_BUDGET_BYTES: usize = 4 << 20;
-const PER_INPUT_BYTE: usize = 1_024;
-const MAX: usize = 128 << 20;
+const BUDGET_PER_INPUT_BYTE: usize = 1_024;
+const BUDGET_BYTES_MAX: usize = 128 << 20;
 /// Maximum nesting depth of a computed value, because printing, comparing and dropping it are recursive.
 const DEPTH_MAX: usize = 2 * json::DEPTH_MAX;
 /// The cost of one evaluation step, and the size of an empty string or array.
-pub(super) const STEP: usize = 64;
+pub(super) const STEP_COST: usize = 64;
 
 pub(super) struct Budget(Cell<usize>);
 
@@ -30,9 +30,9 @@ impl From<Exhausted> for Exn<'_, Val> {
 
 impl Budget {
     pub(super) fn for_input(input: &Val) -> Self {
-        let size = Self(Cell::new(MAX / PER_INPUT_BYTE)).charge_value(input);
-        Self(Cell::new(size.map_or(MAX, |size| {
-            MAX.min(BASE_BUDGET_BYTES + size * PER_INPUT_BYTE)
+        let size = Self(Cell::new(BUDGET_BYTES_MAX / BUDGET_PER_INPUT_BYTE)).charge_value(input);
+        Self(Cell::new(size.map_or(BUDGET_BYTES_MAX, |size| {
+            BUDGET_BYTES_MAX.min(BASE_BUDGET_BYTES + size * BUDGET_PER_INPUT_BYTE)
         })))
     }
 
@@ -64,22 +64,22 @@ impl Budget {
                 let escaped = text
                     .iter()
                     .filter(|byte| matches!(byte, ..0x20 | b'"' | b'\\' | 0x7f));
-                self.charge(STEP + text.len() + 5 * escaped.count())
+                self.charge(STEP_COST + text.len() + 5 * escaped.count())
             }
             Val::Arr(items) => {
-                self.charge(STEP)?;
+                self.charge(STEP_COST)?;
                 items
                     .iter()
                     .try_for_each(|item| self.charge_nested(item, levels))
             }
             Val::Obj(members) => {
-                self.charge(2 * STEP)?;
+                self.charge(2 * STEP_COST)?;
                 members.iter().try_for_each(|(key, value)| {
                     self.charge_nested(key, levels)?;
                     self.charge_nested(value, levels)
                 })
             }
-            Val::Num(Num::BigInt(number)) => self.charge(STEP + number.bits() as usize),
+            Val::Num(Num::BigInt(number)) => self.charge(STEP_COST + number.bits() as usize),
             _ => self.charge(size_of::<Val>()),
         }
     }

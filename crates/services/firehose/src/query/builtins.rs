@@ -14,7 +14,7 @@ use jaq_std::ValT as _;
 use regex_bites::bytes::{Match, Regex, RegexBuilder};
 use serde::de::IgnoredAny;
 
-use super::budget::{Budget, STEP};
+use super::budget::{Budget, STEP_COST};
 use crate::json;
 
 /// Maximum number of consecutive digits in a number, because parsing and printing an integer take quadratic time.
@@ -109,7 +109,7 @@ fn elements(value: &Val) -> &[Val] {
 }
 
 fn charge_steps(budget: &Budget, count: &Val) -> ValX<'static> {
-    budget.charge(STEP.saturating_mul(count.as_f64().unwrap_or_default() as usize))?;
+    budget.charge(STEP_COST.saturating_mul(count.as_f64().unwrap_or_default() as usize))?;
     Ok(Val::Null)
 }
 
@@ -154,7 +154,7 @@ pub(super) fn parse_json(data: &[u8]) -> Result<Val, String> {
 
 fn from_json(budget: &Budget, text: &str) -> ValX<'static> {
     let size = json::measure(text.as_bytes()).map_err(error)?;
-    budget.charge(size.values * 2 * STEP)?;
+    budget.charge(size.values * 2 * STEP_COST)?;
     parse_json(text.as_bytes()).map_err(error)
 }
 
@@ -190,7 +190,7 @@ fn arithmetic(budget: &Budget, left: Val, op: Math, right: Val) -> ValX<'static>
         }
         (Val::TStr(text), Math::Div, Val::TStr(separator)) => {
             let may_split = |byte: &&u8| separator.first().is_none_or(|first| first == *byte);
-            budget.charge(STEP.saturating_mul(text.iter().filter(may_split).count()))?;
+            budget.charge(STEP_COST.saturating_mul(text.iter().filter(may_split).count()))?;
         }
         _ => {}
     }
@@ -224,7 +224,7 @@ fn compile_regex(
         .ignore_whitespace(flags.contains('x'));
     let mut size = 1 << 10;
     loop {
-        budget.charge(size + pattern.len() * STEP)?;
+        budget.charge(size + pattern.len() * STEP_COST)?;
         match builder.size_limit(size).build() {
             Ok(regex) => return Ok((regex, size)),
             Err(_) if size < REGEX_BYTES_MAX => size *= 2,
@@ -242,7 +242,7 @@ fn split_matches(budget: &Budget, input: &str, regex: &Val) -> ValX<'static> {
     let (regex, size) = compile_regex(budget, text(pattern)?, flags)?;
     // A search may visit every state for every byte, and copies the groups' offsets each time.
     let groups = regex.captures_len();
-    let search_cost = (size / STEP * groups.div_ceil(8)).saturating_mul(input.len());
+    let search_cost = (size / STEP_COST * groups.div_ceil(8)).saturating_mul(input.len());
     budget.charge(search_cost.saturating_add(size * groups))?;
 
     let input = input.as_bytes();

@@ -27,7 +27,7 @@ use crate::record::Record;
 use crate::shapes::DestinationSettings;
 use crate::workers::context::{SENDER, WorkerContext};
 use crate::workers::output::{Errors, Output};
-use crate::workers::retry::{Attempts, Stop};
+use crate::workers::retry::{AttemptError, Attempts};
 
 /// The response timeout, as on AWS.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
@@ -107,14 +107,14 @@ impl HttpSink {
         attempts: &mut Attempts,
         mut records: &[Record],
         bytes_max: u64,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), AttemptError> {
         let mut errors = Errors::at(output.sealed.key.clone());
         while !records.is_empty() {
             let (request, rest) = records.split_at(self.request_len(records, bytes_max as usize));
             let sent = self
                 .send_with_retries(output, attempts, &mut errors, request.to_vec())
                 .await;
-            if matches!(sent, Err(Stop::Interrupted)) && !attempts.updates.is_updated() {
+            if matches!(sent, Err(AttemptError::Interrupted)) && !attempts.updates.is_updated() {
                 // Store the rejected records before yielding the memory. Otherwise every attempt would start by
                 // resending them.
                 output.flush(&mut errors).await?;
@@ -151,7 +151,7 @@ impl HttpSink {
         attempts: &mut Attempts,
         errors: &mut Errors,
         mut records: Vec<Record>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), AttemptError> {
         let (context, stream_key, sealed) = (output.context, output.stream_key, output.sealed);
         let id = sealed.request_id.as_deref().unwrap_or_default();
         let is_whole_batch = records.len() == output.checkpoint.counts.values().sum::<usize>();

@@ -23,7 +23,7 @@ use crate::record::Record;
 use crate::shapes::{CopyCommand, DestinationSettings};
 use crate::workers::context::SENDER;
 use crate::workers::output::Output;
-use crate::workers::retry::{Attempts, Stop};
+use crate::workers::retry::{AttemptError, Attempts};
 
 const PORT: u16 = 5439;
 /// The prefix of the manifests that list objects that failed to load.
@@ -118,7 +118,7 @@ impl Redshift {
         attempts: &mut Attempts,
         key: &str,
         records: &[Record],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), AttemptError> {
         let (context, stream_key, bucket) =
             (output.context, output.stream_key, &output.sealed.bucket);
         let statement = self.statement(bucket, key);

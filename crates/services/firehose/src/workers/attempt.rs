@@ -16,15 +16,15 @@ use crate::record::{KINESIS_KEY_BYTES_MAX, Record};
 use crate::workers::bucket;
 use crate::workers::context::{BATCH_KEY_BYTES_MAX, BATCH_RECORDS_MAX, MIB};
 use crate::workers::output::{ERROR_OBJECT_BYTES, Output};
-use crate::workers::reader::{Read, read};
-use crate::workers::retry::{Attempts, Stop, Updates};
+use crate::workers::reader::{ReadOutcome, read};
+use crate::workers::retry::{AttemptError, Attempts, Updates};
 use crate::workers::source::Source;
 use crate::workers::trace::AttemptTrace;
 
 /// Memory for a record besides its data: its allocation, and its entries in the lists of each stage.
-const RECORD_OVERHEAD: u64 = 256;
+const RECORD_OVERHEAD_BYTES: u64 = 256;
 /// Memory for a record's line in the error output or in a response, besides its data.
-const LINE_OVERHEAD: u64 = 4_096;
+const LINE_OVERHEAD_BYTES: u64 = 4_096;
 /// Memory for the event and the response of an invocation.
 const INVOCATION_MEMORY_BYTES: u64 = 16 * MIB;
 /// Memory for a Parquet file beyond the size of its records.
@@ -47,15 +47,15 @@ pub(crate) async fn deliver(
     progress: &Progress,
     destination: &Destination,
     attempts: &mut Attempts,
-) -> Result<Outcome, Stop> {
+) -> Result<Outcome, AttemptError> {
     let (context, sealed, processors) = (output.context, output.sealed, &destination.processors);
     // A batch that an older release sealed has no arrival time.
     if sealed.oldest_ms > 0 {
         let age_ms = context.broker.now_ms().saturating_sub(sealed.oldest_ms);
         output.count(SampleKind::DeliveryAge, age_ms / 1_000);
     }
-    let unpacking =
-        Processors::new(output.checkpoint.numbered_with.as_ref()).map_err(Stop::Uncertain)?;
+    let unpacking = Processors::new(output.checkpoint.numbered_with.as_ref())
+        .map_err(AttemptError::Uncertain)?;
     let calls_endpoint = destination.http_sink.is_some()
         || processors.function.is_some()
         || destination.redshift.is_some();
@@ -74,9 +74,9 @@ pub(crate) async fn deliver(
         with_origins,
     )
     .await;
-    let mut contents = match read.map_err(Stop::Uncertain)? {
-        Read::Whole(contents) => contents,
-        Read::TooLarge(smaller) => return Ok(Outcome::TooLarge(smaller)),
+    let mut contents = match read.map_err(AttemptError::Uncertain)? {
+        ReadOutcome::Whole(contents) => contents,
+        ReadOutcome::TooLarge(smaller) => return Ok(Outcome::TooLarge(smaller)),
     };
     contents.resume(&mut output.checkpoint);
     let mut records = contents.records;
@@ -147,10 +147,10 @@ fn memory_needed(
             .min(BATCH_RECORDS_MAX as u64);
     }
     let mut bytes = sealed.bytes + expanded;
-    let mut extra =
-        records * RECORD_OVERHEAD + (records * LINE_OVERHEAD).min(2 * ERROR_OBJECT_BYTES as u64);
+    let mut extra = records * RECORD_OVERHEAD_BYTES
+        + (records * LINE_OVERHEAD_BYTES).min(2 * ERROR_OBJECT_BYTES as u64);
     if with_origins {
-        extra += records * RECORD_OVERHEAD / 2;
+        extra += records * RECORD_OVERHEAD_BYTES / 2;
         extra += BATCH_KEY_BYTES_MAX.min(records * KINESIS_KEY_BYTES_MAX as u64);
     }
     if let Some(function) = &destination.processors.function {
@@ -172,7 +172,7 @@ async fn reject_corrupt(
     output: &mut Output<'_>,
     processors: &Processors,
     records: &mut Vec<Record>,
-) -> Result<(), Stop> {
+) -> Result<(), AttemptError> {
     let mut errors = output.errors(decompression::ERROR_TYPE);
     for record in records.iter() {
         if let Some(failure) = processors.unpack_error(record) {
@@ -184,7 +184,7 @@ async fn reject_corrupt(
     output.flush(&mut errors).await
 }
 
-async fn back_up(output: &mut Output<'_>, records: Vec<Bytes>) -> Result<(), Stop> {
+async fn back_up(output: &mut Output<'_>, records: Vec<Bytes>) -> Result<(), AttemptError> {
     if let Some(backup) = &output.sealed.backup
         && !output.checkpoint.is_backed_up
         && !records.is_empty()
@@ -206,7 +206,7 @@ async fn transform(
     function: &Function,
     records: &[Record],
     (updates, memory): (&Updates, &Permit),
-) -> Result<Vec<Record>, Stop> {
+) -> Result<Vec<Record>, AttemptError> {
     let (context, sealed) = (output.context, output.sealed);
     if !context
         .host
@@ -214,7 +214,7 @@ async fn transform(
         .functions()
         .is_ok_and(|functions| functions.is_invocable(&context.host, function.arn()))
     {
-        return Err(Stop::Blocked(FUNCTION_NOT_FOUND.to_owned()));
+        return Err(AttemptError::Failed(FUNCTION_NOT_FOUND.to_owned()));
     }
     let invoker = Invoker {
         context,

@@ -64,7 +64,7 @@ impl Flush {
 }
 
 /// Returns the range of the next batch, or None if no record arrives for a while.
-pub(super) async fn gather(
+pub(super) async fn wait_for_batch(
     context: &WorkerContext,
     owner: Owner,
     source: &Source,

@@ -12,9 +12,9 @@ use crate::error_record::RecordError;
 use crate::parquet;
 use crate::processors::partition::{self, Partitioner};
 use crate::record::Record;
-use crate::store::{Stored, WriteErrorKind};
+use crate::store::{ObjectExists, WriteErrorKind};
 use crate::workers::output::Output;
-use crate::workers::retry::{Attempts, Stop};
+use crate::workers::retry::{AttemptError, Attempts};
 
 /// The error type of records whose object the store rejected, without dynamic partitioning.
 const ERROR_TYPE: &str = "s3-delivery-failed";
@@ -27,13 +27,13 @@ pub(crate) async fn deliver(
     destination: &Destination,
     attempts: &mut Attempts,
     records: Vec<Record>,
-) -> Result<(), Stop> {
+) -> Result<(), AttemptError> {
     let (context, sealed) = (output.context, output.sealed);
     let mut converter = None;
     if let Some(conversion) = &destination.conversion {
         let schema = conversion
             .schema(&context.broker, output.stream_key)
-            .map_err(Stop::Blocked)?;
+            .map_err(AttemptError::Failed)?;
         converter = Some(Arc::new((conversion.clone(), schema)));
     }
     let groups = group(output, destination, records).await?;
@@ -60,7 +60,7 @@ async fn group(
     output: &mut Output<'_>,
     destination: &Destination,
     records: Vec<Record>,
-) -> Result<BTreeMap<String, Vec<Record>>, Stop> {
+) -> Result<BTreeMap<String, Vec<Record>>, AttemptError> {
     let (key, form) = (&output.sealed.key, output.key_form());
     if !partition::has_partition_keys(key) {
         return Ok([(form.apply(key), records)].into());
@@ -71,7 +71,7 @@ async fn group(
     while !partitioner.is_finished() {
         let expressions = &output.context.host.expressions;
         let step = expressions.run(output.stream_key.account, || partitioner.step());
-        let rejected = step.await.map_err(Stop::Blocked)?;
+        let rejected = step.await.map_err(AttemptError::Failed)?;
         for (record, failure) in rejected {
             output.reject(&mut errors, &record, &failure, None).await?;
         }
@@ -86,9 +86,9 @@ pub(crate) async fn encode(
     compression: &str,
     delimits: bool,
     key: &str,
-) -> Result<Encoded, Stop> {
+) -> Result<Encoded, AttemptError> {
     let compression = Compression::from_name(compression).ok_or_else(|| {
-        Stop::Uncertain(format!(
+        AttemptError::Uncertain(format!(
             "this node does not support the compression {compression}: upgrade it"
         ))
     })?;
@@ -96,8 +96,8 @@ pub(crate) async fn encode(
     let encoded = compute(move || compression.encode(&records, delimits, &name));
     let encoded = encoded
         .await
-        .map_err(|error| Stop::Blocked(error.to_string()))?;
-    let body = encoded.map_err(|error| Stop::Blocked(error.to_string()))?;
+        .map_err(|error| AttemptError::Failed(error.to_string()))?;
+    let body = encoded.map_err(|error| AttemptError::Failed(error.to_string()))?;
     Ok((body.into(), compression.encoding()))
 }
 
@@ -106,7 +106,7 @@ struct Writer<'w, 'a> {
     destination: &'w Destination,
     attempts: &'w mut Attempts,
     /// The error of a partition that was skipped, and must be retried.
-    denied: Option<Stop>,
+    denied: Option<AttemptError>,
 }
 
 impl Writer<'_, '_> {
@@ -116,7 +116,7 @@ impl Writer<'_, '_> {
         converter: &Arc<(parquet::Conversion, parquet::Schema)>,
         key: &str,
         records: Vec<Record>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), AttemptError> {
         let bytes_max = self.output.sealed.output_bytes_max();
         let mut errors = self.output.errors(parquet::ERROR_TYPE);
         let table = converter.0.table(self.output.stream_key);
@@ -134,7 +134,7 @@ impl Writer<'_, '_> {
                 ))
             });
             let converted;
-            (converted, records) = step.await.map_err(Stop::Blocked)?;
+            (converted, records) = step.await.map_err(AttemptError::Failed)?;
             for (record, failure) in converted.rejected {
                 let details = parquet::error_details(&table, &record, &failure);
                 self.output
@@ -156,7 +156,7 @@ impl Writer<'_, '_> {
         base_key: &str,
         (body, encoding): Encoded,
         records: &[Record],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), AttemptError> {
         let output = &mut *self.output;
         let (sealed, size) = (output.sealed, body.len());
         let key = output.checkpoint.next_key(base_key);
@@ -173,7 +173,7 @@ impl Writer<'_, '_> {
                 self.denied = Some(error.into());
                 return Ok(());
             }
-            if output.objects.find(&sealed.bucket, &key, size).await != Stored::Yes {
+            if output.objects.find(&sealed.bucket, &key, size).await != ObjectExists::Yes {
                 let failure = RecordError::new("S3.ObjectRejected", &error.message);
                 let mut errors = output.errors(if is_partitioned {
                     partition::ERROR_TYPE

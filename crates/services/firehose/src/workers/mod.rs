@@ -15,7 +15,7 @@ mod trace;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use levada_broker::{Changes, RouteError};
+use levada_broker::{CatalogChanges, RouteError};
 use levada_host::Host;
 use levada_types::PartitionId;
 use levada_worker::{ConfigSource as _, RouteWatch, Routes, RowReader, publish, reconcile};
@@ -48,7 +48,7 @@ impl Routes for DeliveryStreams {
     type Config = Revision;
     const NAME: &'static str = "delivery-stream";
 
-    fn keys(&self, changes: &Changes) -> Vec<StreamKey> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<StreamKey> {
         let names = self.0.broker.changed_values(changes, STREAM_KIND);
         names
             .iter()

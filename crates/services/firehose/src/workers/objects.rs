@@ -6,7 +6,7 @@ use levada_host::delivery::{ErrorKind, Record, Route};
 use levada_host::{Failure, random};
 
 use crate::model::{DeliveryStream, StreamKey};
-use crate::store::{KEY_BYTES_MAX, Stored, WriteError, WriteErrorKind};
+use crate::store::{KEY_BYTES_MAX, ObjectExists, WriteError, WriteErrorKind};
 use crate::workers::context::{SENDER, WorkerContext};
 
 /// The buckets, as one delivery stream accesses them.
@@ -86,7 +86,7 @@ impl Objects<'_> {
     }
 
     /// Whether an earlier attempt stored this object.
-    pub(crate) async fn find(&self, bucket: &str, key: &str, size: usize) -> Stored {
+    pub(crate) async fn find(&self, bucket: &str, key: &str, size: usize) -> ObjectExists {
         let host = &self.context.host;
         let Some(buckets) = host.built_in_buckets() else {
             return self.context.stores.find(bucket, key, size).await;
@@ -101,9 +101,9 @@ impl Objects<'_> {
             role: self.role(bucket),
         };
         match buckets.get(host, actor, location, size).await {
-            Ok(body) if body.len() == size => Stored::Yes,
-            Err(Failure::Aws(error)) if error.status == 404 => Stored::No,
-            _ => Stored::Unknown,
+            Ok(body) if body.len() == size => ObjectExists::Yes,
+            Err(Failure::Aws(error)) if error.status == 404 => ObjectExists::No,
+            _ => ObjectExists::Unknown,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Stores the objects of a batch and its error output. A record is marked as done only after one of them is confirmed.
 
 use bytes::Bytes;
-use levada_broker::{DeliveredTo, SampleKind};
+use levada_broker::{DestinationKind, SampleKind};
 use levada_host::delivery::ErrorKind;
 use levada_host::trace::StepKind;
 use tracing::warn;
@@ -10,10 +10,10 @@ use crate::error_record::{Details, RecordError};
 use crate::model::checkpoint::Checkpoint;
 use crate::model::{ERROR_TYPE_PLACEHOLDER, SealedBatch, StreamKey};
 use crate::record::Record;
-use crate::store::{KeyForm, Stored, WriteError, WriteErrorKind};
+use crate::store::{KeyForm, ObjectExists, WriteError, WriteErrorKind};
 use crate::workers::context::{SENDER, WorkerContext};
 use crate::workers::objects::Objects;
-use crate::workers::retry::Stop;
+use crate::workers::retry::AttemptError;
 use crate::workers::trace::AttemptTrace;
 
 /// An error object is written as soon as it reaches this size.
@@ -29,7 +29,7 @@ pub(crate) struct Output<'a> {
     pub(crate) stream_key: &'a StreamKey,
     pub(crate) sealed: &'a SealedBatch,
     pub(crate) checkpoint: Checkpoint,
-    pub(crate) metric_group: Option<DeliveredTo>,
+    pub(crate) metric_group: Option<DestinationKind>,
     /// The destination was updated after the batch was sealed.
     pub(crate) is_outdated: bool,
     pub(crate) rejections: Rejections,
@@ -81,11 +81,11 @@ impl Errors {
     }
 }
 
-impl From<WriteError> for Stop {
+impl From<WriteError> for AttemptError {
     fn from(error: WriteError) -> Self {
         match error.kind {
             WriteErrorKind::NoResponse | WriteErrorKind::Server => Self::Uncertain(error.message),
-            _ => Self::Blocked(error.message),
+            _ => Self::Failed(error.message),
         }
     }
 }
@@ -98,11 +98,11 @@ impl Output<'_> {
         }
     }
 
-    pub(crate) fn count(&self, metric: fn(DeliveredTo) -> SampleKind, value: u64) {
+    pub(crate) fn count(&self, metric: fn(DestinationKind) -> SampleKind, value: u64) {
         if let Some(to) = self.metric_group {
             self.context
                 .broker
-                .count_by_name(metric(to), self.stream_key, value);
+                .count_sample_by_name(metric(to), self.stream_key, value);
         }
     }
 
@@ -134,9 +134,9 @@ impl Output<'_> {
         // request stored them but lost its response.
         if self.is_outdated && error.kind != WriteErrorKind::NoResponse {
             match stores.find(bucket, &key, size).await {
-                Stored::Yes => return Ok(()),
-                Stored::No => error.kind = WriteErrorKind::Bucket,
-                Stored::Unknown => {}
+                ObjectExists::Yes => return Ok(()),
+                ObjectExists::No => error.kind = WriteErrorKind::Bucket,
+                ObjectExists::Unknown => {}
             }
         }
         Err(error)
@@ -159,7 +159,7 @@ impl Output<'_> {
         record: &Record,
         failure: &RecordError,
         details: Option<Details<'_>>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), AttemptError> {
         if errors.numbers.is_empty() {
             errors.first_error = match details {
                 // Omit the message, because parser errors quote the record's data.
@@ -174,7 +174,7 @@ impl Output<'_> {
                 self.context.broker.now_ms(),
                 details,
             )
-            .map_err(|error| Stop::Uncertain(error.to_string()))?;
+            .map_err(|error| AttemptError::Uncertain(error.to_string()))?;
         errors.numbers.push(record.number);
         // The message of an error can quote the record.
         self.trace.set(record, StepKind::DeadLettered, || {
@@ -191,7 +191,7 @@ impl Output<'_> {
     }
 
     /// Writes the buffered lines to the error output.
-    pub(crate) async fn flush(&mut self, errors: &mut Errors) -> Result<(), Stop> {
+    pub(crate) async fn flush(&mut self, errors: &mut Errors) -> Result<(), AttemptError> {
         if errors.numbers.is_empty() {
             return Ok(());
         }

@@ -15,15 +15,15 @@ use crate::workers::context::{BATCH_RECORDS_MAX, READ_LIMIT};
 use crate::workers::source::Source;
 
 /// The result of reading a batch.
-pub(crate) enum Read {
-    Whole(Contents),
+pub(crate) enum ReadOutcome {
+    Whole(BatchContents),
     /// The batch has too many records. This smaller batch must be committed instead.
     TooLarge(Box<SealedBatch>),
 }
 
 /// The records of a batch that have not expired.
 #[derive(Default)]
-pub(crate) struct Contents {
+pub(crate) struct BatchContents {
     /// The records before `RecordDeAggregation`. Filled only if the batch has a backup.
     pub(crate) originals: Vec<Bytes>,
     pub(crate) records: Vec<Record>,
@@ -34,7 +34,7 @@ pub(crate) struct Contents {
     pub(crate) expired: u64,
 }
 
-impl Contents {
+impl BatchContents {
     fn push(&mut self, shard: u32, mut record: Record, processors: &Processors) {
         let before = self.records.len();
         let span = record.span.take();
@@ -93,8 +93,8 @@ pub(crate) async fn read(
     sealed: &SealedBatch,
     processors: &Processors,
     with_origins: bool,
-) -> Result<Read, String> {
-    let mut contents = Contents::default();
+) -> Result<ReadOutcome, String> {
+    let mut contents = BatchContents::default();
     let mut bytes = 0;
     for (&number, &end) in &sealed.ends {
         let at = source.next(progress, number);
@@ -134,7 +134,9 @@ pub(crate) async fn read(
                             position,
                             index,
                         };
-                        return Ok(Read::TooLarge(Box::new(truncate(sealed, offset, bytes))));
+                        return Ok(ReadOutcome::TooLarge(Box::new(truncate(
+                            sealed, offset, bytes,
+                        ))));
                     }
                     if sealed.backup.is_some() {
                         contents.originals.push(data.clone());
@@ -163,7 +165,7 @@ pub(crate) async fn read(
             tokio::task::yield_now().await;
         }
     }
-    Ok(Read::Whole(contents))
+    Ok(ReadOutcome::Whole(contents))
 }
 
 /// The same batch, ending before `offset`.
@@ -183,9 +185,9 @@ mod tests {
     #[test]
     fn record_numbers_stay_stable_when_earlier_records_expire() {
         let resume = |shards: &[u32], expired, checkpoint: &mut Checkpoint| {
-            let mut contents = Contents {
+            let mut contents = BatchContents {
                 expired,
-                ..Contents::default()
+                ..BatchContents::default()
             };
             for shard in shards {
                 contents.push(*shard, Record::new(Bytes::new(), 0), &Processors::default());

@@ -19,9 +19,9 @@ const UPDATE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Why an attempt ended before its batch was complete.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum AttemptError {
     /// The attempt failed and left no unconfirmed object, so the remaining records may get new keys.
-    Blocked(String),
+    Failed(String),
     /// An unconfirmed object may exist, so the next attempt must use the same keys.
     Uncertain(String),
     /// The destination was updated, or another batch needs the memory.
@@ -53,10 +53,10 @@ impl Updates {
     }
 
     /// Runs a request. If the destination is updated meanwhile, the request is abandoned after a grace period.
-    pub(crate) async fn run<T>(&self, request: impl Future<Output = T>) -> Result<T, Stop> {
+    pub(crate) async fn run<T>(&self, request: impl Future<Output = T>) -> Result<T, AttemptError> {
         tokio::select! {
             response = request => Ok(response),
-            () = async { self.updated().await; sleep(UPDATE_GRACE_PERIOD).await } => Err(Stop::Interrupted),
+            () = async { self.updated().await; sleep(UPDATE_GRACE_PERIOD).await } => Err(AttemptError::Interrupted),
         }
     }
 }
@@ -97,7 +97,7 @@ impl Attempts {
     }
 
     /// Waits for the current retry delay to elapse, or for an update.
-    pub(crate) async fn finish_pause(&self) {
+    pub(crate) async fn wait_for_backoff(&self) {
         tokio::select! {
             () = sleep_until(self.resume_at) => {}
             () = self.updates.updated() => {}
@@ -111,7 +111,7 @@ impl Attempts {
         stream_key: &StreamKey,
         reason: &str,
         retry_after: Option<Duration>,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, AttemptError> {
         let next = RETRY
             .with_age(Duration::from_millis(self.retry_ms))
             .next(Failures {
@@ -128,12 +128,12 @@ impl Attempts {
             self.paused += pause;
             self.resume_at = Instant::now() + pause;
             tokio::select! {
-                () = self.finish_pause() => {}
-                () = self.contended.clone() => return Err(Stop::Interrupted),
+                () = self.wait_for_backoff() => {}
+                () = self.contended.clone() => return Err(AttemptError::Interrupted),
             }
         }
         if self.updates.is_updated() {
-            return Err(Stop::Interrupted);
+            return Err(AttemptError::Interrupted);
         }
         Ok(next.is_ok())
     }

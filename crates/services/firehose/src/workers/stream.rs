@@ -21,11 +21,11 @@ use crate::model::{
     StreamKey,
 };
 use crate::workers::attempt::{Outcome, deliver};
-use crate::workers::batcher::{Flush, gather};
+use crate::workers::batcher::{Flush, wait_for_batch};
 use crate::workers::context::WorkerContext;
 use crate::workers::objects::Objects;
 use crate::workers::output::{Output, Rejections};
-use crate::workers::retry::{Attempts, RETRY, Stop, Updates};
+use crate::workers::retry::{AttemptError, Attempts, RETRY, Updates};
 use crate::workers::source::Source;
 use crate::workers::trace::AttemptTrace;
 
@@ -99,7 +99,7 @@ struct Worker<'a> {
     context: &'a WorkerContext,
     stream_key: &'a StreamKey,
     rows: &'a Rows<'a>,
-    /// A separate receiver of flush requests, so that a flush both interrupts a retry backoff and is seen by `gather`.
+    /// A separate receiver of flush requests, so that a flush both interrupts a retry backoff and is seen by `wait_for_batch`.
     wakes: watch::Receiver<u64>,
     flush: Flush,
     attempts: Attempts,
@@ -155,7 +155,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
             }
             Some(_) => return Ok(Step::Send(progress, source)),
             None => {
-                if enter_epoch(&source, row, &mut progress) {
+                if rewind_after_recovery(&source, row, &mut progress) {
                     return Ok(Step::Store(progress, version));
                 }
 
@@ -163,7 +163,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
                     &row.destination,
                     &self.context.host.options.time_zones.current(),
                 )?;
-                let batch = gather(
+                let batch = wait_for_batch(
                     self.context,
                     RouteKind::DeliveryStream.for_account(stream_key.account),
                     &source,
@@ -267,7 +267,7 @@ impl Worker<'_> {
         .await;
         // Trace only a new error: repeating the same one for every record would evict the trace history.
         let new_error = match &result {
-            Err(Stop::Blocked(reason) | Stop::Uncertain(reason))
+            Err(AttemptError::Failed(reason) | AttemptError::Uncertain(reason))
                 if self.last_error.as_ref() != Some(reason) =>
             {
                 Some(reason.as_str())
@@ -305,21 +305,21 @@ impl Worker<'_> {
                 self.flush.until.get_or_insert_with(|| sealed.ends.clone());
                 next = *smaller;
             }
-            Err(Stop::Blocked(_)) if output.is_outdated => {
+            Err(AttemptError::Failed(_)) if output.is_outdated => {
                 next = finalize_batch(&self.context.host, row, next)?
             }
-            Err(Stop::Blocked(reason) | Stop::Uncertain(reason)) => {
+            Err(AttemptError::Failed(reason) | AttemptError::Uncertain(reason)) => {
                 output.accepted(&[]);
                 error = Some(reason);
             }
-            Err(Stop::Interrupted) => next = self.after_interruption(next)?,
+            Err(AttemptError::Interrupted) => next = self.after_interruption(next)?,
         }
         self.rejections = output.rejections;
         if next != *sealed {
             self.commit(sealed, |progress| progress.sealed = Some(next))
                 .await?;
         }
-        self.attempts.finish_pause().await;
+        self.attempts.wait_for_backoff().await;
         error.map_or(Ok(()), Err)
     }
 
@@ -414,7 +414,7 @@ impl Worker<'_> {
 }
 
 /// Rewinds positions that are ahead of recovered shards. Returns whether the progress changed.
-fn enter_epoch(source: &Source, row: &DeliveryStream, progress: &mut Progress) -> bool {
+fn rewind_after_recovery(source: &Source, row: &DeliveryStream, progress: &mut Progress) -> bool {
     let as_of_ms = progress.as_of_ms.max(row.created_ms);
     for shard in source
         .stream

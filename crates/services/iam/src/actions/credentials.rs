@@ -67,7 +67,7 @@ pub(super) fn no_login_profile<T>(call: &Call, user: &Option<String>) -> Result<
 }
 
 /// An empty list of credentials, if the user exists.
-pub(super) fn none<T: Default>(call: &Call, user: &Option<String>) -> Result<Page<T>> {
+pub(super) fn empty_page<T: Default>(call: &Call, user: &Option<String>) -> Result<Page<T>> {
     if let Some(user) = user {
         call.tx.user(user)?;
     }

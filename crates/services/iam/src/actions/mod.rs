@@ -88,14 +88,14 @@ fn dispatch(call: &mut Call, request: &Request) -> Result<Response> {
         GetLoginProfile on UserOrCaller(&input.user_name) => credentials::no_login_profile(call, &input.user_name)?,
         DeleteLoginProfile on UserOrCaller(&input.user_name) => credentials::no_login_profile(call, &input.user_name)?,
         ListMFADevices on UserOrCaller(&input.user_name) =>
-            paged!(ListMFADevicesResponse.mfa_devices, credentials::none(call, &input.user_name)?),
+            paged!(ListMFADevicesResponse.mfa_devices, credentials::empty_page(call, &input.user_name)?),
         ListSSHPublicKeys on UserOrCaller(&input.user_name) =>
-            paged!(ListSSHPublicKeysResponse.ssh_public_keys, credentials::none(call, &input.user_name)?),
+            paged!(ListSSHPublicKeysResponse.ssh_public_keys, credentials::empty_page(call, &input.user_name)?),
         ListSigningCertificates on UserOrCaller(&input.user_name) =>
-            paged!(ListSigningCertificatesResponse.certificates, credentials::none(call, &input.user_name)?),
+            paged!(ListSigningCertificatesResponse.certificates, credentials::empty_page(call, &input.user_name)?),
         ListServiceSpecificCredentials on UserOrCaller(&input.user_name) => paged!(
             ListServiceSpecificCredentialsResponse.service_specific_credentials,
-            credentials::none(call, &input.user_name)?
+            credentials::empty_page(call, &input.user_name)?
         ),
         ListVirtualMFADevices on Account => paged!(ListVirtualMFADevicesResponse.virtual_mfa_devices, Page::default()),
 

@@ -17,13 +17,13 @@ use crate::shapes::{
 };
 
 /// AWS's default for `MaxItems`.
-const PAGE_DEFAULT: u32 = 100;
+const PAGE_ITEMS_DEFAULT: u32 = 100;
 /// A page ends early at this total [`Policy::cost`], because it is computed without yielding.
 const PAGE_COST_MAX: usize = 50_000_000;
-/// A page also ends once its results may be this large, at about [`MEMBER_BYTES`] for each statement or key that they
+/// A page also ends once its results may be this large, at about [`RESULT_ITEM_BYTES`] for each statement or key that they
 /// list.
 const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
-const MEMBER_BYTES: usize = 512;
+const RESULT_ITEM_BYTES: usize = 512;
 /// The total length of the policies in a request.
 const DOCUMENTS_CHARS_MAX: usize = 65_536;
 
@@ -118,7 +118,7 @@ pub(super) fn run(
     }
     let policies = || simulation.sources().map(|source| &*source.policy);
     let members = policies().map(Policy::statement_count).sum::<usize>() + missing.len();
-    let result_bytes = members * MEMBER_BYTES + missing.iter().map(String::len).sum::<usize>();
+    let result_bytes = members * RESULT_ITEM_BYTES + missing.iter().map(String::len).sum::<usize>();
 
     let (account, names) = match (&input.caller_arn, &simulation.principal) {
         (Some(arn), _) => (
@@ -140,7 +140,7 @@ pub(super) fn run(
     };
 
     let (mut results, mut page_cost) = (Vec::new(), 0);
-    for index in (start..total).take(input.max_items.unwrap_or(PAGE_DEFAULT) as usize) {
+    for index in (start..total).take(input.max_items.unwrap_or(PAGE_ITEMS_DEFAULT) as usize) {
         let request = iam::Request {
             caller,
             action: &input.action_names[index / resources.len()],

@@ -195,7 +195,7 @@ pub(super) async fn update(
     let secs = bucket.and_then(|bucket| bucket.data_freshness_in_seconds);
     check_freshness(secs)?;
     let arn = parse_channel_arn(request.channel_arn.as_deref())?;
-    let channel = modify(cx, &arn, |channel| {
+    let channel = modify_channel(cx, &arn, |channel| {
         let bucket = &mut channel.settings.s3_destination_configuration;
         bucket.data_freshness_in_seconds = secs.or(bucket.data_freshness_in_seconds);
         if let Some(logging) = &request.logging_configuration {
@@ -273,7 +273,7 @@ pub(super) async fn change_tags(
     arn: &ChannelArn,
     edit: impl Fn(&mut Tags) + Sync,
 ) -> Result<Empty, Failure> {
-    modify(cx, arn, |channel| edit(&mut channel.tags)).await?;
+    modify_channel(cx, arn, |channel| edit(&mut channel.tags)).await?;
     Ok(Empty {})
 }
 
@@ -329,7 +329,7 @@ async fn authorize(cx: &Context<'_>, arn: &ChannelArn) -> Result<(Channels, Chan
     Ok((channels, channel.ok_or_else(|| not_found(arn))?))
 }
 
-async fn modify(
+async fn modify_channel(
     cx: &Context<'_>,
     arn: &ChannelArn,
     edit: impl Fn(&mut Channel) + Sync,

@@ -215,7 +215,7 @@ pub(super) async fn stream_of_consumer(
     let stream = cx.lookup(&reference).await?;
     let consumer = stream
         .as_deref()
-        .and_then(|stream| by_arn(stream, arn).ok());
+        .and_then(|stream| find_by_arn(stream, arn).ok());
     let found = consumer.map(|consumer| (consumer.policy.as_str(), &consumer.tags));
     access::check_access(cx, PolicyTarget::Consumer, arn, arn.stream.account, found)?;
     Ok(stream
@@ -234,7 +234,7 @@ fn find<'a>(
     reference: &ConsumerReference<'_>,
 ) -> Result<&'a ConsumerRow, KinesisError> {
     match reference {
-        ConsumerReference::Arn(arn) => by_arn(stream, arn),
+        ConsumerReference::Arn(arn) => find_by_arn(stream, arn),
         ConsumerReference::Name(_, name) => {
             let mut rows = stream.row.consumers.iter();
             rows.find(|row| row.name == *name)
@@ -244,7 +244,7 @@ fn find<'a>(
 }
 
 /// Finds the consumer with this ARN. The creation time in the ARN distinguishes consumers that reuse a name.
-pub(super) fn by_arn<'a>(
+pub(super) fn find_by_arn<'a>(
     stream: &'a Stream,
     arn: &ConsumerArn,
 ) -> Result<&'a ConsumerRow, KinesisError> {

@@ -274,7 +274,7 @@ pub(super) fn check_active(stream: &Stream) -> Result<(), KinesisError> {
 }
 
 /// For a request with `DryRun`, returns the error by which AWS reports that the request would have succeeded.
-pub(super) fn end_dry_run(cx: &Context<'_>, dry_run: Option<bool>) -> Result<(), KinesisError> {
+pub(super) fn stop_if_dry_run(cx: &Context<'_>, dry_run: Option<bool>) -> Result<(), KinesisError> {
     if dry_run != Some(true) {
         return Ok(());
     }

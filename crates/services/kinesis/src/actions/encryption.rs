@@ -23,7 +23,7 @@ pub(super) async fn start(
 ) -> Result<Empty, Failure> {
     let reference = reference_of(&request)?;
     let key = request.key_id.clone().unwrap_or_default();
-    set(cx, &reference, request.encryption_type.as_deref(), key).await
+    set_encryption(cx, &reference, request.encryption_type.as_deref(), key).await
 }
 
 pub(super) async fn stop(
@@ -31,7 +31,7 @@ pub(super) async fn stop(
     request: StopStreamEncryptionRequest,
 ) -> Result<Empty, Failure> {
     let reference = reference_of(&request)?;
-    set(
+    set_encryption(
         cx,
         &reference,
         request.encryption_type.as_deref(),
@@ -40,7 +40,7 @@ pub(super) async fn stop(
     .await
 }
 
-async fn set(
+async fn set_encryption(
     cx: &Context<'_>,
     reference: &StreamReference<'_>,
     kind: Option<&str>,

@@ -6,7 +6,7 @@ use levada_host::Failure;
 use levada_host::web::memory::reserve_shard_read;
 use levada_types::limits::{GET_RECORDS_MAX, RECORDS_BYTES_MAX};
 
-use super::context::{Context, end_dry_run, reference_to};
+use super::context::{Context, reference_to, stop_if_dry_run};
 use super::opaque_tokens::ShardIterator;
 use super::{encryption, errors, shards, trace};
 use crate::codec::{GetRecordsRequest, GetRecordsResponse, KinesisError, StreamArn};
@@ -34,7 +34,7 @@ pub(super) async fn call(
     let shard = stream.shard(iterator.shard);
     let shard = shard.ok_or_else(|| errors::no_such_shard(id.0, &stream))?;
     encryption::check_key(cx.host, cx.caller, &stream, encryption::READ_KEY_OPERATIONS)?;
-    end_dry_run(cx, request.dry_run)?;
+    stop_if_dry_run(cx, request.dry_run)?;
     let records_max = request.limit.and_then(|limit| usize::try_from(limit).ok());
     let records_max = records_max.unwrap_or(GET_RECORDS_MAX as usize);
     let (broker, from) = (

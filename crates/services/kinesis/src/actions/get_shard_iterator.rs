@@ -2,7 +2,7 @@
 
 use levada_host::Failure;
 
-use super::context::{Context, end_dry_run, reference_of};
+use super::context::{Context, reference_of, stop_if_dry_run};
 use super::opaque_tokens::ShardIterator;
 use super::{errors, shards, start};
 use crate::codec::{GetShardIteratorRequest, GetShardIteratorResponse};
@@ -21,7 +21,7 @@ pub(super) async fn call(
     };
     let shard = shards::find_for_iterator(&stream, text)?;
     let position = start::position_of(cx, &stream, shard, request.position()?).await?;
-    end_dry_run(cx, request.dry_run)?;
+    stop_if_dry_run(cx, request.dry_run)?;
     let iterator = ShardIterator {
         account: stream.account,
         stream: stream.row.stream,

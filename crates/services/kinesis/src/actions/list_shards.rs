@@ -16,7 +16,7 @@ const PAGE_SIZE_MAX: usize = 1_000;
 
 /// A shard filter in the form that is stored in a page token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ShardScope {
+enum StoredShardFilter {
     All,
     AtTrimHorizon,
     AtLatest,
@@ -24,7 +24,7 @@ enum ShardScope {
     From(Timestamp),
 }
 
-impl ShardScope {
+impl StoredShardFilter {
     fn from_filter(filter: Option<&ShardFilter<'_>>) -> Self {
         match filter {
             None | Some(ShardFilter::AfterShardId(_) | ShardFilter::FromTrimHorizon) => Self::All,
@@ -90,7 +90,7 @@ pub(super) async fn call(
             check_creation_time(&stream, request.stream_creation_timestamp)?;
             (
                 stream,
-                ShardScope::from_numbers(kind, at),
+                StoredShardFilter::from_numbers(kind, at),
                 u32::try_from(after).ok(),
             )
         }
@@ -103,7 +103,11 @@ pub(super) async fn call(
             if let Some(ShardFilter::AfterShardId(text)) = filter {
                 after = after.max(pages::shard_after(Some(text), &stream)?);
             }
-            (stream, ShardScope::from_filter(filter.as_ref()), after)
+            (
+                stream,
+                StoredShardFilter::from_filter(filter.as_ref()),
+                after,
+            )
         }
     };
     let rows = stream.shards().filter(|shard| {

@@ -89,7 +89,7 @@ pub(crate) async fn call(
             .await
             .map(Response::ReceiveQueueRecords),
         Request::ReceiveDeadLetterQueueRecords(r) => {
-            Box::pin(queue_records::receive_dead(&cx, r, &mut claims))
+            Box::pin(queue_records::receive_dead_letters(&cx, r, &mut claims))
                 .await
                 .map(Response::ReceiveDeadLetterQueueRecords)
         }
@@ -131,7 +131,7 @@ macro_rules! dispatch {
 
 async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
     Ok(dispatch!(cx, request, {
-        AcknowledgeDeadLetterQueueRecords => queue_records::acknowledge_dead,
+        AcknowledgeDeadLetterQueueRecords => queue_records::acknowledge_dead_letters,
         AcknowledgeQueueRecords => queue_records::acknowledge,
         AddTagsToStream => tags::add,
         CreateChannel => channels::create,
@@ -160,7 +160,7 @@ async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failu
         ListShards => list_shards::call,
         ListStreamConsumers => consumers::list,
         ListStreams => list_streams::call,
-        ListTagsForResource => tags::list_of_resource,
+        ListTagsForResource => tags::list_for_resource,
         ListTagsForStream => tags::list,
         MergeShards => reshard::merge,
         PutResourcePolicy => policies::put,
@@ -173,7 +173,7 @@ async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failu
         TagResource => tags::tag,
         UntagResource => tags::untag,
         UpdateAccountSettings => account::update_settings,
-        UpdateDeadLetterQueueRecordsVisibility => queue_records::change_visibility_of_dead,
+        UpdateDeadLetterQueueRecordsVisibility => queue_records::change_dead_letter_visibility,
         UpdateChannel => channels::update,
         UpdateMaxRecordSize => settings::max_record_size,
         UpdateQueue => queues::update,

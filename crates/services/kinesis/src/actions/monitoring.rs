@@ -18,7 +18,7 @@ pub(super) async fn enable(
     request: EnableEnhancedMonitoringRequest,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
     let named = requested_metrics(request.shard_level_metrics.as_deref());
-    set(cx, &reference_of(&request)?, |enabled| {
+    update_metrics(cx, &reference_of(&request)?, |enabled| {
         enabled.union(&named).copied().collect()
     })
     .await
@@ -29,7 +29,7 @@ pub(super) async fn disable(
     request: DisableEnhancedMonitoringRequest,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
     let named = requested_metrics(request.shard_level_metrics.as_deref());
-    set(cx, &reference_of(&request)?, |enabled| {
+    update_metrics(cx, &reference_of(&request)?, |enabled| {
         enabled.difference(&named).copied().collect()
     })
     .await
@@ -48,7 +48,7 @@ fn requested_metrics(names: Option<&[String]>) -> BTreeSet<MetricsName> {
     named
 }
 
-async fn set(
+async fn update_metrics(
     cx: &Context<'_>,
     reference: &StreamReference<'_>,
     change: impl Fn(&BTreeSet<MetricsName>) -> BTreeSet<MetricsName> + Send + Sync,

@@ -1,10 +1,10 @@
 //! `PutRecord`.
 
-use levada_broker::{Put, SampleKind, Stream};
+use levada_broker::{RecordOutcome, SampleKind, Stream};
 use levada_host::Failure;
 use levada_wire::AwsError;
 
-use super::context::{Context, end_dry_run};
+use super::context::{Context, stop_if_dry_run};
 use super::shard_selection::{ShardSelector, record_bytes_max};
 use super::{encryption, errors, shards, trace};
 use crate::codec::{KinesisError, PutRecordRequest, PutRecordResponse, SequenceNumber};
@@ -29,7 +29,7 @@ pub(super) async fn call(
     let explicit = request.hash_key()?;
     let data = request.data.take().unwrap_or_default().0;
     let record = selector.assign(&stream, request.partition_key.take(), explicit, data);
-    end_dry_run(cx, request.dry_run)?;
+    stop_if_dry_run(cx, request.dry_run)?;
     cx.host
         .quotas
         .admit_write("kinesis", cx.caller, stream.account, record.data.len())
@@ -39,9 +39,9 @@ pub(super) async fn call(
     let spans = trace::sample(cx, &stream, &mut records);
     let put = cx.broker.put_records(&stream, records).await;
     let put = put.map_err(|error| errors::from_route_error(error, &stream))?;
-    trace::accepted(cx, &stream, spans, &put);
+    trace::record_accepted(cx, &stream, spans, &put);
     match put.first() {
-        Some(Put::Stored {
+        Some(RecordOutcome::Stored {
             shard,
             opened_at,
             epoch,
@@ -51,12 +51,12 @@ pub(super) async fn call(
             sequence_number: shards::number_of(*shard, *opened_at, *epoch, *position),
             encryption_type: shards::encryption_of(&stream, cx.host.encryption()),
         }),
-        Some(Put::Throttled) => {
+        Some(RecordOutcome::Throttled) => {
             cx.broker
                 .count(SampleKind::WriteThrottled, stream.row.stream, 1);
             Err(throttled(&stream, hash).into())
         }
-        Some(Put::Failed) | None => Err(AwsError::internal_failure().into()),
+        Some(RecordOutcome::Failed) | None => Err(AwsError::internal_failure().into()),
     }
 }
 

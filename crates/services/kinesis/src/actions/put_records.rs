@@ -1,9 +1,9 @@
 //! `PutRecords`. Records succeed or fail individually.
 
-use levada_broker::{Put, SampleKind};
+use levada_broker::{RecordOutcome, SampleKind};
 use levada_host::Failure;
 
-use super::context::{Context, end_dry_run};
+use super::context::{Context, stop_if_dry_run};
 use super::put_record::throttled;
 use super::shard_selection::{ShardSelector, record_bytes_max};
 use super::{encryption, errors, shards, trace};
@@ -26,7 +26,7 @@ pub(super) async fn call(
         let data = entry.data.take().unwrap_or_default().0;
         records.push(selector.assign(&stream, entry.partition_key.take(), explicit, data));
     }
-    end_dry_run(cx, request.dry_run)?;
+    stop_if_dry_run(cx, request.dry_run)?;
     let bytes = records.iter().map(|record| record.data.len()).sum();
     cx.host
         .quotas
@@ -36,9 +36,9 @@ pub(super) async fn call(
     let spans = trace::sample(cx, &stream, &mut records);
     let puts = cx.broker.put_records(&stream, records).await;
     let puts = puts.map_err(|error| errors::from_route_error(error, &stream))?;
-    trace::accepted(cx, &stream, spans, &puts);
-    let entry = |(put, hash): (Put, u128)| match put {
-        Put::Stored {
+    trace::record_accepted(cx, &stream, spans, &puts);
+    let entry = |(put, hash): (RecordOutcome, u128)| match put {
+        RecordOutcome::Stored {
             shard,
             opened_at,
             epoch,
@@ -47,13 +47,16 @@ pub(super) async fn call(
             shards::id_of(shard),
             shards::number_of(shard, opened_at, epoch, position),
         ),
-        Put::Throttled => PutRecordsResultEntry::failed(throttled(&stream, hash)),
-        Put::Failed => PutRecordsResultEntry::failed(KinesisError::new(
+        RecordOutcome::Throttled => PutRecordsResultEntry::failed(throttled(&stream, hash)),
+        RecordOutcome::Failed => PutRecordsResultEntry::failed(KinesisError::new(
             KinesisErrorKind::InternalFailure,
             "Internal service failure.",
         )),
     };
-    let throttled = puts.iter().filter(|put| **put == Put::Throttled).count();
+    let throttled = puts
+        .iter()
+        .filter(|put| **put == RecordOutcome::Throttled)
+        .count();
     if throttled > 0 {
         cx.broker
             .count(SampleKind::WriteThrottled, stream.row.stream, throttled);

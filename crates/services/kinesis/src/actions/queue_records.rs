@@ -26,14 +26,14 @@ use crate::codec::{
     VisibilityEntry,
 };
 
-type Receiving = Result<ReceiveQueueRecordsResponse, Failure>;
-type Batch = Result<QueueRecordsBatchResponse, Failure>;
+type ReceiveResult = Result<ReceiveQueueRecordsResponse, Failure>;
+type BatchResult = Result<QueueRecordsBatchResponse, Failure>;
 
 pub(super) async fn receive(
     cx: &Context<'_>,
     request: ReceiveQueueRecordsRequest,
     guard: &mut ClaimGuard,
-) -> Receiving {
+) -> ReceiveResult {
     let arn = request.queue()?;
     let times = (
         request.wait_time_seconds,
@@ -42,11 +42,11 @@ pub(super) async fn receive(
     receive_from(cx, &arn, RecordSet::Live, request.limit, times, guard).await
 }
 
-pub(super) async fn receive_dead(
+pub(super) async fn receive_dead_letters(
     cx: &Context<'_>,
     request: ReceiveDeadLetterQueueRecordsRequest,
     guard: &mut ClaimGuard,
-) -> Receiving {
+) -> ReceiveResult {
     let arn = request.queue()?;
     let times = (
         request.wait_time_seconds,
@@ -64,7 +64,7 @@ async fn receive_from(
     limit: Option<i64>,
     times: (Option<i64>, Option<i64>),
     guard: &mut ClaimGuard,
-) -> Receiving {
+) -> ReceiveResult {
     let queue = queues::usable(cx, arn).await?;
     encryption::check_key(
         cx.host,
@@ -98,7 +98,7 @@ async fn receive_from(
     };
     let received = tokio::select! {
         biased;
-        received = wait(cx, &queue, source, options) => received,
+        received = long_poll(cx, &queue, source, options) => received,
         failure = cx.host.until_poll_revoked(cx.caller, authorize) => return Err(failure),
     };
     let GuardedReceive { received, claims } =
@@ -132,7 +132,7 @@ fn records_per_response(queue: &StreamQueue) -> u32 {
 }
 
 /// Waits until there are records, the wait time is over, or the node drains.
-async fn wait(
+async fn long_poll(
     cx: &Context<'_>,
     queue: &StreamQueue,
     source: RecordSet,
@@ -238,15 +238,15 @@ fn epoch_of(queue: &StreamQueue, receipt: &StreamReceipt) -> u64 {
 pub(super) async fn acknowledge(
     cx: &Context<'_>,
     request: AcknowledgeQueueRecordsRequest,
-) -> Batch {
+) -> BatchResult {
     let arn = request.queue()?;
     acknowledge_in(cx, &arn, RecordSet::Live, request.entries).await
 }
 
-pub(super) async fn acknowledge_dead(
+pub(super) async fn acknowledge_dead_letters(
     cx: &Context<'_>,
     request: AcknowledgeDeadLetterQueueRecordsRequest,
-) -> Batch {
+) -> BatchResult {
     let arn = request.queue()?;
     acknowledge_in(cx, &arn, RecordSet::Dead, request.entries).await
 }
@@ -256,9 +256,9 @@ async fn acknowledge_in(
     arn: &StreamQueueArn,
     source: RecordSet,
     entries: Option<Vec<ReceiptEntry>>,
-) -> Batch {
+) -> BatchResult {
     let queue = queues::usable(cx, arn).await?;
-    let batch = Entries::new(cx, &queue, source, handles(entries));
+    let batch = BatchEntries::new(cx, &queue, source, handles(entries));
     let results = cx
         .broker
         .acknowledge_in_stream(&queue, source, &batch.receipts)
@@ -270,10 +270,10 @@ async fn acknowledge_in(
 pub(super) async fn restore(
     cx: &Context<'_>,
     request: RestoreDeadLetterQueueRecordsRequest,
-) -> Batch {
+) -> BatchResult {
     let arn = request.queue()?;
     let queue = queues::usable(cx, &arn).await?;
-    let batch = Entries::new(cx, &queue, RecordSet::Dead, handles(request.entries));
+    let batch = BatchEntries::new(cx, &queue, RecordSet::Dead, handles(request.entries));
     let results = cx
         .broker
         .restore_in_stream(&queue, &batch.receipts)
@@ -285,15 +285,15 @@ pub(super) async fn restore(
 pub(super) async fn change_visibility(
     cx: &Context<'_>,
     request: UpdateQueueRecordsVisibilityRequest,
-) -> Batch {
+) -> BatchResult {
     let arn = request.queue()?;
     change_visibility_in(cx, &arn, RecordSet::Live, request.entries).await
 }
 
-pub(super) async fn change_visibility_of_dead(
+pub(super) async fn change_dead_letter_visibility(
     cx: &Context<'_>,
     request: UpdateDeadLetterQueueRecordsVisibilityRequest,
-) -> Batch {
+) -> BatchResult {
     let arn = request.queue()?;
     change_visibility_in(cx, &arn, RecordSet::Dead, request.entries).await
 }
@@ -303,7 +303,7 @@ async fn change_visibility_in(
     arn: &StreamQueueArn,
     source: RecordSet,
     entries: Option<Vec<VisibilityEntry>>,
-) -> Batch {
+) -> BatchResult {
     let queue = queues::usable(cx, arn).await?;
     let entries = entries.unwrap_or_default();
     let timeouts: Vec<u64> = entries
@@ -311,7 +311,7 @@ async fn change_visibility_in(
         .map(|entry| u64::try_from(entry.visibility_timeout_seconds.unwrap_or(0)).unwrap_or(0))
         .collect();
     let handles = entries.into_iter().map(|entry| entry.receipt_handle);
-    let batch = Entries::new(cx, &queue, source, handles);
+    let batch = BatchEntries::new(cx, &queue, source, handles);
     let changes = batch.receipts.iter().zip(&batch.handle_indexes);
     let changes: Vec<(StreamReceipt, u64)> = changes
         .map(|(receipt, index)| (*receipt, timeouts[*index] * 1_000))
@@ -330,14 +330,14 @@ fn handles(entries: Option<Vec<ReceiptEntry>>) -> impl Iterator<Item = Option<St
 }
 
 /// The entries of a request: all handles, and the receipts of the valid ones.
-struct Entries {
+struct BatchEntries {
     handles: Vec<String>,
     receipts: Vec<StreamReceipt>,
     /// The index in `handles` of each receipt.
     handle_indexes: Vec<usize>,
 }
 
-impl Entries {
+impl BatchEntries {
     fn new(
         cx: &Context<'_>,
         queue: &StreamQueue,

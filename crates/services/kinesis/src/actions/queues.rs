@@ -25,7 +25,7 @@ use crate::codec::{
     QueueDescriptionResponse, QueueStartingPosition, QueueStartingPositionInput,
     QueueStartingPositionType, QueueStatus, QueueStreamConfiguration, QueueStreamFilterInput,
     QueueStreamIdentifier, QueueSummary, StreamArn, StreamQueueArn, UpdateQueueRequest,
-    Values as _, queue_of,
+    Values as _, parse_queue_arn,
 };
 
 /// The default and maximum page size. AWS's model allows pages that are shorter than requested.
@@ -54,7 +54,7 @@ pub(super) async fn create(
         tags: request.tags.unwrap_or_default(),
         ..StreamQueueRow::default()
     };
-    set(&mut queue, request.queue_attributes.as_ref())?;
+    apply_attributes(&mut queue, request.queue_attributes.as_ref())?;
     if queue.tags.len() > TAGS_MAX {
         return Err(too_many_tags(&name).into());
     }
@@ -85,7 +85,7 @@ pub(super) async fn delete(
     cx: &Context<'_>,
     request: DeleteQueueRequest,
 ) -> Result<Empty, Failure> {
-    let arn = queue_of(request.queue_arn.as_deref())?;
+    let arn = parse_queue_arn(request.queue_arn.as_deref())?;
     change(cx, &arn, |queue| {
         queue.set_status(proto::StreamStatus::Deleting);
         Ok(())
@@ -98,7 +98,7 @@ pub(super) async fn describe(
     cx: &Context<'_>,
     request: DescribeQueueRequest,
 ) -> Result<QueueDescriptionResponse, Failure> {
-    let arn = queue_of(request.queue_arn.as_deref())?;
+    let arn = parse_queue_arn(request.queue_arn.as_deref())?;
     Ok(description_response(&current(cx, &arn).await?))
 }
 
@@ -106,7 +106,7 @@ pub(super) async fn update(
     cx: &Context<'_>,
     request: UpdateQueueRequest,
 ) -> Result<QueueDescriptionResponse, Failure> {
-    let arn = queue_of(request.queue_arn.as_deref())?;
+    let arn = parse_queue_arn(request.queue_arn.as_deref())?;
     let queue = change(cx, &arn, |queue| {
         if queue.status() != proto::StreamStatus::Active {
             let status = status_of(queue).as_str();
@@ -115,7 +115,7 @@ pub(super) async fn update(
                 format!("Queue {arn} not ACTIVE, instead in state {status}"),
             ));
         }
-        set(queue, request.queue_attributes.as_ref())?;
+        apply_attributes(queue, request.queue_attributes.as_ref())?;
         queue.set_status(proto::StreamStatus::Updating);
         Ok(())
     })
@@ -188,7 +188,7 @@ pub(super) async fn current(
     arn: &StreamQueueArn,
 ) -> Result<StreamQueue, Failure> {
     cx.broker.catch_up_catalog().await?;
-    let found = number_of(cx, arn).and_then(|number| cx.broker.stream_queue(number));
+    let found = parse_queue_number(cx, arn).and_then(|number| cx.broker.stream_queue(number));
     Ok(authorize_queue(cx, arn, found)?)
 }
 
@@ -207,7 +207,7 @@ fn authorize_queue(
 
 /// Finds a queue that can be received from. Fails while it is being created or deleted.
 pub(super) async fn usable(cx: &Context<'_>, arn: &StreamQueueArn) -> Result<StreamQueue, Failure> {
-    let mut found = match number_of(cx, arn) {
+    let mut found = match parse_queue_number(cx, arn) {
         Some(number) => cx.broker.find_stream_queue(number).await?,
         None => None,
     };
@@ -251,12 +251,12 @@ pub(super) fn find_queue_mut<'a>(
 ) -> Result<&'a mut StreamQueueRow, KinesisError> {
     let mut queues = row.queues.iter_mut();
     queues
-        .find(|queue| id_of(queue) == *arn.name)
+        .find(|queue| format_queue_id(queue) == *arn.name)
         .ok_or_else(|| not_found(arn))
 }
 
 /// Parses the queue number in an ARN. Returns `None` if the ARN is invalid or belongs to another region.
-fn number_of(cx: &Context<'_>, arn: &StreamQueueArn) -> Option<u64> {
+fn parse_queue_number(cx: &Context<'_>, arn: &StreamQueueArn) -> Option<u64> {
     let is_same_region = arn.region == cx.caller.region;
     u64::from_str_radix(&arn.name, 16)
         .ok()
@@ -264,7 +264,7 @@ fn number_of(cx: &Context<'_>, arn: &StreamQueueArn) -> Option<u64> {
 }
 
 /// Formats a queue's number for its ARN.
-fn id_of(queue: &StreamQueueRow) -> String {
+fn format_queue_id(queue: &StreamQueueRow) -> String {
     format!("{:016x}", queue.queue)
 }
 
@@ -273,7 +273,7 @@ pub(super) fn queue_arn(queue: &StreamQueue) -> StreamQueueArn {
     StreamQueueArn {
         region: queue.stream.region.clone(),
         account: queue.stream.account,
-        name: id_of(queue.row()).into(),
+        name: format_queue_id(queue.row()).into(),
     }
 }
 
@@ -371,7 +371,7 @@ fn parse_starting_position(
 }
 
 /// Applies the request's attributes to the queue.
-fn set(
+fn apply_attributes(
     queue: &mut StreamQueueRow,
     attributes: Option<&QueueAttributesInput>,
 ) -> Result<(), KinesisError> {

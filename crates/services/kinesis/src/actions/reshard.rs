@@ -1,6 +1,6 @@
 //! `SplitShard`, `MergeShards` and `UpdateShardCount`.
 
-use levada_broker::{Resharding, Stream, hash_of};
+use levada_broker::{Resharding, Stream, decode_hash_key};
 use levada_engine::proto::ShardRow;
 use levada_host::Failure;
 use levada_types::limits::{SHARD_COUNT_MAX, SHARDS_MAX};
@@ -20,7 +20,10 @@ pub(super) async fn split(cx: &Context<'_>, request: SplitShardRequest) -> Resul
         check_provisioned(stream)?;
         check_active(stream)?;
         let shard = open_shard(stream, text)?;
-        let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
+        let (first, last) = (
+            decode_hash_key(&shard.first_hash),
+            decode_hash_key(&shard.last_hash),
+        );
         if at <= first.saturating_add(1) || at >= last {
             let (name, account) = (&stream.row.name, stream.account);
             let id = id_of(shard.number);
@@ -50,7 +53,8 @@ pub(super) async fn merge(cx: &Context<'_>, request: MergeShardsRequest) -> Resu
             open_shard(stream, adjacent.unwrap_or_default())?,
         );
         let meet = |low: &ShardRow, high: &ShardRow| {
-            hash_of(&low.last_hash).checked_add(1) == Some(hash_of(&high.first_hash))
+            decode_hash_key(&low.last_hash).checked_add(1)
+                == Some(decode_hash_key(&high.first_hash))
         };
         if !meet(a, b) && !meet(b, a) {
             let (name, account) = (&stream.row.name, stream.account);

@@ -17,7 +17,7 @@ pub(super) async fn increase(
     request: IncreaseStreamRetentionPeriodRequest,
 ) -> Result<Empty, Failure> {
     let (reference, hours) = (reference_of(&request)?, request.retention_period_hours);
-    set(cx, &reference, hours, Ordering::Less).await
+    set_retention(cx, &reference, hours, Ordering::Less).await
 }
 
 pub(super) async fn decrease(
@@ -25,11 +25,11 @@ pub(super) async fn decrease(
     request: DecreaseStreamRetentionPeriodRequest,
 ) -> Result<Empty, Failure> {
     let (reference, hours) = (reference_of(&request)?, request.retention_period_hours);
-    set(cx, &reference, hours, Ordering::Greater).await
+    set_retention(cx, &reference, hours, Ordering::Greater).await
 }
 
 /// Sets the retention period. Fails if the new period compares to the current one as `forbidden_ordering`.
-async fn set(
+async fn set_retention(
     cx: &Context<'_>,
     reference: &StreamReference<'_>,
     hours: Option<i64>,

@@ -21,7 +21,7 @@ pub(super) async fn mode(
     let details = request.stream_mode_details.as_ref();
     let mode = details.and_then(|details| StreamMode::from_name(details.stream_mode.as_deref()?));
     let on_demand = mode == Some(StreamMode::OnDemand);
-    let warm = number(request.warm_throughput_mibps);
+    let warm = to_u32(request.warm_throughput_mibps);
     let edit = |stream: &Stream| {
         check_active(stream)?;
         if !on_demand {
@@ -42,7 +42,7 @@ pub(super) async fn max_record_size(
     cx: &Context<'_>,
     request: UpdateMaxRecordSizeRequest,
 ) -> Result<Empty, Failure> {
-    let size = number(request.max_record_size_kib);
+    let size = to_u32(request.max_record_size_kib);
     let edit = |stream: &Stream| {
         check_active(stream)?;
         Ok(Edit::from(StreamRow {
@@ -58,7 +58,7 @@ pub(super) async fn warm_throughput(
     cx: &Context<'_>,
     request: UpdateStreamWarmThroughputRequest,
 ) -> Result<UpdateStreamWarmThroughputResponse, Failure> {
-    let warm = number(request.warm_throughput_mibps);
+    let warm = to_u32(request.warm_throughput_mibps);
     let edit = |stream: &Stream| {
         check_active(stream)?;
         check_on_demand(stream)?;
@@ -95,7 +95,7 @@ pub(super) async fn distribution(
     Ok(Empty {})
 }
 
-fn number(given: Option<i64>) -> Option<u32> {
+fn to_u32(given: Option<i64>) -> Option<u32> {
     given.and_then(|n| u32::try_from(n).ok())
 }
 

@@ -1,6 +1,6 @@
 //! Chooses the shard of each record: by its key or, on a stream with the distribution strategy `AUTO`, by round robin.
 
-use levada_broker::{Stream, StreamRecord, hash_of};
+use levada_broker::{Stream, StreamRecord, decode_hash_key};
 use levada_host::random;
 
 use super::describe::distribution_of;
@@ -50,7 +50,7 @@ impl ShardSelector {
                 let count = stream.open_shards().len().max(1);
                 let shard = stream.open_shards().nth(*next % count);
                 *next += 1;
-                shard.map_or(0, |shard| hash_of(&shard.first_hash))
+                shard.map_or(0, |shard| decode_hash_key(&shard.first_hash))
             }
         };
         StreamRecord {

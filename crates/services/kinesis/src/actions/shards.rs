@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use levada_broker::{Stream, hash_of};
+use levada_broker::{Stream, decode_hash_key};
 use levada_engine::proto::{Record as Stored, ShardRow};
 use levada_host::encryption::Encryption;
 use levada_host::{Failure, sequence_number};
@@ -33,8 +33,8 @@ pub(super) fn id_of(shard: u32) -> ShardId {
 
 fn hash_keys(shard: &ShardRow) -> HashKeyRange {
     HashKeyRange {
-        starting_hash_key: HashKey(hash_of(&shard.first_hash)),
-        ending_hash_key: HashKey(hash_of(&shard.last_hash)),
+        starting_hash_key: HashKey(decode_hash_key(&shard.first_hash)),
+        ending_hash_key: HashKey(decode_hash_key(&shard.last_hash)),
     }
 }
 

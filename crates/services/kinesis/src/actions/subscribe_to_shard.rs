@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscribeError, SubscriptionKey};
-use levada_engine::RELEASE_FORMAT;
+use levada_engine::CLAIM_RELEASE_FORMAT;
 use levada_engine::proto::ShardRow;
 use levada_host::encryption::Encryption;
 use levada_host::ports::Metric;
@@ -18,7 +18,7 @@ use tokio::time::{Duration, Instant};
 use tracing::debug;
 
 use super::access::{PolicyTarget, check_access};
-use super::context::{Context, end_dry_run, is_usable};
+use super::context::{Context, is_usable, stop_if_dry_run};
 use super::{consumers, encryption, errors, shards, start, trace};
 use crate::codec::subscribe_to_shard::{exception, initial_response};
 use crate::codec::{
@@ -34,7 +34,7 @@ const EVENT_RECORDS_MAX: usize = 10_000;
 /// The maximum record bytes in one event, unless a single record is larger.
 const EVENT_BYTES_MAX: usize = 1024 * 1024;
 /// The number of frames that the response channel buffers. The sending task can hold one more.
-const FRAMES_WAITING_MAX: usize = 1;
+const FRAME_CHANNEL_CAPACITY: usize = 1;
 /// How long a send to the full channel may block before the client is disconnected.
 const READER_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before retrying a shard read, or the lookup of a closed shard's children.
@@ -50,7 +50,7 @@ pub(super) async fn call(
     if !is_usable(&stream) {
         return Err(KinesisError::stream_not_found(&arn.stream.name, stream.account).into());
     }
-    let consumer = consumers::by_arn(&stream, &arn)?;
+    let consumer = consumers::find_by_arn(&stream, &arn)?;
     if !consumer.active {
         let message = format!(
             "Consumer {} is not ACTIVE, instead in state CREATING",
@@ -61,7 +61,7 @@ pub(super) async fn call(
     let shard = shards::find(&stream, request.shard_id.as_deref().unwrap_or_default())?.clone();
     let next = start::position_of(cx, &stream, &shard, request.position()?).await?;
     encryption::check_key(cx.host, cx.caller, &stream, encryption::READ_KEY_OPERATIONS)?;
-    end_dry_run(cx, request.dry_run)?;
+    stop_if_dry_run(cx, request.dry_run)?;
     let key = SubscriptionKey {
         stream: stream.row.stream,
         registered_at: consumer.created_at,
@@ -87,7 +87,7 @@ pub(super) async fn call(
         };
         KinesisError::new(kind, message)
     })?;
-    let (sender, frames) = response::frames(FRAMES_WAITING_MAX);
+    let (sender, frames) = response::frames(FRAME_CHANNEL_CAPACITY);
     let revoked = until_revoked(cx, arn.clone(), stream.row.stream);
     let subscription = Subscription {
         host: cx.host.handle(),
@@ -122,7 +122,7 @@ fn until_revoked(cx: &Context<'_>, arn: ConsumerArn, stream: u64) -> BoxFuture<'
             let Some(stream) = cx.broker.stream_by_id(stream) else {
                 return Ok(());
             };
-            let Ok(consumer) = consumers::by_arn(&stream, &arn) else {
+            let Ok(consumer) = consumers::find_by_arn(&stream, &arn) else {
                 return Ok(());
             };
             let found = Some((consumer.policy.as_str(), &consumer.tags));
@@ -289,7 +289,7 @@ impl Subscription {
         let mut number = levada_host::sequence_number(&self.shard, last);
         // Older nodes reject a sequence number that lies between two records, so it is used only once all nodes are
         // upgraded.
-        if read.records.is_empty() && self.broker.format() >= RELEASE_FORMAT {
+        if read.records.is_empty() && self.broker.format() >= CLAIM_RELEASE_FORMAT {
             number = start::number_after(number);
         }
         if let Some(host) = self.host.upgrade() {
@@ -336,7 +336,7 @@ impl Subscription {
                 || errors::no_such_shard(u64::from(self.shard.number), &self.stream);
             self.stream = found.ok_or_else(missing_shard)?;
         }
-        consumers::by_arn(&self.stream, &self.arn).map(|_| ())
+        consumers::find_by_arn(&self.stream, &self.arn).map(|_| ())
     }
 }
 

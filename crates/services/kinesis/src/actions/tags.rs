@@ -26,7 +26,7 @@ pub(super) async fn add(
     let tags = request.tags.clone().unwrap_or_default();
     let edit = |stream: &Stream| {
         let mut row = stream.row.clone();
-        put(&mut row.tags, &tags, stream)?;
+        merge_tags(&mut row.tags, &tags, stream)?;
         Ok(row.into())
     };
     cx.change(&reference_of(&request)?, &edit).await?;
@@ -65,11 +65,11 @@ pub(super) async fn list(
 
 pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result<Empty, Failure> {
     let tags = request.tags.clone().unwrap_or_default();
-    if let Some(channel) = channel_of(request.resource_arn.as_deref()) {
+    if let Some(channel) = try_parse_channel_arn(request.resource_arn.as_deref()) {
         return channels::change_tags(cx, &channel, |of| of.extend(tags.clone())).await;
     }
     let resource = Resource::from_arn(request.resource_arn.as_deref())?;
-    change_tags(cx, &resource, |stream, of| put(of, &tags, stream)).await
+    change_tags(cx, &resource, |stream, of| merge_tags(of, &tags, stream)).await
 }
 
 pub(super) async fn untag(
@@ -77,7 +77,7 @@ pub(super) async fn untag(
     request: UntagResourceRequest,
 ) -> Result<Empty, Failure> {
     let keys = request.tag_keys.clone().unwrap_or_default();
-    if let Some(channel) = channel_of(request.resource_arn.as_deref()) {
+    if let Some(channel) = try_parse_channel_arn(request.resource_arn.as_deref()) {
         let edit = |of: &mut Tags| of.retain(|key, _| !keys.contains(key));
         return channels::change_tags(cx, &channel, edit).await;
     }
@@ -89,11 +89,11 @@ pub(super) async fn untag(
     .await
 }
 
-pub(super) async fn list_of_resource(
+pub(super) async fn list_for_resource(
     cx: &Context<'_>,
     request: ListTagsForResourceRequest,
 ) -> Result<ListTagsForResourceResponse, Failure> {
-    if let Some(channel) = channel_of(request.resource_arn.as_deref()) {
+    if let Some(channel) = try_parse_channel_arn(request.resource_arn.as_deref()) {
         let tags = to_list(&channels::tags(cx, &channel).await?);
         return Ok(ListTagsForResourceResponse { tags });
     }
@@ -107,7 +107,7 @@ pub(super) async fn list_of_resource(
 }
 
 /// Parses a channel ARN. Channels need separate handling, because they are not stored in a stream's row.
-fn channel_of(arn: Option<&str>) -> Option<ChannelArn> {
+fn try_parse_channel_arn(arn: Option<&str>) -> Option<ChannelArn> {
     arn?.parse().ok()
 }
 
@@ -139,7 +139,7 @@ fn tags_of<'a>(
     })
 }
 
-fn put(of: &mut Tags, tags: &Tags, stream: &Stream) -> Result<(), KinesisError> {
+fn merge_tags(of: &mut Tags, tags: &Tags, stream: &Stream) -> Result<(), KinesisError> {
     of.extend(tags.clone());
     if of.len() <= TAGS_MAX {
         return Ok(());

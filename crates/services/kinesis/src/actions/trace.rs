@@ -1,6 +1,6 @@
 //! Records trace spans for sampled stream records.
 
-use levada_broker::{Put, Stream, StreamRecord};
+use levada_broker::{RecordOutcome, Stream, StreamRecord};
 use levada_engine::proto::Record;
 use levada_host::Host;
 use levada_host::trace::{Span, StepKind};
@@ -21,15 +21,15 @@ pub(super) fn sample(
     sampler.map_or_else(Vec::new, |sampler| sampler.start_records(records))
 }
 
-pub(super) fn accepted(
+pub(super) fn record_accepted(
     cx: &Context<'_>,
     stream: &Stream,
     spans: Vec<(usize, Span)>,
-    results: &[Put],
+    results: &[RecordOutcome],
 ) {
     let mut arn = None;
     for (index, span) in spans {
-        if let Some(&Put::Stored {
+        if let Some(&RecordOutcome::Stored {
             shard,
             opened_at,
             epoch,

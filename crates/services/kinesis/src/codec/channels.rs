@@ -21,7 +21,7 @@ impl_shape!(ListChannelsRequest {});
 
 impl_shape!(CreateChannelRequest {
     fn check_arguments(&self) -> Result<(), KinesisError> {
-        reject_tables(self.s3_tables_destination_configuration.as_deref())?;
+        reject_s3_tables(self.s3_tables_destination_configuration.as_deref())?;
         tags::check(&self.tags)
     }
 });
@@ -34,12 +34,12 @@ impl_shape!(DeleteChannelRequest, DescribeChannelRequest {
 
 impl_shape!(UpdateChannelRequest {
     fn check_arguments(&self) -> Result<(), KinesisError> {
-        reject_tables(self.s3_tables_destination_configuration.as_deref())?;
+        reject_s3_tables(self.s3_tables_destination_configuration.as_deref())?;
         parse_channel_arn(self.channel_arn.as_deref()).map(drop)
     }
 });
 
-fn reject_tables(tables: Option<&RejectedInput>) -> Result<(), KinesisError> {
+fn reject_s3_tables(tables: Option<&RejectedInput>) -> Result<(), KinesisError> {
     const MESSAGE: &str =
         "S3TablesDestinationConfiguration is not supported. Use S3DestinationConfiguration.";
     tables.map_or(Ok(()), |_| {

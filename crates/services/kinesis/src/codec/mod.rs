@@ -49,7 +49,7 @@ pub use put_records::{
 };
 pub use queue_records::*;
 pub use queues::StreamQueueArn;
-pub(crate) use queues::queue_of;
+pub(crate) use queues::parse_queue_arn;
 pub use shape::{Empty, Shape};
 pub use stream_reference::{ConsumerArn, StreamArn, StreamReference};
 pub use subscribe_to_shard::{StartingPosition, SubscribeToShardEvent, SubscribeToShardRequest};
@@ -110,8 +110,8 @@ macro_rules! actions {
             /// Decodes a request body in JSON or CBOR.
             pub fn decode(action: Action, protocol: Protocol, body: &[u8]) -> Result<Self, AwsError> {
                 match action {
-                    $(Action::$name => document(protocol, body).map(Self::$name),)*
-                    $(Action::$streamed => document(protocol, body).map(Self::$streamed),)*
+                    $(Action::$name => decode_body(protocol, body).map(Self::$name),)*
+                    $(Action::$streamed => decode_body(protocol, body).map(Self::$streamed),)*
                 }
             }
 
@@ -167,7 +167,7 @@ impl Request {
     }
 }
 
-fn document<T: serde::de::DeserializeOwned>(
+fn decode_body<T: serde::de::DeserializeOwned>(
     protocol: Protocol,
     body: &[u8],
 ) -> Result<T, AwsError> {

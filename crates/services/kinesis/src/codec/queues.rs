@@ -14,7 +14,7 @@ named_arn! {
 }
 
 /// Parses a queue ARN that matches the model's loose pattern.
-pub(crate) fn queue_of(arn: Option<&str>) -> Result<StreamQueueArn, KinesisError> {
+pub(crate) fn parse_queue_arn(arn: Option<&str>) -> Result<StreamQueueArn, KinesisError> {
     let arn = arn.unwrap_or_default();
     // This message is not verified against AWS.
     arn.parse()
@@ -31,6 +31,6 @@ impl_shape!(CreateQueueRequest {
 
 impl_shape!(DeleteQueueRequest, DescribeQueueRequest, UpdateQueueRequest {
     fn check_arguments(&self) -> Result<(), KinesisError> {
-        queue_of(self.queue_arn.as_deref()).map(drop)
+        parse_queue_arn(self.queue_arn.as_deref()).map(drop)
     }
 });

@@ -154,7 +154,7 @@ macro_rules! queue_input {
             pub fn queue(
                 &self,
             ) -> Result<crate::codec::StreamQueueArn, crate::codec::KinesisError> {
-                crate::codec::queues::queue_of(self.queue_arn.as_deref())
+                crate::codec::queues::parse_queue_arn(self.queue_arn.as_deref())
             }
         }
     };

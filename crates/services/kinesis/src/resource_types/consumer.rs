@@ -5,7 +5,7 @@ use levada_host::stacks::{Output, Physical, ResourceType, Schema, StackContext, 
 use serde::Deserialize;
 use serde_json::json;
 
-use super::wait::settled;
+use super::wait::wait_until_stable;
 use crate::codec::API;
 
 #[derive(Deserialize)]
@@ -63,7 +63,7 @@ impl ResourceType for Consumer {
         physical: &mut Physical,
         old: Option<&Self>,
     ) -> Result<(), Failure> {
-        settled(cx, self.stream_arn.rsplit('/').next().unwrap_or_default()).await?;
+        wait_until_stable(cx, self.stream_arn.rsplit('/').next().unwrap_or_default()).await?;
         cx.update_tags(&physical.id, &old.unwrap_or(self).tags, &self.tags)
             .await
     }

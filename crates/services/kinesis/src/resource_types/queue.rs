@@ -7,7 +7,7 @@ use levada_types::limits::{STREAM_QUEUE_RECEIVE_COUNT_DEFAULT, VISIBILITY_TIMEOU
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::wait::settled;
+use super::wait::wait_until_stable;
 use crate::codec::API;
 
 /// Maximum length of a generated queue name, which is below Kinesis's limit.
@@ -71,13 +71,13 @@ impl StartingPosition {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Listing {
+struct ListQueuesOutput {
     queue_summaries: Vec<Summary>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Created {
+struct CreateQueueOutput {
     queue_description: Summary,
 }
 
@@ -135,7 +135,7 @@ impl Queue {
             .rsplit('/')
             .next()
             .unwrap_or_default();
-        settled(cx, stream).await.map(drop)
+        wait_until_stable(cx, stream).await.map(drop)
     }
 }
 
@@ -152,7 +152,7 @@ impl ResourceType for Queue {
         let name = cx.name(self.queue_name.as_deref(), GENERATED_NAME_LEN_MAX);
         // No paging is needed, because all queues of one stream fit in one page.
         let input = json!({"StreamFilter": [{"StreamARN": self.source()?.stream_arn}]});
-        let listing: Listing = cx.call(&API, "ListQueues", input).await?.parse()?;
+        let listing: ListQueuesOutput = cx.call(&API, "ListQueues", input).await?.parse()?;
         Ok(listing
             .queue_summaries
             .into_iter()
@@ -173,7 +173,7 @@ impl ResourceType for Queue {
             "StreamConfigurationList": [{"StreamARN": source.stream_arn, "StartingPosition": start}],
             "Tags": self.tags.map(),
         });
-        let created: Created = cx.call(&API, "CreateQueue", input).await?.parse()?;
+        let created: CreateQueueOutput = cx.call(&API, "CreateQueue", input).await?.parse()?;
         Ok(created.queue_description.physical())
     }
 

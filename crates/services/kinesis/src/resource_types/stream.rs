@@ -11,12 +11,12 @@ use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, SHARD_COUNT_MAX, STREAM_RETE
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::wait::settled;
+use super::wait::wait_until_stable;
 use crate::codec::API;
 
 /// Maximum length of a stream name.
 const NAME_LEN_MAX: usize = 128;
-const STRATEGY_DEFAULT: &str = "USER_PARTITION_KEY";
+const DISTRIBUTION_STRATEGY_DEFAULT: &str = "USER_PARTITION_KEY";
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -100,9 +100,9 @@ impl Stream {
         let strategy = self
             .record_distribution_strategy
             .as_deref()
-            .unwrap_or(STRATEGY_DEFAULT);
+            .unwrap_or(DISTRIBUTION_STRATEGY_DEFAULT);
         let current = if row.distribution.is_empty() {
-            STRATEGY_DEFAULT
+            DISTRIBUTION_STRATEGY_DEFAULT
         } else {
             &row.distribution
         };
@@ -176,14 +176,14 @@ impl Stream {
     }
 }
 
-async fn apply(
+async fn apply_changes(
     cx: &StackContext<'_>,
     name: &str,
     changes: Vec<(&'static str, Value)>,
 ) -> Result<(), Failure> {
     for (action, input) in changes {
         cx.call(&API, action, input).await?;
-        settled(cx, name).await?;
+        wait_until_stable(cx, name).await?;
     }
     Ok(())
 }
@@ -196,7 +196,7 @@ async fn scale(cx: &StackContext<'_>, name: &str, target: usize) -> Result<(), F
         )));
     }
     loop {
-        let current = settled(cx, name).await?.open_shards().len();
+        let current = wait_until_stable(cx, name).await?.open_shards().len();
         let step = target.clamp(current.div_ceil(2), current * 2);
         if step == current {
             return Ok(());
@@ -255,9 +255,9 @@ impl ResourceType for Stream {
         old: Option<&Self>,
     ) -> Result<(), Failure> {
         let (name, arn) = (physical.id.as_str(), physical.attribute("Arn"));
-        let stream = settled(cx, name).await?;
+        let stream = wait_until_stable(cx, name).await?;
         if let Some(old) = old {
-            apply(cx, name, self.capacity_changes(arn, &stream.row, old)).await?;
+            apply_changes(cx, name, self.capacity_changes(arn, &stream.row, old)).await?;
             if let Some(target) = self
                 .shard_count
                 .filter(|_| self.shard_count != old.shard_count)
@@ -267,7 +267,7 @@ impl ResourceType for Stream {
             cx.update_tags(arn, &old.tags, &self.tags).await?;
         }
         let changes = self.setting_changes(arn, &stream.row, old.unwrap_or(&Self::default()));
-        apply(cx, name, changes).await
+        apply_changes(cx, name, changes).await
     }
 
     async fn retention(
@@ -275,14 +275,17 @@ impl ResourceType for Stream {
         cx: &StackContext<'_>,
         physical: &Physical,
     ) -> Result<Option<Retention>, Failure> {
-        let hours = settled(cx, &physical.id).await?.row.retention_hours;
+        let hours = wait_until_stable(cx, &physical.id)
+            .await?
+            .row
+            .retention_hours;
         Ok(Some(("RetentionPeriodHours".into(), hours.into())))
     }
 
     async fn delete(&self, cx: &StackContext<'_>, physical: &Physical) -> Result<(), Failure> {
-        settled(cx, &physical.id).await?;
+        wait_until_stable(cx, &physical.id).await?;
         cx.call(&API, "DeleteStream", json!({"StreamName": physical.id}))
             .await?;
-        settled(cx, &physical.id).await.map(drop)
+        wait_until_stable(cx, &physical.id).await.map(drop)
     }
 }

@@ -14,7 +14,10 @@ use crate::codec::KinesisError;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a stream once no change is in progress. A completed deletion gives a not-found error.
-pub(super) async fn settled(cx: &StackContext<'_>, name: &str) -> Result<Arc<Stream>, Failure> {
+pub(super) async fn wait_until_stable(
+    cx: &StackContext<'_>,
+    name: &str,
+) -> Result<Arc<Stream>, Failure> {
     let (broker, deadline) = (
         cx.host.broker(),
         tokio::time::Instant::now() + CHANGE_TIMEOUT,

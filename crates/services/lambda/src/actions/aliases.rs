@@ -5,7 +5,7 @@ use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Page};
 use crate::error::{
-    FUNCTION_GETTERS, check_revision, conflict, invalid, invalid_untyped, not_found,
+    FUNCTION_REVISION_ACTIONS, check_revision, conflict, invalid, invalid_untyped, not_found,
     resource_not_found,
 };
 use crate::format::new_id;
@@ -109,7 +109,7 @@ pub(super) async fn update(
         check_revision(
             Some(&expected),
             &replaced.ok_or_else(missing)?.revision,
-            FUNCTION_GETTERS,
+            FUNCTION_REVISION_ACTIONS,
         )
     })
     .await?;

@@ -15,7 +15,7 @@ use crate::model::{lookup, rows_in};
 use crate::shapes::{Action, Request};
 
 /// The default and largest page of most List actions.
-const PAGE_MAX: u32 = 50;
+const PAGE_SIZE_MAX: u32 = 50;
 
 /// A function that modifies a catalog row. It is called again after a conflict with a concurrent write.
 pub(super) type Edit<'a, T> = &'a (dyn Fn(&mut T) -> Result<(), Failure> + Sync);
@@ -209,7 +209,7 @@ pub(super) struct Page {
 
 impl Page {
     pub(super) fn new(marker: Option<String>, max_items: Option<u32>) -> Self {
-        Self::with_limit(marker, max_items, PAGE_MAX)
+        Self::with_limit(marker, max_items, PAGE_SIZE_MAX)
     }
 
     pub(super) fn with_limit(marker: Option<String>, max_items: Option<u32>, limit: u32) -> Self {

@@ -39,7 +39,7 @@ async fn reserve_memory() -> Result<Option<SemaphorePermit<'static>>, AwsError> 
 impl Package {
     /// Reads a package from the request or from a bucket, and applies the account's quotas.
     pub(super) async fn read(call: &Call<'_>, code: &FunctionCode) -> Result<Self, Failure> {
-        let is_legacy = !call.broker.has_blob_stores();
+        let is_legacy = !call.broker.supports_blob_stores();
         let (zip, memory) = match (&code.zip_file, &code.s3_bucket, &code.s3_key) {
             // The gateway has reserved the memory for the request.
             (Some(zip), None, None) => (zip.clone(), None),

@@ -24,7 +24,7 @@ use crate::shapes::{
 /// AWS's default concurrency quota per account. It limits only reserved concurrency; actual concurrency depends on the
 /// number of workers.
 const ACCOUNT_CONCURRENCY: u32 = 1_000;
-const UNRESERVED_MIN: u32 = 100;
+const UNRESERVED_CONCURRENCY_MIN: u32 = 100;
 
 pub(super) async fn account_settings(
     call: &Call<'_>,
@@ -73,9 +73,9 @@ pub(super) async fn put_reserved(
     }
     call.resolve(&FunctionRef::new(&key, Some(LATEST))).await?;
     let reserved = input.reserved_concurrent_executions;
-    if reserved > ACCOUNT_CONCURRENCY - UNRESERVED_MIN {
+    if reserved > ACCOUNT_CONCURRENCY - UNRESERVED_CONCURRENCY_MIN {
         return Err(invalid_untyped(format!(
-            "Specified ReservedConcurrentExecutions for function decreases account's UnreservedConcurrentExecution below its minimum value of [{UNRESERVED_MIN}]."
+            "Specified ReservedConcurrentExecutions for function decreases account's UnreservedConcurrentExecution below its minimum value of [{UNRESERVED_CONCURRENCY_MIN}]."
         )));
     }
     call.update_function(&key, &|function| {

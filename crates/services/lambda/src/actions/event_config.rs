@@ -16,7 +16,7 @@ use crate::shapes::{
     PutFunctionEventInvokeConfigRequest,
 };
 
-const NO_FUNCTION: &str = "The function doesn't exist.";
+const FUNCTION_NOT_FOUND_MESSAGE: &str = "The function doesn't exist.";
 
 fn describe(target: &FunctionRef, function: &Function) -> Option<FunctionEventInvokeConfig> {
     let settings = function.event_settings(target.scope())?.clone();
@@ -36,7 +36,7 @@ fn describe(target: &FunctionRef, function: &Function) -> Option<FunctionEventIn
     })
 }
 
-fn missing(target: &FunctionRef) -> Failure {
+fn config_not_found(target: &FunctionRef) -> Failure {
     not_found(format!(
         "The function {} doesn't have an EventInvokeConfig",
         target.explicit_arn()
@@ -51,7 +51,7 @@ pub(super) async fn get(
     let find = || describe(&target, &Function::find(call.broker, &target.key)?);
     lookup(call.broker, find)
         .await?
-        .ok_or_else(|| missing(&target))
+        .ok_or_else(|| config_not_found(&target))
 }
 
 pub(super) async fn list(
@@ -60,7 +60,9 @@ pub(super) async fn list(
 ) -> Result<ListFunctionEventInvokeConfigsResponse, Failure> {
     let target = call.authorize(&input.function_name, None)?;
     let resolved = call.try_resolve(&target).await?;
-    let function = resolved.ok_or_else(|| not_found(NO_FUNCTION))?.function;
+    let function = resolved
+        .ok_or_else(|| not_found(FUNCTION_NOT_FOUND_MESSAGE))?
+        .function;
     let items = function.all_scopes().filter_map(|scope| {
         let config = describe(&FunctionRef::new(&target.key, scope), &function)?;
         Some((scope.unwrap_or(LATEST).to_owned(), config))
@@ -97,7 +99,7 @@ pub(super) async fn put(
     }
     call.try_resolve(&target)
         .await?
-        .ok_or_else(|| not_found(NO_FUNCTION))?;
+        .ok_or_else(|| not_found(FUNCTION_NOT_FOUND_MESSAGE))?;
     call.auth.destinations(Some(&destinations)).await?;
     let function = call
         .update_function(&target.key, &|function| {
@@ -105,7 +107,7 @@ pub(super) async fn put(
             if call.action == Action::PutFunctionEventInvokeConfig {
                 *stored = Some(EventSettings::default());
             }
-            let settings = stored.as_mut().ok_or_else(|| missing(&target))?;
+            let settings = stored.as_mut().ok_or_else(|| config_not_found(&target))?;
             settings.modified_ms = call.host.now_ms();
             settings.age_max_secs = age.or(settings.age_max_secs);
             settings.retries_max = retries.or(settings.retries_max);
@@ -118,7 +120,7 @@ pub(super) async fn put(
             Ok(())
         })
         .await?;
-    describe(&target, &function).ok_or_else(|| missing(&target))
+    describe(&target, &function).ok_or_else(|| config_not_found(&target))
 }
 
 pub(super) async fn delete(
@@ -128,10 +130,10 @@ pub(super) async fn delete(
     let target = call.authorize(&input.function_name, input.qualifier.as_deref())?;
     call.try_resolve(&target)
         .await?
-        .ok_or_else(|| missing(&target))?;
+        .ok_or_else(|| config_not_found(&target))?;
     call.update_function(&target.key, &|function| {
         let removed = function.event_settings_mut(target.scope()).take();
-        removed.map(drop).ok_or_else(|| missing(&target))
+        removed.map(drop).ok_or_else(|| config_not_found(&target))
     })
     .await
     .map(drop)

@@ -1,6 +1,6 @@
 //! A bidirectional stream of jobs and outcomes for all processes of a supervisor. Losing it fails their jobs promptly.
 //!
-//! The node closes it when the caller's permission is revoked, and after [`LIFETIME_MAX`]; the supervisor then
+//! The node closes it when the caller's permission is revoked, and after [`STREAM_LIFETIME_MAX`]; the supervisor then
 //! reconnects.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,14 +44,14 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the supervisor may send nothing before the stream is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const LIFETIME_MAX: Duration = Duration::from_secs(10 * 60);
+const STREAM_LIFETIME_MAX: Duration = Duration::from_secs(10 * 60);
 /// Maximum processes of one supervisor.
 const PROCESSES_MAX: usize = 1_000;
 /// Maximum number of polls in flight, including aborted polls whose futures have not been removed yet.
 const POLLS_MAX: usize = 4 * PROCESSES_MAX;
 /// A poll that returns empty sooner than this is repeated after a delay, to avoid a busy loop.
 const EMPTY_POLL_TIME_MIN: Duration = Duration::from_secs(1);
-const EMPTY_DELAY: Duration = Duration::from_millis(50);
+const EMPTY_POLL_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The result of one process's poll.
 enum PollResult {
@@ -173,7 +173,7 @@ impl Exchange {
             (interval(WORKER_HEARTBEAT_INTERVAL), FuturesUnordered::new());
 
         let mut draining = self.draining.clone();
-        let (until, mut last_seen) = (Instant::now() + LIFETIME_MAX, Instant::now());
+        let (until, mut last_seen) = (Instant::now() + STREAM_LIFETIME_MAX, Instant::now());
         loop {
             tokio::select! {
                 frame = body.frame() => {
@@ -355,7 +355,7 @@ impl Session {
                 (None, Intent::Work) => {}
             }
             if since.elapsed() < EMPTY_POLL_TIME_MIN {
-                sleep(EMPTY_DELAY).await;
+                sleep(EMPTY_POLL_RETRY_DELAY).await;
             }
             poll = self.poll(process, None, intent);
         }

@@ -13,7 +13,9 @@ use crate::actions::code::Package;
 use crate::actions::tags::check_tag_count;
 use crate::actions::{settings, signing, versions};
 use crate::api::EXTENSION_PREFIX;
-use crate::error::{FUNCTION_GETTERS, check_revision, conflict, function_not_found, invalid};
+use crate::error::{
+    FUNCTION_REVISION_ACTIONS, check_revision, conflict, function_not_found, invalid,
+};
 use crate::format::new_id;
 use crate::limits::FUNCTIONS_MAX;
 use crate::model::function::Function;
@@ -90,7 +92,7 @@ pub(super) async fn create(
 /// Stores a new function, or completes one that a supervisor has registered.
 async fn insert(call: &Call<'_>, key: &ResourceKey, function: &Function) -> Result<(), Failure> {
     let prefix = call.key("").to_string();
-    let is_full = (call.broker).has_value_count(Function::KIND, &prefix, FUNCTIONS_MAX);
+    let is_full = (call.broker).has_at_least_values(Function::KIND, &prefix, FUNCTIONS_MAX);
     call.write::<Function>(key.to_string(), &|row| {
         *row = Some(match row.take() {
             Some(registered) if registered.code_sha256.is_empty() => Function {
@@ -229,7 +231,7 @@ async fn update(
 ) -> Result<FunctionConfiguration, Failure> {
     let function = call
         .update_function(key, &|function| {
-            check_revision(revision, &function.revision, FUNCTION_GETTERS)?;
+            check_revision(revision, &function.revision, FUNCTION_REVISION_ACTIONS)?;
             edit(function);
             function.bump_revision(None);
             function.updated_ms = call.host.now_ms();
@@ -270,7 +272,7 @@ pub(super) async fn update_code(
     }
     let package = Package::read(call, &code).await?;
     if input.dry_run == Some(true) {
-        check_revision(revision, &current.revision, FUNCTION_GETTERS)?;
+        check_revision(revision, &current.revision, FUNCTION_REVISION_ACTIONS)?;
         return Ok(settings::describe(
             &FunctionRef::new(&key, None),
             &current,

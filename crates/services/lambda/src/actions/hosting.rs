@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_broker::{Admission, CatalogFeed, Changes, Document as _, RowKey};
+use levada_broker::{CatalogChangeFeed, CatalogChanges, Document as _, QuotaMode, RowKey};
 use levada_host::Failure;
 use levada_identity::AuthMode;
 use levada_types::AccountId;
@@ -26,7 +26,7 @@ use crate::shapes::{
     HostedFunctionList, HostedFunctionSummary, ListHostedFunctionsRequest, LogFormat,
 };
 
-const LEASE_MS: u64 = 60_000;
+const HOST_LEASE_TTL_MS: u64 = 60_000;
 /// A lease is renewed if it could expire before the host's next poll.
 const LEASE_REMAINING_MS_MIN: u64 = 30_000;
 /// The minimum interval between rebuilds of the function list, which limits the work that a frequently changing catalog
@@ -47,15 +47,18 @@ pub(super) async fn list(
         call.replace::<HostLease>(account.to_string(), None).await?;
         return Ok(HostedFunctionList::default());
     }
-    let (mut feed, deadline) = (call.broker.catalog_feed(), Instant::now() + POLL_TIMEOUT);
+    let (mut feed, deadline) = (
+        call.broker.catalog_change_feed(),
+        Instant::now() + POLL_TIMEOUT,
+    );
     loop {
         feed.take();
         if HostLease::remaining_ms(call.broker, account) < LEASE_REMAINING_MS_MIN {
             let lease = HostLease {
-                expires_ms: call.host.now_ms() + LEASE_MS,
+                expires_ms: call.host.now_ms() + HOST_LEASE_TTL_MS,
             };
             // Functions must keep running even if the catalog is full.
-            let broker = call.broker.with_admission(Admission::Always);
+            let broker = call.broker.with_quota_mode(QuotaMode::Exempt);
             let renew = |_| Ok::<_, Failure>((Some(lease.clone()), ()));
             let _ = broker.change_document(account.to_string(), renew).await;
         }
@@ -72,13 +75,13 @@ pub(super) async fn list(
 }
 
 /// Waits until a function or the host lease of an account may have changed.
-async fn account_changed(feed: &mut CatalogFeed, account: AccountId) {
+async fn account_changed(feed: &mut CatalogChangeFeed, account: AccountId) {
     let account = account.to_string();
     let is_relevant = |row: &RowKey| {
         let name = row.name_of(Function::KIND).or(row.name_of(HostLease::KIND));
         name.is_some_and(|name| name.starts_with(&account))
     };
-    while let Changes::Rows(rows) = feed.next(POLL_TIMEOUT).await
+    while let CatalogChanges::Rows(rows) = feed.next(POLL_TIMEOUT).await
         && !rows.iter().any(is_relevant)
     {}
 }
@@ -168,7 +171,7 @@ fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String>
             // The function was never authorized to use a substitute layer, so allow one only outside `enforce` mode.
             let is_allowed = call.host.identity().mode() != AuthMode::Enforce;
             return Some(
-                layers::find_substitute(call, arn)
+                layers::find_substitute_layer(call, arn)
                     .filter(|_| is_allowed)?
                     .1
                     .code_sha256,

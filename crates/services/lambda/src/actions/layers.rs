@@ -310,13 +310,13 @@ pub(super) async fn delete(
     input: DeleteLayerVersionRequest,
 ) -> Result<(), Failure> {
     let (layer, number) = authorize_version(call, &input.layer_name, input.version_number)?;
-    if call.broker.has_blob_stores() {
+    if call.broker.supports_blob_stores() {
         record_missing_hashes(call, &layer, number).await?;
     }
     call.replace::<LayerVersion>(layer.version_row(number), None)
         .await?;
     let legacy = PackageKey::layer(&layer, number);
-    if call.broker.has_blob_stores() {
+    if call.broker.supports_blob_stores() {
         Ok(legacy.migrate(call.broker, layer.account).await?)
     } else {
         Ok(legacy.delete(call.broker).await?)
@@ -387,7 +387,7 @@ pub(super) async fn get_policy(
 }
 
 /// For a layer of another account, the latest version of the caller's layer with the same name, and its ARN.
-pub(super) fn find_substitute(call: &Call<'_>, arn: &str) -> Option<(String, LayerVersion)> {
+pub(super) fn find_substitute_layer(call: &Call<'_>, arn: &str) -> Option<(String, LayerVersion)> {
     if parse_own_version_arn(call, arn).is_some() {
         return None;
     }
@@ -428,7 +428,7 @@ pub(super) async fn resolve(
                 version.ok_or_else(|| invalid(format!("Layer version {arn} does not exist.")))?;
             size = version.code_bytes;
             hashes.extend((size > 0).then(|| (arn.clone(), version.code_sha256)));
-        } else if let Some((local_arn, version)) = find_substitute(call, arn)
+        } else if let Some((local_arn, version)) = find_substitute_layer(call, arn)
             && call.auth.layer(&local_arn).is_ok()
         {
             size = version.code_bytes;

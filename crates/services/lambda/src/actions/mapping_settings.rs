@@ -18,7 +18,7 @@ use crate::workers::filters::is_pattern;
 const UNLIMITED: i64 = -1;
 const RECORD_AGE_SECS_MIN: u32 = 60;
 /// Maximum batch size for a queue source without a batching window.
-const UNWINDOWED_BATCH_MAX: u32 = 10;
+const BATCH_SIZE_WITHOUT_WINDOW_MAX: u32 = 10;
 
 pub(super) fn starting_position(
     source: SourceKind,
@@ -184,7 +184,7 @@ pub(super) fn apply(
 fn check_limits(mapping: &Mapping) -> Result<(), Failure> {
     let is_queue = mapping.source == SourceKind::Queue;
     let is_fifo = is_queue && mapping.source_arn.ends_with(".fifo");
-    let is_large = mapping.batch_size > UNWINDOWED_BATCH_MAX;
+    let is_large = mapping.batch_size > BATCH_SIZE_WITHOUT_WINDOW_MAX;
     let message = if is_fifo && mapping.window_secs > 0 {
         "Batching window is not supported for FIFO queues."
     } else if is_fifo && is_large {

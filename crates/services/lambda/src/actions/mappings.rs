@@ -29,11 +29,11 @@ use crate::shapes::{
 use crate::workers::context::mapping_problem;
 
 const RESOURCE_TYPE: &str = "event-source-mapping";
-const PAGE_MAX: u32 = 100;
+const PAGE_SIZE_MAX: u32 = 100;
 const QUEUE_BATCH_DEFAULT: u32 = 10;
 const STREAM_BATCH_DEFAULT: u32 = 100;
 const UNRECOGNIZED_SOURCE: &str = "Unrecognized event source.";
-const NO_QUEUE: &str = "Error occurred while ReceiveMessage. SQS Error Code: AWS.SimpleQueueService.NonExistentQueue. SQS Error Message: The specified queue does not exist.";
+const QUEUE_NOT_FOUND_MESSAGE: &str = "Error occurred while ReceiveMessage. SQS Error Code: AWS.SimpleQueueService.NonExistentQueue. SQS Error Message: The specified queue does not exist.";
 
 /// An existing queue or stream that the caller may read.
 struct Source {
@@ -60,7 +60,9 @@ impl Source {
         }
         if let Ok(arn) = arn.parse::<QueueArn>() {
             let queue = call.broker.find_queue(arn.account, &arn.region, &arn.name);
-            let queue = queue.await?.ok_or_else(|| invalid(NO_QUEUE))?;
+            let queue = queue
+                .await?
+                .ok_or_else(|| invalid(QUEUE_NOT_FOUND_MESSAGE))?;
             call.auth.source_queue(&queue)?;
             return Ok(Self {
                 kind: SourceKind::Queue,
@@ -279,7 +281,7 @@ pub(super) async fn list(
         .into_iter()
         .map(|mapping| (mapping.uuid.clone(), mapping));
     let (page, next_marker) =
-        Page::with_limit(input.marker, input.max_items, PAGE_MAX).select(items);
+        Page::with_limit(input.marker, input.max_items, PAGE_SIZE_MAX).select(items);
     let page = page
         .into_iter()
         .map(|mapping| describe(call, mapping, None, None));

@@ -5,7 +5,8 @@ use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Edit};
 use crate::error::{
-    FUNCTION_GETTERS, check_revision, function_not_found, invalid, not_found, resource_not_found,
+    FUNCTION_REVISION_ACTIONS, check_revision, function_not_found, invalid, not_found,
+    resource_not_found,
 };
 use crate::format::to_json;
 use crate::model::function::Function;
@@ -94,7 +95,7 @@ async fn update(
     let (resolved, scope) = (call.resolve_scope(target).await?, target.scope());
     let getter = match call.action {
         Action::AddPermission => "GetPolicy",
-        _ => FUNCTION_GETTERS,
+        _ => FUNCTION_REVISION_ACTIONS,
     };
     call.update_function(&target.key, &|function| {
         let current = function

@@ -37,7 +37,7 @@ pub(super) async fn put_recursion(
     Ok(PutFunctionRecursionConfigResponse { recursive_loop })
 }
 
-pub(super) async fn get_management(
+pub(super) async fn get_runtime_management(
     call: &Call<'_>,
     input: GetRuntimeManagementConfigRequest,
 ) -> Result<GetRuntimeManagementConfigResponse, Failure> {
@@ -54,7 +54,7 @@ pub(super) async fn get_management(
     })
 }
 
-pub(super) async fn put_management(
+pub(super) async fn put_runtime_management(
     call: &Call<'_>,
     input: PutRuntimeManagementConfigRequest,
 ) -> Result<PutRuntimeManagementConfigResponse, Failure> {

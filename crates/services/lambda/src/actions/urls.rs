@@ -18,7 +18,7 @@ use crate::shapes::{
     UrlSettings,
 };
 
-const NO_FUNCTION: &str = "Function does not exist";
+const FUNCTION_NOT_FOUND_MESSAGE: &str = "Function does not exist";
 
 fn describe(
     call: &Call<'_>,
@@ -43,7 +43,7 @@ async fn write(
 ) -> Result<FunctionUrlConfig, Failure> {
     call.try_resolve(target)
         .await?
-        .ok_or_else(|| not_found(NO_FUNCTION))?;
+        .ok_or_else(|| not_found(FUNCTION_NOT_FOUND_MESSAGE))?;
     let function = call
         .update_function(&target.key, &|function| {
             edit(&mut function.attachments_mut(target.scope()).function_url_config)
@@ -135,7 +135,7 @@ pub(super) async fn list(
     let function = call
         .find_function(&key)
         .await?
-        .ok_or_else(|| not_found(NO_FUNCTION))?;
+        .ok_or_else(|| not_found(FUNCTION_NOT_FOUND_MESSAGE))?;
     let items = function.all_scopes().filter_map(|scope| {
         let config = describe(call, &FunctionRef::new(&key, scope), &function)?;
         Some((scope.unwrap_or(LATEST).to_owned(), config))

@@ -7,7 +7,7 @@ use levada_wire::lambda::LATEST;
 use crate::actions::call::{Call, Page};
 use crate::actions::settings;
 use crate::error::{
-    FUNCTION_GETTERS, check_revision, conflict, function_not_found, invalid, write_failure,
+    FUNCTION_REVISION_ACTIONS, check_revision, conflict, function_not_found, invalid, write_failure,
 };
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
@@ -38,7 +38,7 @@ pub(super) async fn publish_latest(
         check_revision(
             options.revision_id.as_deref(),
             &function.revision,
-            FUNCTION_GETTERS,
+            FUNCTION_REVISION_ACTIONS,
         )?;
         let current = &function.code_sha256;
         if let Some(expected) = options.code_sha256.as_ref().filter(|hash| *hash != current) {

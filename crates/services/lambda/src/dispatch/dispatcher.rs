@@ -138,7 +138,7 @@ impl Dispatcher {
 
     /// Applies the settings in the local catalog to a function's pool.
     pub(crate) fn configure_pool(&self, pool: &Pool, key: &str) {
-        pool.maintain(self.broker.format() >= levada_engine::RENEWAL_FORMAT);
+        pool.maintain(self.broker.format() >= levada_engine::CLAIM_RENEWAL_FORMAT);
         if let Some(function) = self.broker.document::<Function>(key) {
             pool.limit(function.reserved_concurrency.map(|max| max as usize));
         }
@@ -185,7 +185,7 @@ impl Dispatcher {
 
     /// Whether this node owns the function.
     pub(crate) fn is_local(&self, key: &str) -> bool {
-        self.broker.is_leader_of(self.broker.owner_of(key))
+        self.broker.is_leader_of(self.broker.owner_partition(key))
     }
 
     /// Whether the local catalog is current enough to compute the configuration tag of a job for a worker of `group`. A
@@ -305,7 +305,7 @@ impl Dispatcher {
 
     /// Converts the owner's response to the outcome of a synchronous invocation.
     async fn outcome(&self, key: &str, job: &Job, response: Response) -> Outcome {
-        match follow(&self.broker, key, response.into_result()).await {
+        match await_across_owners(&self.broker, key, response.into_result()).await {
             Ok(outcome) => {
                 outcome.unwrap_or_else(|| Outcome::timed_out(&job.id, job.timeout.as_secs()))
             }
@@ -317,7 +317,7 @@ impl Dispatcher {
         let pool = self.pool(key);
         let rejection = async {
             sleep(FIRST_WORKER_WAIT_MAX).await;
-            let has_no_host = !pool.can_run_jobs() && self.lacks_host(key);
+            let has_no_host = !pool.can_run_jobs() && self.has_no_expected_worker(key);
             if !has_no_host {
                 sleep(WORKER_WAIT_MAX - FIRST_WORKER_WAIT_MAX).await;
             }
@@ -342,7 +342,7 @@ impl Dispatcher {
     }
 
     /// Whether a function has uploaded code that neither a host nor a supervisor is expected to run.
-    fn lacks_host(&self, key: &str) -> bool {
+    fn has_no_expected_worker(&self, key: &str) -> bool {
         let function = self.broker.document::<Function>(key);
         // The node's own host has no lease while it is starting.
         let host = self.pools.host.get().and_then(Weak::upgrade);
@@ -394,7 +394,7 @@ impl Dispatcher {
 }
 
 /// Waits for a running job's outcome, even if the function's owner changes meanwhile. Returns `Ok(None)` on a timeout.
-pub(crate) async fn follow(
+pub(crate) async fn await_across_owners(
     broker: &Broker,
     key: &(impl ToString + Sync + ?Sized),
     mut result: RunResult,
@@ -430,7 +430,7 @@ async fn call(
     request: Request,
     duration: Duration,
 ) -> Result<Response, RouteError> {
-    let owner = broker.owner_of(key);
+    let owner = broker.owner_partition(key);
     let body = request.encode_to_vec().into();
     let response = broker
         .call_owner(OwnerKind::Functions, owner, body, duration + RPC_GRACE)

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::groups::Groups;
-use self::handoff::EarlyResults;
+use self::handoff::EarlyOutcomes;
 use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::limits::{
@@ -172,7 +172,7 @@ struct State {
     is_closed: bool,
     /// Whether all nodes send heartbeats.
     expects_heartbeats: bool,
-    early_results: EarlyResults,
+    early_outcomes: EarlyOutcomes,
     hosted: processes::HostedProcesses,
 }
 
@@ -315,7 +315,7 @@ impl Pool {
                 .assignment
                 .take_if(|assignment| assignment.job.id == completion.id)
         }) else {
-            return state.early_results.add(name, completion);
+            return state.early_outcomes.add(name, completion);
         };
         state.busy -= 1;
         state.count(completion.outcome.is_error, assignment.started);

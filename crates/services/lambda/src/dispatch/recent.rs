@@ -16,7 +16,7 @@ pub(crate) struct RecentVersion {
 }
 
 impl RecentVersion {
-    fn is(&self, key: &ResourceKey, version: &str) -> bool {
+    fn matches(&self, key: &ResourceKey, version: &str) -> bool {
         self.resolved.target.key == *key && self.resolved.version_name() == version
     }
 }
@@ -34,7 +34,7 @@ impl RecentVersions {
         let (mut versions, name) = (self.lock(), resolved.version_name());
         let index = versions
             .iter()
-            .position(|version| version.is(&resolved.target.key, &name));
+            .position(|version| version.matches(&resolved.target.key, &name));
         let earlier = index
             .and_then(|index| versions.remove(index))
             .filter(|earlier| earlier.resolved.function.created_ms == resolved.function.created_ms);
@@ -48,7 +48,7 @@ impl RecentVersions {
     pub(crate) fn get(&self, key: &ResourceKey, name: &str) -> Option<RecentVersion> {
         self.lock()
             .iter()
-            .find(|version| version.is(key, name))
+            .find(|version| version.matches(key, name))
             .cloned()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
-use levada_broker::{Broker, CatalogFeed, Changes, Document as _};
+use levada_broker::{Broker, CatalogChangeFeed, CatalogChanges, Document as _};
 
 use crate::model::mapping::Mapping;
 
@@ -12,7 +12,7 @@ use crate::model::mapping::Mapping;
 pub(crate) struct MappingIndex(Mutex<Option<State>>);
 
 struct State {
-    feed: CatalogFeed,
+    feed: CatalogChangeFeed,
     /// The source ARN of each row. It never changes, so a row is decoded once.
     sources: BTreeMap<String, String>,
     /// Source ARN and row name.
@@ -24,7 +24,7 @@ impl MappingIndex {
     pub(crate) fn for_source(&self, broker: &Broker, arn: &str) -> Vec<Mapping> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let state = state.get_or_insert_with(|| State {
-            feed: broker.catalog_feed(),
+            feed: broker.catalog_change_feed(),
             sources: BTreeMap::new(),
             by_source: BTreeSet::new(),
         });
@@ -40,7 +40,7 @@ impl State {
     fn update(&mut self, broker: &Broker) {
         let changes = self.feed.take();
         let mut names = BTreeSet::from_iter(broker.changed_values(&changes, Mapping::KIND));
-        if changes == Changes::All {
+        if changes == CatalogChanges::All {
             names.extend(self.sources.keys().cloned());
         }
         for name in names {

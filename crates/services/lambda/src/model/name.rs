@@ -14,9 +14,9 @@ const QUALIFIER_CHARS_MAX: usize = 128;
 const QUOTED_CHARS_MAX: usize = 1_024;
 /// The patterns that AWS's errors quote.
 const QUALIFIER_PATTERN: &str = r"\$(LATEST(\.PUBLISHED)?)|[a-zA-Z0-9-_$]+";
-const KNOWN_PATTERN: &str = r"(arn:(aws[a-zA-Z-]*)?:lambda:)?((eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\d{1}:)?(\d{12}:)?(function:)?([a-zA-Z0-9-_\.]+)(:(\$LATEST(\.PUBLISHED)?|[a-zA-Z0-9-_]+))?";
+const EXISTING_FUNCTION_PATTERN: &str = r"(arn:(aws[a-zA-Z-]*)?:lambda:)?((eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\d{1}:)?(\d{12}:)?(function:)?([a-zA-Z0-9-_\.]+)(:(\$LATEST(\.PUBLISHED)?|[a-zA-Z0-9-_]+))?";
 
-const NEW_PATTERN: &str = r"(arn:(aws[a-zA-Z-]*)?:lambda:)?((eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\d{1}:)?(\d{12}:)?(function:)?([a-zA-Z0-9-_]+)(:(\$LATEST|[a-zA-Z0-9-_]+))?";
+const NEW_FUNCTION_PATTERN: &str = r"(arn:(aws[a-zA-Z-]*)?:lambda:)?((eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\d{1}:)?(\d{12}:)?(function:)?([a-zA-Z0-9-_]+)(:(\$LATEST|[a-zA-Z0-9-_]+))?";
 
 /// Identifies a function, layer, mapping or code signing configuration. It displays as the name of its row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -188,22 +188,30 @@ impl<'a> FunctionName<'a> {
             if qualifier != "$LATEST.PUBLISHED"
                 && !qualifier.chars().all(|c| is_name_char(c) || c == '$')
             {
-                violations.push(mismatch("qualifier", qualifier, QUALIFIER_PATTERN));
+                violations.push(pattern_violation("qualifier", qualifier, QUALIFIER_PATTERN));
             }
-            violations.extend(too_long("qualifier", qualifier, QUALIFIER_CHARS_MAX));
+            violations.extend(length_violation(
+                "qualifier",
+                qualifier,
+                QUALIFIER_CHARS_MAX,
+            ));
         }
         if is_new {
-            violations.extend(too_long("functionName", text, ARN_CHARS_MAX));
+            violations.extend(length_violation("functionName", text, ARN_CHARS_MAX));
         }
         if parsed.is_none() {
-            let pattern = if is_new { NEW_PATTERN } else { KNOWN_PATTERN };
-            violations.push(mismatch("functionName", text, pattern));
+            let pattern = if is_new {
+                NEW_FUNCTION_PATTERN
+            } else {
+                EXISTING_FUNCTION_PATTERN
+            };
+            violations.push(pattern_violation("functionName", text, pattern));
         }
         let Some(parsed) = parsed.filter(|_| violations.is_empty()) else {
-            return Err(AwsError::validation_exception(summary(&violations)).into());
+            return Err(AwsError::validation_exception(format_violations(&violations)).into());
         };
-        match too_long("functionName", parsed.name, NAME_CHARS_MAX) {
-            Some(violation) if is_new => Err(invalid(summary(&[violation]))),
+        match length_violation("functionName", parsed.name, NAME_CHARS_MAX) {
+            Some(violation) if is_new => Err(invalid(format_violations(&[violation]))),
             _ => Ok(parsed),
         }
     }
@@ -215,17 +223,17 @@ fn violation(member: &str, value: &str, rule: &str) -> String {
     )
 }
 
-fn mismatch(member: &str, value: &str, pattern: &str) -> String {
+fn pattern_violation(member: &str, value: &str, pattern: &str) -> String {
     let rule = format!("satisfy regular expression pattern: {pattern}");
     violation(member, value, &rule)
 }
 
-fn too_long(member: &str, value: &str, max: usize) -> Option<String> {
+fn length_violation(member: &str, value: &str, max: usize) -> Option<String> {
     let rule = || format!("have length less than or equal to {max}");
     (value.len() > max).then(|| violation(member, value, &rule()))
 }
 
-fn summary(violations: &[String]) -> String {
+fn format_violations(violations: &[String]) -> String {
     let (count, list) = (violations.len(), violations.join("; "));
     let plural = if count == 1 { "" } else { "s" };
     format!("{count} validation error{plural} detected: {list}")

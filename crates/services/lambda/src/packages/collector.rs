@@ -15,7 +15,7 @@ use crate::model::rows_under;
 use crate::model::version::Version;
 use crate::packages::store::PREFIX;
 
-const INTERVAL: Duration = Duration::from_secs(60);
+const COLLECTION_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of consecutive passes for which a blob must be unchanged and unused before it is deleted. They take
 /// longer than any request that has uploaded a package but not yet stored a reference to it.
 const GRACE_PASSES: u32 = 5;
@@ -28,7 +28,7 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
     let mut leader_loop = broker.catalog_leader_loop();
     let mut by_store = BTreeMap::<u64, UnusedPassCounts>::new();
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(COLLECTION_INTERVAL).await;
         let mut previous = std::mem::take(&mut by_store);
         if !leader_loop.start_iteration() {
             continue;

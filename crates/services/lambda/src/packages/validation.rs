@@ -12,7 +12,7 @@ use crate::error::invalid;
 
 /// Maximum number of zip directory entry signatures in a file, including those in nested jars. It limits the memory
 /// that parsing the directory needs.
-const SIGNATURES_MAX: usize = 3 * ENTRIES_MAX;
+const ENTRY_SIGNATURES_MAX: usize = 3 * ENTRIES_MAX;
 
 fn malformed<E>(_: E) -> Failure {
     invalid("Could not unzip uploaded file. Please check your file, then try to upload again.")
@@ -29,7 +29,7 @@ pub fn check(zip: &[u8]) -> Result<(), Failure> {
         ))
     };
     if memchr::memmem::find_iter(zip, b"PK\x01\x02")
-        .nth(SIGNATURES_MAX)
+        .nth(ENTRY_SIGNATURES_MAX)
         .is_some()
     {
         return Err(too_many());

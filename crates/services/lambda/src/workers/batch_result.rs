@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::bounded_json;
 use crate::dispatch::outcome::Outcome;
 
-const FAILURES: &str = "batchItemFailures";
+const FAILURES_KEY: &str = "batchItemFailures";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BatchResult {
@@ -57,7 +57,7 @@ impl BatchResult {
 pub(crate) fn lists_failures(outcome: &Outcome) -> bool {
     !outcome.is_error
         && bounded_json::parse(&outcome.payload)
-            .is_some_and(|response| response[FAILURES].get(0).is_some())
+            .is_some_and(|response| response[FAILURES_KEY].get(0).is_some())
 }
 
 fn failed_ids<'a>(
@@ -68,14 +68,14 @@ fn failed_ids<'a>(
         .ok_or("the response is not JSON, or is too complex to parse")?;
     // Treating a misspelled list as absent would discard the items that it reports.
     let is_misspelled = |(key, value): (&String, &Value)| {
-        key.replace('_', "").eq_ignore_ascii_case(FAILURES)
+        key.replace('_', "").eq_ignore_ascii_case(FAILURES_KEY)
             || value[0].get("itemIdentifier").is_some()
     };
     let failures: &[Value] = match &response {
         Value::Null => &[],
         Value::Array(items) if items.is_empty() => &[],
         Value::String(text) if text.is_empty() => &[],
-        Value::Object(members) => match members.get(FAILURES) {
+        Value::Object(members) => match members.get(FAILURES_KEY) {
             Some(Value::Array(failures)) => failures,
             Some(Value::Null) => &[],
             None if !members.iter().any(is_misspelled) => &[],

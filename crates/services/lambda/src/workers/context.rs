@@ -15,7 +15,7 @@ use levada_worker::{ConfigSource, RouteWatch, RowReader, Settled};
 use serde_json::Value;
 
 use crate::destination::SENDER;
-use crate::dispatch::dispatcher::{WorkerLost, follow};
+use crate::dispatch::dispatcher::{WorkerLost, await_across_owners};
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Job, PROBLEM_PREFIX, Pool, Reservation};
 use crate::format::new_id;
@@ -165,7 +165,7 @@ impl WorkerContext {
     }
 
     /// Resolves when this node is about to stop owning the function. Messages without a worker must then be released.
-    pub(crate) async fn ownership_ending(&self) {
+    pub(crate) async fn wait_for_ownership_end(&self) {
         tokio::select! {
             () = self.pool.closed() => {}
             () = self.broker.shutdown().started() => {}
@@ -256,7 +256,7 @@ impl MappingConfig {
             groups,
         };
         let _work = broker.shutdown().track_long_work();
-        match follow(broker, &self.key, reservation.run(&job).await).await {
+        match await_across_owners(broker, &self.key, reservation.run(&job).await).await {
             Ok(outcome) => Ok((job.id, outcome, trace)),
             Err(lost) => {
                 trace.fail(host, WORKER_LOST);

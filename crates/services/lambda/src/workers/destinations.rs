@@ -34,7 +34,7 @@ const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration
 /// The number of concurrent retries: the minimum while the destination fails, up to the maximum while it succeeds.
 const CONCURRENCY: RangeInclusive<usize> = 1..=4;
 /// Bytes of memory to reserve per payload byte when formatting a record. It covers two copies of a JSON escape.
-const RENDERED_COPIES: usize = 12;
+const FORMATTING_MEMORY_FACTOR: usize = 12;
 
 /// Delivers a finished event, or stores it for a retry.
 pub(crate) async fn finish(
@@ -93,15 +93,20 @@ pub(crate) async fn run(
     key: ResourceKey,
     functions: watch::Receiver<Option<Arc<Function>>>,
 ) {
-    drain_queue(&cx.host.clone(), functions, Retrier { cx, key }).await;
+    drain_queue(
+        &cx.host.clone(),
+        functions,
+        UndeliveredEventHandler { cx, key },
+    )
+    .await;
 }
 
-struct Retrier {
+struct UndeliveredEventHandler {
     cx: WorkerContext,
     key: ResourceKey,
 }
 
-impl QueueHandler for Retrier {
+impl QueueHandler for UndeliveredEventHandler {
     type Config = Arc<Function>;
     type Slot = ();
 
@@ -127,7 +132,7 @@ impl QueueHandler for Retrier {
     }
 }
 
-impl Retrier {
+impl UndeliveredEventHandler {
     async fn retry(&self, message: Message) -> Disposition {
         let Self { cx, key, .. } = self;
         let Ok(mut event) = StoredEvent::decode(message.body) else {
@@ -223,11 +228,17 @@ async fn deliver(
 }
 
 /// Waits for the memory in which an event is formatted.
-async fn acquire_output(cx: &WorkerContext, key: &ResourceKey, event: &StoredEvent) -> Permit {
+async fn reserve_output_memory(
+    cx: &WorkerContext,
+    key: &ResourceKey,
+    event: &StoredEvent,
+) -> Permit {
     let bytes = event.payload.len() + event.response.as_ref().map_or(0, |body| body.len());
     let owner = RouteKind::AsyncInvocation.for_account(key.account);
     let output = &cx.host.memory.output;
-    output.acquire(owner, bytes * RENDERED_COPIES).await
+    output
+        .acquire(owner, bytes * FORMATTING_MEMORY_FACTOR)
+        .await
 }
 
 async fn send_record(
@@ -237,7 +248,7 @@ async fn send_record(
     event: &mut StoredEvent,
 ) -> Result<(), String> {
     let bytes_max = destination::record_bytes_max(&cx.host, key, arn);
-    let mut permit = acquire_output(cx, key, event).await;
+    let mut permit = reserve_output_memory(cx, key, event).await;
     let encode = || event.invocation_record(key, bytes_max, cx.broker.now_ms());
     let (expressions, bytes) = (&cx.host.expressions, event.encoded_len());
     let (record, has_request) = expressions.run_encoding(key.account, bytes, encode).await;
@@ -295,7 +306,7 @@ async fn send_dead_letter(
     arn: &str,
     event: &mut StoredEvent,
 ) -> Result<(), String> {
-    let mut permit = acquire_output(cx, key, event).await;
+    let mut permit = reserve_output_memory(cx, key, event).await;
     let record = Record {
         span: event.span_context(),
         credit: event.credit(key),

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::dispatch::dispatcher::follow;
+use crate::dispatch::dispatcher::await_across_owners;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Interruption, Job, Reservation};
 use crate::model::function::Function;
@@ -35,7 +35,7 @@ use crate::workers::invocation_record::{
 use crate::workers::isolation::{self, Isolation};
 
 /// The default of `MaximumEventAgeInSeconds`.
-const AGE_SECS_MAX: u32 = 6 * 60 * 60;
+const EVENT_AGE_SECS_DEFAULT: u32 = 6 * 60 * 60;
 /// The default of `MaximumRetryAttempts`.
 const RETRIES_DEFAULT: u32 = 2;
 /// The retry delays of a failed event: one minute, then two minutes, as on AWS.
@@ -99,7 +99,7 @@ impl QueueHandler for Invoker {
     }
 
     fn settings(&self, function: &Self::Config) -> QueueSettings {
-        let max = if self.needs_worker_first(function) && !self.isolation.is_full() {
+        let max = if self.reserves_before_receive(function) && !self.isolation.is_full() {
             usize::MAX
         } else {
             UNASSIGNED_EVENTS_MAX
@@ -130,7 +130,7 @@ impl QueueHandler for Invoker {
         if self.is_sweep_due.load(Ordering::Relaxed) {
             let count = max.min(SWEEP_EVENTS_MAX);
             (0..count).map(|_| Slot::Sweep).collect()
-        } else if self.needs_worker_first(function) {
+        } else if self.reserves_before_receive(function) {
             let workers = self.cx.pool.try_reserve_many(&[], max);
             workers.into_iter().map(Slot::Reserved).collect()
         } else {
@@ -158,9 +158,9 @@ impl QueueHandler for Invoker {
 }
 
 /// The result of processing an event: the disposition of its queue message, or `None` to release the message.
-type Processed = Result<Option<Disposition>, RouteError>;
+type ProcessResult = Result<Option<Disposition>, RouteError>;
 
-const fn settled(settled: Settled) -> Processed {
+const fn settled(settled: Settled) -> ProcessResult {
     Ok(Some(Disposition::Settled(settled)))
 }
 
@@ -188,7 +188,7 @@ fn next_attempt(
         .unwrap_or(RETRIES_DEFAULT);
     let age_secs = settings
         .and_then(|settings| settings.age_max_secs)
-        .unwrap_or(AGE_SECS_MAX);
+        .unwrap_or(EVENT_AGE_SECS_DEFAULT);
     let policy = RETRY
         .with_retries(Some(retries))
         .with_age(Duration::from_secs(age_secs.into()));
@@ -204,7 +204,7 @@ fn next_attempt(
 }
 
 impl Invoker {
-    fn needs_worker_first(&self, function: &Function) -> bool {
+    fn reserves_before_receive(&self, function: &Function) -> bool {
         self.cx.pool.is_shared() && !function.is_throttled()
     }
 
@@ -216,14 +216,19 @@ impl Invoker {
     ) -> Option<T> {
         tokio::select! {
             biased;
-            () = self.cx.ownership_ending() => None,
+            () = self.cx.wait_for_ownership_end() => None,
             output = wait => Some(output),
             () = permit.contended() => None,
         }
     }
 
     /// Makes one attempt to invoke the function with an event.
-    async fn process(&self, mut slot: Slot, mut event: StoredEvent, permit: &Permit) -> Processed {
+    async fn process(
+        &self,
+        mut slot: Slot,
+        mut event: StoredEvent,
+        permit: &Permit,
+    ) -> ProcessResult {
         let Self { cx, key, .. } = self;
         let (is_sweep, losses) = (matches!(slot, Slot::Sweep), event.losses);
         let mut isolation_permit = self.isolation.try_enter(losses);
@@ -311,7 +316,7 @@ impl Invoker {
         let result = worker.run(&job).await;
         // A job that is lost while its owner changes or stops is no evidence that its event crashes the host.
         let is_suspect = result == Err(Interruption::Lost) && !cx.broker.shutdown().has_started();
-        let Ok(outcome) = follow(&cx.broker, key, result).await else {
+        let Ok(outcome) = await_across_owners(&cx.broker, key, result).await else {
             trace.fail(&cx.host, WORKER_LOST);
             event.losses += u32::from(is_suspect);
             return is_suspect
@@ -324,7 +329,7 @@ impl Invoker {
     }
 
     /// Stores a failed event for its next attempt, or finishes it.
-    async fn retry(&self, event: StoredEvent) -> Processed {
+    async fn retry(&self, event: StoredEvent) -> ProcessResult {
         let Self { cx, key, .. } = self;
         let Some(function) = Function::find(&cx.broker, key) else {
             return Ok(None);

@@ -151,7 +151,7 @@ impl EventQueue {
 
     /// Looks the queue up in the local catalog. It exists once an event was stored in it.
     pub(crate) fn find(self, broker: &Broker, key: &ResourceKey) -> Option<Arc<Queue>> {
-        broker.known_queue(&self.key(key)?)
+        broker.find_local_queue(&self.key(key)?)
     }
 
     pub(crate) fn source(

@@ -15,9 +15,9 @@ use crate::dispatch::pool::Pool;
 use crate::model::name::ResourceKey;
 
 /// After its worker was lost this many times, an event is suspected of crashing it. At most
-/// [`SUSPECTS_MAX`] suspects run concurrently.
+/// [`CONCURRENT_SUSPECTS_MAX`] suspects run concurrently.
 const SUSPECT_AFTER_WORKER_LOSSES: u32 = 2;
-const SUSPECTS_MAX: u32 = 16;
+const CONCURRENT_SUSPECTS_MAX: u32 = 16;
 /// After its worker was lost this many times, an event runs alone.
 const ISOLATE_AFTER_WORKER_LOSSES: u32 = 3;
 /// After an event's worker was lost this many times, each loss counts as a failed attempt.
@@ -56,7 +56,7 @@ impl Isolation {
         let (permits, exclusive) = match losses {
             ..SUSPECT_AFTER_WORKER_LOSSES => (1, None),
             SUSPECT_AFTER_WORKER_LOSSES..ISOLATE_AFTER_WORKER_LOSSES => {
-                (PERMITS / SUSPECTS_MAX, None)
+                (PERMITS / CONCURRENT_SUSPECTS_MAX, None)
             }
             _ => (PERMITS, Some(pool.isolated_event.lock().await)),
         };

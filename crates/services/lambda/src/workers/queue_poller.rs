@@ -26,7 +26,7 @@ use tracing::debug;
 use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::pool::Reservation;
 use crate::limits::BATCH_EVENT_BYTES_MAX;
-use crate::trace::FAILURES_IGNORED;
+use crate::trace::FAILURES_IGNORED_MESSAGE;
 use crate::workers::batch_result::{BatchResult, lists_failures};
 use crate::workers::context::{ConfigWatch, MappingConfig, Updates, WorkerContext};
 use crate::workers::filters;
@@ -108,7 +108,7 @@ impl QueueHandler for Invoker {
         let (cx, groups) = (self.cx(), config.worker_groups());
         tokio::select! {
             biased;
-            () = cx.ownership_ending() => None,
+            () = cx.wait_for_ownership_end() => None,
             worker = cx.pool.reserve(&groups) => Some(Some((worker, groups.clone()))),
             () = async {}, if self.0.current().is_none() && cx.pool.stats().busy == 0 => None,
         }
@@ -126,7 +126,7 @@ impl QueueHandler for Invoker {
             return results;
         };
         let mut batch: Vec<_> = messages.into_iter().enumerate().collect();
-        self.withhold_loops(config, &queue, &mut batch, &mut results);
+        self.fail_recursive_messages(config, &queue, &mut batch, &mut results);
         self.filter(config, &mut batch, &mut results).await;
         if batch.is_empty() {
             return results;
@@ -165,7 +165,7 @@ impl Invoker {
 
     /// Fails the messages of a recursive loop without an invocation, and removes their successors in a FIFO group. As
     /// on AWS, the queue's redrive policy or retention ends the loop.
-    fn withhold_loops(
+    fn fail_recursive_messages(
         &self,
         config: &MappingConfig,
         queue: &Queue,
@@ -243,7 +243,7 @@ impl Invoker {
         trace.finish(&cx.host, |index| {
             result
                 .error_of(&batch[index].id)
-                .or(ignores_failures.then_some(FAILURES_IGNORED))
+                .or(ignores_failures.then_some(FAILURES_IGNORED_MESSAGE))
         });
         cx.count_batch(config, &result, batch.len());
         let error = match &result {

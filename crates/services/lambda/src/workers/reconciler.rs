@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use levada_broker::{
-    Changes, Document as _, PENDING_EVENTS_SUFFIX, RouteError, RowKey, UNDELIVERED_EVENTS_SUFFIX,
+    CatalogChanges, Document as _, PENDING_EVENTS_SUFFIX, RouteError, RowKey,
+    UNDELIVERED_EVENTS_SUFFIX,
 };
 use levada_host::Host;
 use levada_types::QueueId;
@@ -29,7 +30,7 @@ const SUFFIXED_REGION_LEN_MAX: usize = 31 - PENDING_EVENTS_SUFFIX.len();
 
 /// Starts and stops the workers and pools of the functions that this node owns. Runs on every node.
 pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible {
-    let node = || Node {
+    let node = || WorkerFactory {
         dispatcher: dispatcher.clone(),
         host: Arc::clone(host),
     };
@@ -45,10 +46,10 @@ pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible
 async fn maintain_pools(dispatcher: &Dispatcher) -> Infallible {
     let broker = &dispatcher.broker;
     let exists = |name: &str| broker.value(Function::KIND, name).is_some();
-    let mut feed = broker.catalog_feed();
+    let mut feed = broker.catalog_change_feed();
     loop {
         let changes = feed.next(POOL_MAINTENANCE_INTERVAL).await;
-        if changes == Changes::All {
+        if changes == CatalogChanges::All {
             dispatcher.retain_pools(|name| exists(name) && dispatcher.is_local(name));
         }
         for name in broker.changed_values(&changes, Function::KIND) {
@@ -62,12 +63,12 @@ async fn maintain_pools(dispatcher: &Dispatcher) -> Infallible {
     }
 }
 
-struct Node {
+struct WorkerFactory {
     dispatcher: Dispatcher,
     host: Arc<Host>,
 }
 
-impl Node {
+impl WorkerFactory {
     fn context(&self, function: &ResourceKey) -> WorkerContext {
         WorkerContext {
             broker: self.dispatcher.broker.clone(),
@@ -95,7 +96,7 @@ async fn run_with_pool<C: Clone + PartialEq + Send + Sync>(
     }
 }
 
-struct Mappings(Node);
+struct Mappings(WorkerFactory);
 
 impl Routes for Mappings {
     type Key = String;
@@ -103,7 +104,7 @@ impl Routes for Mappings {
     const NAME: &'static str = "event-source-mapping";
     const OVERLAPS_SUCCESSOR: bool = true;
 
-    fn keys(&self, changes: &Changes) -> Vec<String> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
         self.0.host.broker().changed_values(changes, Mapping::KIND)
     }
 
@@ -146,7 +147,7 @@ impl Routes for Mappings {
 }
 
 /// One worker for each internal queue of a function, by the queue's ID.
-struct EventQueues(Node);
+struct EventQueues(WorkerFactory);
 
 impl EventQueues {
     fn find(&self, id: u64) -> Option<(EventQueue, ResourceKey)> {
@@ -173,7 +174,7 @@ impl Routes for EventQueues {
     const NAME: &'static str = "asynchronous-events";
     const OVERLAPS_SUCCESSOR: bool = true;
 
-    fn keys(&self, changes: &Changes) -> Vec<u64> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
         (self.0.host.broker()).changed_queues(changes, &|region| split_region(region).is_some())
     }
 

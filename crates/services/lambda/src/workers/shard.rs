@@ -258,7 +258,7 @@ impl Shard<'_> {
             let config = current;
             self.enter_window(&config, &batch).await?;
             match self.attempt(&config, &mut batch).await {
-                Ok(Next::Done(settled)) => {
+                Ok(AttemptOutcome::Done(settled)) => {
                     // An aggregated record is complete only after its last user record.
                     let resume_at = batches.front().and_then(|next| next.records.first());
                     let resume_at = resume_at
@@ -275,8 +275,8 @@ impl Shard<'_> {
                         checkpoint.store(&self.cx.broker).await?;
                     }
                 }
-                Ok(Next::NotStarted) => batches.push_front(batch),
-                Ok(Next::Retry) => {
+                Ok(AttemptOutcome::NotStarted) => batches.push_front(batch),
+                Ok(AttemptOutcome::Retry) => {
                     self.store_failure(key_group, &batch).await?;
                     self.pause(&config, &batch, batch.pause()).await?;
                     batches.push_front(batch);
@@ -286,7 +286,7 @@ impl Shard<'_> {
                     return Err(stop);
                 }
                 Err(stop) => return Err(stop),
-                Ok(Next::Bisect) => {
+                Ok(AttemptOutcome::Bisect) => {
                     let rest = batch.records.split_off(batch.records.len() / 2);
                     batches.push_front(Batch {
                         records: rest,
@@ -299,7 +299,11 @@ impl Shard<'_> {
     }
 
     /// Runs the function on a batch once.
-    async fn attempt(&self, config: &Arc<MappingConfig>, batch: &mut Batch) -> Result<Next, Stop> {
+    async fn attempt(
+        &self,
+        config: &Arc<MappingConfig>,
+        batch: &mut Batch,
+    ) -> Result<AttemptOutcome, Stop> {
         let mapping = &config.mapping;
         if let Some(age) = mapping.age_max_secs {
             let since = self
@@ -312,7 +316,7 @@ impl Shard<'_> {
                 let left = batch.records.split_off(old);
                 let settled = self.abandon(config, batch, AGE_EXCEEDED).await?;
                 if left.is_empty() {
-                    return Ok(Next::Done(settled));
+                    return Ok(AttemptOutcome::Done(settled));
                 }
                 batch.records = left;
             }
@@ -322,14 +326,14 @@ impl Shard<'_> {
             return self
                 .abandon(config, batch, RETRIES_EXHAUSTED)
                 .await
-                .map(Next::Done);
+                .map(AttemptOutcome::Done);
         }
         if recursion::is_loop(batch.trace(config), &config.key, &config.function) {
             recursion::report(&self.cx.host, &config.key, batch.records.len() as u64);
             return self
                 .abandon(config, batch, RECURSIVE_LOOP)
                 .await
-                .map(Next::Done);
+                .map(AttemptOutcome::Done);
         }
         let contended = async {
             tokio::time::sleep(WORKER_WAIT_MIN).await;
@@ -341,11 +345,11 @@ impl Shard<'_> {
             () = contended, if batch.is_resumable() => return Err(Stop::Retry(WORKER_WAIT_MIN)),
         };
         let Some(worker) = worker else {
-            return Ok(Next::NotStarted);
+            return Ok(AttemptOutcome::NotStarted);
         };
         let window = self.window_context(config).await;
         let Ok((outcome, trace)) = self.invoke(config, worker, batch, window).await else {
-            return Ok(Next::NotStarted);
+            return Ok(AttemptOutcome::NotStarted);
         };
         let ids = batch.records.iter().map(|item| &*item.number);
         let mut result = BatchResult::new(outcome.as_ref(), mapping.reports_failures, ids);
@@ -363,7 +367,7 @@ impl Shard<'_> {
             BatchResult::Success => {
                 self.cx.pool.record_result(&mapping.uuid, None);
                 self.end_full_window().await?;
-                return Ok(Next::Done(Settled::confirmed()));
+                return Ok(AttemptOutcome::Done(Settled::confirmed()));
             }
             BatchResult::PartialFailure(failed) => {
                 self.end_full_window().await?;
@@ -389,7 +393,7 @@ impl Shard<'_> {
                     // Bisecting does not count as an attempt.
                     batch.attempts -= 1;
                     self.record_failure(config, batch, &reason, None);
-                    return Ok(Next::Bisect);
+                    return Ok(AttemptOutcome::Bisect);
                 }
                 reason
             }
@@ -404,10 +408,10 @@ impl Shard<'_> {
             return self
                 .abandon(config, batch, RETRIES_EXHAUSTED)
                 .await
-                .map(Next::Done);
+                .map(AttemptOutcome::Done);
         }
         self.record_failure(config, batch, &reason, Some(batch.pause()));
-        Ok(Next::Retry)
+        Ok(AttemptOutcome::Retry)
     }
 
     /// Waits for a worker. Returns `None` if the caller must check its batch against the current configuration and
@@ -573,7 +577,7 @@ impl Shard<'_> {
     }
 }
 
-enum Next {
+enum AttemptOutcome {
     Done(Settled),
     /// No invocation was made.
     NotStarted,

@@ -70,11 +70,13 @@ impl Record {
     ) -> SourceRecord<'a> {
         match &config.table {
             Some(table) => SourceRecord::Table(table.event(self.position, self.at_ms, &self.data)),
-            None => SourceRecord::Stream(self.event_with(config, shard, &self.key, &self.data)),
+            None => {
+                SourceRecord::Stream(self.event_with_content(config, shard, &self.key, &self.data))
+            }
         }
     }
 
-    fn event_with<'a>(
+    fn event_with_content<'a>(
         &'a self,
         config: &'a MappingConfig,
         shard: &str,
@@ -108,7 +110,7 @@ impl Record {
     /// and binary data is matched as its base64 text.
     fn filter_input(&self, config: &MappingConfig, shard: &str, budget: &Budget) -> Option<Value> {
         #[derive(Serialize)]
-        struct Flattened<'a> {
+        struct FlattenedRecord<'a> {
             #[serde(flatten)]
             record: &'a EventRecord<'a>,
             #[serde(flatten)]
@@ -117,9 +119,9 @@ impl Record {
         if config.table.is_some() {
             return filters::whole_event(&to_json(&self.to_event(config, shard)), budget);
         }
-        let record = &self.event_with(config, shard, &self.key, &[]);
+        let record = &self.event_with_content(config, shard, &self.key, &[]);
         let kinesis = &record.kinesis;
-        let record = serde_json::to_value(Flattened { record, kinesis }).unwrap_or_default();
+        let record = serde_json::to_value(FlattenedRecord { record, kinesis }).unwrap_or_default();
         match std::str::from_utf8(&self.data) {
             Ok(text) => filters::event("data", text, record, budget),
             Err(_) => filters::event("data", &BASE64_STANDARD.encode(&self.data), record, budget),
@@ -232,7 +234,7 @@ impl Batcher {
                 continue;
             }
             if batch.records.is_empty() {
-                overhead = to_json(&record.event_with(config, &self.shard, "", &[])).len()
+                overhead = to_json(&record.event_with_content(config, &self.shard, "", &[])).len()
                     + TIMESTAMP_SLACK_BYTES;
                 if let Some(failed) = self
                     .failed

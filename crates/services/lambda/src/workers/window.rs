@@ -119,7 +119,7 @@ impl Shard<'_> {
         Ok(())
     }
 
-    pub(crate) async fn is_full(&self) -> bool {
+    pub(crate) async fn is_window_full(&self) -> bool {
         let checkpoint = self.checkpoint.lock().await;
         checkpoint.progress.window.as_ref().is_some_and(|window| {
             serde_json::to_vec(&window.state)
@@ -188,7 +188,7 @@ impl Shard<'_> {
 
     /// Ends the open window early if its state is too large.
     pub(crate) async fn end_full_window(&self) -> Result<(), Stop> {
-        if self.is_full().await {
+        if self.is_window_full().await {
             self.end_window(true).await?;
         }
         Ok(())

@@ -11,7 +11,7 @@ use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::tags::Tags;
 use levada_host::{Caller, Failure, Host, pagination};
 
-use crate::limits::{PAGE_DEFAULT, SEARCHES_MAX};
+use crate::limits::{PAGE_ITEMS_DEFAULT, SEARCHES_MAX};
 use crate::model::{Group, Settings, name_in_arn};
 use crate::pattern::Pattern;
 use crate::shapes::{Action, ErrorKind};
@@ -212,7 +212,7 @@ impl Paging {
             after: token
                 .map(|token| decode(token).ok_or_else(invalid_token))
                 .transpose()?,
-            limit: limit.unwrap_or(PAGE_DEFAULT) as usize,
+            limit: limit.unwrap_or(PAGE_ITEMS_DEFAULT) as usize,
         })
     }
 

@@ -61,7 +61,10 @@ pub(super) async fn insert(
         if call.find(name)?.is_some() {
             return Ok(false);
         }
-        if broker.known_stream(account, &region, &row.name).is_some() {
+        if broker
+            .find_local_stream(account, &region, &row.name)
+            .is_some()
+        {
             tokio::time::sleep(DELETION_WAIT).await;
             continue;
         }

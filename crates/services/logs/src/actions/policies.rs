@@ -27,7 +27,7 @@ pub(super) async fn put(
         document: input.policy_document,
         updated_ms: call.host.now_ms(),
     };
-    replace(call, &policy.name, Some(&policy)).await?;
+    write_policy(call, &policy.name, Some(&policy)).await?;
     Ok(PutResourcePolicyResponse {
         resource_policy: Some(description(policy)),
         revision_id: None,
@@ -36,10 +36,10 @@ pub(super) async fn put(
 
 pub(super) async fn delete(call: Call<'_>, name: &str) -> Result<(), Failure> {
     call.authorize("", Some(""), None)?;
-    replace(call, name, None).await
+    write_policy(call, name, None).await
 }
 
-async fn replace(call: Call<'_>, name: &str, new: Option<&Policy>) -> Result<(), Failure> {
+async fn write_policy(call: Call<'_>, name: &str, new: Option<&Policy>) -> Result<(), Failure> {
     let (account, region) = (call.caller.account, &call.caller.region);
     let edit = |old: Option<Policy>| match (old, new) {
         (None, None) => Err(ErrorKind::ResourceNotFound

@@ -15,7 +15,7 @@ use crate::shapes::{Action, PutLogEventsRequest, PutLogEventsResponse, RejectedL
 use crate::store::index;
 use crate::store::records::{Entry, Event};
 
-const BATCH: BatchLimit = BatchLimit {
+const BATCH_LIMIT: BatchLimit = BatchLimit {
     records: BATCH_EVENTS_MAX,
     bytes: BATCH_BYTES_MAX,
 };
@@ -141,7 +141,7 @@ async fn store(
         ..Entry::default()
     };
     while !events.is_empty() {
-        let count = BATCH.fit(&events, Event::size);
+        let count = BATCH_LIMIT.fit(&events, Event::size);
         entry.events = events.drain(..count).collect();
         let bytes = entry.events.iter().map(Event::size).sum();
         // Unlike a delivery, a function's output is new data, so the quota applies to internal callers too.

@@ -44,7 +44,7 @@ pub(super) async fn create(
     if streams::has_row(call.broker, &group, name).await? {
         return Err(already_exists("log stream"));
     }
-    if !quota.admit(call.broker, group.account()).await? {
+    if !quota.try_reserve(call.broker, group.account()).await? {
         return Err(limit_exceeded(format!(
             "An account can create at most {STREAMS_MAX} log streams. Delete unused log streams."
         )));

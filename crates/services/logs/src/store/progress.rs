@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::destination::EventEnd;
 use crate::model::{Filter, Group};
 
-const READER: &str = "logs-subscriptions";
+const CHECKPOINT_READER: &str = "logs-subscriptions";
 /// Checkpoints that are read or removed at a time.
 const ROWS_PER_PAGE: usize = 100;
 
@@ -31,7 +31,7 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn start(filter: &Filter) -> Start<Self> {
         Start {
-            reader: READER.to_owned(),
+            reader: CHECKPOINT_READER.to_owned(),
             name: filter.id.clone(),
             progress: Self {
                 next: filter.start,
@@ -60,7 +60,9 @@ impl levada_worker::Progress for Progress {
 
 /// Removes the checkpoint of one deleted filter.
 pub(crate) async fn remove(broker: &Broker, filter_id: String) -> Result<(), RouteError> {
-    broker.remove_named_checkpoints(READER, &[filter_id]).await
+    broker
+        .remove_named_checkpoints(CHECKPOINT_READER, &[filter_id])
+        .await
 }
 
 /// Removes the checkpoints of deleted filters.
@@ -68,7 +70,11 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     let mut ids: Vec<String> = Vec::new();
     loop {
         let page = broker
-            .checkpoints(READER, ids.last().map(String::as_str), ROWS_PER_PAGE)
+            .checkpoints(
+                CHECKPOINT_READER,
+                ids.last().map(String::as_str),
+                ROWS_PER_PAGE,
+            )
             .await?;
         if page.is_empty() {
             break;
@@ -84,7 +90,9 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     }
     ids.retain(|id| !live.contains(id));
     for page in ids.chunks(ROWS_PER_PAGE) {
-        broker.remove_named_checkpoints(READER, page).await?;
+        broker
+            .remove_named_checkpoints(CHECKPOINT_READER, page)
+            .await?;
     }
     Ok(())
 }

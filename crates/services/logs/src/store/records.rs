@@ -1,6 +1,6 @@
 //! The records of a group's event shard. A record's partition key is the name of its log stream.
 
-use levada_broker::{Broker, Put, RouteError, StreamRecord, hash_of};
+use levada_broker::{Broker, RecordOutcome, RouteError, StreamRecord, decode_hash_key};
 use levada_engine::proto::{Record, ShardRow};
 use prost::Message;
 
@@ -82,12 +82,12 @@ pub(crate) async fn append(
 ) -> Result<u64, RouteError> {
     let record = StreamRecord {
         span: None,
-        hash: hash_of(&shard.first_hash),
+        hash: decode_hash_key(&shard.first_hash),
         partition_key: key.to_owned(),
         data: data.into(),
     };
     match broker.put_records(&group.stream, vec![record]).await?[..] {
-        [Put::Stored { position, .. }] => Ok(position),
+        [RecordOutcome::Stored { position, .. }] => Ok(position),
         _ => Err(RouteError::Unavailable),
     }
 }

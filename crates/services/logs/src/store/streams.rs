@@ -96,7 +96,7 @@ pub(crate) struct StreamQuota(Mutex<BTreeMap<AccountId, usize>>);
 
 impl StreamQuota {
     /// Whether the account may create another stream.
-    pub(crate) async fn admit(
+    pub(crate) async fn try_reserve(
         &self,
         broker: &Broker,
         account: AccountId,

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, Changes, RouteError, RowKey};
+use levada_broker::{Broker, CatalogChanges, RouteError, RowKey};
 use levada_engine::log_subscriptions_max;
 use levada_host::Host;
 use levada_types::PartitionId;
@@ -61,7 +61,7 @@ impl Routes for Subscriptions {
     type Config = Config;
     const NAME: &'static str = "log-subscription";
 
-    fn keys(&self, changes: &Changes) -> Vec<Self::Key> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<Self::Key> {
         let (broker, mut keys) = (self.0.broker(), Vec::new());
         if broker.is_leader_of(PartitionId::CATALOG) {
             for id in broker.changed_streams(changes, &|row| log_subscriptions_max(row) > 0) {

@@ -30,7 +30,7 @@ impl Call<'_> {
         self.caller.regional_arn(SERVICE, &format!("pipe/{name}"))
     }
 
-    pub(super) fn name_in(self, arn: &str) -> Result<&str, AwsError> {
+    pub(super) fn name_from_arn(self, arn: &str) -> Result<&str, AwsError> {
         arn.strip_prefix(&self.arn(""))
             .ok_or_else(|| not_found(arn))
     }

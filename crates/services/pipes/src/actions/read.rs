@@ -110,6 +110,6 @@ pub(super) fn tags(
     arn: &str,
 ) -> Result<shapes::ListTagsForResourceResponse, Failure> {
     Ok(shapes::ListTagsForResourceResponse {
-        tags: Some(call.load(call.name_in(arn)?)?.tags),
+        tags: Some(call.load(call.name_from_arn(arn)?)?.tags),
     })
 }

@@ -180,7 +180,7 @@ pub(super) fn remove_empty(settings: &mut CreatePipeRequest) {
     source
         .filter_criteria
         .take_if(|criteria| criteria.filters.as_ref().is_none_or(Vec::is_empty));
-    for stream in streams(source) {
+    for stream in stream_parameters_mut(source) {
         stream
             .dead_letter_config
             .take_if(|config| config.arn.is_none());
@@ -199,13 +199,13 @@ pub(super) fn settings_for_describe(row: &PipeRow) -> CreatePipeRequest {
         let queue = source.sqs_queue_parameters.get_or_insert_default();
         queue.batch_size.get_or_insert(QUEUE_BATCH_SIZE_DEFAULT);
     }
-    for stream in streams(source) {
+    for stream in stream_parameters_mut(source) {
         stream.batch_size.get_or_insert(STREAM_BATCH_SIZE_DEFAULT);
     }
     settings
 }
 
-fn streams(
+fn stream_parameters_mut(
     source: &mut PipeSourceParameters,
 ) -> impl Iterator<Item = &mut PipeSourceKinesisStreamParameters> {
     source

@@ -105,7 +105,7 @@ pub(super) async fn create(
     }
     call.change(&name, &|stored| match stored.replace(row.clone()) {
         Some(_) => Err(ErrorKind::Conflict.error(format!("Pipe {name} already exists."))),
-        None if broker.has_value_count(PipeRow::KIND, &call.row_name(""), PIPES_MAX) => {
+        None if broker.has_at_least_values(PipeRow::KIND, &call.row_name(""), PIPES_MAX) => {
             Err(ErrorKind::ServiceQuotaExceeded.error(format!(
                 "An account can have at most {PIPES_MAX} pipes in a region."
             )))
@@ -177,7 +177,7 @@ pub(super) async fn tag(
     input: shapes::TagResourceRequest,
 ) -> Result<shapes::TagResourceResponse, Failure> {
     call.caller.set_request_tags(tags::added(&input.tags));
-    call.modify(call.name_in(&input.resource_arn)?, &|row| {
+    call.modify(call.name_from_arn(&input.resource_arn)?, &|row| {
         tags::merge(&mut row.tags, &input.tags, "pipe").map_err(invalid)
     })
     .await?;
@@ -189,7 +189,7 @@ pub(super) async fn untag(
     input: shapes::UntagResourceRequest,
 ) -> Result<shapes::UntagResourceResponse, Failure> {
     call.caller.set_request_tags(tags::removed(&input.tag_keys));
-    call.modify(call.name_in(&input.resource_arn)?, &|row| {
+    call.modify(call.name_from_arn(&input.resource_arn)?, &|row| {
         row.tags.retain(|key, _| !input.tag_keys.contains(key));
         Ok(())
     })

@@ -6,7 +6,7 @@ mod stream;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use levada_broker::{Changes, Document as _, RouteError};
+use levada_broker::{CatalogChanges, Document as _, RouteError};
 use levada_host::Host;
 use levada_worker::{Routes, RowReader, reconcile};
 
@@ -24,7 +24,7 @@ impl Routes for Pipes {
     type Config = Arc<Pipe>;
     const NAME: &'static str = "pipe";
 
-    fn keys(&self, changes: &Changes) -> Vec<String> {
+    fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
         self.0.broker().changed_values(changes, PipeRow::KIND)
     }
 

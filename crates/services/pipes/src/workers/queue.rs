@@ -18,7 +18,7 @@ use crate::pipe::{Pipe, PipeWatch};
 use crate::pipeline::{self, Unsettled};
 
 /// Concurrent batches of one pipe.
-const BATCHES_MAX: usize = 16;
+const CONCURRENT_BATCHES_MAX: usize = 16;
 /// The delay after a batch that delivered nothing.
 const FAILURE_DELAY: Duration = Duration::from_secs(1);
 /// How long messages stay in flight during an outage. SQS allows 12 hours.
@@ -76,7 +76,7 @@ impl QueueHandler for Handler {
             },
             window: Duration::from_secs(window_secs.unwrap_or(0).into()),
             failure_pause: FAILURE_DELAY,
-            ..QueueSettings::new(owner, BATCHES_MAX..=BATCHES_MAX)
+            ..QueueSettings::new(owner, CONCURRENT_BATCHES_MAX..=CONCURRENT_BATCHES_MAX)
         }
     }
 

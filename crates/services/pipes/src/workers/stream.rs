@@ -135,7 +135,10 @@ impl ShardHandler<PipeWatch> for Handler {
                 continue;
             };
             let origin = (&*shard_id, pending.record.sent_at);
-            let Some(settled) = self.give_up(row, &events[index], origin, reason).await else {
+            let Some(settled) = self
+                .dead_letter_or_drop(row, &events[index], origin, reason)
+                .await
+            else {
                 break;
             };
             results[index] = Disposition::Settled(settled);
@@ -206,7 +209,7 @@ impl Handler {
     }
 
     /// Reports a record to the dead-letter destination, or counts it as dropped if there is none.
-    async fn give_up(
+    async fn dead_letter_or_drop(
         &self,
         row: &PipeRow,
         event: &Event,

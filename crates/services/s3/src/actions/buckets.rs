@@ -84,7 +84,7 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         .permit_tag_on_create(&regional, "s3:TagResource", &arn)?;
     let broker = host.broker();
     broker.catch_up_catalog().await?;
-    if !broker.has_blob_stores() {
+    if !broker.supports_blob_stores() {
         return Err(unavailable(
             "Built-in buckets become available one hour after the last node of the cluster was upgraded.",
         ));

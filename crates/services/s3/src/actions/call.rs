@@ -15,7 +15,7 @@ use crate::protocol::request::Request;
 use crate::state::S3;
 use crate::storage::bucket::Bucket;
 use crate::storage::transaction::Transaction;
-use crate::storage::upload::Admission;
+use crate::storage::upload::StorageLimits;
 use crate::transfer_slots::Slot;
 use crate::{access, condition_keys};
 
@@ -83,7 +83,7 @@ impl Call<'_> {
     }
 
     /// As on AWS, only a caller who may list the bucket learns that a key does not exist.
-    pub(super) fn missing(&self, bucket: &Bucket, key: &str) -> Error {
+    pub(super) fn missing_key_error(&self, bucket: &Bucket, key: &str) -> Error {
         self.permit(bucket, "s3:ListBucket", None)
             .err()
             .unwrap_or_else(|| no_such_key(key))
@@ -105,8 +105,8 @@ impl Call<'_> {
         self.reserve_transfer().await.map(Some)
     }
 
-    pub(super) fn admission(&self) -> Admission<'_> {
-        Admission {
+    pub(super) fn storage_limits(&self) -> StorageLimits<'_> {
+        StorageLimits {
             host: self.cx.host,
             caller: self.cx.caller,
             capacity: &self.service.capacity,

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::call::Call;
 use crate::error::{Result, describe, unsupported};
-use crate::limits::{DOCUMENT_BYTES_MAX, PAGE_MAX};
+use crate::limits::{DOCUMENT_BYTES_MAX, PAGE_ITEMS_MAX};
 use crate::model::event::EventKind;
 use crate::protocol::payload::Payload;
 use crate::protocol::request::{check_key, check_version};
@@ -50,9 +50,9 @@ pub(super) async fn objects(call: &Call<'_>, payload: Payload<'_>) -> Result<Htt
     let bucket = call.unauthorized_bucket().await?;
     let _slot = call.reserve_body(payload.declared_bytes).await?;
     let delete: Delete = xml::parse(&payload.text(DOCUMENT_BYTES_MAX).await?, "Delete")?;
-    if delete.objects.len() as u64 > PAGE_MAX {
+    if delete.objects.len() as u64 > PAGE_ITEMS_MAX {
         return Err(xml::malformed(format!(
-            "a request can delete at most {PAGE_MAX} objects"
+            "a request can delete at most {PAGE_ITEMS_MAX} objects"
         )));
     }
     delete

@@ -31,12 +31,12 @@ pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
         Some(call.reserve_transfer().await?)
     };
     let select = |object: &Object| {
-        plan(request, object).map(|(_, range)| if is_head { 0..0 } else { range })
+        status_and_range(request, object).map(|(_, range)| if is_head { 0..0 } else { range })
     };
     let download = Download::open(&bucket, &request.key, &select).await?;
     let Download { object, data, .. } =
-        download.ok_or_else(|| call.missing(&bucket, &request.key))?;
-    let (status, range) = plan(request, &object)?;
+        download.ok_or_else(|| call.missing_key_error(&bucket, &request.key))?;
+    let (status, range) = status_and_range(request, &object)?;
 
     let (sender, frames) = response::frames(1);
     tokio::spawn(async move {
@@ -90,7 +90,7 @@ async fn send(mut data: Source<'_>, sender: &FrameSender) -> Option<()> {
 }
 
 /// The status of the response, and the bytes that it contains.
-fn plan(request: &Request, object: &Object) -> Result<(StatusCode, Range<u64>)> {
+fn status_and_range(request: &Request, object: &Object) -> Result<(StatusCode, Range<u64>)> {
     if !is_modified(request, "", object)? {
         return Ok((StatusCode::NOT_MODIFIED, 0..0));
     }
@@ -218,7 +218,7 @@ pub(super) async fn tags(call: &Call<'_>) -> Result<HttpResponse> {
     bucket
         .object(key)
         .await?
-        .ok_or_else(|| call.missing(&bucket, key))?;
+        .ok_or_else(|| call.missing_key_error(&bucket, key))?;
     Ok(xml::document("Tagging", |out| {
         xml::element(out, "TagSet", &[])
     }))

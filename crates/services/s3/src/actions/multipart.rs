@@ -87,7 +87,9 @@ pub(super) async fn create(call: &Call<'_>) -> Result<HttpResponse> {
         algorithm,
         is_full_object,
     });
-    call.admission().admit(&bucket, upload.len()).await?;
+    call.storage_limits()
+        .check_write(&bucket, upload.len())
+        .await?;
     let id = keys::new_id(call.cx.host.now_ms());
     let mut transaction = Transaction::new(&bucket)?;
     transaction.write(BlobWrite::put(keys::upload(&request.key, &id), upload));
@@ -143,7 +145,7 @@ pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Re
         if let Some(algorithm) = upload.algorithm {
             payload.compute(algorithm)?;
         }
-        Staged::write(call.admission(), &bucket, payload).await?
+        Staged::write(call.storage_limits(), &bucket, payload).await?
     };
     let id = upload_id(request)?;
     let mut transaction = Transaction::new(&bucket)?;

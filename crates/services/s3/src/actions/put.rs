@@ -33,7 +33,7 @@ pub(super) async fn object(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     }
     let headers = request.object_headers()?;
     let _slot = call.reserve_body(payload.declared_bytes).await?;
-    let mut staged = Staged::write(call.admission(), &bucket, payload).await?;
+    let mut staged = Staged::write(call.storage_limits(), &bucket, payload).await?;
     staged.metadata.headers = headers;
     staged.metadata.latin1_headers = request.latin1_headers.clone();
     staged.metadata.uses_kms = uses_kms(request, &bucket);
@@ -85,7 +85,7 @@ async fn check_copy_in_place(call: &Call<'_>, bucket: &Bucket) -> Result<()> {
     }
     call.permit(bucket, "s3:GetObject", Some(&request.key))?;
     match bucket.object(&request.key).await? {
-        None => Err(call.missing(bucket, &request.key)),
+        None => Err(call.missing_key_error(bucket, &request.key)),
         Some(object) if object.metadata.uses_kms => Ok(()),
         Some(_) => Err(Code::InvalidRequest.error("This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.")),
     }
@@ -138,7 +138,7 @@ pub(super) async fn stage_copy(
         data,
     } = Download::open(&source, &key, &select)
         .await?
-        .ok_or_else(|| call.missing(&source, &key))?;
+        .ok_or_else(|| call.missing_key_error(&source, &key))?;
     let mut payload = Payload::new(data, Some(length));
     if let Some(algorithm) = algorithm.or(object
         .metadata
@@ -149,7 +149,7 @@ pub(super) async fn stage_copy(
         payload.compute(algorithm)?;
     }
     Ok((
-        Staged::write(call.admission(), bucket, payload).await?,
+        Staged::write(call.storage_limits(), bucket, payload).await?,
         object.metadata,
     ))
 }

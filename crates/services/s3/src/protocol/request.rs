@@ -9,7 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 
 use super::routes::{self, Action};
 use crate::error::{Code, Result, unsupported};
-use crate::limits::{HEADERS_BYTES_MAX, KEY_BYTES_MAX, PAGE_MAX, USER_METADATA_BYTES_MAX};
+use crate::limits::{HEADERS_BYTES_MAX, KEY_BYTES_MAX, PAGE_ITEMS_MAX, USER_METADATA_BYTES_MAX};
 
 /// The standard headers that are stored with an object.
 pub(crate) const CONTENT_HEADERS: [&str; 6] = [
@@ -165,7 +165,10 @@ impl Request {
     }
 
     pub(crate) fn page_size(&self, name: &str) -> Result<u64> {
-        Ok(self.number(name)?.unwrap_or(PAGE_MAX).min(PAGE_MAX))
+        Ok(self
+            .number(name)?
+            .unwrap_or(PAGE_ITEMS_MAX)
+            .min(PAGE_ITEMS_MAX))
     }
 
     /// The bucket and key of `x-amz-copy-source`.

@@ -9,7 +9,7 @@ use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
 
 use crate::error::{Error, Result, no_such_bucket};
-use crate::limits::PAGE_MAX;
+use crate::limits::PAGE_ITEMS_MAX;
 use crate::model::notification::Notifications;
 use crate::model::object::Object;
 use crate::model::public_access::PublicAccessBlock;
@@ -40,7 +40,7 @@ pub(crate) fn bucket_arn(region: &Region, name: &str) -> String {
 pub(crate) fn first_page_request(prefix: impl Into<String>) -> ListBlobs {
     ListBlobs {
         prefix: prefix.into(),
-        count_max: PAGE_MAX,
+        count_max: PAGE_ITEMS_MAX,
         ..ListBlobs::default()
     }
 }

@@ -55,7 +55,7 @@ impl Download {
             };
             if let Some(first) = reader.read().await? {
                 let data = buffered_source(first)
-                    .chain(stream::try_unfold(reader, Reader::step))
+                    .chain(stream::try_unfold(reader, Reader::next_stream_item))
                     .boxed();
                 return Ok(Some(Self {
                     object,
@@ -90,7 +90,7 @@ impl Reader {
             .map(|data| data.slice(range)))
     }
 
-    async fn step(mut self) -> Result<Option<(Bytes, Self)>> {
+    async fn next_stream_item(mut self) -> Result<Option<(Bytes, Self)>> {
         let data = self
             .read()
             .await?

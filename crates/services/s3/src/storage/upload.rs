@@ -30,14 +30,14 @@ pub(crate) fn check_size(bytes: u64) -> Result<()> {
 
 /// Applies the account's storage quota and the total limit.
 #[derive(Clone, Copy)]
-pub(crate) struct Admission<'a> {
+pub(crate) struct StorageLimits<'a> {
     pub(crate) host: &'a Host,
     pub(crate) caller: &'a Caller,
     pub(crate) capacity: &'a Capacity,
 }
 
-impl Admission<'_> {
-    pub(crate) async fn admit(self, bucket: &Bucket, bytes: usize) -> Result<()> {
+impl StorageLimits<'_> {
+    pub(crate) async fn check_write(self, bucket: &Bucket, bytes: usize) -> Result<()> {
         self.host
             .quotas
             .admit_write("s3", self.caller, bucket.owner(), bytes)
@@ -60,13 +60,13 @@ pub(crate) struct Staged {
 
 impl Staged {
     pub(crate) async fn write(
-        admission: Admission<'_>,
+        storage_limits: StorageLimits<'_>,
         bucket: &Bucket,
         mut payload: Payload<'_>,
     ) -> Result<Self> {
         if let Some(bytes) = payload.declared_bytes {
             check_size(bytes)?;
-            admission.capacity.check(&bucket.broker, bytes).await?;
+            storage_limits.capacity.check(&bucket.broker, bytes).await?;
         }
         let mut staged = Self {
             bucket: bucket.clone(),
@@ -78,7 +78,7 @@ impl Staged {
         let mut chunk = payload.next_chunk().await?;
         loop {
             check_size(payload.bytes_read)?;
-            admission.admit(bucket, chunk.len()).await?;
+            storage_limits.check_write(bucket, chunk.len()).await?;
             if chunk.len() < BLOB_CHUNK_BYTES_MAX {
                 break;
             }

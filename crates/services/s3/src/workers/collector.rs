@@ -16,16 +16,16 @@ use crate::model::keys;
 use crate::storage::bucket::{Bucket, first_page_request};
 use crate::storage::capacity::Capacity;
 
-const INTERVAL: Duration = Duration::from_secs(5);
+const GC_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a bucket may be marked as closed before the collector completes its deletion. It is longer than a
 /// `DeleteBucket` request takes.
 const DELETION_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(broker: &Broker, capacity: &Capacity) -> Infallible {
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(GC_INTERVAL).await;
         for bucket in Bucket::all(broker) {
-            if let Err(error) = collect(&bucket).await {
+            if let Err(error) = collect_garbage(&bucket).await {
                 tracing::debug!(
                     bucket = bucket.name(),
                     ?error,
@@ -38,7 +38,7 @@ pub(crate) async fn run(broker: &Broker, capacity: &Capacity) -> Infallible {
     }
 }
 
-async fn collect(bucket: &Bucket) -> Result<()> {
+async fn collect_garbage(bucket: &Bucket) -> Result<()> {
     let list = |request| {
         bucket
             .broker

@@ -14,14 +14,14 @@ use crate::model::lifecycle::Lifecycle;
 use crate::storage::bucket::{Bucket, attribute, first_page_request};
 use crate::storage::transaction::Transaction;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const HOUR_MS: u64 = 3_600_000;
 
 pub(crate) async fn run(broker: &Broker) -> Infallible {
     // The hour and the rules of each bucket's last complete scan.
     let mut scanned = BTreeMap::new();
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let previous = std::mem::take(&mut scanned);
         for bucket in Bucket::all(broker) {
             let is_leader = || {
@@ -37,7 +37,7 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
             };
             let scan = (broker.now_ms() / HOUR_MS, rules.to_owned());
             if previous.get(&bucket.store.id()) != Some(&scan)
-                && let Err(error) = apply(&bucket).await
+                && let Err(error) = apply_lifecycle_rules(&bucket).await
             {
                 tracing::debug!(
                     bucket = bucket.name(),
@@ -51,7 +51,7 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
     }
 }
 
-async fn apply(bucket: &Bucket) -> Result<()> {
+async fn apply_lifecycle_rules(bucket: &Bucket) -> Result<()> {
     for prefix in [keys::OBJECTS, keys::UPLOADS] {
         let mut cursor = first_page_request(prefix);
         while let Some(blobs) = bucket.scan(&mut cursor).await? {

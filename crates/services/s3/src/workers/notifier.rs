@@ -28,7 +28,7 @@ use crate::storage::bucket::{Bucket, first_page_request};
 /// The scan finds the backlogs of partitions that this node has started to lead, and those whose wake-up was lost.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Notifications in flight to one destination.
-const BATCH_MAX: u64 = 64;
+const BATCH_SIZE_MAX: u64 = 64;
 /// The memory of a notification with the longest key and trace header, in its stored and formatted forms.
 const NOTIFICATION_BYTES_MAX: usize = 32 << 10;
 
@@ -141,10 +141,10 @@ impl Worker<()> for Notifier<'_> {
 
     async fn read(&mut self, (): &()) -> Result<Self::Batch> {
         let owner = RouteKind::BucketNotification.for_account(self.backlog.bucket.owner());
-        let bytes = BATCH_MAX as usize * NOTIFICATION_BYTES_MAX;
+        let bytes = BATCH_SIZE_MAX as usize * NOTIFICATION_BYTES_MAX;
         let mut permit = self.host.memory.input.acquire(owner, bytes).await;
         // Half of each batch is the oldest notifications, so that they are retried and expire even if the backlog grows.
-        let mut batch = self.backlog.peek("", BATCH_MAX / 2);
+        let mut batch = self.backlog.peek("", BATCH_SIZE_MAX / 2);
         let after = |blobs: &[Blob]| {
             blobs
                 .last()
@@ -153,7 +153,7 @@ impl Worker<()> for Notifier<'_> {
         };
         let later = self
             .backlog
-            .peek(after(&batch).as_str().max(&self.cursor), BATCH_MAX / 2);
+            .peek(after(&batch).as_str().max(&self.cursor), BATCH_SIZE_MAX / 2);
         self.cursor = after(&later);
         batch.extend(later);
         permit.resize(batch.len() * NOTIFICATION_BYTES_MAX);
@@ -166,7 +166,12 @@ impl Worker<()> for Notifier<'_> {
             destination,
         } = self.backlog;
         let is_configured = bucket.reload().await?.destinations()?.contains(destination);
-        let results = join_all(batch.iter().map(|blob| self.settle(blob, is_configured))).await;
+        let results = join_all(
+            batch
+                .iter()
+                .map(|blob| self.deliver_or_drop(blob, is_configured)),
+        )
+        .await;
         let (mut writes, mut failure) = (Vec::new(), None);
         for (blob, result) in batch.drain(..).zip(results) {
             match result {
@@ -189,7 +194,7 @@ impl Worker<()> for Notifier<'_> {
 
 impl Notifier<'_> {
     /// Delivers a notification. It is dropped if it fails after its retention, or if a removed destination rejects it.
-    async fn settle(&self, blob: &Blob, is_configured: bool) -> Result<Settled> {
+    async fn deliver_or_drop(&self, blob: &Blob, is_configured: bool) -> Result<Settled> {
         let Err(error) = self.send(blob).await else {
             self.counts.sent.fetch_add(1, Ordering::Relaxed);
             return Ok(Settled::confirmed());

@@ -15,7 +15,7 @@ use crate::shapes::{self, Action, ErrorKind, ScheduleGroupState, ScheduleGroupSu
 
 type Edit<'a, T> = &'a (dyn Fn(T) -> Result<T, AwsError> + Sync);
 
-async fn change(
+async fn update_row(
     call: Call<'_>,
     key: GroupKey<'_>,
     edit: Edit<'_, Option<Group>>,
@@ -31,7 +31,7 @@ async fn change(
 }
 
 async fn modify(call: Call<'_>, key: GroupKey<'_>, edit: Edit<'_, Group>) -> Result<(), Failure> {
-    change(call, key, &|group| {
+    update_row(call, key, &|group| {
         edit(group.ok_or_else(|| key.not_found())?).map(Some)
     })
     .await
@@ -57,7 +57,7 @@ pub(super) async fn create(
     call.host
         .access
         .permit_tag_on_create(call.caller, "scheduler:TagResource", &key.arn())?;
-    change(call, key, &|group| match group {
+    update_row(call, key, &|group| match group {
         Some(group) if group.client_token.is_some() && group.client_token == input.client_token => {
             Ok(Some(group))
         }
@@ -122,7 +122,7 @@ pub(super) async fn delete(
             )
             .await?;
     }
-    change(call, key, &|group| {
+    update_row(call, key, &|group| {
         Ok(group.filter(|group| !group.is_deleting))
     })
     .await?;

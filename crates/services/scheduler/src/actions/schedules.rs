@@ -9,7 +9,7 @@ use levada_types::{QueueArn, Timestamp};
 use prost::Message as _;
 
 use super::call::{Call, PAGE_ITEMS_DEFAULT, invalid};
-use crate::compatibility::new_feature;
+use crate::compatibility::member_requiring_upgrade;
 use crate::failures::{LastAttempt, index_key};
 use crate::limits::{EVENT_AGE_SECS_MAX, INDEX_BYTES_MAX, INPUT_BYTES_MAX, RETRIES_MAX};
 use crate::model::{Group, GroupKey, Progress, SERVICE, Schedule};
@@ -77,8 +77,8 @@ async fn check_target(
             "The destination must not depend on a context attribute.",
         ));
     }
-    if call.broker.format() < levada_engine::RELEASE_FORMAT
-        && let Some(member) = new_feature(&schedule.settings, &invocation.input())
+    if call.broker.format() < levada_engine::CLAIM_RELEASE_FORMAT
+        && let Some(member) = member_requiring_upgrade(&schedule.settings, &invocation.input())
     {
         return Err(invalid(format!(
             "This form of {member} is available one hour after all nodes have been upgraded."
@@ -108,7 +108,7 @@ async fn check_target(
 
 /// The due time and the state of a new or updated schedule. An update that does not change the times retains a pending
 /// invocation.
-fn plan(
+fn plan_timer(
     call: Call<'_>,
     schedule: &mut Schedule,
     previous: Option<&(Schedule, Blob)>,
@@ -132,7 +132,8 @@ fn plan(
         .filter(|(old, _)| old.settings.state == Some(ScheduleState::Enabled))
         .map_or(start_ms, |(old, _)| old.start_ms);
     let timetable = Timetable::new(schedule, &call.host.options.time_zones.current())?;
-    let progress = match previous.and_then(|(_, blob)| pending(blob, &timetable, now_ms)) {
+    let progress = match previous.and_then(|(_, blob)| retained_progress(blob, &timetable, now_ms))
+    {
         Some(progress) => progress,
         None => {
             let mut first = Progress::first(&timetable, now_ms);
@@ -151,7 +152,7 @@ fn plan(
 }
 
 /// The stored progress, if an update retains it.
-fn pending(blob: &Blob, timetable: &Timetable, now_ms: u64) -> Option<Progress> {
+fn retained_progress(blob: &Blob, timetable: &Timetable, now_ms: u64) -> Option<Progress> {
     let mut progress = Progress::decode(&*blob.value).ok()?;
     let scheduled_ms = progress.scheduled_ms();
     // A paused schedule keeps its cursor, so that a node with other time zone rules cannot repeat the last occurrence.
@@ -247,7 +248,7 @@ async fn write(
     previous: Option<&(Schedule, Blob)>,
 ) -> Result<bool, Failure> {
     let ((due_at, mut progress), key) = (
-        plan(call, schedule, previous).map_err(invalid)?,
+        plan_timer(call, schedule, previous).map_err(invalid)?,
         group.timer_key(&schedule.settings.name),
     );
     progress.last_attempt = previous.and_then(|(_, blob)| LastAttempt::after_update(&blob.value));

@@ -26,7 +26,11 @@ fn timetables(expression: &str, zone: &str) -> [Timetable; 2] {
 }
 
 /// Simulates the partition's leader during `period`, and returns the occurrences that fire.
-fn lead(progress: &mut Progress, timetable: &Timetable, period: [u64; 2]) -> Vec<Progress> {
+fn simulate_leader(
+    progress: &mut Progress,
+    timetable: &Timetable,
+    period: [u64; 2],
+) -> Vec<Progress> {
     progress.recompute(timetable, period[0]);
     let mut fired = Vec::new();
     while !progress.is_complete() && progress.due_ms(timetable) < period[1] {
@@ -79,11 +83,11 @@ fn pending_occurrence_retains_its_local_time_when_zone_rules_change() {
         let times = Vec::from_iter(times.split(' ').map(ms));
         for is_upgrade in [false, true] {
             let mut progress = Progress::first(&old, times[0]);
-            let mut fired = lead(&mut progress, &old, [times[0], times[1]]);
+            let mut fired = simulate_leader(&mut progress, &old, [times[0], times[1]]);
             if is_upgrade {
                 progress = stored_by_legacy(progress.scheduled_ms());
             }
-            fired.extend(lead(&mut progress, &new, [times[1], times[2]]));
+            fired.extend(simulate_leader(&mut progress, &new, [times[1], times[2]]));
             let actual = text(fired.iter().map(Progress::scheduled_ms));
             assert_eq!(
                 actual, expected,
@@ -127,7 +131,7 @@ fn each_occurrence_fires_once_while_leaders_alternate() {
                     } else {
                         let timetable = [&new, &old][leader_index % 2];
                         fired.extend(
-                            lead(&mut progress, timetable, period)
+                            simulate_leader(&mut progress, timetable, period)
                                 .iter()
                                 .map(|each| each.occurrence_ms),
                         );
@@ -155,7 +159,8 @@ fn retry_after_a_zone_rule_change_does_not_repeat_the_occurrence() {
         current.start(&old);
         for mut progress in [stored_by_legacy(current.scheduled_ms()), current] {
             progress.failures = 1;
-            let fired = lead(&mut progress, &new, [ms("01-01T08:10"), ms("01-03T00:00")]);
+            let fired =
+                simulate_leader(&mut progress, &new, [ms("01-01T08:10"), ms("01-03T00:00")]);
             assert_eq!(fired[0].scheduled_ms(), ms("01-01T08:00"));
             assert_eq!(
                 text(fired[1..].iter().map(Progress::scheduled_ms)),

@@ -12,7 +12,7 @@ use levada_host::{Caller, Failure, Host};
 use levada_policy::iam::Denial;
 
 use super::{errors, policy};
-use crate::codec::{SnsError, SubscriptionArn, TopicArn, is_shared_action};
+use crate::codec::{SnsError, SubscriptionArn, TopicArn, is_cross_account_action};
 use crate::state::State;
 use crate::subscription_arn;
 
@@ -46,7 +46,7 @@ impl Context<'_> {
             if access.is_implicitly_allowed(self.caller, topic.account, policy_of(&topic)) {
                 return Ok(topic);
             }
-        } else if !is_shared_action(action) {
+        } else if !is_cross_account_action(action) {
             return Err(self
                 .authorization_error(action, arn, Denial::NOT_SHARED)
                 .into());

@@ -20,7 +20,9 @@ pub(super) fn check_protocol(
     topic: &Topic,
     protocol: SubscriptionProtocol,
 ) -> Result<(), SnsError> {
-    if protocol.can_be_large() || !allows_large_messages(&attributes_for_publishing(&topic.row)) {
+    if protocol.supports_large_messages()
+        || !allows_large_messages(&attributes_for_publishing(&topic.row))
+    {
         return Ok(());
     }
     let reason = format!(
@@ -48,7 +50,8 @@ pub(super) fn check_change(
         after = last.number;
         let protocols = page.iter().map(|row| &*row.protocol);
         let mut others = protocols.filter(|name| {
-            SubscriptionProtocol::from_name(name).is_some_and(|known| !known.can_be_large())
+            SubscriptionProtocol::from_name(name)
+                .is_some_and(|known| !known.supports_large_messages())
         });
         if let Some(protocol) = others.next() {
             let reason = format!(

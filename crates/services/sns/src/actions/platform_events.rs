@@ -129,7 +129,7 @@ async fn publish(
 ) -> Result<(), Failure> {
     let arn = TopicArn::parse(topic_arn, "TopicArn")?;
     let topic = cx.topic(&arn, "Publish").await?;
-    let facts = attributes_for_publishing(&topic.row).facts();
+    let properties = attributes_for_publishing(&topic.row).properties();
     let none = MessageAttributeMap::new();
     let outgoing = codec::Outgoing {
         message: text,
@@ -141,8 +141,8 @@ async fn publish(
         needs_default: false,
     };
     // Fails for a FIFO topic, which requires a message group. Events have none.
-    outgoing.check_against(&facts)?;
-    let message = Message::new(outgoing, &facts, cx.host.now_ms())?;
+    outgoing.check_against(&properties)?;
+    let message = Message::new(outgoing, &properties, cx.host.now_ms())?;
     publish_common::publish(cx, &arn, topic, &[message])
         .await
         .map(drop)

@@ -18,8 +18,8 @@ use crate::codec::{
     SetEndpointAttributesInput, SetPlatformApplicationAttributesInput, SnsError,
 };
 use crate::platform_store::{
-    self as store, Attributes, Changed, application_name, applications_of, encode, endpoint_id,
-    endpoints_of,
+    self as store, Attributes, Changed, application_name, applications_kind, encode, endpoint_id,
+    endpoints_kind,
 };
 
 /// Maximum number of endpoint IDs to try for one token. An endpoint retains its ID when its token changes, so a token's
@@ -35,7 +35,7 @@ fn endpoint_not_found() -> Failure {
 }
 
 /// The error for a full shared store.
-fn store_full() -> Failure {
+fn store_full_error() -> Failure {
     SnsError::throttled().into()
 }
 
@@ -49,7 +49,7 @@ async fn check_storage_quota(cx: &Context<'_>, attributes: &Attributes) -> Resul
         .await?)
 }
 
-fn own_application(
+fn check_application_owner(
     cx: &Context<'_>,
     arn: PlatformApplicationArn,
 ) -> Result<PlatformApplicationArn, Failure> {
@@ -57,7 +57,7 @@ fn own_application(
     is_own.then_some(arn).ok_or_else(application_not_found)
 }
 
-fn own_endpoint(
+fn check_endpoint_owner(
     cx: &Context<'_>,
     arn: PlatformEndpointArn,
 ) -> Result<PlatformEndpointArn, Failure> {
@@ -87,7 +87,7 @@ pub(super) async fn create(
         platform: request.platform.as_str().into(),
         name: request.name.as_str().into(),
     };
-    let kind = applications_of(arn.account, &arn.region);
+    let kind = applications_kind(arn.account, &arn.region);
     let attributes = request.application_attributes();
     check_storage_quota(cx, &attributes).await?;
     let value = encode(&attributes);
@@ -96,7 +96,7 @@ pub(super) async fn create(
         .broker
         .put_shared(&kind, &name, value, &Precondition::Any);
     match put.await? {
-        PutResult::Full => Err(store_full()),
+        PutResult::Full => Err(store_full_error()),
         PutResult::Done | PutResult::Changed => Ok(CreatePlatformApplicationResponse {
             platform_application_arn: arn.to_string(),
         }),
@@ -108,14 +108,14 @@ pub(super) async fn delete(
     cx: &Context<'_>,
     request: DeletePlatformApplicationInput,
 ) -> Result<(), Failure> {
-    let Ok(arn) = own_application(cx, request.application()?) else {
+    let Ok(arn) = check_application_owner(cx, request.application()?) else {
         return Ok(());
     };
-    let kind = applications_of(arn.account, &arn.region);
+    let kind = applications_kind(arn.account, &arn.region);
     cx.broker
         .remove_shared(&kind, &application_name(&arn))
         .await?;
-    let kind = endpoints_of(&arn);
+    let kind = endpoints_kind(&arn);
     loop {
         let page = cx.broker.list_shared(&kind, None, SNS_LIST_RESULTS).await?;
         if page.is_empty() {
@@ -131,7 +131,7 @@ pub(super) async fn get(
     cx: &Context<'_>,
     request: GetPlatformApplicationAttributesInput,
 ) -> Result<GetPlatformApplicationAttributesResponse, Failure> {
-    let arn = own_application(cx, request.application()?)?;
+    let arn = check_application_owner(cx, request.application()?)?;
     let found = store::application(cx.broker, &arn).await?;
     Ok(GetPlatformApplicationAttributesResponse {
         attributes: public_attributes(found.ok_or_else(application_not_found)?),
@@ -155,11 +155,11 @@ pub(super) async fn set(
     cx: &Context<'_>,
     request: SetPlatformApplicationAttributesInput,
 ) -> Result<(), Failure> {
-    let arn = own_application(cx, request.application()?)?;
+    let arn = check_application_owner(cx, request.application()?)?;
     if store::application(cx.broker, &arn).await?.is_none() {
         return Err(application_not_found());
     }
-    let kind = applications_of(arn.account, &arn.region);
+    let kind = applications_kind(arn.account, &arn.region);
     let (name, changes) = (application_name(&arn), request.changes()?);
     if changes.keys().ne([store::ENABLED]) {
         check_storage_quota(cx, &changes).await?;
@@ -181,7 +181,7 @@ fn to_response(changed: Changed, not_found: fn() -> Failure) -> Result<(), Failu
     match changed {
         Changed::Done | Changed::Same => Ok(()),
         Changed::NotFound => Err(not_found()),
-        Changed::Full => Err(store_full()),
+        Changed::Full => Err(store_full_error()),
     }
 }
 
@@ -191,7 +191,7 @@ pub(super) async fn list(
 ) -> Result<ListPlatformApplicationsResponse, Failure> {
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let partition = region.partition();
-    let kind = applications_of(account, region);
+    let kind = applications_kind(account, region);
     let (page, next_token) = page(cx, &kind, request.next_token.as_deref()).await?;
     let one = |(name, value): (String, bytes::Bytes)| {
         Ok::<_, Failure>(PlatformApplication {
@@ -227,7 +227,7 @@ pub(super) async fn create_endpoint(
     cx: &Context<'_>,
     request: CreatePlatformEndpointInput,
 ) -> Result<CreateEndpointResponse, Failure> {
-    let application = own_application(cx, request.application()?)?;
+    let application = check_application_owner(cx, request.application()?)?;
     let found = store::application(cx.broker, &application).await?;
     let of_application = found.ok_or_else(application_not_found)?;
     let attributes = request.endpoint_attributes()?;
@@ -237,14 +237,14 @@ pub(super) async fn create_endpoint(
             id: endpoint_id(&application, &request.token, generation).into(),
             application: application.clone(),
         };
-        let kind = endpoints_of(&application);
+        let kind = endpoints_kind(&application);
         let value = encode(&attributes);
         let put = cx
             .broker
             .put_shared(&kind, &arn.id, value, &Precondition::Absent);
         let found = match put.await? {
             PutResult::Done => None,
-            PutResult::Full => return Err(store_full()),
+            PutResult::Full => return Err(store_full_error()),
             PutResult::Changed => store::endpoint(cx.broker, &arn).await?,
         };
         let endpoint_arn = arn.to_string();
@@ -273,9 +273,9 @@ pub(super) async fn delete_endpoint(
     cx: &Context<'_>,
     request: DeleteEndpointInput,
 ) -> Result<(), Failure> {
-    if let Ok(arn) = own_endpoint(cx, request.endpoint()?) {
+    if let Ok(arn) = check_endpoint_owner(cx, request.endpoint()?) {
         let existed = store::endpoint(cx.broker, &arn).await?.is_some();
-        let kind = endpoints_of(&arn.application);
+        let kind = endpoints_kind(&arn.application);
         cx.broker.remove_shared(&kind, &arn.id).await?;
         if existed {
             publish_event(cx, &arn, Event::Deleted).await?;
@@ -288,7 +288,7 @@ pub(super) async fn get_endpoint(
     cx: &Context<'_>,
     request: GetEndpointAttributesInput,
 ) -> Result<GetEndpointAttributesResponse, Failure> {
-    let arn = own_endpoint(cx, request.endpoint()?)?;
+    let arn = check_endpoint_owner(cx, request.endpoint()?)?;
     let found = store::endpoint(cx.broker, &arn).await?;
     Ok(GetEndpointAttributesResponse {
         attributes: found.ok_or_else(endpoint_not_found)?,
@@ -299,11 +299,11 @@ pub(super) async fn set_endpoint(
     cx: &Context<'_>,
     request: SetEndpointAttributesInput,
 ) -> Result<(), Failure> {
-    let arn = own_endpoint(cx, request.endpoint()?)?;
+    let arn = check_endpoint_owner(cx, request.endpoint()?)?;
     if store::endpoint(cx.broker, &arn).await?.is_none() {
         return Err(endpoint_not_found());
     }
-    let kind = endpoints_of(&arn.application);
+    let kind = endpoints_kind(&arn.application);
     let changes = request.changes()?;
     if changes.keys().ne([store::ENABLED]) {
         check_storage_quota(cx, &changes).await?;
@@ -334,11 +334,11 @@ pub(super) async fn list_endpoints(
     cx: &Context<'_>,
     request: ListEndpointsByPlatformApplicationInput,
 ) -> Result<ListEndpointsByPlatformApplicationResponse, Failure> {
-    let application = own_application(cx, request.application()?)?;
+    let application = check_application_owner(cx, request.application()?)?;
     if store::application(cx.broker, &application).await?.is_none() {
         return Err(application_not_found());
     }
-    let kind = endpoints_of(&application);
+    let kind = endpoints_kind(&application);
     let (page, next_token) = page(cx, &kind, request.next_token.as_deref()).await?;
     let one = |(id, value): (String, bytes::Bytes)| {
         let arn = PlatformEndpointArn {

@@ -58,9 +58,9 @@ async fn publish_to_topic(
     is_once: bool,
 ) -> Result<PublishResponse, Failure> {
     let topic = cx.topic(arn, "Publish").await?;
-    let facts = attributes_for_publishing(&topic.row).facts();
-    request.check_against(&facts)?;
-    let mut message = Message::new(request.outgoing(), &facts, cx.host.now_ms())?;
+    let properties = attributes_for_publishing(&topic.row).properties();
+    request.check_against(&properties)?;
+    let mut message = Message::new(request.outgoing(), &properties, cx.host.now_ms())?;
     if is_once {
         message = message.once(topic.row.topic);
     }

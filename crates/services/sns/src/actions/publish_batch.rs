@@ -14,11 +14,15 @@ pub(super) async fn call(
 ) -> Result<PublishBatchResponse, Failure> {
     let arn = request.topic()?;
     let topic = cx.topic(&arn, "Publish").await?;
-    let facts = attributes_for_publishing(&topic.row).facts();
-    request.check_against(&facts)?;
+    let properties = attributes_for_publishing(&topic.row).properties();
+    request.check_against(&properties)?;
     let mut messages = Vec::with_capacity(request.entries.len());
     for entry in &request.entries {
-        messages.push(Message::new(entry.outgoing(), &facts, cx.host.now_ms())?);
+        messages.push(Message::new(
+            entry.outgoing(),
+            &properties,
+            cx.host.now_ms(),
+        )?);
     }
     let published = publish_common::publish(cx, &arn, topic.clone(), &messages).await?;
     let entries = request.entries.iter().zip(&published);

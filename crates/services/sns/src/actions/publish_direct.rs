@@ -22,7 +22,7 @@ pub(super) async fn publish_to_phone_number(
     let outgoing = request.outgoing();
     let texts = outgoing.messages()?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
-    let sender = sms::text_sender(cx.broker, account, region, outgoing.attributes);
+    let sender = sms::sms_sender_id(cx.broker, account, region, outgoing.attributes);
     let id = random::uuid();
     let message = PhoneMessage::Text {
         to: number.to_owned(),
@@ -62,7 +62,7 @@ pub(super) async fn publish_to_platform_endpoint(
     }
     let outgoing = request.outgoing();
     let texts = outgoing.messages()?;
-    let (message, is_platform_payload) = texts.to_platform(&application_arn.platform)?;
+    let (message, is_platform_payload) = texts.require_platform_text(&application_arn.platform)?;
     let message = PhoneMessage::App {
         message: message.to_owned(),
         is_platform_payload,

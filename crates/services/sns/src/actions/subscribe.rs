@@ -129,7 +129,9 @@ async fn endpoint_of(
     if let Some((_, rest)) = other_partition.and_then(|rest| rest.split_once(':')) {
         let plain = format!("arn:aws:{rest}");
         let (topic, protocol) = (topic.row.topic, protocol.as_str());
-        let found = cx.broker.find_subscription_of(topic, protocol, &plain);
+        let found = cx
+            .broker
+            .find_subscription_by_endpoint(topic, protocol, &plain);
         if found.await?.is_some() {
             return Ok(plain);
         }

@@ -10,7 +10,7 @@ use super::{delegated_access, replay_policies};
 use crate::codec::{
     GetSubscriptionAttributesInput, GetSubscriptionAttributesResponse,
     SetSubscriptionAttributesInput, SnsError, SubscriptionAttributeName, SubscriptionAttributes,
-    SubscriptionFacts, SubscriptionProtocol,
+    SubscriptionProperties, SubscriptionProtocol,
 };
 use crate::filters;
 use crate::topic::attributes_of;
@@ -28,9 +28,9 @@ pub(super) async fn get(
     Ok(GetSubscriptionAttributesResponse {
         attributes: stored_attributes(&row).describe(
             &arn,
-            &SubscriptionFacts {
+            &SubscriptionProperties {
                 endpoint: &redact_password(&row.endpoint),
-                ..facts(&topic, &row)?
+                ..properties(&topic, &row)?
             },
             confirmed,
             account,
@@ -47,7 +47,7 @@ pub(super) async fn set(
     let arn = request.subscription()?;
     cx.broker.catch_up_catalog().await?;
     let (topic, row) = cx.subscription(&arn, "SetSubscriptionAttributes").await?;
-    let changes = request.changes(&facts(&topic, &row)?)?;
+    let changes = request.changes(&properties(&topic, &row)?)?;
     replay_policies::check(&topic, &changes, cx.host.now_ms())
         .map_err(SnsError::invalid_parameter)?;
     delegated_access::check_dead_letter_queue(cx, &topic, &changes).await?;
@@ -89,10 +89,13 @@ fn stored_attributes(row: &Subscription) -> SubscriptionAttributes {
     SubscriptionAttributes::from_stored(&row.to_row().attributes)
 }
 
-fn facts<'a>(topic: &Topic, row: &'a Subscription) -> Result<SubscriptionFacts<'a>, SnsError> {
+fn properties<'a>(
+    topic: &Topic,
+    row: &'a Subscription,
+) -> Result<SubscriptionProperties<'a>, SnsError> {
     // The protocol was validated at creation, but possibly by a newer version that supports more protocols.
     let protocol = SubscriptionProtocol::from_name(&row.protocol);
-    Ok(SubscriptionFacts {
+    Ok(SubscriptionProperties {
         protocol: protocol.ok_or_else(|| SnsError::invalid_parameter("Protocol"))?,
         endpoint: &row.endpoint,
         fifo_topic: topic.is_fifo(),

@@ -158,7 +158,7 @@ mod tests {
             .collect()
     }
 
-    fn with(backoff_function: BackoffFunction) -> RetryPolicy {
+    fn policy_with(backoff_function: BackoffFunction) -> RetryPolicy {
         RetryPolicy {
             min_delay_target_secs: 1,
             max_delay_target_secs: 16,
@@ -201,12 +201,12 @@ mod tests {
             let mut expected = vec![0, 1000, 1000];
             expected.extend(backoff_retries);
             expected.extend([16_000, 16_000]);
-            assert_eq!(delays(&with(function)), expected, "{function:?}");
+            assert_eq!(delays(&policy_with(function)), expected, "{function:?}");
         }
         // Geometric increments double; exponential delays have a constant ratio.
         let wide = |function| RetryPolicy {
             min_delay_target_secs: 4,
-            ..with(function)
+            ..policy_with(function)
         };
         assert_eq!(
             delays(&wide(BackoffFunction::Geometric))[3..8],

@@ -169,7 +169,7 @@ impl TopicDeliveryPolicy {
 
     /// Formats the `DeliveryPolicy` attribute of `GetTopicAttributes`.
     pub fn to_text(&self) -> String {
-        self.write(
+        self.to_json(
             self.default_healthy_retry_policy,
             self.default_request_policy.as_ref(),
         )
@@ -178,13 +178,13 @@ impl TopicDeliveryPolicy {
     /// Formats the `EffectiveDeliveryPolicy` attribute of `GetTopicAttributes`.
     pub fn to_effective_text(&self) -> String {
         let effective = EffectiveDeliveryPolicy::new(self, &DeliveryPolicy::default());
-        self.write(
+        self.to_json(
             Some(RetryPolicyInput::full(&effective.retry)),
             Some(&effective.request),
         )
     }
 
-    fn write(&self, retry: Option<RetryPolicyInput>, request: Option<&RequestPolicy>) -> String {
+    fn to_json(&self, retry: Option<RetryPolicyInput>, request: Option<&RequestPolicy>) -> String {
         let text = TopicText {
             http: TopicHttpText {
                 default_healthy_retry_policy: retry,

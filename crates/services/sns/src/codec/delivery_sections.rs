@@ -145,11 +145,11 @@ impl RetryPolicyInput {
                 }
             }
         }
-        read.check_together(section)?;
+        read.check_consistency(section)?;
         Ok(read)
     }
 
-    fn check_together(&self, section: &str) -> Result<(), AttributeError> {
+    fn check_consistency(&self, section: &str) -> Result<(), AttributeError> {
         let policy = self.effective();
         if policy.max_delay_target_secs < policy.min_delay_target_secs {
             let reason = "must be greater than or equal to minDelayTarget";

@@ -72,12 +72,12 @@ impl SubscriptionProtocol {
     }
 
     /// Whether the protocol supports raw message delivery, without the JSON envelope.
-    pub const fn can_be_raw(self) -> bool {
+    pub const fn supports_raw_delivery(self) -> bool {
         matches!(self, Self::Http | Self::Https | Self::Sqs | Self::Firehose)
     }
 
     /// Whether messages of more than 256 KiB can be delivered.
-    pub const fn can_be_large(self) -> bool {
+    pub const fn supports_large_messages(self) -> bool {
         matches!(self, Self::Sqs | Self::Lambda | Self::Firehose)
     }
 

@@ -130,7 +130,7 @@ impl Members<'_> {
         let mut all = Vec::with_capacity(list.len());
         for (index, form) in list.into_iter().enumerate() {
             let path = format!("{below}.{}.member.", index + 1);
-            all.push(self.with(form, path, &mut read));
+            all.push(self.read_nested(form, path, &mut read));
         }
         all
     }
@@ -152,13 +152,13 @@ impl Members<'_> {
             let key = entry.text("Name");
             let path = format!("{below}.{key}.member.");
             let form = entry.below("Value").unwrap_or(&none);
-            map.insert(key, self.with(form, path, &mut read));
+            map.insert(key, self.read_nested(form, path, &mut read));
         }
         map
     }
 
     /// Reads a nested structure.
-    fn with<T>(
+    fn read_nested<T>(
         &mut self,
         form: &Form,
         path: String,

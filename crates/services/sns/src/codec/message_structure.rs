@@ -58,7 +58,7 @@ impl<'a> MessageTexts<'a> {
     }
 
     /// Like `for_platform`, for a direct publish to an endpoint. Fails if the message has no text for it.
-    pub fn to_platform(&self, platform: &str) -> Result<(&str, bool), SnsError> {
+    pub fn require_platform_text(&self, platform: &str) -> Result<(&str, bool), SnsError> {
         let has_text = match self {
             Self::Same(_) => true,
             Self::ByProtocol(texts) => [platform, DEFAULT_TEXT_KEY]
@@ -169,8 +169,8 @@ mod tests {
         );
         let plain = MessageTexts::parse("{}", Some("string"), true);
         assert_eq!(plain, Ok(MessageTexts::Same("{}")));
-        assert_eq!(to_endpoint.to_platform("GCM"), Ok(("g", true)));
-        let none_of_these = to_endpoint.to_platform("APNS").unwrap_err();
+        assert_eq!(to_endpoint.require_platform_text("GCM"), Ok(("g", true)));
+        let none_of_these = to_endpoint.require_platform_text("APNS").unwrap_err();
         assert_eq!(
             none_of_these.message,
             "Invalid parameter: JSON must contain an entry for 'default' or 'APNS'."

@@ -1,7 +1,7 @@
 //! Amazon SNS, API version 2010-03-31: its 42 actions, errors, notification formats and retry policies.
 //!
 //! SNS supports only the Query protocol. `Publish` and `PublishBatch` have hand-written codecs, because they are on the
-//! message path. Validation that depends on the topic takes [`TopicFacts`].
+//! message path. Validation that depends on the topic takes [`TopicProperties`].
 //!
 //! All other actions use generated types; see `management`. Two of them are decoded by hand, because the generated
 //! validator would report their violations differently. `UntagResource` reports each invalid key separately, and
@@ -51,7 +51,7 @@ pub use message_structure::MessageTexts;
 pub use notification::{
     Confirmation, ConfirmationKind, Envelope, Notification, Signature, timestamp, unsubscribe_url,
 };
-pub use outgoing::{Outgoing, TopicFacts};
+pub use outgoing::{Outgoing, TopicProperties};
 pub use platform_applications::*;
 pub use platform_endpoints::*;
 pub use publish::{PublishRequest, PublishResponse, PublishTarget};
@@ -64,13 +64,13 @@ pub use shapes::{Request as ManagementRequest, Response as ManagementResponse, *
 pub use sms::*;
 pub use subscription_attributes::{
     FilterPolicyScope, RedrivePolicy, SubscriptionAttributeName, SubscriptionAttributes,
-    SubscriptionFacts,
+    SubscriptionProperties,
 };
 pub use subscriptions::PENDING_CONFIRMATION;
 pub use topic_attributes::{
     FifoThroughputScope, SubscriptionCounts, TopicAttributeName, TopicAttributes,
 };
-pub use topic_policy::{default_policy, is_shared_action};
+pub use topic_policy::{default_policy, is_cross_account_action};
 
 use levada_wire::api::{Api, ErrorFormat, Query};
 use levada_wire::error::AwsError;

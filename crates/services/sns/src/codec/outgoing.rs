@@ -7,7 +7,7 @@ use super::{MessageTexts, SnsError};
 
 /// The topic settings that message validation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TopicFacts {
+pub struct TopicProperties {
     /// Whether it is a FIFO topic.
     pub fifo: bool,
     /// Whether a missing deduplication ID is derived from the message.
@@ -64,10 +64,10 @@ impl<'a> Outgoing<'a> {
 
     /// Checks the size against the largest limit that any topic can have.
     pub(super) fn check_size(&self) -> Result<(), SnsError> {
-        self.check_fits(TOPIC_MESSAGE_BYTES_MAX)
+        self.check_size_limit(TOPIC_MESSAGE_BYTES_MAX)
     }
 
-    fn check_fits(&self, bytes_max: u32) -> Result<(), SnsError> {
+    fn check_size_limit(&self, bytes_max: u32) -> Result<(), SnsError> {
         if self.size_bytes() > bytes_max as usize {
             return Err(SnsError::invalid_parameter("Message too long"));
         }
@@ -75,13 +75,13 @@ impl<'a> Outgoing<'a> {
     }
 
     /// Runs the checks that depend on the topic. Call `check` first.
-    pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
-        self.check_fits(topic.maximum_message_size_bytes)?;
+    pub fn check_against(&self, topic: &TopicProperties) -> Result<(), SnsError> {
+        self.check_size_limit(topic.maximum_message_size_bytes)?;
         self.check_ids_for(topic)
     }
 
     /// Checks that the message has the IDs that a FIFO topic requires, and none that a standard topic forbids.
-    pub(super) fn check_ids_for(&self, topic: &TopicFacts) -> Result<(), SnsError> {
+    pub(super) fn check_ids_for(&self, topic: &TopicProperties) -> Result<(), SnsError> {
         if !topic.fifo {
             if self.deduplication_id.is_some() {
                 return Err(SnsError::invalid_because(

@@ -6,7 +6,7 @@ use levada_wire::protocol::xml::XmlWriter;
 use super::endpoint::is_e164;
 use super::form::{Members, ResponseShape, Shape};
 use super::message_attribute::{self, MessageAttributeMap};
-use super::{Outgoing, PlatformEndpointArn, SnsError, TopicArn, TopicFacts};
+use super::{Outgoing, PlatformEndpointArn, SnsError, TopicArn, TopicProperties};
 
 /// Sends a message to a topic, a platform endpoint or a phone number.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -85,7 +85,7 @@ impl PublishRequest {
     }
 
     /// Runs the checks that depend on the topic. Call `validate` first.
-    pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
+    pub fn check_against(&self, topic: &TopicProperties) -> Result<(), SnsError> {
         self.outgoing().check_against(topic)
     }
 }

@@ -6,7 +6,7 @@ use levada_wire::protocol::xml::XmlWriter;
 
 use super::form::{Members, ResponseShape, Shape};
 use super::message_attribute::{self, MessageAttributeMap};
-use super::{Outgoing, SnsError, SnsErrorKind, TopicArn, TopicFacts};
+use super::{Outgoing, SnsError, SnsErrorKind, TopicArn, TopicProperties};
 
 /// Sends 1 to 10 messages to a topic.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -70,8 +70,8 @@ impl PublishBatchRequest {
     }
 
     /// Runs the checks that depend on the topic. Call `validate` first.
-    pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
-        self.check_fits(topic.maximum_message_size_bytes)?;
+    pub fn check_against(&self, topic: &TopicProperties) -> Result<(), SnsError> {
+        self.check_size_limit(topic.maximum_message_size_bytes)?;
         for entry in &self.entries {
             entry.outgoing().check_ids_for(topic)?;
         }
@@ -79,7 +79,7 @@ impl PublishBatchRequest {
     }
 
     /// Checks the total size of all messages against the limit for one message.
-    fn check_fits(&self, bytes_max: u32) -> Result<(), SnsError> {
+    fn check_size_limit(&self, bytes_max: u32) -> Result<(), SnsError> {
         let entries = self.entries.iter();
         let total: usize = entries.map(|entry| entry.outgoing().size_bytes()).sum();
         if total > bytes_max as usize {
@@ -137,7 +137,7 @@ impl Shape for PublishBatchRequest {
     fn check(&self) -> Result<(), SnsError> {
         self.topic()?;
         self.check_ids()?;
-        self.check_fits(TOPIC_MESSAGE_BYTES_MAX)?;
+        self.check_size_limit(TOPIC_MESSAGE_BYTES_MAX)?;
         for entry in &self.entries {
             entry.outgoing().check()?;
         }

@@ -46,7 +46,7 @@ pub struct RedrivePolicy {
 
 /// The subscription properties that attribute validation depends on.
 #[derive(Clone, Copy, Debug)]
-pub struct SubscriptionFacts<'a> {
+pub struct SubscriptionProperties<'a> {
     /// The delivery protocol.
     pub protocol: SubscriptionProtocol,
     /// The endpoint.
@@ -80,7 +80,7 @@ impl SubscriptionAttributes {
     /// Parses the attributes of a new subscription.
     pub(super) fn for_create(
         attributes: &BTreeMap<String, String>,
-        facts: &SubscriptionFacts<'_>,
+        properties: &SubscriptionProperties<'_>,
     ) -> Result<Self, AttributeError> {
         let mut read = Self::default();
         for (name, value) in attributes {
@@ -88,8 +88,9 @@ impl SubscriptionAttributes {
             let known = known.ok_or_else(|| AttributeError::Unknown(name.clone()))?;
             read.set(known, value)?;
         }
-        read.check_against(facts)?;
-        if facts.protocol == SubscriptionProtocol::Firehose && read.subscription_role_arn.is_none()
+        read.check_against(properties)?;
+        if properties.protocol == SubscriptionProtocol::Firehose
+            && read.subscription_role_arn.is_none()
         {
             // The rule is documented, but the message is not verified against AWS.
             let reason = "must be specified for Firehose subscriptions.";
@@ -105,10 +106,10 @@ impl SubscriptionAttributes {
     pub(super) fn for_set(
         name: &str,
         value: &str,
-        facts: &SubscriptionFacts<'_>,
+        properties: &SubscriptionProperties<'_>,
     ) -> Result<Self, AttributeError> {
         let read = Self::parse_unchecked_change(name, value)?;
-        read.check_against(facts)?;
+        read.check_against(properties)?;
         Ok(read)
     }
 
@@ -192,9 +193,9 @@ impl SubscriptionAttributes {
     }
 
     /// Runs the checks that depend on the protocol, the endpoint and the topic.
-    fn check_against(&self, facts: &SubscriptionFacts<'_>) -> Result<(), AttributeError> {
-        let protocol = facts.protocol;
-        if self.raw_message_delivery == Some(true) && !protocol.can_be_raw() {
+    fn check_against(&self, properties: &SubscriptionProperties<'_>) -> Result<(), AttributeError> {
+        let protocol = properties.protocol;
+        if self.raw_message_delivery == Some(true) && !protocol.supports_raw_delivery() {
             let reason = format!(
                 "Delivery protocol [{}] does not support raw message delivery.",
                 protocol.as_str()
@@ -202,14 +203,14 @@ impl SubscriptionAttributes {
             return Err(AttributeError::Invalid(reason.into()));
         }
         if let Some(redrive) = &self.redrive_policy
-            && facts.fifo_topic
-            && facts.endpoint.ends_with(".fifo")
+            && properties.fifo_topic
+            && properties.endpoint.ends_with(".fifo")
             && !redrive.dead_letter_target.name.is_fifo()
         {
             let reason = "must use a FIFO queue as DLQ for a FIFO Subscription to a FIFO Topic.";
             return Err(AttributeError::new("RedrivePolicy", reason));
         }
-        if self.replay_policy.is_some() && !facts.fifo_topic {
+        if self.replay_policy.is_some() && !properties.fifo_topic {
             // The rule is documented, but the message is not verified against AWS.
             let reason = "message replay is only supported for FIFO topics.";
             return Err(AttributeError::new("ReplayPolicy", reason));
@@ -260,7 +261,7 @@ impl SubscriptionAttributes {
     pub fn describe(
         &self,
         subscription: &SubscriptionArn,
-        facts: &SubscriptionFacts<'_>,
+        properties: &SubscriptionProperties<'_>,
         confirmed: Option<bool>,
         owner: AccountId,
         topic_policy: &TopicDeliveryPolicy,
@@ -283,8 +284,8 @@ impl SubscriptionAttributes {
         );
         default("PendingConfirmation", confirmed.is_none().to_string());
         default("Owner", owner.to_string());
-        default("Protocol", facts.protocol.as_str().to_owned());
-        default("Endpoint", facts.endpoint.to_owned());
+        default("Protocol", properties.protocol.as_str().to_owned());
+        default("Endpoint", properties.endpoint.to_owned());
         default("SubscriptionArn", subscription.to_string());
         default("TopicArn", subscription.topic.to_string());
         default(
@@ -294,7 +295,7 @@ impl SubscriptionAttributes {
         if let Some(status) = replay_status {
             default("ReplayStatus", status.to_owned());
         }
-        if facts.protocol.is_http() {
+        if properties.protocol.is_http() {
             let subscription_policy = self.delivery_policy.clone().unwrap_or_default();
             let effective = EffectiveDeliveryPolicy::new(topic_policy, &subscription_policy);
             default("EffectiveDeliveryPolicy", effective.to_text());

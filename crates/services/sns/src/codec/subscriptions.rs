@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::attribute_error::AttributeError;
 use super::{
     ConfirmSubscriptionInput, NO_ATTRIBUTES, SetSubscriptionAttributesInput, SnsError,
-    SubscribeInput, Subscription, SubscriptionArn, SubscriptionAttributes, SubscriptionFacts,
+    SubscribeInput, Subscription, SubscriptionArn, SubscriptionAttributes, SubscriptionProperties,
     SubscriptionProtocol, TopicArn, UnsubscribeInput,
 };
 
@@ -40,12 +40,12 @@ impl SubscribeInput {
 
     /// Parses the attributes and validates them against the protocol, the endpoint and the topic.
     pub fn subscription_attributes(&self) -> Result<SubscriptionAttributes, SnsError> {
-        let facts = SubscriptionFacts {
+        let properties = SubscriptionProperties {
             protocol: self.subscription_protocol()?,
             endpoint: self.endpoint(),
             fifo_topic: self.topic()?.name.is_fifo(),
         };
-        SubscriptionAttributes::for_create(self.attributes(), &facts)
+        SubscriptionAttributes::for_create(self.attributes(), &properties)
             .map_err(AttributeError::into_multi_attribute_error)
     }
 }
@@ -84,9 +84,9 @@ impl SetSubscriptionAttributesInput {
     /// Parses the change and validates it against the subscription.
     pub fn changes(
         &self,
-        facts: &SubscriptionFacts<'_>,
+        properties: &SubscriptionProperties<'_>,
     ) -> Result<SubscriptionAttributes, SnsError> {
-        SubscriptionAttributes::for_set(&self.attribute_name, self.value(), facts)
+        SubscriptionAttributes::for_set(&self.attribute_name, self.value(), properties)
             .map_err(AttributeError::into_single_attribute_error)
     }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::attribute_error::{AttributeError, flag, object};
 use super::{
-    SnsError, TopicArn, TopicDeliveryPolicy, TopicFacts, arn, default_policy, topic_policy,
+    SnsError, TopicArn, TopicDeliveryPolicy, TopicProperties, arn, default_policy, topic_policy,
 };
 
 levada_wire::names! {
@@ -251,8 +251,8 @@ impl TopicAttributes {
     }
 
     /// Returns the settings that message validation depends on.
-    pub fn facts(&self) -> TopicFacts {
-        TopicFacts {
+    pub fn properties(&self) -> TopicProperties {
+        TopicProperties {
             fifo: self.fifo_topic == Some(true),
             content_based_deduplication: self.content_based_deduplication == Some(true),
             maximum_message_size_bytes: self

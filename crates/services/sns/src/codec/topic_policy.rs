@@ -30,9 +30,9 @@ const ACTIONS: &[&str] = &[
 ];
 /// The number of leading `ACTIONS` that the default policy grants to the owner.
 const OWNER_ACTION_COUNT: usize = 8;
-const OUT_OF_SCOPE: &str = "Policy statement action out of service scope!";
+const ACTION_OUT_OF_SCOPE_ERROR: &str = "Policy statement action out of service scope!";
 /// The error for an invalid account ID.
-pub(super) const NO_PRINCIPAL: &str = "Policy Error: PrincipalNotFound";
+pub(super) const PRINCIPAL_NOT_FOUND_ERROR: &str = "Policy Error: PrincipalNotFound";
 
 /// Returns the default policy of a topic, which gives its owner full access.
 pub fn default_policy(arn: &TopicArn) -> String {
@@ -57,7 +57,7 @@ pub fn default_policy(arn: &TopicArn) -> String {
 
 /// Whether a policy can grant an action to other accounts. That holds for the actions in the default policy; all others
 /// are restricted to the owner's account.
-pub fn is_shared_action(action: &str) -> bool {
+pub fn is_cross_account_action(action: &str) -> bool {
     ACTIONS[..OWNER_ACTION_COUNT].contains(&action)
 }
 
@@ -98,10 +98,10 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
             Some(action) => in_scope(action),
         };
         if !all {
-            return Err(reject(OUT_OF_SCOPE));
+            return Err(reject(ACTION_OUT_OF_SCOPE_ERROR));
         }
         if !has_valid_account_ids(statement) {
-            return Err(reject(NO_PRINCIPAL));
+            return Err(reject(PRINCIPAL_NOT_FOUND_ERROR));
         }
     }
     Ok(statements.into_response_text(text))
@@ -132,7 +132,7 @@ pub(super) fn check_grantable(action: &str) -> Result<(), SnsError> {
     if is_action(action) {
         Ok(())
     } else {
-        Err(SnsError::invalid_parameter(OUT_OF_SCOPE))
+        Err(SnsError::invalid_parameter(ACTION_OUT_OF_SCOPE_ERROR))
     }
 }
 
@@ -209,7 +209,7 @@ mod tests {
             ("TagResource", false),
             ("PutDataProtectionPolicy", false),
         ] {
-            assert_eq!(is_shared_action(action), shared, "{action}");
+            assert_eq!(is_cross_account_action(action), shared, "{action}");
         }
     }
 
@@ -273,7 +273,7 @@ mod tests {
         }
         for bad in ["*", "SNS:*", "sqs:SendMessage", "SNS:CreateTopic"] {
             let policy = json!({"Statement": {"Effect": "Allow", "Action": bad}}).to_string();
-            assert_eq!(error_of(&policy), OUT_OF_SCOPE, "{bad}");
+            assert_eq!(error_of(&policy), ACTION_OUT_OF_SCOPE_ERROR, "{bad}");
         }
         for good in ["sns:publish", "SNS:Subscribe"] {
             let policy = json!({"Statement": [{"Effect": "Allow", "Action": [good]}]}).to_string();
@@ -286,7 +286,11 @@ mod tests {
         };
         for bad in ["123", "arn:aws:iam::123:root", "arn:aws:iam::*:root"] {
             for principal in [json!({"AWS": bad}), json!({"AWS": ["000000000002", bad]})] {
-                assert_eq!(error_of(&of(&principal)), NO_PRINCIPAL, "{bad}");
+                assert_eq!(
+                    error_of(&of(&principal)),
+                    PRINCIPAL_NOT_FOUND_ERROR,
+                    "{bad}"
+                );
             }
         }
         for good in [

@@ -78,7 +78,9 @@ impl AddPermissionInput {
         }
         let is_account = |id: &String| id.parse::<AccountId>().is_ok();
         if !self.aws_account_id.iter().all(is_account) {
-            return Err(SnsError::invalid_parameter(topic_policy::NO_PRINCIPAL));
+            return Err(SnsError::invalid_parameter(
+                topic_policy::PRINCIPAL_NOT_FOUND_ERROR,
+            ));
         }
         Ok(())
     }

@@ -170,9 +170,9 @@ impl Transport for Dispatcher {
             Outbound::Sms(_) => "sms",
             Outbound::Push(_) => "application",
         };
-        let lacks_function = self.egress.lacks_function(&outbound);
+        let lacks_lambda_endpoint = self.egress.lacks_lambda_endpoint(&outbound);
         // A dead-letter queue takes precedence over the outbox.
-        let report = if lacks_function && message.row.attribute("RedrivePolicy").is_some() {
+        let report = if lacks_lambda_endpoint && message.row.attribute("RedrivePolicy").is_some() {
             Report::permanent_failure(None, FUNCTION_NOT_FOUND)
         } else {
             let attempt = self
@@ -182,7 +182,7 @@ impl Transport for Dispatcher {
                 });
             levada_outbound::on_behalf_of(route.account, attempt).await
         };
-        if lacks_function {
+        if lacks_lambda_endpoint {
             let error = ErrorKind::NotFound.error(FUNCTION_NOT_FOUND);
             self.host.deliveries.record(&route, kind, Some(&error), 1);
             if let Some(parent) = message.span {

@@ -12,11 +12,11 @@ use tracing::warn;
 use super::outbox::{EntryInfo, Outbox};
 
 /// The reason why a message is not sent, including the setting to change.
-type Reason = &'static str;
+type UnsentReason = &'static str;
 
-const NO_MAIL: Reason = "no mail server is configured: set [delivery.mail]";
-const NO_SMS: Reason = "no SMS gateway is configured: set [delivery.sms]";
-const NO_PLATFORM: Reason =
+const NO_MAIL_SERVER_REASON: UnsentReason = "no mail server is configured: set [delivery.mail]";
+const NO_SMS_GATEWAY_REASON: UnsentReason = "no SMS gateway is configured: set [delivery.sms]";
+const NO_PUSH_CREDENTIALS_REASON: UnsentReason =
     "the platform application has no valid push service credentials: set its PlatformCredential";
 
 /// Sends messages through this node's transports, or stores them in the outbox if their transport is not configured.
@@ -87,24 +87,24 @@ impl Egress {
     }
 
     /// Whether the message is for a function, and no external Lambda endpoint is configured.
-    pub(super) fn lacks_function(&self, outbound: &Outbound) -> bool {
+    pub(super) fn lacks_lambda_endpoint(&self, outbound: &Outbound) -> bool {
         matches!(outbound, Outbound::Lambda(_)) && self.unsent_reason(outbound).is_some()
     }
 
     /// Returns the reason why a message cannot be sent, or `None` if it can.
-    fn unsent_reason(&self, outbound: &Outbound) -> Option<Reason> {
+    fn unsent_reason(&self, outbound: &Outbound) -> Option<UnsentReason> {
         let (is_configured, reason) = match outbound {
             Outbound::Http(_) | Outbound::Firehose { .. } => return None,
-            Outbound::Mail(_) => (self.senders.mailer.is_some(), NO_MAIL),
-            Outbound::Sms(_) => (self.senders.sms.is_some(), NO_SMS),
+            Outbound::Mail(_) => (self.senders.mailer.is_some(), NO_MAIL_SERVER_REASON),
+            Outbound::Sms(_) => (self.senders.sms.is_some(), NO_SMS_GATEWAY_REASON),
             Outbound::Lambda(_) => (
                 self.senders.transports.function_endpoint.is_some(),
                 FUNCTION_NOT_FOUND,
             ),
             Outbound::Push(push) => {
                 let is_configured =
-                    self.settings.has_push_addresses || push.has_issued_credentials();
-                (is_configured, NO_PLATFORM)
+                    self.settings.has_push_addresses || push.has_well_formed_credentials();
+                (is_configured, NO_PUSH_CREDENTIALS_REASON)
             }
         };
         (!is_configured).then_some(reason)

@@ -27,13 +27,13 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const BATCH_MESSAGES_MAX: usize = 10;
 
 /// One partition of the internal queue that stores a subscription's diverted copies.
-pub(super) struct HeldCopies<'a> {
+pub(super) struct DivertedCopies<'a> {
     pub(super) host: &'a Host,
     pub(super) queue: &'a Arc<Queue>,
     pub(super) partition: PartitionId,
 }
 
-impl HeldCopies<'_> {
+impl DivertedCopies<'_> {
     /// Moves copies until the queue partition is empty or the destination is blocked. The pool starts another worker if
     /// messages remain.
     pub(super) async fn forward(&self, subscription: u64, stop: &CancellationToken) {

@@ -376,7 +376,7 @@ impl Inbox for PartitionInbox {
         self.broker.uncount(self.queue.id, &[claim.receipt]);
     }
 
-    async fn done(&self, claim: &Claim, report: &Report) -> Result<(), InboxError> {
+    async fn complete(&self, claim: &Claim, report: &Report) -> Result<(), InboxError> {
         self.record(report);
         if !claim.is_confirmation {
             self.count(SampleKind::Notified);

@@ -40,7 +40,7 @@ pub(crate) use self::outbox::RETENTION as OUTBOX_RETENTION;
 pub use self::signer::NodeSigner;
 use crate::certificates;
 use crate::document_signer::DocumentSigner;
-use crate::fan_out::FanOuts;
+use crate::fan_out::FanOutWorker;
 use crate::replays::run_replays;
 use crate::signer::MessageSigner;
 use crate::transport::Senders;
@@ -111,7 +111,7 @@ impl Deliveries {
         denied: &AtomicU64,
         page_max: usize,
     ) -> Infallible {
-        FanOuts {
+        FanOutWorker {
             host,
             denied,
             page_max,

@@ -17,7 +17,7 @@ use crate::codec::{
 };
 use crate::document_signer::DocumentSigner;
 use crate::platform_store::{PlatformEndpoint, find_platform_endpoint};
-use crate::sms::text_sender;
+use crate::sms::sms_sender_id;
 use crate::subscription_arn;
 use crate::transport::{
     FunctionEvent, Mail, Outbound, Post, PostKind, PushCredentials, PushMessage, PushText,
@@ -42,7 +42,7 @@ pub(super) struct OutboundMessage {
 
 /// A message in the format of its transport. A push message comes with its platform endpoint, which the platform's
 /// response may disable or update.
-pub(super) type Prepared = (Outbound, Option<PlatformEndpoint>);
+pub(super) type PreparedMessage = (Outbound, Option<PlatformEndpoint>);
 
 /// A message whose payload was decoded.
 struct DecodedMessage<'a> {
@@ -73,7 +73,7 @@ impl OutboundMessage {
         &self,
         broker: &Broker,
         signer: &DocumentSigner,
-    ) -> Result<Prepared, Report> {
+    ) -> Result<PreparedMessage, Report> {
         let stored = StoredMessage::from_payload(self.payload.clone());
         let mut stored = stored.map_err(|error| Report::permanent_failure(None, error))?;
         // None for a protocol that only a newer version knows.
@@ -236,7 +236,7 @@ impl DecodedMessage<'_> {
 
     async fn text_message(&self, broker: &Broker) -> Result<Outbound, Report> {
         let (topic, attributes) = (&self.message.topic, self.stored.attribute_map());
-        let sender = text_sender(broker, topic.account, &topic.region, &attributes);
+        let sender = sms_sender_id(broker, topic.account, &topic.region, &attributes);
         let name = self.display_name().map(|name| {
             let prefix: String = name.chars().take(SMS_DISPLAY_NAME_LEN_MAX).collect();
             prefix + "> "
@@ -283,7 +283,7 @@ impl DecodedMessage<'_> {
         Outbound::Firehose { data: data.into() }
     }
 
-    async fn push(&self, broker: &Broker) -> Result<Prepared, Report> {
+    async fn push(&self, broker: &Broker) -> Result<PreparedMessage, Report> {
         let arn = PlatformEndpointArn::parse(&self.message.row.endpoint, "Endpoint")
             .map_err(|error| Report::permanent_failure(None, error.message))?;
         let found = find_platform_endpoint(broker, &arn).await;

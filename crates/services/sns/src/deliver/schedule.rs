@@ -142,7 +142,7 @@ mod tests {
         }
     }
 
-    fn tried(attempts: u32) -> AttemptHistory {
+    fn attempt_history(attempts: u32) -> AttemptHistory {
         AttemptHistory {
             attempts,
             since_first: Duration::ZERO,
@@ -153,7 +153,7 @@ mod tests {
         let failed = Report::retry(Some(503), "busy");
         let mut delays = Vec::new();
         for attempts in 1.. {
-            match http(*policy).next(tried(attempts), &failed) {
+            match http(*policy).next(attempt_history(attempts), &failed) {
                 NextAction::Later(delay) => delays.push(delay),
                 other => {
                     assert_eq!(other, NextAction::GiveUp(GiveUp::Exhausted));
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn delivery_result_determines_delete_retry_or_give_up() {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
-        let next = |attempts, report: Report| schedule.next(tried(attempts), &report);
+        let next = |attempts, report: Report| schedule.next(attempt_history(attempts), &report);
         assert_eq!(next(1, Report::delivered(Some(200), "")), NextAction::Done);
         assert_eq!(
             next(1, Report::permanent_failure(Some(403), "")),
@@ -195,11 +195,20 @@ mod tests {
         let retry_after =
             |secs| Report::retry(Some(429), "").with_wait(Some(Duration::from_secs(secs)));
         let later = |secs| NextAction::Later(Duration::from_secs(secs));
-        assert_eq!(schedule.next(tried(1), &retry_after(90)), later(90));
+        assert_eq!(
+            schedule.next(attempt_history(1), &retry_after(90)),
+            later(90)
+        );
         // The policy's own delay is the minimum.
-        assert_eq!(schedule.next(tried(1), &retry_after(1)), later(20));
+        assert_eq!(
+            schedule.next(attempt_history(1), &retry_after(1)),
+            later(20)
+        );
         let given_up = NextAction::GiveUp(GiveUp::Exhausted);
-        assert_eq!(schedule.next(tried(4), &retry_after(90)), given_up);
+        assert_eq!(
+            schedule.next(attempt_history(4), &retry_after(90)),
+            given_up
+        );
     }
 
     fn in_doubt_report() -> Report {
@@ -220,7 +229,7 @@ mod tests {
         ] {
             let schedule = schedule(protocol, fixed_policy(protocol));
             for attempt_secs in [15, 780] {
-                let mut history = tried(0);
+                let mut history = attempt_history(0);
                 let waits: Vec<Duration> = std::iter::from_fn(|| {
                     history.attempts += 1;
                     history.since_first += Duration::from_secs(attempt_secs);
@@ -238,7 +247,7 @@ mod tests {
                 assert!(waits.is_sorted());
             }
             // A message that was certainly not received gets no extra delay.
-            let soon = schedule.next(tried(1), &Report::retry(None, ""));
+            let soon = schedule.next(attempt_history(1), &Report::retry(None, ""));
             assert!(matches!(soon, NextAction::Later(wait) if wait < IN_DOUBT_RESEND_DELAY_MIN));
             assert_eq!(
                 schedule.after_shutdown(false),
@@ -251,7 +260,7 @@ mod tests {
         }
         let http = http(RetryPolicy::HTTP_DEFAULT);
         let by_policy = NextAction::Later(Duration::from_secs(20));
-        assert_eq!(http.next(tried(1), &in_doubt_report()), by_policy);
+        assert_eq!(http.next(attempt_history(1), &in_doubt_report()), by_policy);
         assert_eq!(http.after_shutdown(true), by_policy);
     }
 

@@ -97,21 +97,21 @@ fn policy_attribute(policy: Option<&str>) -> BTreeMap<String, String> {
 mod tests {
     use super::*;
 
-    const OF_TOPIC: &str = r#"{"http":{"defaultHealthyRetryPolicy":{"numRetries":7},"defaultThrottlePolicy":{"maxReceivesPerSecond":10},"defaultRequestPolicy":{"headerContentType":"application/json"}}}"#;
+    const TOPIC_POLICY: &str = r#"{"http":{"defaultHealthyRetryPolicy":{"numRetries":7},"defaultThrottlePolicy":{"maxReceivesPerSecond":10},"defaultRequestPolicy":{"headerContentType":"application/json"}}}"#;
 
     #[test]
     fn subscription_policy_overrides_topic_policy() {
         let subscription_policy =
             r#"{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":2}}"#;
         let subscription_policy =
-            Settings::from_policies("http", Some(subscription_policy), Some(OF_TOPIC), 3);
+            Settings::from_policies("http", Some(subscription_policy), Some(TOPIC_POLICY), 3);
         assert_eq!(subscription_policy.retry.num_retries, 2);
         assert_eq!(
             subscription_policy.receives_per_second.map(NonZeroU32::get),
             Some(3)
         );
         assert_eq!(subscription_policy.content_type, "application/json");
-        let topic_policy = Settings::from_policies("https", None, Some(OF_TOPIC), 1);
+        let topic_policy = Settings::from_policies("https", None, Some(TOPIC_POLICY), 1);
         assert_eq!(topic_policy.retry.num_retries, 7);
         let rate = topic_policy.worker().receives_per_second;
         assert_eq!(rate.map(NonZeroU32::get), Some(10));
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn non_http_protocols_have_fixed_policies() {
-        let settings = Settings::from_policies("lambda", None, Some(OF_TOPIC), 1);
+        let settings = Settings::from_policies("lambda", None, Some(TOPIC_POLICY), 1);
         assert_eq!(settings.retry, RetryPolicy::AWS_MANAGED);
         assert_eq!(settings.receives_per_second, None);
     }

@@ -79,7 +79,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
     fn revert_attempt(&self, claim: &Self::Claim);
 
     /// Deletes a delivered message.
-    fn done(
+    fn complete(
         &self,
         claim: &Self::Claim,
         report: &Report,
@@ -390,7 +390,7 @@ where
         let mut pause = INBOX_RETRY_DELAY / 10;
         for _ in 0..SETTLE_ATTEMPTS_MAX {
             let result = match next {
-                NextAction::Done => self.inbox.done(claim, report).await,
+                NextAction::Done => self.inbox.complete(claim, report).await,
                 NextAction::Later(delay) => self.inbox.retry_later(claim, delay, report).await,
                 NextAction::GiveUp(why) => self.inbox.give_up(claim, why, report).await,
             };

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
 use super::dispatch::Dispatcher;
-use super::held::HeldCopies;
+use super::held::DivertedCopies;
 use super::inbox::PartitionInbox;
 use super::limits::{TIME_SLICE, TIME_SLICE_CHECK_INTERVAL, WORKERS_MAX};
 use super::metrics::StatsByProtocol;
@@ -46,7 +46,7 @@ pub(super) async fn run(
         is_contended: watch::Sender::new(false),
     };
     // This future must not be dropped before it is ready, or the queue partitions that it has dequeued would be lost.
-    let mut ready = Box::pin(broker.next_deliveries());
+    let mut ready = Box::pin(broker.next_ready_partitions());
     loop {
         tokio::select! {
             biased;
@@ -56,7 +56,7 @@ pub(super) async fn run(
                 for (queue, partition) in partitions {
                     workers.on_messages((queue.id, partition));
                 }
-                ready.set(broker.next_deliveries());
+                ready.set(broker.next_ready_partitions());
             }
             () = tokio::time::sleep(TIME_SLICE_CHECK_INTERVAL), if !workers.waiting.is_empty() => workers.preempt_workers(),
         }
@@ -67,7 +67,7 @@ pub(super) async fn run(
     while workers.running.exited().await.is_some() {}
 }
 
-struct Running {
+struct RunningWorker {
     wake: Arc<Notify>,
     stop: CancellationToken,
     since: Instant,
@@ -78,7 +78,7 @@ struct Workers {
     transport: Arc<Dispatcher>,
     stats: Arc<StatsByProtocol>,
     stop: CancellationToken,
-    running: Supervisor<QueuePartitionKey, Running>,
+    running: Supervisor<QueuePartitionKey, RunningWorker>,
     /// The queue partitions that wait for a worker, without duplicates.
     waiting: VecDeque<QueuePartitionKey>,
     is_waiting: BTreeSet<QueuePartitionKey>,
@@ -117,7 +117,7 @@ impl Workers {
     }
 
     fn start(&mut self, key: QueuePartitionKey, queue: Arc<Queue>) {
-        let running = Running {
+        let running = RunningWorker {
             wake: Arc::new(Notify::new()),
             stop: self.stop.child_token(),
             since: Instant::now(),
@@ -137,7 +137,7 @@ impl Workers {
             running,
             input,
             move |((host, transport, stats), queue, wake, stop)| {
-                work(host, queue, key.1, transport, stats, wake, stop)
+                run_worker(host, queue, key.1, transport, stats, wake, stop)
             },
         );
     }
@@ -145,7 +145,7 @@ impl Workers {
     /// Stops one worker per waiting queue partition, longest-running first, among those whose time slice has expired.
     fn preempt_workers(&mut self) {
         let now = Instant::now();
-        let mut over: Vec<&Running> = self.running.handles().collect();
+        let mut over: Vec<&RunningWorker> = self.running.handles().collect();
         over.retain(|running| now - running.since >= TIME_SLICE && !running.stop.is_cancelled());
         over.sort_by_key(|running| running.since);
         for running in over.into_iter().take(self.waiting.len()) {
@@ -154,7 +154,7 @@ impl Workers {
     }
 }
 
-async fn work(
+async fn run_worker(
     host: Arc<Host>,
     queue: Arc<Queue>,
     partition: PartitionId,
@@ -167,7 +167,7 @@ async fn work(
         && let Ok(Some(row)) = host.broker().find_subscription(number).await
         && row.queue == 0
     {
-        let held = HeldCopies {
+        let held = DivertedCopies {
             host: &host,
             queue: &queue,
             partition,

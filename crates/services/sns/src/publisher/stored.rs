@@ -158,7 +158,7 @@ pub(crate) async fn send_page(
         )
         .await?;
     // Trace only the first page, because tracing every page would evict the account's whole trace history.
-    let span = record.span_context().filter(|_| pending.is_at_start());
+    let span = record.span_context().filter(|_| pending.is_at_first_page());
     let mut copies = [Outgoing { span, ..copies }];
     let admitted = match admit(host, topic, &mut copies, None).await {
         Ok(admitted) => admitted,

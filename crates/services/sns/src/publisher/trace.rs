@@ -11,7 +11,7 @@ use super::{Message, Publisher};
 use crate::queue_policy::SENDER;
 use crate::{filters, recipients};
 
-const DUPLICATE: &str = "Not delivered: a message with the same MessageDeduplicationId, or the same body, was published in the last 5 minutes. The sender received that message's ID.";
+const DUPLICATE_EXPLANATION: &str = "Not delivered: a message with the same MessageDeduplicationId, or the same body, was published in the last 5 minutes. The sender received that message's ID.";
 
 /// Maximum number of filter match spans, and of failure spans, that are recorded for one message.
 const STEPS_PER_MESSAGE_MAX: usize = 100;
@@ -80,7 +80,9 @@ impl Publisher<'_> {
                 .id(Uuid::from_stored(&published.message_id).text().as_str())
         };
         if published.duplicate {
-            step(StepKind::Deduplicated).detail(DUPLICATE).record();
+            step(StepKind::Deduplicated)
+                .detail(DUPLICATE_EXPLANATION)
+                .record();
             return;
         }
         step(StepKind::Accepted).record();

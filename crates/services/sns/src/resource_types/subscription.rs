@@ -113,7 +113,7 @@ pub(super) async fn find(
     };
     let protocol = protocol.to_ascii_lowercase();
     let row = broker
-        .find_subscription_of(topic.row.topic, &protocol, endpoint)
+        .find_subscription_by_endpoint(topic.row.topic, &protocol, endpoint)
         .await?;
     let row =
         row.filter(|row| arn.account == cx.account || *row.account == *cx.account.to_string());

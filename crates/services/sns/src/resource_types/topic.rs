@@ -21,7 +21,7 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("SignatureVersion", "1"),
     ("TracingConfig", "PassThrough"),
 ];
-const SAMPLE_RATE: &str = "SuccessFeedbackSampleRate";
+const SAMPLE_RATE_SUFFIX: &str = "SuccessFeedbackSampleRate";
 
 /// Serializes to the topic's attributes.
 #[derive(Deserialize, Serialize)]
@@ -177,7 +177,7 @@ impl ResourceType for Topic {
             }
         }
         for (name, value) in attribute_changes(&old.attributes(), &self.attributes(), DEFAULTS) {
-            let is_reset = value.is_empty() && name.ends_with(SAMPLE_RATE);
+            let is_reset = value.is_empty() && name.ends_with(SAMPLE_RATE_SUFFIX);
             set_attribute(cx, arn, &name, if is_reset { "100" } else { &value }).await?;
         }
         cx.update_tags(arn, &old.tags, &self.tags).await

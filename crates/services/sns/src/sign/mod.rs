@@ -58,7 +58,7 @@ pub enum SigningError {
 /// A string could not be signed, because the system provided no random bytes or the result failed verification.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("failed to sign the SNS message")]
-pub(crate) struct Unsigned;
+pub(crate) struct SignatureFailed;
 
 /// How a message is signed: a topic's `SignatureVersion`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -122,9 +122,13 @@ impl Signer {
     }
 
     /// The signature of a string, in base64. It takes milliseconds of CPU time (ADR 72).
-    pub(crate) fn sign(&self, text: &str, version: SignatureVersion) -> Result<String, Unsigned> {
+    pub(crate) fn sign(
+        &self,
+        text: &str,
+        version: SignatureVersion,
+    ) -> Result<String, SignatureFailed> {
         let signature = match version {
-            SignatureVersion::V1 => self.sha1.sign(text.as_bytes()).ok_or(Unsigned)?,
+            SignatureVersion::V1 => self.sha1.sign(text.as_bytes()).ok_or(SignatureFailed)?,
             SignatureVersion::V2 => {
                 let mut out = vec![0; self.sha256.public().modulus_len()];
                 self.sha256
@@ -134,7 +138,7 @@ impl Signer {
                         text.as_bytes(),
                         &mut out,
                     )
-                    .map_err(|_| Unsigned)?;
+                    .map_err(|_| SignatureFailed)?;
                 out
             }
         };

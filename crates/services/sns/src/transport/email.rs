@@ -173,8 +173,8 @@ impl Mailer {
             })?;
         let tls = match settings.security {
             MailSecurity::None => Tls::None,
-            MailSecurity::StartTls => Tls::Required(parameters(settings)?),
-            MailSecurity::Tls => Tls::Wrapper(parameters(settings)?),
+            MailSecurity::StartTls => Tls::Required(tls_parameters(settings)?),
+            MailSecurity::Tls => Tls::Wrapper(tls_parameters(settings)?),
         };
         let credentials = settings.credentials.clone();
         let server = Server {
@@ -217,7 +217,7 @@ impl Mailer {
     }
 }
 
-fn parameters(settings: &MailSettings) -> Result<TlsParameters, MailSettingsError> {
+fn tls_parameters(settings: &MailSettings) -> Result<TlsParameters, MailSettingsError> {
     let mut builder = TlsParameters::builder(settings.host.clone());
     let given = match &settings.roots {
         Roots::Platform => &[][..],

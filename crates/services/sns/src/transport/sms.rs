@@ -277,7 +277,7 @@ impl SmsGateway {
     }
 }
 
-const NAMES: &[&str] = &["to", "message", "sender"];
+const PLACEHOLDERS: &[&str] = &["to", "message", "sender"];
 
 /// Fills a template in one pass, so that placeholders in the values are not replaced.
 fn fill(template: &str, value: &dyn Fn(&str) -> String) -> String {
@@ -286,7 +286,7 @@ fn fill(template: &str, value: &dyn Fn(&str) -> String) -> String {
     while let Some(at) = rest.find('{') {
         out.push_str(&rest[..at]);
         rest = &rest[at..];
-        let named = NAMES.iter().find(|name| {
+        let named = PLACEHOLDERS.iter().find(|name| {
             rest[1..]
                 .strip_prefix(**name)
                 .is_some_and(|after| after.starts_with('}'))

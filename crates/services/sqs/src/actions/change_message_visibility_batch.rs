@@ -4,7 +4,7 @@ use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::Context;
-use super::receipts::{self, Handles};
+use super::receipts::{self, ReceiptCodec};
 use super::trace;
 use crate::codec::{
     BatchResultErrorEntry, ChangeMessageVisibilityBatchRequest,
@@ -16,14 +16,14 @@ pub(super) async fn call(
     request: ChangeMessageVisibilityBatchRequest,
 ) -> Result<ChangeMessageVisibilityBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    let (valid_entries, failed) = request.triage();
+    let (valid_entries, failed) = request.split_valid_entries();
     let mut response = ChangeMessageVisibilityBatchResponse {
         successful: Vec::new(),
         failed,
     };
     let mut changes = Vec::with_capacity(valid_entries.len());
     let mut entries = Vec::with_capacity(valid_entries.len());
-    let handles = Handles::new(cx.host);
+    let handles = ReceiptCodec::new(cx.host);
     for entry in valid_entries {
         match receipts::decode_for_queue(&handles, &entry.receipt_handle, &queue) {
             Ok(claim) => {
@@ -43,7 +43,7 @@ pub(super) async fn call(
         return Err(AwsError::internal_failure().into());
     }
     for (entry, result) in entries.into_iter().zip(results) {
-        trace::visibility_changed(
+        trace::record_visibility_change(
             cx,
             &queue,
             &entry.receipt_handle,

@@ -9,7 +9,7 @@ use levada_policy::iam::Denial;
 use levada_types::QueueArn;
 
 use super::policy;
-use crate::codec::{Action, QueueAttributes, QueueFacts, SqsError, queue_url};
+use crate::codec::{Action, QueueAttributes, QueueProperties, SqsError, queue_url};
 
 /// The context of one request.
 pub(super) struct Context<'a> {
@@ -154,8 +154,8 @@ pub(super) fn attributes_of(queue: &Queue) -> QueueAttributes {
 }
 
 /// The settings of a queue that the validation of its messages depends on.
-pub(super) fn facts_of(queue: &Queue) -> QueueFacts {
-    QueueFacts {
+pub(super) fn properties_of(queue: &Queue) -> QueueProperties {
+    QueueProperties {
         fifo: queue.settings.fifo,
         content_based_deduplication: queue.settings.content_based_deduplication,
         maximum_message_size_bytes: queue.settings.message_size_max_bytes,

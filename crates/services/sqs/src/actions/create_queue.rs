@@ -74,10 +74,15 @@ fn check_queue_quota(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError>
     let (caller, account) = (cx.caller, cx.caller.account);
     let is_known = || {
         let key = (account, caller.region.clone(), name.clone());
-        cx.broker.known_queue(&key).is_some()
+        cx.broker.find_local_queue(&key).is_some()
     };
     let is_bound = caller.principal().is_some() && !caller.is_report_only();
-    if !is_bound || is_known() || !cx.broker.has_queues(account, ACCOUNT_QUEUES_MAX) {
+    if !is_bound
+        || is_known()
+        || !cx
+            .broker
+            .has_queue_count_at_least(account, ACCOUNT_QUEUES_MAX)
+    {
         return Ok(());
     }
     let message = format!(

@@ -4,7 +4,7 @@ use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::Context;
-use super::receipts::{self, Handles};
+use super::receipts::{self, ReceiptCodec};
 use super::trace;
 use crate::codec::{DeleteMessageRequest, Empty};
 
@@ -14,7 +14,7 @@ pub(super) async fn call(
 ) -> Result<Empty, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
     let receipt =
-        receipts::decode_for_queue(&Handles::new(cx.host), &request.receipt_handle, &queue)?;
+        receipts::decode_for_queue(&ReceiptCodec::new(cx.host), &request.receipt_handle, &queue)?;
     let results = cx.broker.delete(&queue, &[receipt]).await?;
     let result = results.first().ok_or_else(AwsError::internal_failure)?;
     trace::deleted(cx, &queue, &request.receipt_handle, *result);

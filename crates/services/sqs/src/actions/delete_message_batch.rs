@@ -4,7 +4,7 @@ use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::Context;
-use super::receipts::{self, Handles};
+use super::receipts::{self, ReceiptCodec};
 use super::trace;
 use crate::codec::{
     BatchResultErrorEntry, DeleteMessageBatchRequest, DeleteMessageBatchResponse, IdEntry,
@@ -15,14 +15,14 @@ pub(super) async fn call(
     request: DeleteMessageBatchRequest,
 ) -> Result<DeleteMessageBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
-    let (valid_entries, failed) = request.triage();
+    let (valid_entries, failed) = request.split_valid_entries();
     let mut response = DeleteMessageBatchResponse {
         successful: Vec::new(),
         failed,
     };
     let mut claims = Vec::with_capacity(valid_entries.len());
     let mut entries = Vec::with_capacity(valid_entries.len());
-    let handles = Handles::new(cx.host);
+    let handles = ReceiptCodec::new(cx.host);
     for entry in valid_entries {
         match receipts::decode_for_queue(&handles, &entry.receipt_handle, &queue) {
             Ok(claim) => {

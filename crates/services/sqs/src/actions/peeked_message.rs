@@ -63,14 +63,14 @@ pub(crate) async fn describe_message(
             if let Some(signer) = &host.ports.topics {
                 signer.sign(&mut stored).await;
             }
-            add_stored(&mut view, &stored.into_delivered());
+            add_payload_fields(&mut view, &stored.into_delivered());
         }
         Err(error) => view.error = Some(error.to_string()),
     }
     view
 }
 
-fn add_stored(view: &mut Message, stored: &StoredMessage) {
+fn add_payload_fields(view: &mut Message, stored: &StoredMessage) {
     let non_empty = |bytes: &[u8]| (!bytes.is_empty()).then(|| text(bytes));
     view.group = non_empty(&stored.group_id);
     view.deduplication_id = non_empty(&stored.deduplication_id);
@@ -121,7 +121,7 @@ mod tests {
             ..StoredMessage::default()
         };
         let mut view = Message::default();
-        add_stored(&mut view, &stored);
+        add_payload_fields(&mut view, &stored);
         let expected = json!({
             "partition": 0, "position": 0, "receive_count": 0, "first_received_at_ms": null,
             "body": "grüezi",

@@ -13,7 +13,7 @@ use crate::codec::receipt::{self, MAC_LEN, Verification};
 use crate::codec::{SqsError, traced_receipt};
 
 /// Encodes and verifies receipt handles. Rejects forged handles and those of other clusters.
-pub(super) struct Handles {
+pub(super) struct ReceiptCodec {
     marks: Option<Arc<MacKeys>>,
     now_ms: u64,
 }
@@ -24,7 +24,7 @@ fn compute_mac(marks: &MacKeys, bytes: &[u8]) -> [u8; MAC_LEN] {
     mark
 }
 
-impl Handles {
+impl ReceiptCodec {
     pub(super) fn new(host: &Host) -> Self {
         Self {
             marks: host.identity().mac_keys(),
@@ -59,7 +59,7 @@ impl Handles {
 
 /// Decodes a receipt handle, and rejects one that belongs to another queue.
 pub(super) fn decode_for_queue(
-    handles: &Handles,
+    handles: &ReceiptCodec,
     handle: &str,
     queue: &Queue,
 ) -> Result<Receipt, SqsError> {

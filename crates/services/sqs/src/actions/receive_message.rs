@@ -14,10 +14,10 @@ use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 
 use super::context::{Context, arn_of};
-use super::receipts::Handles;
+use super::receipts::ReceiptCodec;
 use super::{encryption, trace};
 use crate::codec::{
-    Action, FunctionRecord, MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse,
+    Action, FunctionRecord, MessageProperties, ReceiveMessageRequest, ReceiveMessageResponse,
     ReceivedMessage, Selection, SqsError, StoredMessage, traced_receipt,
 };
 
@@ -27,7 +27,7 @@ pub(super) async fn call(
     guard: &mut ClaimGuard,
 ) -> Result<ReceiveMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await;
-    let queue = trace::polled(cx, &request.queue_url, queue)?;
+    let queue = trace::record_poll(cx, &request.queue_url, queue)?;
     encryption::check_key(
         cx.host,
         cx.caller,
@@ -63,7 +63,7 @@ pub(super) async fn call(
     if received.over_limit && wait_secs == 0 {
         return Err(SqsError::over_limit_in_flight(queue.name.as_str()).into());
     }
-    let handles = Handles::new(cx.host);
+    let handles = ReceiptCodec::new(cx.host);
     let stored = stored_messages(cx, &queue, &received.messages, guard).await?;
     let messages = received.messages.into_iter().zip(stored);
     let messages = messages
@@ -102,7 +102,7 @@ pub(crate) async fn receive_for_function(
     trace::received(&cx, queue, &received.messages, None, || {
         "an event source mapping or pipe".to_owned()
     });
-    let handles = Handles::new(host);
+    let handles = ReceiptCodec::new(host);
     let stored = stored_messages(&cx, queue, &received.messages, &mut claims).await?;
     let selection = Selection::everything();
     let messages = received.messages.into_iter().zip(stored);
@@ -190,7 +190,7 @@ async fn stored_messages(
 
 fn message(
     cx: &Context<'_>,
-    (queue, handles): (&Queue, &Handles),
+    (queue, handles): (&Queue, &ReceiptCodec),
     (claimed, mut stored): (Claimed, StoredMessage),
     selection: &Selection,
 ) -> ReceivedMessage {
@@ -213,7 +213,7 @@ fn message(
             source.map(|source| arn_of(&source).to_string())
         }
     };
-    let facts = MessageFacts {
+    let properties = MessageProperties {
         message_id,
         receipt_handle: traced_receipt::join(
             handles.encode(&claimed.receipt, cx.broker.format()),
@@ -228,5 +228,5 @@ fn message(
             .then(|| queue.sequence(claimed.receipt.partition, claimed.receipt.position)),
         dead_letter_source,
     };
-    ReceivedMessage::new(stored.into_delivered(), facts, selection)
+    ReceivedMessage::new(stored.into_delivered(), properties, selection)
 }

@@ -4,7 +4,7 @@ use levada_broker::SampleKind;
 use levada_host::Failure;
 use levada_wire::AwsError;
 
-use super::context::{Context, facts_of};
+use super::context::{Context, properties_of};
 use super::{encryption, send_common, trace};
 use crate::codec::{SendMessageRequest, SendMessageResponse};
 
@@ -14,7 +14,7 @@ pub(super) async fn call(
 ) -> Result<SendMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
     encryption::check_key(cx.host, cx.caller, &queue, encryption::SEND_KEY_OPERATIONS)?;
-    request.check_against(&facts_of(&queue))?;
+    request.check_against(&properties_of(&queue))?;
     let (delay_seconds, bytes) = (request.delay_seconds, request.message_body.len());
     let system_attributes = request.outgoing().system_attributes_md5();
     let mut stored = request.into_stored(&cx.caller.user_id());

@@ -4,7 +4,7 @@ use levada_broker::SampleKind;
 use levada_host::Failure;
 use levada_wire::AwsError;
 
-use super::context::{Context, facts_of};
+use super::context::{Context, properties_of};
 use super::{encryption, send_common, trace};
 use crate::codec::{
     BatchResultErrorEntry, SendMessageBatchRequest, SendMessageBatchRequestEntry,
@@ -18,7 +18,7 @@ pub(super) async fn call(
     let queue = cx.queue(&request.queue_url).await?;
     encryption::check_key(cx.host, cx.caller, &queue, encryption::SEND_KEY_OPERATIONS)?;
     let sender_id = cx.caller.user_id();
-    let (entries, failed) = request.triage(&facts_of(&queue))?;
+    let (entries, failed) = request.split_valid_entries(&properties_of(&queue))?;
     let mut response = SendMessageBatchResponse {
         successful: Vec::new(),
         failed,
@@ -46,7 +46,7 @@ pub(super) async fn call(
         .quotas
         .admit_write("sqs", cx.caller, queue.account, bytes)
         .await?;
-    let results = if queue.is_spread_fifo() {
+    let results = if queue.is_partitioned_fifo() {
         cx.broker.send_by_group(&queue, messages).await
     } else {
         let sent = cx.broker.send(&queue, messages).await?;
@@ -67,10 +67,10 @@ pub(super) async fn call(
         .filter(|(_, sent)| sent.as_ref().is_ok_and(|sent| !sent.duplicate));
     let sizes = stored.map(|((_, _, bytes, _), _)| *bytes);
     cx.broker
-        .count_each(SampleKind::SentBytes, queue.id.0, sizes);
+        .count_samples(SampleKind::SentBytes, queue.id.0, sizes);
     let duplicates = results.iter().flatten().filter(|sent| sent.duplicate);
     cx.broker
-        .count_each(SampleKind::Deduplicated, queue.id.0, duplicates.map(|_| 1));
+        .count_samples(SampleKind::Deduplicated, queue.id.0, duplicates.map(|_| 1));
     response.successful.reserve(results.len());
     for ((id, digests, _, span), result) in accepted.into_iter().zip(results) {
         if let Ok(sent) = &result {

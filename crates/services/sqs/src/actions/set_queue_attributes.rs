@@ -12,7 +12,7 @@ pub(super) async fn call(
 ) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;
     let changes = request.queue_attributes(queue.settings.fifo)?;
-    attributes_of(&queue).with(&changes).check_together()?;
+    attributes_of(&queue).with(&changes).check_consistency()?;
     encryption::check_available(cx.host, &changes)?;
     policy::check(changes.policy.as_deref())?;
     redrive::check(cx, &arn_of(&queue), &changes).await?;

@@ -73,7 +73,7 @@ pub(super) fn sent(cx: &Context<'_>, queue: &Queue, span: Option<Span>, sent: &S
 
 /// Records a `ReceiveMessage` request, so that the trace of an unread message can reveal a consumer that polls the
 /// wrong queue URL.
-pub(super) fn polled(
+pub(super) fn record_poll(
     cx: &Context<'_>,
     url: &str,
     queue: Result<Arc<Queue>, Failure>,
@@ -159,7 +159,7 @@ pub(super) fn deleted(cx: &Context<'_>, queue: &Queue, handle: &str, result: Del
         .record();
 }
 
-pub(super) fn visibility_changed(
+pub(super) fn record_visibility_change(
     cx: &Context<'_>,
     queue: &Queue,
     handle: &str,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_admin_model::queues::{BlockedGroup, Released};
-use levada_broker::{Broker, MessageState, PEEKED_MAX, PeekedMessage, Queue, Selection};
+use levada_broker::{Broker, MessageState, PEEK_MESSAGES_MAX, PeekedMessage, Queue, Selection};
 use levada_engine::proto::VisibilityResult;
 use levada_host::admin::{AdminCall, Request, ViewError};
 use levada_host::trace::{SpanContext, StepKind};
@@ -125,9 +125,9 @@ async fn find(
             "only a group of a FIFO queue can be released; specify message IDs instead".to_owned(),
         ));
     }
-    if request.messages.len() > PEEKED_MAX {
+    if request.messages.len() > PEEK_MESSAGES_MAX {
         return Err(ViewError::Malformed(format!(
-            "select at most {PEEKED_MAX} messages"
+            "select at most {PEEK_MESSAGES_MAX} messages"
         )));
     }
     let mut found = Vec::new();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_admin_model::queues::Removed;
-use levada_broker::{Broker, PEEKED_MAX, Queue, RouteError, Selection};
+use levada_broker::{Broker, PEEK_MESSAGES_MAX, Queue, RouteError, Selection};
 use levada_engine::proto::{Record, Removal};
 use levada_host::admin::{AdminCall, ViewError};
 use levada_host::encryption::KeyOperation;
@@ -45,8 +45,10 @@ pub(super) async fn remove(
             "individual messages can be deleted or redriven only after the cluster upgrade is complete; see `levada cluster status`",
         ));
     }
-    if selectors.len() > PEEKED_MAX {
-        return Err(invalid(&format!("select at most {PEEKED_MAX} messages")));
+    if selectors.len() > PEEK_MESSAGES_MAX {
+        return Err(invalid(&format!(
+            "select at most {PEEK_MESSAGES_MAX} messages"
+        )));
     }
     // Sorting by position preserves the order within a FIFO group.
     let selected: Option<BTreeSet<_>> = selectors.iter().map(|text| parse_selector(text)).collect();

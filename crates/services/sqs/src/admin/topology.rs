@@ -12,7 +12,7 @@ use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Top
 use levada_types::AccountId;
 
 use super::in_flight::blocked_groups;
-use super::may_be_blocked;
+use super::may_have_blocked_groups;
 
 pub(crate) struct Queues;
 
@@ -37,7 +37,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let queue_stats = broker.queue_stats(&queues).await;
     let mut candidates: Vec<_> = queues
         .iter()
-        .filter(|queue| may_be_blocked(queue, total_counts(queue.id, &queue_stats)))
+        .filter(|queue| may_have_blocked_groups(queue, total_counts(queue.id, &queue_stats)))
         .collect();
     candidates.sort_by_cached_key(|queue| {
         Reverse(total_counts(queue.id, &queue_stats).and_then(|total| total.oldest_age_ms))

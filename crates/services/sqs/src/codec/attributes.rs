@@ -68,7 +68,7 @@ pub enum FifoThroughputLimit {
 
 /// The queue settings that message validation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QueueFacts {
+pub struct QueueProperties {
     /// Whether it is a FIFO queue.
     pub fifo: bool,
     /// Whether a missing deduplication ID is derived from the body.
@@ -138,14 +138,14 @@ impl QueueAttributes {
             return Err(invalid_name(true));
         }
         let mut read = Self::read(attributes, fifo_name, true)?;
-        read.check_together()?;
+        read.check_consistency()?;
         // At creation, an empty value counts as unset.
         read.verbatim.retain(|_, value| !value.is_empty());
         read.turn_off_other_encryption();
         Ok(read)
     }
 
-    /// Parses attribute changes, to be applied by [`Self::with`] and checked by [`Self::check_together`]. Enabling one
+    /// Parses attribute changes, to be applied by [`Self::with`] and checked by [`Self::check_consistency`]. Enabling one
     /// kind of encryption disables the other.
     pub fn for_set(attributes: &BTreeMap<String, String>, fifo: bool) -> Result<Self, SqsError> {
         let mut read = Self::read(attributes, fifo, false)?;
@@ -275,7 +275,7 @@ impl QueueAttributes {
     }
 
     /// Checks the constraints between attributes. Call it on a queue's complete set.
-    pub fn check_together(&self) -> Result<(), SqsError> {
+    pub fn check_consistency(&self) -> Result<(), SqsError> {
         self.check_encryption()?;
         let per_group = self.fifo_throughput_limit == Some(FifoThroughputLimit::PerMessageGroupId);
         if per_group && self.deduplication_scope != Some(DeduplicationScope::MessageGroup) {
@@ -327,8 +327,8 @@ impl QueueAttributes {
     }
 
     /// Returns the settings that message validation depends on.
-    pub fn facts(&self) -> QueueFacts {
-        QueueFacts {
+    pub fn properties(&self) -> QueueProperties {
+        QueueProperties {
             fifo: self.fifo_queue == Some(true),
             content_based_deduplication: self.content_based_deduplication == Some(true),
             maximum_message_size_bytes: self

@@ -41,7 +41,7 @@ pub(super) fn check_ids<'a>(
 
 /// Splits the entries into those that pass `check` and those that fail it. `check` receives the 1-based entry index,
 /// which AWS's error messages use.
-pub(super) fn triage<T>(
+pub(super) fn split_valid_entries<T>(
     mut entries: Vec<T>,
     id: impl Fn(&T) -> String,
     check: impl Fn(&T, usize) -> Result<(), SqsError>,

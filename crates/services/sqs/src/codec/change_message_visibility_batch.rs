@@ -7,10 +7,10 @@ use levada_wire::protocol::xml::{FlatList, XmlWriter};
 use levada_wire::protocol::{Output, json};
 use serde::{Deserialize, Serialize};
 
-use super::batch::{IdEntry, check_ids, triage, write_failed};
+use super::batch::{IdEntry, check_ids, split_valid_entries, write_failed};
 use super::{BatchResultErrorEntry, SqsError, validate};
 
-const ENTRY: &str = "ChangeMessageVisibilityBatchRequestEntry";
+const ENTRY_SHAPE_NAME: &str = "ChangeMessageVisibilityBatchRequestEntry";
 
 /// Changes when 1 to 10 claimed messages become visible again.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -47,7 +47,7 @@ impl ChangeMessageVisibilityBatchRequestEntry {
         validate::required(&self.receipt_handle, "ReceiptHandle")?;
         match self.visibility_timeout {
             None => Err(SqsError::missing_parameter(&format!(
-                "{ENTRY}.{nth}.VisibilityTimeout"
+                "{ENTRY_SHAPE_NAME}.{nth}.VisibilityTimeout"
             ))),
             Some(seconds) => validate::changed_visibility_timeout(seconds),
         }
@@ -69,18 +69,18 @@ impl ChangeMessageVisibilityBatchRequestEntry {
 
 impl ChangeMessageVisibilityBatchRequest {
     /// Splits the entries into valid and failed ones. Call `validate` first.
-    pub fn triage(
+    pub fn split_valid_entries(
         self,
     ) -> (
         Vec<ChangeMessageVisibilityBatchRequestEntry>,
         Vec<BatchResultErrorEntry>,
     ) {
-        triage(self.entries, |e| e.id.clone(), |e, nth| e.check(nth))
+        split_valid_entries(self.entries, |e| e.id.clone(), |e, nth| e.check(nth))
     }
 
     pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         let entries = form
-            .list(ENTRY)
+            .list(ENTRY_SHAPE_NAME)
             .into_iter()
             .map(ChangeMessageVisibilityBatchRequestEntry::from_form)
             .collect::<Result<_, _>>()?;
@@ -93,7 +93,7 @@ impl ChangeMessageVisibilityBatchRequest {
     /// Runs the checks that do not depend on the queue, in AWS's order.
     pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
-        check_ids(self.entries.iter().map(|e| &*e.id), ENTRY)
+        check_ids(self.entries.iter().map(|e| &*e.id), ENTRY_SHAPE_NAME)
     }
 }
 

@@ -7,10 +7,10 @@ use levada_wire::protocol::xml::{FlatList, XmlWriter};
 use levada_wire::protocol::{Output, json};
 use serde::{Deserialize, Serialize};
 
-use super::batch::{IdEntry, check_ids, triage, write_failed};
+use super::batch::{IdEntry, check_ids, split_valid_entries, write_failed};
 use super::{BatchResultErrorEntry, SqsError, validate};
 
-const ENTRY: &str = "DeleteMessageBatchRequestEntry";
+const ENTRY_SHAPE_NAME: &str = "DeleteMessageBatchRequestEntry";
 
 /// Deletes 1 to 10 claimed messages.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -40,7 +40,7 @@ impl JsonStructure for DeleteMessageBatchRequestEntry {}
 
 impl DeleteMessageBatchRequest {
     /// Splits the entries into valid and failed ones. Call `validate` first.
-    pub fn triage(
+    pub fn split_valid_entries(
         self,
     ) -> (
         Vec<DeleteMessageBatchRequestEntry>,
@@ -49,7 +49,7 @@ impl DeleteMessageBatchRequest {
         let check = |e: &DeleteMessageBatchRequestEntry, _| {
             validate::required(&e.receipt_handle, "ReceiptHandle")
         };
-        triage(self.entries, |e| e.id.clone(), check)
+        split_valid_entries(self.entries, |e| e.id.clone(), check)
     }
 
     pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
@@ -59,14 +59,14 @@ impl DeleteMessageBatchRequest {
         };
         Ok(Self {
             queue_url: form.text("QueueUrl"),
-            entries: form.list(ENTRY).into_iter().map(entry).collect(),
+            entries: form.list(ENTRY_SHAPE_NAME).into_iter().map(entry).collect(),
         })
     }
 
     /// Runs the checks that do not depend on the queue, in AWS's order.
     pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
-        check_ids(self.entries.iter().map(|e| &*e.id), ENTRY)
+        check_ids(self.entries.iter().map(|e| &*e.id), ENTRY_SHAPE_NAME)
     }
 }
 

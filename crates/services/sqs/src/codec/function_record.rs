@@ -31,7 +31,7 @@ struct Attribute<'a>(&'a StoredAttribute);
 impl Serialize for Attribute<'_> {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         use base64::Engine as _;
-        const NONE: [&str; 0] = [];
+        const EMPTY_LIST: [&str; 0] = [];
         let mut map = s.serialize_map(Some(4))?;
         if self.0.is_binary {
             let value = base64::prelude::BASE64_STANDARD.encode(&self.0.value);
@@ -39,8 +39,8 @@ impl Serialize for Attribute<'_> {
         } else {
             map.serialize_entry("stringValue", text(&self.0.value))?;
         }
-        map.serialize_entry("stringListValues", &NONE)?;
-        map.serialize_entry("binaryListValues", &NONE)?;
+        map.serialize_entry("stringListValues", &EMPTY_LIST)?;
+        map.serialize_entry("binaryListValues", &EMPTY_LIST)?;
         map.serialize_entry("dataType", text(&self.0.data_type))?;
         map.end()
     }

@@ -1,7 +1,7 @@
 //! Amazon SQS, API version 2012-11-05: its 23 actions, errors, and the stored payload format.
 //!
 //! Each message action has a file with its request, its response and its queue-independent validation. Validation that
-//! depends on the queue takes [`QueueFacts`]. The types of the management actions are generated from the `[wire]` table
+//! depends on the queue takes [`QueueProperties`]. The types of the management actions are generated from the `[wire]` table
 //! of `model.toml`, and validated here. The response to `GetQueueAttributes` is hand-written, because it lists the
 //! attributes in the order of the request.
 //!
@@ -40,7 +40,7 @@ use levada_wire::sqs::error;
 
 pub use attributes::{
     DeduplicationScope, FifoThroughputLimit, QueueAttributeName, QueueAttributes, QueueCounts,
-    QueueFacts,
+    QueueProperties,
 };
 pub use batch::{BatchResultErrorEntry, IdEntry};
 pub use change_message_visibility::ChangeMessageVisibilityRequest;
@@ -60,7 +60,7 @@ pub use levada_wire::message::{
 pub use outgoing::Outgoing;
 pub use queue_attributes::GetQueueAttributesResponse;
 pub use receive_message::{
-    MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse, ReceivedMessage, Selection,
+    MessageProperties, ReceiveMessageRequest, ReceiveMessageResponse, ReceivedMessage, Selection,
     SystemAttributeName,
 };
 pub use redrive::{RedriveAllowPolicy, RedrivePermission, RedrivePolicy};

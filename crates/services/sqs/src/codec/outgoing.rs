@@ -8,7 +8,7 @@ use levada_wire::message::{
 };
 
 use super::message_attribute::{check_attributes, check_system_attributes};
-use super::{QueueFacts, SqsError, SqsErrorKind, validate};
+use super::{QueueProperties, SqsError, SqsErrorKind, validate};
 
 /// A borrowed view of one message to be sent.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,7 @@ impl Outgoing<'_> {
     }
 
     /// Runs the checks that depend on the queue. Call `check` first.
-    pub fn check_against(&self, queue: &QueueFacts) -> Result<(), SqsError> {
+    pub fn check_against(&self, queue: &QueueProperties) -> Result<(), SqsError> {
         if self.size_bytes() > queue.maximum_message_size_bytes as usize {
             return Err(too_long(queue.maximum_message_size_bytes as usize));
         }
@@ -81,7 +81,7 @@ impl Outgoing<'_> {
         Ok(())
     }
 
-    fn check_against_fifo(&self, queue: &QueueFacts) -> Result<(), SqsError> {
+    fn check_against_fifo(&self, queue: &QueueProperties) -> Result<(), SqsError> {
         if let Some(delay) = self.delay_seconds.filter(|delay| *delay != 0) {
             let reason = "The request include parameter that is not valid for this queue type.";
             return Err(SqsError::invalid_value(delay, "DelaySeconds", reason));
@@ -90,7 +90,7 @@ impl Outgoing<'_> {
     }
 
     /// Checks that the message has the IDs that a FIFO queue requires.
-    pub(super) fn check_ids_for(&self, queue: &QueueFacts) -> Result<(), SqsError> {
+    pub(super) fn check_ids_for(&self, queue: &QueueProperties) -> Result<(), SqsError> {
         if !queue.fifo {
             return Ok(());
         }

@@ -20,9 +20,9 @@ use super::SqsError;
 const VERSION: u8 = 1;
 const VERSION_WITH_MAC: u8 = 2;
 const BODY_LEN: usize = 1 + 4 + 8 + 8 + 4;
-const LEN: usize = BODY_LEN + 4;
+const LEN_WITH_CHECKSUM: usize = BODY_LEN + 4;
 /// The length of a handle with a checksum.
-const HANDLE_LEN: usize = (LEN * 8).div_ceil(6);
+const HANDLE_LEN: usize = (LEN_WITH_CHECKSUM * 8).div_ceil(6);
 /// The length of the MAC in bytes, enough to prevent guessing.
 pub const MAC_LEN: usize = 8;
 const LEN_WITH_MAC: usize = BODY_LEN + MAC_LEN;
@@ -50,23 +50,23 @@ pub fn encode(receipt: &Receipt) -> String {
 
 /// Like [`encode`], in the format of version 0.1, for a cluster that may still run that version.
 pub fn encode_with_hyphens(receipt: &Receipt) -> String {
-    let mut bytes = [0; LEN];
-    write(&mut bytes, VERSION, receipt);
+    let mut bytes = [0; LEN_WITH_CHECKSUM];
+    write_body(&mut bytes, VERSION, receipt);
     let checksum = crc32c::crc32c(&bytes[..BODY_LEN]);
     bytes[BODY_LEN..].copy_from_slice(&checksum.to_be_bytes());
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// Encodes a handle with a MAC.
-pub fn encode_with_mac(receipt: &Receipt, mark: Mac<'_>) -> String {
+pub fn encode_with_mac(receipt: &Receipt, mac: Mac<'_>) -> String {
     let mut bytes = [0; LEN_WITH_MAC];
-    write(&mut bytes, VERSION_WITH_MAC, receipt);
-    let mark = mark(&bytes[..BODY_LEN]);
-    bytes[BODY_LEN..].copy_from_slice(&mark);
+    write_body(&mut bytes, VERSION_WITH_MAC, receipt);
+    let mac = mac(&bytes[..BODY_LEN]);
+    bytes[BODY_LEN..].copy_from_slice(&mac);
     BASE64_URL_SAFE_NO_PAD.encode(bytes).replace('-', ".")
 }
 
-fn write(bytes: &mut [u8], version: u8, receipt: &Receipt) {
+fn write_body(bytes: &mut [u8], version: u8, receipt: &Receipt) {
     bytes[0] = version;
     bytes[1..5].copy_from_slice(&receipt.partition.0.to_be_bytes());
     bytes[5..13].copy_from_slice(&receipt.queue.0.to_be_bytes());
@@ -81,7 +81,7 @@ pub fn decode(handle: &str, verification: Verification<'_>) -> Result<Receipt, S
 
 fn parse(handle: &str, verification: Verification<'_>) -> Option<Receipt> {
     let len = match handle.len() {
-        HANDLE_LEN => LEN,
+        HANDLE_LEN => LEN_WITH_CHECKSUM,
         HANDLE_LEN_WITH_MAC => LEN_WITH_MAC,
         _ => return None,
     };
@@ -95,9 +95,9 @@ fn parse(handle: &str, verification: Verification<'_>) -> Option<Receipt> {
         (VERSION, Verification::Checksum | Verification::Either(_)) => {
             end == crc32c::crc32c(body).to_be_bytes()
         }
-        (VERSION_WITH_MAC, Verification::Mac(mark) | Verification::Either(mark)) => {
+        (VERSION_WITH_MAC, Verification::Mac(mac) | Verification::Either(mac)) => {
             // Compares in constant time.
-            let pairs = end.iter().zip(mark(body));
+            let pairs = end.iter().zip(mac(body));
             end.len() == MAC_LEN && pairs.fold(0, |wrong, (a, b)| wrong | (a ^ b)) == 0
         }
         _ => false,
@@ -159,23 +159,23 @@ mod tests {
         }
     }
 
-    fn mark(bytes: &[u8]) -> [u8; MAC_LEN] {
+    fn mac(bytes: &[u8]) -> [u8; MAC_LEN] {
         (u64::from(crc32c::crc32c(bytes)) * 7).to_be_bytes()
     }
 
     #[test]
     fn handle_without_required_mac_is_rejected() {
         let receipt = receipt(3, 7, 9, 2);
-        let (marked, plain) = (encode_with_mac(&receipt, &mark), encode(&receipt));
+        let (marked, plain) = (encode_with_mac(&receipt, &mac), encode(&receipt));
         assert_eq!(marked.len(), HANDLE_LEN_WITH_MAC);
         let other = |_: &[u8]| [0; MAC_LEN];
         for (handle, verification, is_good) in [
-            (&marked, Verification::Mac(&mark), true),
-            (&marked, Verification::Either(&mark), true),
+            (&marked, Verification::Mac(&mac), true),
+            (&marked, Verification::Either(&mac), true),
             (&marked, Verification::Mac(&other), false),
             (&marked, Verification::Checksum, false),
-            (&plain, Verification::Either(&mark), true),
-            (&plain, Verification::Mac(&mark), false),
+            (&plain, Verification::Either(&mac), true),
+            (&plain, Verification::Mac(&mac), false),
         ] {
             assert_eq!(decode(handle, verification).is_ok(), is_good, "{handle}");
         }
@@ -201,7 +201,7 @@ mod tests {
 
         #[test]
         fn decoding_arbitrary_text_does_not_panic(text in any::<String>()) {
-            let _ = decode(&text, Verification::Either(&mark));
+            let _ = decode(&text, Verification::Either(&mac));
         }
     }
 }

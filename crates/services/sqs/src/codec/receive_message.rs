@@ -209,11 +209,11 @@ impl Selection {
         selection
     }
 
-    fn wants_system(&self, name: SystemAttributeName) -> bool {
+    fn includes_system_attribute(&self, name: SystemAttributeName) -> bool {
         self.system & (1 << name as u16) != 0
     }
 
-    fn wants(&self, attribute: &StoredAttribute) -> bool {
+    fn includes_attribute(&self, attribute: &StoredAttribute) -> bool {
         let name = &*attribute.name;
         self.all
             || self.names.contains(name)
@@ -223,7 +223,7 @@ impl Selection {
 
 /// The metadata of a received message that is not in its stored payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MessageFacts {
+pub struct MessageProperties {
     /// The message's id.
     pub message_id: String,
     /// The receipt handle; see [`super::receipt`].
@@ -273,20 +273,24 @@ impl ReceivedMessage {
     }
 
     /// Builds the message from its stored payload and its metadata.
-    pub fn new(stored: StoredMessage, facts: MessageFacts, selection: &Selection) -> Self {
-        let attributes = system_attributes(&stored, &facts, selection);
+    pub fn new(
+        stored: StoredMessage,
+        properties: MessageProperties,
+        selection: &Selection,
+    ) -> Self {
+        let attributes = system_attributes(&stored, &properties, selection);
         let md5_of_body = stored.body_digest();
         let sent = stored.attributes.len();
         let mut message_attributes = stored.attributes;
-        message_attributes.retain(|a| selection.wants(a));
+        message_attributes.retain(|a| selection.includes_attribute(a));
         // Clients verify the digest against the attributes that they receive, not all that were sent.
         let md5_of_message_attributes = match Md5::from_slice(&stored.attributes_md5) {
             Some(md5) if message_attributes.len() == sent => Some(md5),
             _ => digest::of_stored_attributes(message_attributes.iter()),
         };
         Self {
-            message_id: facts.message_id,
-            receipt_handle: facts.receipt_handle,
+            message_id: properties.message_id,
+            receipt_handle: properties.receipt_handle,
             md5_of_body,
             body: stored.body,
             attributes,
@@ -334,30 +338,30 @@ impl ReceivedMessage {
 
 fn system_attributes(
     stored: &StoredMessage,
-    facts: &MessageFacts,
+    properties: &MessageProperties,
     selection: &Selection,
 ) -> Vec<(SystemAttributeName, String)> {
     use SystemAttributeName as Name;
     let stored_text = |bytes: &Bytes| (!bytes.is_empty()).then(|| text(bytes).to_owned());
     let value = |name: Name| match name {
         Name::SenderId => stored_text(&stored.sender_id),
-        Name::SentTimestamp => Some(facts.sent_at.as_millis().to_string()),
-        Name::ApproximateReceiveCount => Some(facts.receive_count.to_string()),
+        Name::SentTimestamp => Some(properties.sent_at.as_millis().to_string()),
+        Name::ApproximateReceiveCount => Some(properties.receive_count.to_string()),
         Name::ApproximateFirstReceiveTimestamp => {
-            Some(facts.first_received_at.as_millis().to_string())
+            Some(properties.first_received_at.as_millis().to_string())
         }
-        Name::SequenceNumber => facts.sequence.map(paging::sequence_number),
+        Name::SequenceNumber => properties.sequence.map(paging::sequence_number),
         Name::MessageDeduplicationId => stored_text(&stored.deduplication_id),
         Name::MessageGroupId => stored_text(&stored.group_id),
         Name::AWSTraceHeader => stored_text(&stored.trace_header),
-        Name::DeadLetterQueueSourceArn => facts.dead_letter_source.clone(),
+        Name::DeadLetterQueueSourceArn => properties.dead_letter_source.clone(),
     };
     if selection.system == 0 {
         return Vec::new();
     }
     let requested = Name::ALL
         .iter()
-        .filter(|name| selection.wants_system(**name));
+        .filter(|name| selection.includes_system_attribute(**name));
     requested
         .filter_map(|&name| Some((name, value(name)?)))
         .collect()

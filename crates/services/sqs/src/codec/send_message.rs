@@ -8,7 +8,7 @@ use levada_wire::protocol::{Output, json, write_text};
 use serde::{Deserialize, Serialize};
 
 use super::message_attribute::map_from_form;
-use super::{Md5, Outgoing, QueueFacts, SqsError, StoredMessage, outgoing, validate};
+use super::{Md5, Outgoing, QueueProperties, SqsError, StoredMessage, outgoing, validate};
 
 /// Sends one message.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -51,7 +51,7 @@ impl SendMessageRequest {
     }
 
     /// Runs the checks that depend on the queue. Call `validate` first.
-    pub fn check_against(&self, queue: &QueueFacts) -> Result<(), SqsError> {
+    pub fn check_against(&self, queue: &QueueProperties) -> Result<(), SqsError> {
         self.outgoing().check_against(queue)
     }
 

@@ -9,14 +9,14 @@ use levada_wire::protocol::xml::{FlatList, XmlWriter};
 use levada_wire::protocol::{Output, json, write_text};
 use serde::{Deserialize, Serialize};
 
-use super::batch::{check_ids, triage, write_failed};
+use super::batch::{check_ids, split_valid_entries, write_failed};
 use super::message_attribute::map_from_form;
 use super::{
-    BatchResultErrorEntry, Md5, Outgoing, QueueFacts, SendMessageResponse, SqsError, SqsErrorKind,
-    StoredMessage, outgoing, validate,
+    BatchResultErrorEntry, Md5, Outgoing, QueueProperties, SendMessageResponse, SqsError,
+    SqsErrorKind, StoredMessage, outgoing, validate,
 };
 
-const ENTRY: &str = "SendMessageBatchRequestEntry";
+const ENTRY_SHAPE_NAME: &str = "SendMessageBatchRequestEntry";
 
 /// Sends 1 to 10 messages.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -73,10 +73,10 @@ impl SendMessageBatchRequestEntry {
     }
 
     /// Validates this message, whose 1-based index is `nth`.
-    fn check_against(&self, queue: &QueueFacts, nth: usize) -> Result<(), SqsError> {
+    fn check_against(&self, queue: &QueueProperties, nth: usize) -> Result<(), SqsError> {
         validate::required(
             &self.message_body,
-            format_args!("{ENTRY}.{nth}.MessageBody"),
+            format_args!("{ENTRY_SHAPE_NAME}.{nth}.MessageBody"),
         )?;
         let outgoing = self.outgoing();
         outgoing.check()?;
@@ -118,9 +118,9 @@ impl SendMessageBatchRequestEntry {
 impl SendMessageBatchRequest {
     /// Splits the entries into valid and failed ones. On a FIFO queue, the whole request fails if an entry lacks a
     /// group or a deduplication ID. Call `validate` first.
-    pub fn triage(
+    pub fn split_valid_entries(
         self,
-        queue: &QueueFacts,
+        queue: &QueueProperties,
     ) -> Result<
         (
             Vec<SendMessageBatchRequestEntry>,
@@ -135,7 +135,7 @@ impl SendMessageBatchRequest {
                 .check_ids_for(queue)
                 .map_err(|e| SqsError::invalid_parameter(e.message))?;
         }
-        Ok(triage(
+        Ok(split_valid_entries(
             self.entries,
             |e| e.id.clone(),
             |e, nth| e.check_against(queue, nth),
@@ -144,7 +144,7 @@ impl SendMessageBatchRequest {
 
     pub(super) fn from_form(form: &Form) -> Result<Self, AwsError> {
         let entries = form
-            .list(ENTRY)
+            .list(ENTRY_SHAPE_NAME)
             .into_iter()
             .map(SendMessageBatchRequestEntry::from_form)
             .collect::<Result<_, _>>()?;
@@ -157,7 +157,7 @@ impl SendMessageBatchRequest {
     /// Runs the checks that do not depend on the queue, in AWS's order.
     pub fn validate(&self) -> Result<(), SqsError> {
         validate::queue_url(&self.queue_url)?;
-        check_ids(self.entries.iter().map(|e| &*e.id), ENTRY)?;
+        check_ids(self.entries.iter().map(|e| &*e.id), ENTRY_SHAPE_NAME)?;
         let total_bytes: usize = self.entries.iter().map(|e| e.outgoing().size_bytes()).sum();
         if total_bytes > MESSAGE_BYTES_MAX {
             let message = format!(

@@ -49,7 +49,7 @@ impl Call<'_> {
     }
 
     /// Creates, modifies or deletes a parameter, and returns the new row.
-    pub(super) async fn change(
+    pub(super) async fn update_row(
         self,
         name: &str,
         edit: Edit<'_>,

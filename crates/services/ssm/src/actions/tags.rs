@@ -30,7 +30,7 @@ pub(super) fn extend(tags: &mut Tags, new: &[Tag]) -> Result<(), AwsError> {
     Ok(())
 }
 
-fn missing() -> AwsError {
+fn invalid_resource_error() -> AwsError {
     ErrorKind::InvalidResourceId.error("The parameter does not exist.")
 }
 
@@ -41,7 +41,7 @@ fn find(call: Call<'_>, kind: ResourceTypeForTagging, id: &str) -> Result<Parame
             ErrorKind::InvalidResourceType.error("The only supported ResourceType is Parameter.")
         );
     }
-    row.ok_or_else(missing)
+    row.ok_or_else(invalid_resource_error)
 }
 
 pub(super) async fn add(
@@ -49,8 +49,8 @@ pub(super) async fn add(
     input: &shapes::AddTagsToResourceRequest,
 ) -> Result<shapes::AddTagsToResourceResult, Failure> {
     let name = find(call, input.resource_type, &input.resource_id)?.name;
-    call.change(&name, &|row| {
-        let mut row = row.ok_or_else(missing)?;
+    call.update_row(&name, &|row| {
+        let mut row = row.ok_or_else(invalid_resource_error)?;
         extend(&mut row.tags, &input.tags)?;
         Ok(Some(row))
     })
@@ -63,8 +63,8 @@ pub(super) async fn remove(
     input: &shapes::RemoveTagsFromResourceRequest,
 ) -> Result<shapes::RemoveTagsFromResourceResult, Failure> {
     let name = find(call, input.resource_type, &input.resource_id)?.name;
-    call.change(&name, &|row| {
-        let mut row = row.ok_or_else(missing)?;
+    call.update_row(&name, &|row| {
+        let mut row = row.ok_or_else(invalid_resource_error)?;
         row.tags.retain(|key, _| !input.tag_keys.contains(key));
         Ok(Some(row))
     })

@@ -36,7 +36,7 @@ pub(super) async fn put(
     let verdict = host.expressions.evaluate(caller.account, check).await?;
     let verdict =
         verdict.map_err(|error| ErrorKind::InvalidAllowedPattern.error(error.to_string()))?;
-    let row = call.change(name, &|row| {
+    let row = call.update_row(name, &|row| {
         let mut row = match row {
             Some(row) if overwrites => row,
             Some(_) => return Err(ErrorKind::ParameterAlreadyExists.error(
@@ -190,7 +190,7 @@ pub(super) async fn delete(
 ) -> Result<shapes::DeleteParameterResult, Failure> {
     let name = call.name(&input.name);
     call.authorize(name, &[])?.ok_or_else(|| not_found(name))?;
-    call.change(name, &|_| Ok(None)).await?;
+    call.update_row(name, &|_| Ok(None)).await?;
     Ok(Default::default())
 }
 
@@ -206,7 +206,7 @@ pub(super) async fn delete_many(
         }
     }
     for name in &found {
-        call.change(call.name(name), &|_| Ok(None)).await?;
+        call.update_row(call.name(name), &|_| Ok(None)).await?;
     }
     Ok(shapes::DeleteParametersResult {
         deleted_parameters: Some(found),

@@ -6,7 +6,7 @@ use levada_shapes::Timestamp;
 use levada_wire::AwsError;
 
 use super::call::Call;
-use super::paging::{PAGE_DEFAULT, decode_token, encode_token};
+use super::paging::{PAGE_ITEMS_DEFAULT, decode_token, encode_token};
 use crate::errors::invalid_argument;
 use crate::playback::clip::clip;
 use crate::playback::endpoint::PATH;
@@ -47,7 +47,9 @@ impl Call<'_> {
                 "StartTimestamp must not be later than EndTimestamp.",
             ));
         }
-        let max = input.max_results.map_or(PAGE_DEFAULT, |max| max as usize);
+        let max = input
+            .max_results
+            .map_or(PAGE_ITEMS_DEFAULT, |max| max as usize);
         let found = recording
             .range(span, decode_token(input.next_token)?, max + 1)
             .await?;

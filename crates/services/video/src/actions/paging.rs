@@ -8,7 +8,7 @@ use levada_host::Failure;
 
 use crate::errors::invalid_argument;
 
-pub(super) const PAGE_DEFAULT: usize = 100;
+pub(super) const PAGE_ITEMS_DEFAULT: usize = 100;
 
 pub(super) fn encode_token(cursor: impl ToString) -> String {
     STANDARD.encode(cursor.to_string())

@@ -5,7 +5,7 @@ use levada_host::{Failure, random, tags};
 use levada_shapes::Timestamp;
 
 use super::call::Call;
-use super::paging::{PAGE_DEFAULT, decode_token, encode_token};
+use super::paging::{PAGE_ITEMS_DEFAULT, decode_token, encode_token};
 use crate::errors::{catalog_error, invalid_argument};
 use crate::limits::STREAMS_MAX;
 use crate::model::{StreamKey, VideoStream};
@@ -137,7 +137,9 @@ impl Call<'_> {
         let condition = input.stream_name_condition.unwrap_or_default();
         let prefix = condition.comparison_value.unwrap_or_default();
         let after: String = decode_token(input.next_token)?;
-        let max = input.max_results.map_or(PAGE_DEFAULT, |max| max as usize);
+        let max = input
+            .max_results
+            .map_or(PAGE_ITEMS_DEFAULT, |max| max as usize);
         let mut rows = VideoStream::list(self.broker, self.caller.account, &self.caller.region);
         rows.retain(|row| row.name.starts_with(&prefix) && (after.is_empty() || row.name > after));
         let next_token = (rows.len() > max).then(|| encode_token(&rows[max - 1].name));

@@ -10,7 +10,7 @@ use levada_engine::proto::ShardRow;
 use tokio::time::Instant;
 
 use super::fragment::Fragment;
-use crate::limits::{CACHED_PAGES_MAX, PAGE_ENTRIES, SEARCHED_RUNS_MAX};
+use crate::limits::{CACHED_PAGES_MAX, CLOCK_JUMPS_SEARCHED_MAX, PAGE_ENTRIES};
 use crate::store::Store;
 
 /// An upper bound on the size of a page.
@@ -131,18 +131,18 @@ impl Index<'_> {
     }
 
     /// Splits the index into ranges within which producer timestamps never decrease.
-    pub(crate) async fn runs(&mut self) -> Result<Vec<Range<u64>>, RouteError> {
-        let mut runs = Vec::new();
+    pub(crate) async fn monotonic_ranges(&mut self) -> Result<Vec<Range<u64>>, RouteError> {
+        let mut monotonic_ranges = Vec::new();
         let mut end = self.positions.end;
-        while end > self.positions.start && runs.len() < SEARCHED_RUNS_MAX {
+        while end > self.positions.start && monotonic_ranges.len() < CLOCK_JUMPS_SEARCHED_MAX {
             let last = self.entry(end - 1).await?;
             let start = last.map_or(end - 1, |last| last.run);
             let start = start.clamp(self.positions.start, end - 1);
-            runs.push(start..end);
+            monotonic_ranges.push(start..end);
             end = start;
         }
-        runs.reverse();
-        Ok(runs)
+        monotonic_ranges.reverse();
+        Ok(monotonic_ranges)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Admission, Broker, Put, RouteError, Stream, StreamRecord};
+use levada_broker::{Broker, QuotaMode, RecordOutcome, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 use levada_types::limits::MAX_RECORD_SIZE_KIB_MIN;
 use levada_types::{Region, boxed};
@@ -76,7 +76,7 @@ impl Log {
         };
         let put = broker.put_records(&self.stream, vec![record]).await?;
         match put.first() {
-            Some(Put::Stored { position, .. }) => Ok(*position),
+            Some(RecordOutcome::Stored { position, .. }) => Ok(*position),
             _ => Err(RouteError::Unavailable),
         }
     }
@@ -100,7 +100,7 @@ impl VideoStream {
         };
         // Ignore a rejection, which means that an earlier attempt created the stream.
         let _ = broker
-            .with_admission(Admission::Reserve)
+            .with_quota_mode(QuotaMode::Reserve)
             .create_stream(row, 2)
             .await?;
         let ready = async {

@@ -178,11 +178,11 @@ impl Recording {
     pub(crate) async fn position_at(&self, clock: Clock, at_ms: u64) -> Result<u64, RouteError> {
         let mut index = self.index().await?;
         let end = index.positions.end;
-        let runs = match clock {
+        let monotonic_ranges = match clock {
             Clock::Server => vec![index.positions.clone()],
-            Clock::Producer => index.runs().await?,
+            Clock::Producer => index.monotonic_ranges().await?,
         };
-        for run in runs {
+        for run in monotonic_ranges {
             let is_at_or_after = move |fragment: &Fragment| clock.timestamp_ms(fragment) >= at_ms;
             let position = index.first_where(run.clone(), &is_at_or_after).await?;
             if clock == Clock::Producer && position > run.start {
@@ -208,13 +208,16 @@ impl Recording {
         max: usize,
     ) -> Result<Vec<Fragment>, RouteError> {
         let mut index = self.index().await?;
-        let runs = match span.clock {
+        let monotonic_ranges = match span.clock {
             Clock::Server => vec![index.positions.clone()],
-            Clock::Producer => index.runs().await?,
+            Clock::Producer => index.monotonic_ranges().await?,
         };
         let max = max.min(FRAGMENTS_MAX);
         let mut found = Vec::new();
-        for run in runs.into_iter().filter(|run| run.end > from_position) {
+        for run in monotonic_ranges
+            .into_iter()
+            .filter(|run| run.end > from_position)
+        {
             let is_at_or_after =
                 move |fragment: &Fragment| span.clock.timestamp_ms(fragment) >= span.from_ms;
             let is_after =
@@ -252,8 +255,8 @@ impl Recording {
         Ok(found.ok_or(ReadError::Expired)?.payload)
     }
 
-    pub(crate) fn parts(&self, fragment: &Fragment) -> Parts {
-        Parts {
+    pub(crate) fn parts(&self, fragment: &Fragment) -> PartReader {
+        PartReader {
             recording: self.clone(),
             partition_key: fragment.number.partition_key(),
             next: fragment.first,
@@ -295,7 +298,7 @@ async fn fragments(
 
 /// Streams the data of a fragment.
 #[derive(Debug)]
-pub(crate) struct Parts {
+pub(crate) struct PartReader {
     recording: Recording,
     partition_key: String,
     next: u64,
@@ -304,7 +307,7 @@ pub(crate) struct Parts {
     read: VecDeque<Bytes>,
 }
 
-impl Parts {
+impl PartReader {
     #[boxed]
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, ReadError> {
         while self.read.is_empty() && self.next <= self.last {

@@ -47,26 +47,26 @@ impl DeliveryFailure {
 }
 
 /// A partition of a delivery queue.
-type Key = (QueueId, PartitionId);
+type QueuePartitionKey = (QueueId, PartitionId);
 
 /// The last failures that this node has recorded.
 #[derive(Debug, Default)]
-pub(crate) struct Failures(Mutex<Inner>);
+pub(crate) struct DeliveryFailures(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
     /// The failure of each queue partition, with its sequence number.
-    by_partition: BTreeMap<Key, (u64, DeliveryFailure)>,
+    by_partition: BTreeMap<QueuePartitionKey, (u64, DeliveryFailure)>,
     /// The keys of `by_partition`, ordered by sequence number, to find the oldest failure.
-    by_number: BTreeMap<u64, Key>,
-    next: u64,
+    by_number: BTreeMap<u64, QueuePartitionKey>,
+    next_number: u64,
 }
 
-impl Failures {
-    pub(crate) fn record(&self, key: Key, failure: DeliveryFailure) {
+impl DeliveryFailures {
+    pub(crate) fn record(&self, key: QueuePartitionKey, failure: DeliveryFailure) {
         let mut inner = self.lock();
-        let number = inner.next;
-        inner.next += 1;
+        let number = inner.next_number;
+        inner.next_number += 1;
         if let Some((before, _)) = inner.by_partition.insert(key, (number, failure)) {
             inner.by_number.remove(&before);
         }
@@ -78,7 +78,7 @@ impl Failures {
         }
     }
 
-    pub(crate) fn delivered(&self, key: Key, at: Timestamp) {
+    pub(crate) fn record_success(&self, key: QueuePartitionKey, at: Timestamp) {
         if let Some((_, failure)) = self.lock().by_partition.get_mut(&key) {
             failure.delivered_at = Some(at);
         }
@@ -118,22 +118,22 @@ mod tests {
         }
     }
 
-    fn key(queue: u64, partition: u32) -> Key {
+    fn key(queue: u64, partition: u32) -> QueuePartitionKey {
         (QueueId(queue), PartitionId(partition))
     }
 
     #[test]
     fn queue_partition_retains_last_failure_with_time_of_next_success() {
-        let failures = Failures::default();
+        let failures = DeliveryFailures::default();
         let (queue, partition) = key(7, 1);
         // A delivery is not recorded unless the queue partition has a failure.
-        failures.delivered((queue, partition), Timestamp::from_millis(5));
+        failures.record_success((queue, partition), Timestamp::from_millis(5));
         assert_eq!(failures.get(queue, partition), None);
         failures.record((queue, partition), failure(10));
         failures.record((queue, partition), failure(20));
         assert_eq!(failures.get(queue, partition), Some(failure(20)));
         assert_eq!(failures.get(queue, PartitionId(2)), None);
-        failures.delivered((queue, partition), Timestamp::from_millis(30));
+        failures.record_success((queue, partition), Timestamp::from_millis(30));
         let found = failures.get(queue, partition).unwrap();
         assert_eq!(found.delivered_at, Some(Timestamp::from_millis(30)));
         assert_eq!(DeliveryFailure::from_reply(&found.to_reply()), found);
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn oldest_failure_is_evicted_at_capacity() {
-        let failures = Failures::default();
+        let failures = DeliveryFailures::default();
         let max = FAILURES_MAX as u64;
         for queue in 0..max {
             failures.record(key(queue, 1), failure(queue));

@@ -10,7 +10,7 @@ use levada_replica::Group;
 use levada_router::LocalCatalog;
 use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region};
 
-use self::delivery_failures::Failures;
+use self::delivery_failures::DeliveryFailures;
 use self::partition_sets::{ReadyPartitions, RemotePolls};
 use self::receive_order::ReceiveOrder;
 use super::row_cache::RowCache;
@@ -24,7 +24,7 @@ pub(crate) struct State {
     /// The partitions of delivery queues that have messages to push.
     pub(crate) ready: ReadyPartitions,
     /// The last failed delivery in each partition of a delivery queue.
-    pub(crate) failures: Failures,
+    pub(crate) failures: DeliveryFailures,
     /// The requests that wait at remote leaders on behalf of this node's long polls.
     pub(crate) remote: RemotePolls,
     /// Decides which partition a receive tries first.
@@ -39,7 +39,7 @@ impl State {
     ) -> Option<Arc<Queue>> {
         self.by_id.get(catalog, &number, |catalog| {
             catalog
-                .any_queue(number)
+                .queue_or_delivery_queue(number)
                 .as_deref()
                 .and_then(Queue::from_row)
         })

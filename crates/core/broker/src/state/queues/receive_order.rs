@@ -39,14 +39,15 @@ impl ReceiveOrder {
         if partitions.len() < 2 {
             return;
         }
-        let first = self
+        let first_partition = self
             .prioritized_index(partitions.len())
             .map(|at| partitions[at]);
         partitions.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % partitions.len());
         // Each distance is computed once, because leaders can change during the sort, and an inconsistent order can
         // panic.
-        partitions
-            .sort_by_cached_key(|partition| (Some(*partition) != first, distance(*partition)));
+        partitions.sort_by_cached_key(|partition| {
+            (Some(*partition) != first_partition, distance(*partition))
+        });
     }
 
     /// The index of the partition that has priority in the current time slice, if any.
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     /// The partition that a receive tries first on a node that leads partition 0.
-    fn first(order: &ReceiveOrder, partitions: usize) -> usize {
+    fn first_partition(order: &ReceiveOrder, partitions: usize) -> usize {
         let mut partitions: Vec<usize> = (0..partitions).collect();
         order.sort(&mut partitions, |partition| u8::from(partition != 0));
         partitions[0]
@@ -80,7 +81,7 @@ mod tests {
             let order = ReceiveOrder::default();
             let mut firsts = vec![0_usize; partition_count];
             for _ in 0..POLLS {
-                firsts[first(&order, partition_count)] += 1;
+                firsts[first_partition(&order, partition_count)] += 1;
                 tokio::time::advance(Duration::from_millis(pause_ms)).await;
             }
             let share = POLLS / 4 / partition_count;
@@ -94,8 +95,8 @@ mod tests {
         let order = ReceiveOrder::default();
         let mut last = [Instant::now(); 3];
         for _ in 0..1_000 {
-            let partition = first(&order, 3);
-            assert!((0..20).all(|_| first(&order, 3) == partition));
+            let partition = first_partition(&order, 3);
+            assert!((0..20).all(|_| first_partition(&order, 3) == partition));
             last[partition] = Instant::now();
             assert!(last.iter().all(|at| at.elapsed() <= 21 * TIME_SLICE));
             tokio::time::advance(TIME_SLICE).await;

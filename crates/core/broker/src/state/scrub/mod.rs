@@ -13,8 +13,8 @@ use self::progress::Progress;
 /// The state of a node's scrubbers.
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) disk: Shared,
-    pub(crate) tiered: Shared,
+    pub(crate) disk: ScrubberHandle,
+    pub(crate) tiered: ScrubberHandle,
     /// Whether the node verifies tiered objects while it leads the catalog.
     pub(crate) is_tiered_enabled: AtomicBool,
 }
@@ -30,12 +30,12 @@ pub(crate) struct RunningScrubber {
 
 /// The state that a scrubber shares with requests. It is empty while the scrubber does not run on this node.
 #[derive(Default)]
-pub(crate) struct Shared {
+pub(crate) struct ScrubberHandle {
     active: Mutex<Option<RunningScrubber>>,
-    pub(crate) requested: Notify,
+    pub(crate) pass_requested: Notify,
 }
 
-impl Shared {
+impl ScrubberHandle {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Option<RunningScrubber>> {
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -44,7 +44,7 @@ impl Shared {
     pub(crate) fn request_pass(&self, now_ms: u64) {
         if let Some(active) = &mut *self.lock() {
             active.progress.start(now_ms);
-            self.requested.notify_one();
+            self.pass_requested.notify_one();
         }
     }
 }

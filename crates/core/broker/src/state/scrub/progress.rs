@@ -25,7 +25,7 @@ const CLOCK_ERROR_MS_MAX: u64 = 3_600_000;
 /// One thing that a scrubber verifies: the checkpoint database, a block or a tiered object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Item {
+pub(crate) enum ScrubItem {
     /// The node's checkpoint database.
     Checkpoints,
     Block {
@@ -40,7 +40,7 @@ pub(crate) enum Item {
     },
 }
 
-impl Item {
+impl ScrubItem {
     pub(crate) fn block(self) -> Option<BlockId> {
         let Self::Block {
             partition,
@@ -69,7 +69,7 @@ impl Item {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Finding {
-    pub(crate) item: Item,
+    pub(crate) item: ScrubItem,
     pub(crate) condition: Condition,
     pub(crate) detail: String,
     /// The delay and time of the next attempt; `None` retries immediately.
@@ -87,7 +87,7 @@ pub(crate) struct Progress {
     pub(crate) passes: u64,
     pub(crate) is_running: bool,
     /// The last item that the running pass has checked.
-    pub(crate) cursor: Option<Item>,
+    pub(crate) cursor: Option<ScrubItem>,
     pub(crate) scanned_bytes: u64,
     pub(crate) total_bytes: u64,
     pub(crate) repaired: u64,
@@ -164,7 +164,7 @@ impl Progress {
     }
 
     /// The item that is due for a retry next, and the time until then.
-    pub(crate) fn next_retry(&self, now: Instant) -> Option<(Item, Duration)> {
+    pub(crate) fn next_retry(&self, now: Instant) -> Option<(ScrubItem, Duration)> {
         let due = |finding: &&Finding| finding.retry.map(|(_, at)| at);
         let first = self.findings.iter().min_by_key(due)?;
         let wait = due(&first).map_or(Duration::ZERO, |at| at.saturating_duration_since(now));
@@ -173,7 +173,7 @@ impl Progress {
 
     /// Records the result of a check. A finding stays at its worst condition until it is resolved, so a peer's outage or an
     /// I/O error does not hide known damage.
-    pub(crate) fn record(&mut self, item: Item, verdict: Verdict, retry_max: Duration) {
+    pub(crate) fn record(&mut self, item: ScrubItem, verdict: Verdict, retry_max: Duration) {
         let (condition, mut detail) = match verdict {
             Verdict::Intact | Verdict::Repaired => {
                 let repaired = u64::from(verdict == Verdict::Repaired);
@@ -190,7 +190,7 @@ impl Progress {
         if listed.is_none_or(|at| self.findings[at].condition < condition) {
             log_finding(item, condition, &detail);
         }
-        let Some(at) = listed.or_else(|| self.add(item)) else {
+        let Some(at) = listed.or_else(|| self.add_finding(item)) else {
             return;
         };
         let finding = &mut self.findings[at];
@@ -208,7 +208,7 @@ impl Progress {
 
     /// Adds a finding and returns its index. If the list is full and has no finding for the item's log, one from the
     /// log with the most findings is evicted, so that every affected resource is reported.
-    fn add(&mut self, item: Item) -> Option<usize> {
+    fn add_finding(&mut self, item: ScrubItem) -> Option<usize> {
         if self.findings.len() >= FINDINGS_MAX {
             self.unlisted += 1;
             let mut by_log: BTreeMap<_, Vec<usize>> = BTreeMap::new();
@@ -234,7 +234,7 @@ impl Progress {
     }
 }
 
-fn log_finding(item: Item, condition: Condition, detail: &str) {
+fn log_finding(item: ScrubItem, condition: Condition, detail: &str) {
     match condition {
         Condition::Unverified => {
             tracing::warn!(?item, detail, "failed to verify stored data; will retry");
@@ -254,12 +254,12 @@ fn log_finding(item: Item, condition: Condition, detail: &str) {
 mod tests {
     use super::*;
 
-    const RETRY_MAX: Duration = Duration::from_secs(4);
+    const RETRY_DELAY_MAX: Duration = Duration::from_secs(4);
     const HOUR: Duration = Duration::from_secs(3_600);
 
-    fn block(log: u64, first: u64) -> Item {
+    fn block(log: u64, first: u64) -> ScrubItem {
         let partition = 1;
-        Item::Block {
+        ScrubItem::Block {
             partition,
             log,
             first,
@@ -275,9 +275,9 @@ mod tests {
         let mut progress = Progress::load(None, 0);
         progress.start(0);
         for first in 0..300 {
-            progress.record(block(1, first), lost(), RETRY_MAX);
+            progress.record(block(1, first), lost(), RETRY_DELAY_MAX);
         }
-        progress.record(block(2, 0), lost(), RETRY_MAX);
+        progress.record(block(2, 0), lost(), RETRY_DELAY_MAX);
         progress.finish(0);
         let stored = serde_json::to_vec(&progress).unwrap();
         assert!(stored.len() < 256 << 10);
@@ -286,7 +286,7 @@ mod tests {
         assert_eq!(progress.findings.last().unwrap().item, block(2, 0));
         assert_eq!(progress.next_pass_in(Duration::ZERO, 0), None);
         for first in 0..200 {
-            progress.record(block(1, first), Verdict::Intact, RETRY_MAX);
+            progress.record(block(1, first), Verdict::Intact, RETRY_DELAY_MAX);
         }
         let due = progress.next_pass_in(Duration::ZERO, 0);
         assert_eq!(due, Some(Duration::ZERO));
@@ -299,9 +299,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn damaged_item_stays_damaged_while_failed_retries_back_off() {
         let mut progress = Progress::default();
-        progress.record(block(1, 0), Verdict::Damaged("bad".into()), RETRY_MAX);
+        progress.record(block(1, 0), Verdict::Damaged("bad".into()), RETRY_DELAY_MAX);
         let delays = [(); 3].map(|()| {
-            progress.record(block(1, 0), Verdict::Unverified("busy".into()), RETRY_MAX);
+            progress.record(
+                block(1, 0),
+                Verdict::Unverified("busy".into()),
+                RETRY_DELAY_MAX,
+            );
             progress.next_retry(Instant::now()).unwrap().1.as_secs()
         });
         assert_eq!(delays, [2, 4, 4]);
@@ -314,7 +318,11 @@ mod tests {
         let mut progress = Progress::default();
         for first in 0..UNVERIFIED_ITEMS_MAX as u64 {
             assert!(!progress.is_blocked());
-            progress.record(block(1, first), Verdict::Unverified("".into()), RETRY_MAX);
+            progress.record(
+                block(1, first),
+                Verdict::Unverified("".into()),
+                RETRY_DELAY_MAX,
+            );
         }
         assert!(progress.is_blocked());
     }

@@ -36,35 +36,35 @@ impl ReadUsage {
 /// The read usage of the shards that this node leads.
 #[derive(Debug, Default)]
 pub(crate) struct ReadBudgets {
-    spent: Mutex<HashMap<LogId, ReadUsage>>,
+    usage: Mutex<HashMap<LogId, ReadUsage>>,
 }
 
 impl ReadBudgets {
     /// Counts a read call. Returns false if the shard has reached its call or byte limit.
-    pub(crate) fn admit_call(&self, log: LogId, at: Timestamp) -> bool {
+    pub(crate) fn try_count_read(&self, log: LogId, at: Timestamp) -> bool {
         let second = at.as_millis() / 1_000;
-        let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
+        let mut all = self.usage.lock().unwrap_or_else(|e| e.into_inner());
         if all.len() >= TRACKED_SHARDS_MAX && !all.contains_key(&log) {
-            all.retain(|_, spent| {
-                spent.advance_to(second);
-                spent.calls > 0 || spent.bytes > 0
+            all.retain(|_, usage| {
+                usage.advance_to(second);
+                usage.calls > 0 || usage.bytes > 0
             });
             if all.len() >= TRACKED_SHARDS_MAX {
                 return false;
             }
         }
-        let spent = all.entry(log).or_default();
-        spent.advance_to(second);
-        let is_allowed = spent.calls < SHARD_READS_PER_S && spent.bytes < SHARD_READ_BYTES_PER_S;
-        spent.calls += u32::from(is_allowed);
+        let usage = all.entry(log).or_default();
+        usage.advance_to(second);
+        let is_allowed = usage.calls < SHARD_READS_PER_S && usage.bytes < SHARD_READ_BYTES_PER_S;
+        usage.calls += u32::from(is_allowed);
         is_allowed
     }
 
     /// Counts the bytes of a response.
     pub(crate) fn count_bytes(&self, log: LogId, bytes: u64) {
-        let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
-        if let Some(spent) = all.get_mut(&log) {
-            spent.bytes += bytes;
+        let mut all = self.usage.lock().unwrap_or_else(|e| e.into_inner());
+        if let Some(usage) = all.get_mut(&log) {
+            usage.bytes += bytes;
         }
     }
 }
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn reads_beyond_shard_call_or_byte_limit_are_throttled() {
         let budgets = ReadBudgets::default();
-        let admits = |log, ms| budgets.admit_call(QueueId(log), Timestamp::from_millis(ms));
+        let admits = |log, ms| budgets.try_count_read(QueueId(log), Timestamp::from_millis(ms));
         let five: Vec<bool> = (0..7).map(|_| admits(1, 1_000)).collect();
         assert_eq!(five, [true, true, true, true, true, false, false]);
         assert!(admits(2, 1_000), "each shard has a separate budget");

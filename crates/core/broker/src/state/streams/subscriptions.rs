@@ -44,10 +44,10 @@ pub enum SubscribeError {
 
 /// All subscriptions of this node.
 #[derive(Debug, Default)]
-pub(crate) struct Subscriptions(Mutex<Table>);
+pub(crate) struct Subscriptions(Mutex<SubscriptionTable>);
 
 #[derive(Debug, Default)]
-struct Table {
+struct SubscriptionTable {
     entries: HashMap<SubscriptionKey, Entry>,
     next_number: u64,
 }
@@ -114,7 +114,12 @@ impl Subscriptions {
 
     /// Whether this node, `local`, rejects a new subscription on the node `from` because it has a recent one with the
     /// same key. Otherwise the local subscription, if any, is ended.
-    pub(crate) fn rejects(&self, key: &SubscriptionKey, local: NodeId, from: NodeId) -> bool {
+    pub(crate) fn rejects_remote(
+        &self,
+        key: &SubscriptionKey,
+        local: NodeId,
+        from: NodeId,
+    ) -> bool {
         let mut table = self.lock();
         let Some(entry) = table.entries.get(key) else {
             return false;
@@ -127,7 +132,7 @@ impl Subscriptions {
         false
     }
 
-    fn lock(&self) -> MutexGuard<'_, Table> {
+    fn lock(&self) -> MutexGuard<'_, SubscriptionTable> {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
     }
 }
@@ -173,11 +178,11 @@ mod tests {
         let subscriptions = Subscriptions::default();
         let mut registration = subscriptions.register(key(0)).unwrap();
         assert!(subscriptions.confirm(&key(0), registration.number));
-        assert!(subscriptions.rejects(&key(0), LOCAL, LOWER));
-        assert!(!subscriptions.rejects(&key(1), LOCAL, LOWER));
+        assert!(subscriptions.rejects_remote(&key(0), LOCAL, LOWER));
+        assert!(!subscriptions.rejects_remote(&key(1), LOCAL, LOWER));
         assert!(registration.ended.has_changed().is_ok());
         tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
-        assert!(!subscriptions.rejects(&key(0), LOCAL, LOWER));
+        assert!(!subscriptions.rejects_remote(&key(0), LOCAL, LOWER));
         assert!(registration.ended.changed().await.is_err());
     }
 
@@ -185,8 +190,11 @@ mod tests {
     async fn lower_node_id_wins_between_concurrent_subscriptions() {
         let subscriptions = Subscriptions::default();
         let registration = subscriptions.register(key(0)).unwrap();
-        assert!(subscriptions.rejects(&key(0), LOCAL, HIGHER));
-        assert!(!subscriptions.rejects(&key(0), LOCAL, LOWER), "it yields");
+        assert!(subscriptions.rejects_remote(&key(0), LOCAL, HIGHER));
+        assert!(
+            !subscriptions.rejects_remote(&key(0), LOCAL, LOWER),
+            "it yields"
+        );
         assert!(!subscriptions.confirm(&key(0), registration.number));
         // A rejected subscription does not block the next one.
         let registration = subscriptions.register(key(0)).unwrap();

@@ -18,7 +18,7 @@ const CACHED_SUBSCRIPTIONS_MAX: usize = 262_144;
 const TOPIC_WEIGHT_MAX: usize = CACHED_SUBSCRIPTIONS_MAX / 16;
 /// This many bytes of attributes, such as filter policies, count as one more subscription towards the cache's
 /// limit.
-const BYTES_PER_WEIGHT: u64 = 1_024;
+const BYTES_PER_WEIGHT_UNIT: u64 = 1_024;
 /// Maximum number of subscriptions that are read under one catalog lock, so that it is never held for long.
 const PAGE_SUBSCRIPTIONS_MAX: usize = 4_096;
 /// Number of attempts at a paged read, which fails if the topic changes between pages. After that, all subscriptions
@@ -46,7 +46,7 @@ impl Subscription {
             .map(|(_, value)| memory::of_text(value))
             .sum();
         Self {
-            attribute_weight: (bytes / BYTES_PER_WEIGHT) as usize,
+            attribute_weight: (bytes / BYTES_PER_WEIGHT_UNIT) as usize,
             row,
             derived: OnceLock::new(),
         }
@@ -95,7 +95,7 @@ impl Subscribers {
     }
 
     /// The same version of the topic with only some of its subscriptions.
-    pub fn with_only(&self, subscriptions: Vec<Arc<Subscription>>) -> Self {
+    pub fn with_subscriptions(&self, subscriptions: Vec<Arc<Subscription>>) -> Self {
         Self {
             topic: self.topic.clone(),
             subscriptions,

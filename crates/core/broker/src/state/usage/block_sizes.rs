@@ -9,17 +9,17 @@ pub(crate) struct BlockSizes {
     /// The size of each block by its first position; 0 until the size is known.
     sizes: BTreeMap<u64, u64>,
     /// Blocks that have not been found in the block store yet.
-    unknown: Vec<u64>,
+    unmeasured_blocks: Vec<u64>,
     total: u64,
 }
 
 impl BlockSizes {
     /// The first position of the newest known block, or 0.
-    pub(crate) fn newest(&self) -> u64 {
+    pub(crate) fn newest_block(&self) -> u64 {
         self.sizes.last_key_value().map_or(0, |(first, _)| *first)
     }
 
-    /// Adds the blocks after [`Self::newest`], and removes deleted blocks until `count` remain.
+    /// Adds the blocks after [`Self::newest_block`], and removes deleted blocks until `count` remain.
     pub(crate) fn update(
         &mut self,
         appended: impl Iterator<Item = u64>,
@@ -28,7 +28,7 @@ impl BlockSizes {
     ) {
         for first in appended {
             self.sizes.insert(first, 0);
-            self.unknown.push(first);
+            self.unmeasured_blocks.push(first);
         }
         // Most deletions are at the front, so the scan stops early.
         let deleted = self.sizes.keys().copied().filter(|first| !exists(*first));
@@ -42,13 +42,13 @@ impl BlockSizes {
 
     /// Looks up the unknown sizes, and returns the total.
     pub(crate) fn total(&mut self, size_of: impl Fn(u64) -> Option<u64>) -> u64 {
-        for first in std::mem::take(&mut self.unknown) {
+        for first in std::mem::take(&mut self.unmeasured_blocks) {
             match (self.sizes.get_mut(&first), size_of(first)) {
                 (Some(slot), Some(size)) => {
                     *slot = size;
                     self.total += size;
                 }
-                (Some(_), None) => self.unknown.push(first),
+                (Some(_), None) => self.unmeasured_blocks.push(first),
                 (None, _) => {}
             }
         }
@@ -65,8 +65,8 @@ mod tests {
         let mut sizes = BlockSizes::default();
         // In this test, a block's size in bytes equals its first position.
         let mut measure = |blocks: &[u64], missing: u64| {
-            let newest = sizes.newest();
-            let appended = blocks.iter().copied().filter(|first| *first > newest);
+            let newest_block = sizes.newest_block();
+            let appended = blocks.iter().copied().filter(|first| *first > newest_block);
             sizes.update(appended, blocks.len(), |first| blocks.contains(&first));
             sizes.total(|first| (first != missing).then_some(first))
         };

@@ -23,35 +23,35 @@ const SHARED_TABLE_REGIONS: [&str; 2] = ["checkpoints", "shelf"];
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Bytes by account number.
-type ByAccount = BTreeMap<u64, u64>;
+type BytesByAccount = BTreeMap<u64, u64>;
 /// Measurements by partition number. Nodes exchange this map as JSON.
-pub(crate) type ByPartition = BTreeMap<u32, Measurement>;
+pub(crate) type UsageByPartition = BTreeMap<u32, Measurement>;
 
 /// The bytes that each account stores in one partition.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Measurement {
-    accounts: ByAccount,
-    small_tables: ByAccount,
+    accounts: BytesByAccount,
+    small_tables: BytesByAccount,
 }
 
 #[derive(Default)]
 pub(crate) struct LocalUsage {
     /// Whether the catalog has caught up since the node started.
     has_caught_up: AtomicBool,
-    caches: Mutex<BTreeMap<PartitionId, Cache>>,
+    caches: Mutex<BTreeMap<PartitionId, MeasurementCache>>,
     /// The latest measurement of every partition in the cluster.
-    latest: Mutex<ByPartition>,
+    latest: Mutex<UsageByPartition>,
 }
 
 /// The results of a partition's previous measurement that can be reused.
 #[derive(Default)]
-struct Cache {
+struct MeasurementCache {
     blocks: BTreeMap<LogId, BlockSizes>,
     /// For each table that accounts share, its total size at the last scan and the bytes of each account.
-    shared_tables: BTreeMap<QueueId, (u64, ByAccount)>,
+    shared_tables: BTreeMap<QueueId, (u64, BytesByAccount)>,
 }
 
-enum Owner {
+enum UsageOwner {
     Account(AccountId),
     /// The resource is a table of this account.
     Table(AccountId),
@@ -62,7 +62,7 @@ enum Owner {
 impl LocalUsage {
     /// Measures the partitions that this node leads. Returns `None` until the catalog has caught up, because a
     /// restarted node does not know the owners of recent resources.
-    pub(crate) async fn measure(&self, router: &Router) -> Option<ByPartition> {
+    pub(crate) async fn measure(&self, router: &Router) -> Option<UsageByPartition> {
         if !self.has_caught_up.load(Ordering::Relaxed) {
             timeout(CATCH_UP_TIMEOUT, router.catch_up_catalog())
                 .await
@@ -74,15 +74,15 @@ impl LocalUsage {
     }
 
     /// Whether this node has ever recorded a measurement of the partition.
-    pub(crate) fn is_known(&self, partition: PartitionId) -> bool {
+    pub(crate) fn has_measurement(&self, partition: PartitionId) -> bool {
         let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.contains_key(&partition.0)
     }
 
-    fn measure_as_leader(&self, router: &Router) -> ByPartition {
+    fn measure_as_leader(&self, router: &Router) -> UsageByPartition {
         let mut caches = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = std::mem::take(&mut *caches);
-        let mut measured = ByPartition::new();
+        let mut measured = UsageByPartition::new();
         for group in router.local_groups() {
             if group.is_caught_up_leader() {
                 let mut cache = previous.remove(&group.id()).unwrap_or_default();
@@ -94,18 +94,20 @@ impl LocalUsage {
     }
 
     /// Records new measurements, and returns each account's total over all partitions.
-    pub(crate) fn merge(&self, measured: ByPartition) -> StoredBytes {
+    pub(crate) fn merge(&self, measured: UsageByPartition) -> StoredBytes {
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.extend(measured);
         StoredBytes {
-            accounts: sum(latest.values().map(|partition| &partition.accounts)),
-            small_tables: sum(latest.values().map(|partition| &partition.small_tables)),
+            accounts: sum_by_account(latest.values().map(|partition| &partition.accounts)),
+            small_tables: sum_by_account(latest.values().map(|partition| &partition.small_tables)),
             ..StoredBytes::default()
         }
     }
 }
 
-fn sum<'a>(partitions: impl Iterator<Item = &'a ByAccount>) -> BTreeMap<AccountId, u64> {
+fn sum_by_account<'a>(
+    partitions: impl Iterator<Item = &'a BytesByAccount>,
+) -> BTreeMap<AccountId, u64> {
     let mut totals = BTreeMap::<_, u64>::new();
     for (account, bytes) in partitions.flatten() {
         if let Some(account) = AccountId::from_number(*account) {
@@ -116,20 +118,20 @@ fn sum<'a>(partitions: impl Iterator<Item = &'a ByAccount>) -> BTreeMap<AccountI
     totals
 }
 
-impl Cache {
+impl MeasurementCache {
     fn measure(&mut self, router: &Router, group: &Group) -> Measurement {
-        let (mut totals, mut small_tables) = (ByAccount::new(), ByAccount::new());
+        let (mut totals, mut small_tables) = (BytesByAccount::new(), BytesByAccount::new());
         for (id, bytes) in self.resource_sizes(router, group) {
-            match router.catalog().read(|catalog| owner_of(catalog, id)) {
-                Some(Owner::Account(account)) => {
+            match router.catalog().read(|catalog| usage_owner(catalog, id)) {
+                Some(UsageOwner::Account(account)) => {
                     *totals.entry(account.number()).or_default() += bytes
                 }
-                Some(Owner::Table(account)) => {
+                Some(UsageOwner::Table(account)) => {
                     *totals.entry(account.number()).or_default() += bytes;
                     *small_tables.entry(account.number()).or_default() +=
                         bytes.min(StoredBytes::SMALL_TABLE_BYTES_MAX);
                 }
-                Some(Owner::PerItem) => {
+                Some(UsageOwner::PerItem) => {
                     for (account, bytes) in self.item_sizes(group, id, bytes) {
                         *totals.entry(*account).or_default() += bytes;
                     }
@@ -154,7 +156,7 @@ impl Cache {
                 sizes.push((log, footprint.tail_bytes() + partition.tiered_bytes(log)));
                 if count > 0 {
                     let mut blocks = previous.remove(&log).unwrap_or_default();
-                    let appended = footprint.blocks_after(blocks.newest());
+                    let appended = footprint.blocks_after(blocks.newest_block());
                     blocks.update(appended, count, |first| footprint.has_block(first));
                     self.blocks.insert(log, blocks);
                 }
@@ -179,7 +181,7 @@ impl Cache {
         sizes
     }
 
-    fn item_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &ByAccount {
+    fn item_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &BytesByAccount {
         let (scanned_bytes, sizes) = self.shared_tables.entry(table).or_default();
         if *scanned_bytes != table_bytes {
             *scanned_bytes = table_bytes;
@@ -198,7 +200,7 @@ impl Cache {
 
 /// The owner that a resource's bytes count against; `None` for a deleted resource, and for data that all accounts
 /// share.
-fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
+fn usage_owner(catalog: &Catalog, id: QueueId) -> Option<UsageOwner> {
     // A delivery queue without its own catalog row counts against the owner of its subscription's topic.
     let id = match id.subscription() {
         Some(number) => QueueId(catalog.subscription(number)?.topic),
@@ -210,15 +212,15 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
         &topic.account
     } else if let Some(table) = catalog.table(id.0) {
         if let Ok(owner) = table.blob_owner.parse() {
-            return Some(Owner::Account(owner));
+            return Some(UsageOwner::Account(owner));
         }
         // Only internal tables can have a colon in their name.
         if table.name.starts_with(':') {
             return SHARED_TABLE_REGIONS
                 .contains(&table.region.as_str())
-                .then_some(Owner::PerItem);
+                .then_some(UsageOwner::PerItem);
         }
-        return table.account.parse().ok().map(Owner::Table);
+        return table.account.parse().ok().map(UsageOwner::Table);
     } else {
         let (stream, _) = catalog.shard_of(id)?;
         if stream.region == METRICS_REGION && stream.account.parse() == Ok(AccountId::DEFAULT) {
@@ -226,7 +228,7 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
         }
         &stream.account
     };
-    account.parse().ok().map(Owner::Account)
+    account.parse().ok().map(UsageOwner::Account)
 }
 
 fn item_owner(hash_key: &[u8]) -> Option<AccountId> {

@@ -4,5 +4,5 @@ mod block_sizes;
 mod local;
 mod stored_bytes;
 
-pub(crate) use local::{ByPartition, LocalUsage};
+pub(crate) use local::{LocalUsage, UsageByPartition};
 pub use stored_bytes::StoredBytes;

@@ -15,8 +15,8 @@ use futures::future::join_all;
 use levada_types::{NodeId, PartitionId};
 
 pub(crate) use self::peer::handle_request;
-use self::peer::{Failure, Indexes, Request, call};
-pub(crate) use self::registry::Cuts;
+use self::peer::{CommitIndexes, CutError, Request, call};
+pub(crate) use self::registry::CutRegistry;
 use super::remote;
 use crate::Cluster;
 use crate::operations::OperationError;
@@ -34,8 +34,8 @@ pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationEr
     for pause_ms in PAUSE_MS_MAX {
         match try_take_cut(cluster, id, pause_ms).await {
             Ok(()) => return Ok(true),
-            Err(Failure::Unsupported) => return Ok(false),
-            Err(Failure::Retryable(cause)) => reason = cause,
+            Err(CutError::Unsupported) => return Ok(false),
+            Err(CutError::Retryable(cause)) => reason = cause,
         }
         tokio::time::sleep(Duration::from_millis(rand::random_range(RETRY_DELAY_MS))).await;
     }
@@ -44,7 +44,7 @@ pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationEr
     )))
 }
 
-async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failure> {
+async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), CutError> {
     let router = &cluster.router;
     let mut by_leader = BTreeMap::<NodeId, Vec<u32>>::new();
     // If this node has a replica, that replica preserves the partition's state for the cut, so that the data need not
@@ -53,7 +53,7 @@ async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), F
     for route in router.routes() {
         let (partition, leader) = (
             route.partition(),
-            remote::leader(&route).map_err(Failure::retryable)?,
+            remote::leader(&route).map_err(CutError::retryable)?,
         );
         by_leader.entry(leader).or_default().push(partition.0);
         let group = route.serving_group();
@@ -94,7 +94,7 @@ async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), F
     })
     .await;
     if first? != second? {
-        return Err(Failure::retryable(format!(
+        return Err(CutError::retryable(format!(
             "the leaders did not all pause within {pause_ms} ms"
         )));
     }
@@ -102,11 +102,11 @@ async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), F
     router
         .catch_up_catalog()
         .await
-        .map_err(Failure::retryable)?;
+        .map_err(CutError::retryable)?;
     if partition_count(cluster) != holders.len() {
-        return Err(Failure::retryable("partitions are being added"));
+        return Err(CutError::retryable("partitions are being added"));
     }
-    renewal::register(cluster, id, points, holders);
+    renewal::register_cut(cluster, id, points, holders);
     Ok(())
 }
 
@@ -115,12 +115,12 @@ async fn call_leaders(
     cluster: &Cluster,
     by_leader: &BTreeMap<NodeId, Vec<u32>>,
     request: impl Fn(Vec<u32>) -> Request,
-) -> Result<Indexes, Failure> {
+) -> Result<CommitIndexes, CutError> {
     let calls: Vec<_> = by_leader
         .iter()
         .map(|(node, partitions)| call(cluster, *node, request(partitions.clone())))
         .collect();
-    let mut indexes = Indexes::new();
+    let mut indexes = CommitIndexes::new();
     for response in join_all(calls).await {
         indexes.extend(response?);
     }

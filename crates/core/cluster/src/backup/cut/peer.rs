@@ -20,7 +20,7 @@ use crate::Cluster;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Commit indexes by partition number.
-pub(super) type Indexes = BTreeMap<u32, u64>;
+pub(super) type CommitIndexes = BTreeMap<u32, u64>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -40,13 +40,13 @@ pub(super) enum Request {
     Renew { cut: u64 },
 }
 
-pub(super) enum Failure {
+pub(super) enum CutError {
     /// The node's version does not support consistent cuts.
     Unsupported,
     Retryable(String),
 }
 
-impl Failure {
+impl CutError {
     pub(super) fn retryable(reason: impl ToString) -> Self {
         Self::Retryable(reason.to_string())
     }
@@ -57,16 +57,16 @@ pub(super) async fn call(
     cluster: &Cluster,
     node: NodeId,
     request: Request,
-) -> Result<Indexes, Failure> {
+) -> Result<CommitIndexes, CutError> {
     if node == cluster.router.node() {
         let response = timeout(CALL_TIMEOUT, execute(cluster, request)).await;
         return response
-            .map_err(Failure::retryable)?
-            .map_err(Failure::Retryable);
+            .map_err(CutError::retryable)?
+            .map_err(CutError::Retryable);
     }
     let peer = cluster.router.members().peer(node);
-    let peer = peer.ok_or_else(|| Failure::retryable(format!("{node} has left the cluster")))?;
-    let body = serde_json::to_vec(&request).map_err(Failure::retryable)?;
+    let peer = peer.ok_or_else(|| CutError::retryable(format!("{node} has left the cluster")))?;
+    let body = serde_json::to_vec(&request).map_err(CutError::retryable)?;
     match peer
         .call(
             Class::Request,
@@ -77,11 +77,11 @@ pub(super) async fn call(
         )
         .await
     {
-        Ok(response) => serde_json::from_slice(&response).map_err(Failure::retryable),
+        Ok(response) => serde_json::from_slice(&response).map_err(CutError::retryable),
         Err(CallError::Remote(error)) if error.code == method::MALFORMED => {
-            Err(Failure::Unsupported)
+            Err(CutError::Unsupported)
         }
-        Err(error) => Err(Failure::retryable(format!("{node}: {error}"))),
+        Err(error) => Err(CutError::retryable(format!("{node}: {error}"))),
     }
 }
 
@@ -98,7 +98,7 @@ pub(crate) async fn handle_request(
         .into())
 }
 
-async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String> {
+async fn execute(cluster: &Cluster, request: Request) -> Result<CommitIndexes, String> {
     match request {
         Request::Pause {
             cut,
@@ -108,7 +108,7 @@ async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String>
             preserve,
         } => {
             let groups = leader_groups(cluster, &partitions)?;
-            pause(cluster, barrier, &groups, Duration::from_millis(pause_ms)).await?;
+            pause_group_writes(cluster, barrier, &groups, Duration::from_millis(pause_ms)).await?;
             let mut points: BTreeMap<_, _> = groups
                 .iter()
                 .map(|group| (group.id(), group.cut_point(0)))
@@ -119,7 +119,7 @@ async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String>
                 .collect();
             points.retain(|id, _| preserve.contains(&id.0));
             if !points.is_empty() {
-                renewal::register(cluster, cut, points, BTreeMap::new());
+                renewal::register_cut(cluster, cut, points, BTreeMap::new());
             }
             Ok(indexes)
         }
@@ -127,18 +127,18 @@ async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String>
             barrier,
             partitions,
         } => {
-            let indexes = confirmed_indexes(cluster, &partitions).await;
+            let indexes = confirmed_commit_indexes(cluster, &partitions).await;
             cluster.state.cuts.barriers().remove(&barrier);
             indexes
         }
         Request::Renew { cut } => {
             cluster.state.cuts.renew(cut);
-            Ok(Indexes::new())
+            Ok(CommitIndexes::new())
         }
     }
 }
 
-async fn pause(
+async fn pause_group_writes(
     cluster: &Cluster,
     id: u64,
     groups: &[Arc<Group>],
@@ -164,7 +164,10 @@ async fn pause(
     Ok(())
 }
 
-async fn confirmed_indexes(cluster: &Cluster, partitions: &[u32]) -> Result<Indexes, String> {
+async fn confirmed_commit_indexes(
+    cluster: &Cluster,
+    partitions: &[u32],
+) -> Result<CommitIndexes, String> {
     let reads = leader_groups(cluster, partitions)?
         .into_iter()
         .map(|group| async move { group.read_index().await.map(|index| (group.id().0, index)) });

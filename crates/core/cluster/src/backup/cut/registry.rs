@@ -14,19 +14,19 @@ use crate::operations::OperationError;
 
 /// Maximum number of consistent cuts (one per backup) on a node. The least recently used one is evicted, so that a
 /// killed backup command cannot block the next backup.
-const CUTS_MAX: usize = 4;
+const BACKUP_CUTS_MAX: usize = 4;
 /// The coordinator releases a backup's cut after this time without a request. It is long to allow for slow uploads.
 const CUT_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A node other than the coordinator releases a cut after this time without a renewal.
 const CUT_RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
-pub(crate) struct Cuts {
-    by_id: Mutex<BTreeMap<u64, Cut>>,
+pub(crate) struct CutRegistry {
+    by_id: Mutex<BTreeMap<u64, BackupCut>>,
     barriers: Mutex<BTreeMap<u64, Vec<WriteBarrier>>>,
 }
 
-struct Cut {
+struct BackupCut {
     last_used: Instant,
     /// The partition states that this node retains until the backup opens them.
     points: BTreeMap<PartitionId, Arc<CutPoint>>,
@@ -35,8 +35,8 @@ struct Cut {
     outage: StoreOutage,
 }
 
-impl Cuts {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Cut>> {
+impl CutRegistry {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, BackupCut>> {
         let mut cuts = self.by_id.lock().unwrap_or_else(PoisonError::into_inner);
         cuts.retain(|_, cut| match cut.holders.is_empty() {
             true => !cut.points.is_empty() && cut.last_used.elapsed() < CUT_RENEWAL_TIMEOUT,
@@ -60,7 +60,7 @@ impl Cuts {
         self.lock().remove(&id).is_some()
     }
 
-    pub(in crate::backup) fn take_holder(
+    pub(in crate::backup) fn take_holder_node(
         &self,
         id: u64,
         partition: PartitionId,
@@ -72,7 +72,7 @@ impl Cuts {
             .ok_or_else(session_expired_error)
     }
 
-    pub(in crate::backup) fn take_point(
+    pub(in crate::backup) fn take_cut_point(
         &self,
         id: u64,
         partition: PartitionId,
@@ -91,14 +91,14 @@ impl Cuts {
         holders: BTreeMap<PartitionId, NodeId>,
     ) -> bool {
         let mut cuts = self.lock();
-        let cut = Cut {
+        let cut = BackupCut {
             last_used: Instant::now(),
             points,
             holders,
             outage: StoreOutage::default(),
         };
         let is_new = cuts.insert(id, cut).is_none();
-        if cuts.len() > CUTS_MAX
+        if cuts.len() > BACKUP_CUTS_MAX
             && let Some((&oldest, _)) = cuts.iter().min_by_key(|(_, cut)| cut.last_used)
         {
             cuts.remove(&oldest);
@@ -113,6 +113,6 @@ impl Cuts {
 
 fn session_expired_error() -> OperationError {
     OperationError::Rejected(format!(
-        "the backup session expired because it was idle, a node restarted, or more than {CUTS_MAX} backups were running; start the backup again"
+        "the backup session expired because it was idle, a node restarted, or more than {BACKUP_CUTS_MAX} backups were running; start the backup again"
     ))
 }

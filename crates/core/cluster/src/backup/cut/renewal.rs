@@ -14,7 +14,7 @@ use crate::Cluster;
 
 const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(super) fn register(
+pub(super) fn register_cut(
     cluster: &Cluster,
     id: u64,
     points: BTreeMap<PartitionId, Arc<CutPoint>>,

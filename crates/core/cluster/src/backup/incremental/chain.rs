@@ -5,9 +5,9 @@ use prost::Message;
 
 use super::delta::Delta;
 use super::image::Image;
-use super::manifest::{Blob, Link};
-use super::packs::{Packs, Usage};
-use super::set::Set;
+use super::manifest::{Blob, ChainLink};
+use super::packs::{PackUsage, Packs};
+use super::set::BackupSet;
 use crate::backup::BackupError;
 use crate::backup::payloads::PayloadId;
 
@@ -18,7 +18,7 @@ const BLOB_BYTES: usize = 4 << 20;
 
 /// A partition's state in a backup: the result of applying all deltas of its chain.
 #[derive(Message)]
-pub(super) struct State {
+pub(super) struct PartitionState {
     /// An encoded [`Image`].
     #[prost(bytes = "bytes", tag = "1")]
     pub(super) image: Bytes,
@@ -30,7 +30,7 @@ pub(super) struct State {
     pub(super) gaps: Vec<PayloadId>,
 }
 
-impl State {
+impl PartitionState {
     pub(super) fn parse(bytes: Bytes) -> Result<(Self, Image), BackupError> {
         let invalid = |error| {
             BackupError::Failed(format!(
@@ -43,8 +43,8 @@ impl State {
     }
 
     /// For each pack, the number of bytes that this state's payloads and the deltas in `links` occupy.
-    pub(super) fn usage(&self, links: &[Link]) -> Usage {
-        let mut usage = Usage::new();
+    pub(super) fn usage(&self, links: &[ChainLink]) -> PackUsage {
+        let mut usage = PackUsage::new();
         for blob in links
             .iter()
             .flat_map(|link| &link.blobs)
@@ -56,8 +56,12 @@ impl State {
     }
 }
 
-/// Downloads a chain of deltas and applies them in order. Returns the encoded [`State`].
-pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes, BackupError> {
+/// Downloads a chain of deltas and applies them in order. Returns the encoded [`PartitionState`].
+pub(super) fn load(
+    set: BackupSet<'_>,
+    packs: &Packs,
+    links: &[ChainLink],
+) -> Result<Bytes, BackupError> {
     let blobs: Vec<_> = links
         .iter()
         .flat_map(|link| link.blobs.iter().copied())
@@ -84,12 +88,12 @@ pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes,
 /// Appends a delta to `links`, which produce `previous`, so that the returned chain produces `state`. Merges deltas if
 /// the chain is too long or too large.
 pub(super) fn extend(
-    set: Set<'_>,
+    set: BackupSet<'_>,
     packs: &mut Packs,
-    links: &[Link],
+    links: &[ChainLink],
     mut previous: Bytes,
     state: &[u8],
-) -> Result<Vec<Link>, BackupError> {
+) -> Result<Vec<ChainLink>, BackupError> {
     let sizes = links
         .iter()
         .map(|link| link.blobs.iter().map(|blob| blob.length as usize).sum());
@@ -103,7 +107,7 @@ pub(super) fn extend(
         .chunks(BLOB_BYTES)
         .map(|bytes| packs.append(set, bytes));
     let blobs = blobs.collect::<Result<_, _>>()?;
-    Ok([retained, &[Link { blobs }]].concat())
+    Ok([retained, &[ChainLink { blobs }]].concat())
 }
 
 /// The number of deltas at the start of a chain to leave unchanged; the rest are merged into one. A delta is merged
@@ -135,7 +139,7 @@ mod tests {
     fn delta_chain_stays_bounded_without_uploading_the_full_state_again() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
-        let (set, mut packs) = (Set(&store), Packs::default());
+        let (set, mut packs) = (BackupSet(&store), Packs::default());
         let mut state: Vec<u8> = (0..25_000_u32).flat_map(u32::to_le_bytes).collect();
         let mut links = Vec::new();
         for iteration in 0..60 {

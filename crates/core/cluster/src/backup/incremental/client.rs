@@ -8,14 +8,16 @@ use prost::Message as _;
 use serde_json::{Value, json};
 
 use super::image::{chunk_length, chunks};
-use super::protocol::{Fetch, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
+use super::protocol::{
+    FETCH_BYTES_MAX, Fetch, FetchAction, ImageInfo, OpenResponse, StartResponse,
+};
 use crate::backup::BackupError;
 
 /// Maximum number of ranges or payloads in one request.
 const ITEMS_PER_REQUEST_MAX: usize = 1_024;
 
 /// A client of a node's admin API.
-pub trait Node {
+pub trait NodeClient {
     /// Calls an operation, and returns the response's body. Blocks the thread.
     fn call(&self, operation: &str, request: &Value) -> Result<Bytes, BackupError>;
 }
@@ -26,25 +28,25 @@ pub(super) fn invalid_response(reason: impl std::fmt::Display) -> BackupError {
     ))
 }
 
-pub(super) fn start(node: &dyn Node) -> Result<Started, BackupError> {
+pub(super) fn start(node: &dyn NodeClient) -> Result<StartResponse, BackupError> {
     serde_json::from_slice(&node.call("backup/start", &json!({}))?).map_err(invalid_response)
 }
 
 /// Aborts an unfinished backup, so that the nodes release the state that they retain for it. If this request fails,
 /// that state expires by itself.
-pub(super) fn abort(node: &dyn Node, run: u64) {
+pub(super) fn abort(node: &dyn NodeClient, run: u64) {
     let _ = Snapshot {
         node,
         run,
         partition: 0,
         holder: None,
     }
-    .fetch(Step::Abort);
+    .fetch(FetchAction::Abort);
 }
 
 /// A partition's snapshot on a node, released when this is dropped.
 pub(super) struct Snapshot<'a> {
-    node: &'a dyn Node,
+    node: &'a dyn NodeClient,
     run: u64,
     partition: u32,
     holder: Option<u64>,
@@ -52,24 +54,24 @@ pub(super) struct Snapshot<'a> {
 
 impl<'a> Snapshot<'a> {
     pub(super) fn open(
-        node: &'a dyn Node,
+        node: &'a dyn NodeClient,
         run: u64,
         partition: u32,
         unless_index: Option<u64>,
-    ) -> Result<(Self, Opened), BackupError> {
+    ) -> Result<(Self, OpenResponse), BackupError> {
         let mut snapshot = Self {
             node,
             run,
             partition,
             holder: None,
         };
-        let response = snapshot.fetch(Step::Open { unless_index })?;
-        let opened: Opened = serde_json::from_slice(&response).map_err(invalid_response)?;
+        let response = snapshot.fetch(FetchAction::Open { unless_index })?;
+        let opened: OpenResponse = serde_json::from_slice(&response).map_err(invalid_response)?;
         snapshot.holder = opened.image.map(|_| opened.node);
         Ok((snapshot, opened))
     }
 
-    fn fetch(&self, step: Step) -> Result<Bytes, BackupError> {
+    fn fetch(&self, step: FetchAction) -> Result<Bytes, BackupError> {
         let request = Fetch {
             run: self.run,
             partition: self.partition,
@@ -85,9 +87,11 @@ impl<'a> Snapshot<'a> {
     /// image are reused instead of fetched.
     pub(super) fn image(&self, info: ImageInfo, previous: &[u8]) -> Result<Bytes, BackupError> {
         let mut list = Vec::new();
-        for offset in (0..info.chunk_list_bytes).step_by(READ_BYTES_MAX) {
-            let length = READ_BYTES_MAX.min(info.chunk_list_bytes - offset);
-            list.extend_from_slice(&self.fetch(Step::Ranges(vec![(info.bytes + offset, length)]))?);
+        for offset in (0..info.chunk_list_bytes).step_by(FETCH_BYTES_MAX) {
+            let length = FETCH_BYTES_MAX.min(info.chunk_list_bytes - offset);
+            list.extend_from_slice(
+                &self.fetch(FetchAction::Ranges(vec![(info.bytes + offset, length)]))?,
+            );
         }
         let known: HashMap<_, _> = chunks(previous).collect();
         let mut image = Vec::with_capacity(info.bytes);
@@ -98,7 +102,7 @@ impl<'a> Snapshot<'a> {
                 continue;
             }
             let length = chunk_length(id);
-            if missing.len() == ITEMS_PER_REQUEST_MAX || missing_bytes + length > READ_BYTES_MAX {
+            if missing.len() == ITEMS_PER_REQUEST_MAX || missing_bytes + length > FETCH_BYTES_MAX {
                 self.fetch_ranges_into(&mut image, &std::mem::take(&mut missing))?;
                 missing_bytes = 0;
             }
@@ -118,7 +122,7 @@ impl<'a> Snapshot<'a> {
         image: &mut [u8],
         ranges: &[(usize, usize)],
     ) -> Result<(), BackupError> {
-        let response = self.fetch(Step::Ranges(ranges.to_vec()))?;
+        let response = self.fetch(FetchAction::Ranges(ranges.to_vec()))?;
         let mut rest = &response[..];
         for &(offset, length) in ranges {
             let bytes = rest
@@ -132,7 +136,7 @@ impl<'a> Snapshot<'a> {
     /// Fetches one batch of payloads: those for a non-empty prefix of `indexes`.
     pub(super) fn payloads(&self, indexes: &[usize]) -> Result<Vec<Block>, BackupError> {
         let batch = &indexes[..indexes.len().min(ITEMS_PER_REQUEST_MAX)];
-        let chunk = SnapshotChunk::decode(self.fetch(Step::Payloads(batch.to_vec()))?)
+        let chunk = SnapshotChunk::decode(self.fetch(FetchAction::Payloads(batch.to_vec()))?)
             .map_err(invalid_response)?;
         if !(1..=batch.len()).contains(&chunk.blocks.len()) {
             return Err(invalid_response("unexpected number of blocks"));
@@ -145,7 +149,7 @@ impl Drop for Snapshot<'_> {
     fn drop(&mut self) {
         if self.holder.is_some() {
             // If the request fails, the snapshot expires by itself.
-            let _ = self.fetch(Step::Close);
+            let _ = self.fetch(FetchAction::Close);
         }
     }
 }

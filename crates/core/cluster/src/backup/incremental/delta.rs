@@ -22,7 +22,7 @@ pub(super) struct Delta {
     /// Three numbers per instruction: how many bytes to append from `literals`, then the offset and length of a range
     /// to copy from the base.
     #[prost(uint64, repeated, tag = "1")]
-    steps: Vec<u64>,
+    instructions: Vec<u64>,
     #[prost(bytes = "bytes", tag = "2")]
     literals: Bytes,
     /// The length of the delta's output. `crc32c` is the output's checksum.
@@ -42,7 +42,7 @@ impl Delta {
         for (number, window) in windows.iter().enumerate().rev() {
             index[hash(window) % (windows.len() * 2)] = number as u32;
         }
-        let (mut steps, mut literals) = (Vec::new(), Vec::new());
+        let (mut instructions, mut literals) = (Vec::new(), Vec::new());
         let (mut at, mut done) = (0, 0);
         let mut copy_budget = base.len();
         while !index.is_empty()
@@ -60,7 +60,8 @@ impl Delta {
                     let start = done.max(at - before.take_while(|(a, b)| a == b).count());
                     let end = end.min(start + copy_budget);
                     literals.extend_from_slice(&target[done..start]);
-                    steps.extend([start - done, from + start - at, end - start].map(|n| n as u64));
+                    instructions
+                        .extend([start - done, from + start - at, end - start].map(|n| n as u64));
                     done = end;
                     copy_budget -= end - start;
                     if copy_budget == 0 {
@@ -78,9 +79,9 @@ impl Delta {
             };
         }
         literals.extend_from_slice(&target[done..]);
-        steps.extend([(target.len() - done) as u64, 0, 0]);
+        instructions.extend([(target.len() - done) as u64, 0, 0]);
         Self {
-            steps,
+            instructions,
             literals: literals.into(),
             length: target.len() as u64,
             crc32c: crc32c::crc32c(target),
@@ -96,7 +97,7 @@ impl Delta {
         let mut target = Vec::new();
         target.try_reserve_exact(length).ok()?;
         let mut literals = &self.literals[..];
-        for step in self.steps.as_chunks::<3>().0 {
+        for step in self.instructions.as_chunks::<3>().0 {
             let [literal, offset, copied] = step.map(|n| usize::try_from(n).ok());
             let literal = literals.split_off(..literal?)?;
             let copied = base.get(offset?..)?.get(..copied?)?;
@@ -115,9 +116,11 @@ fn hash(window: &[u8; WINDOW_BYTES]) -> usize {
 }
 
 fn common_prefix_length(a: &[u8], b: &[u8]) -> usize {
-    const STRIDE: usize = 128;
-    let strides = a.chunks_exact(STRIDE).zip(b.chunks_exact(STRIDE));
-    let equal = strides.take_while(|(a, b)| a == b).count() * STRIDE;
+    const STRIDE_BYTES: usize = 128;
+    let strides = a
+        .chunks_exact(STRIDE_BYTES)
+        .zip(b.chunks_exact(STRIDE_BYTES));
+    let equal = strides.take_while(|(a, b)| a == b).count() * STRIDE_BYTES;
     equal
         + a[equal..]
             .iter()
@@ -169,7 +172,7 @@ mod tests {
         let base = [7_u8; 100];
         let target = base.repeat(50);
         let expanding = Delta {
-            steps: [0_u64, 0, 100].repeat(50),
+            instructions: [0_u64, 0, 100].repeat(50),
             literals: Bytes::new(),
             length: target.len() as u64,
             crc32c: crc32c::crc32c(&target),

@@ -16,12 +16,12 @@ use super::set::{Store, TEMPORARY_SUFFIX};
 impl Store for PathBuf {
     fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
         let mut found = BTreeMap::new();
-        for entry in if_exists(fs::read_dir(self.join(folder)))?
+        for entry in ignore_not_found(fs::read_dir(self.join(folder)))?
             .into_iter()
             .flatten()
         {
             let entry = entry?;
-            if let Some(metadata) = if_exists(entry.metadata())? {
+            if let Some(metadata) = ignore_not_found(entry.metadata())? {
                 found.insert(
                     entry.file_name().to_string_lossy().into_owned(),
                     metadata.len(),
@@ -64,7 +64,7 @@ impl Store for PathBuf {
             .write_all(&bytes)
             .and_then(|()| file.sync_all())
             .and_then(|()| fs::hard_link(&temporary, &path));
-        if_exists(fs::remove_file(&temporary))?;
+        ignore_not_found(fs::remove_file(&temporary))?;
         sync_dir(folder)?;
         linked
     }
@@ -74,7 +74,7 @@ impl Store for PathBuf {
     }
 }
 
-fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+fn ignore_not_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),

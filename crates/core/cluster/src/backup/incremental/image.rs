@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 use crate::backup::payloads::PayloadId;
 
 /// The average size of a content-defined chunk. At this size, the chunk IDs add 1 % to the size of an image.
-const CHUNK_BYTES: u32 = 2048;
+const CHUNK_BYTES_AVERAGE: u32 = 2048;
 
 /// A chunk's length (4 bytes, little endian) and the first 16 bytes of its SHA-256.
 pub(super) type ChunkId = [u8; 20];
@@ -53,7 +53,13 @@ impl Image {
 
 /// Splits an encoded image into chunks.
 pub(super) fn chunks(image: &[u8]) -> impl Iterator<Item = (ChunkId, &[u8])> {
-    FastCDC::new(image, CHUNK_BYTES / 4, CHUNK_BYTES, CHUNK_BYTES * 4).map(|chunk| {
+    FastCDC::new(
+        image,
+        CHUNK_BYTES_AVERAGE / 4,
+        CHUNK_BYTES_AVERAGE,
+        CHUNK_BYTES_AVERAGE * 4,
+    )
+    .map(|chunk| {
         let bytes = &image[chunk.offset..chunk.offset + chunk.length];
         let mut id = ChunkId::default();
         id[..4].copy_from_slice(&(chunk.length as u32).to_le_bytes());

@@ -7,7 +7,7 @@ use levada_storage::WrappedKey;
 use prost::Message;
 
 /// The format version of manifests and packs. A backup with a higher version is rejected.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const SET_FORMAT_VERSION: u32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Manifest {
@@ -48,7 +48,7 @@ pub(super) struct Chain {
     #[prost(uint64, tag = "1")]
     pub(super) applied_index: u64,
     #[prost(message, repeated, tag = "2")]
-    pub(super) links: Vec<Link>,
+    pub(super) links: Vec<ChainLink>,
     /// The number of tiered objects that could not be read.
     #[prost(uint64, tag = "3")]
     pub(super) gaps: u64,
@@ -56,7 +56,7 @@ pub(super) struct Chain {
 
 /// One encoded delta, split into blobs.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Link {
+pub(super) struct ChainLink {
     #[prost(message, repeated, tag = "1")]
     pub(super) blobs: Vec<Blob>,
 }

@@ -20,9 +20,9 @@ mod restore;
 mod set;
 mod writer;
 
-pub use client::Node;
-pub(crate) use node::{Runs, handle_request};
-pub use protocol::{Fetch, Started};
-pub use restore::{Listed, list, restore};
+pub use client::NodeClient;
+pub(crate) use node::{BackupRuns, handle_request};
+pub use protocol::{Fetch, StartResponse};
+pub use restore::{BackupListEntry, list, restore};
 pub use set::{Store, is_backup_set};
 pub use writer::{Context, Options, Summary, Writer};

@@ -18,7 +18,9 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::image::{Image, chunks};
-use super::protocol::{Fetch, ForwardedRequest, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
+use super::protocol::{
+    FETCH_BYTES_MAX, Fetch, FetchAction, ForwardedRequest, ImageInfo, OpenResponse, StartResponse,
+};
 use crate::Cluster;
 use crate::backup::capture::Capture;
 use crate::backup::payloads::Payloads;
@@ -31,15 +33,15 @@ const BACKUP_RUNS_MAX: usize = 1_024;
 /// backup.
 const SNAPSHOTS_MAX: usize = 4;
 /// A backup's snapshot is released after this time without a request. It is long to allow for slow uploads.
-const RUN_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The incremental backup runs that use this node, by ID.
 #[derive(Default)]
-pub(crate) struct Runs(Mutex<BTreeMap<u64, Run>>);
+pub(crate) struct BackupRuns(Mutex<BTreeMap<u64, BackupRun>>);
 
 #[derive(Clone)]
-struct Run {
+struct BackupRun {
     last_used: Instant,
     /// Whether the backup has a consistent cut. Taking a cut pauses writes, so it is deferred until the first partition
     /// is opened, in case the backup fails before that.
@@ -54,13 +56,13 @@ struct Snapshot {
     payloads: Payloads,
 }
 
-impl Runs {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Run>> {
+impl BackupRuns {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, BackupRun>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets the snapshot of the backup run `id`, and creates the run if needed. Returns whether the run is new.
-    fn set(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
+    fn set_snapshot(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
         let mut runs = self.lock();
         let last_used = Instant::now();
         let has_cut = runs
@@ -70,7 +72,7 @@ impl Runs {
         let is_new = runs
             .insert(
                 id,
-                Run {
+                BackupRun {
                     last_used,
                     has_cut,
                     snapshot,
@@ -90,7 +92,7 @@ impl Runs {
         is_new
     }
 
-    fn touch(&self, id: u64) -> Result<Run, OperationError> {
+    fn touch(&self, id: u64) -> Result<BackupRun, OperationError> {
         let mut runs = self.lock();
         let run = runs.get_mut(&id).ok_or_else(session_expired_error)?;
         run.last_used = Instant::now();
@@ -100,7 +102,7 @@ impl Runs {
     /// Removes the backup run if its idle timeout has passed; otherwise returns when to check again.
     fn remove_if_idle(&self, id: u64) -> Option<Instant> {
         let mut runs = self.lock();
-        let deadline = runs.get(&id)?.last_used + RUN_IDLE_TIMEOUT;
+        let deadline = runs.get(&id)?.last_used + BACKUP_IDLE_TIMEOUT;
         if deadline > Instant::now() {
             return Some(deadline);
         }
@@ -110,7 +112,11 @@ impl Runs {
 }
 
 fn set_run_snapshot(cluster: &Cluster, id: u64, snapshot: Option<Snapshot>) {
-    if cluster.state.backup_runs.set(id, snapshot.map(Arc::new)) {
+    if cluster
+        .state
+        .backup_runs
+        .set_snapshot(id, snapshot.map(Arc::new))
+    {
         let state = cluster.state.clone();
         cluster.router.spawn(async move {
             while let Some(deadline) = state.backup_runs.remove_if_idle(id) {
@@ -131,11 +137,11 @@ fn session_expired_error() -> OperationError {
 impl Operator {
     /// Starts an incremental backup.
     #[boxed]
-    pub async fn backup_start(&self) -> Result<Started, OperationError> {
+    pub async fn backup_start(&self) -> Result<StartResponse, OperationError> {
         let partitions = self.backup_watermarks().await?;
         let run = rand::random();
         set_run_snapshot(&self.cluster, run, None);
-        Ok(Started {
+        Ok(StartResponse {
             cluster: self.cluster.router.members().cluster(),
             run,
             partitions,
@@ -157,13 +163,13 @@ impl Operator {
             .ok_or_else(|| rejected(format!("{partition} does not exist")))?;
         let node = match fetch.node {
             Some(node) => NodeId(node),
-            None if matches!(fetch.step, Step::Open { .. }) => {
+            None if matches!(fetch.step, FetchAction::Open { .. }) => {
                 fetch.has_cut = *run
                     .has_cut
                     .get_or_try_init(|| cut::take(&self.cluster, fetch.run))
                     .await?;
                 match fetch.has_cut {
-                    true => cuts.take_holder(fetch.run, partition)?,
+                    true => cuts.take_holder_node(fetch.run, partition)?,
                     false => remote::nearest_replica(router, &route)?,
                 }
             }
@@ -226,19 +232,19 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
     let invalid = || rejected("the requested range is too large or outside the snapshot");
     let mut response = Vec::new();
     match fetch.step {
-        Step::Open { unless_index } => {
-            let opened = open(cluster, group()?, &fetch, unless_index).await?;
+        FetchAction::Open { unless_index } => {
+            let opened = open_snapshot(cluster, group()?, &fetch, unless_index).await?;
             response = serde_json::to_vec(&opened).map_err(rejected)?;
         }
-        Step::Ranges(ranges) => {
+        FetchAction::Ranges(ranges) => {
             let snapshot = snapshot()?;
             for (offset, length) in ranges {
                 let bytes = snapshot.bytes.get(offset..offset.saturating_add(length));
-                let bytes = bytes.filter(|_| response.len() + length <= READ_BYTES_MAX);
+                let bytes = bytes.filter(|_| response.len() + length <= FETCH_BYTES_MAX);
                 response.extend_from_slice(bytes.ok_or_else(invalid)?);
             }
         }
-        Step::Payloads(indexes) => {
+        FetchAction::Payloads(indexes) => {
             let (snapshot, group) = (snapshot()?, group()?);
             for index in indexes {
                 let id = *snapshot.payloads.ids.get(index).ok_or_else(invalid)?;
@@ -250,25 +256,25 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
                 // Concatenated protobuf messages decode as one message with all blocks.
                 chunk.encode(&mut response).map_err(rejected)?;
                 // Stop after a piece of a tiered object, because a second download could exceed the request's timeout.
-                if response.len() >= READ_BYTES_MAX || id.piece > 0 {
+                if response.len() >= FETCH_BYTES_MAX || id.piece > 0 {
                     break;
                 }
             }
         }
-        Step::Abort => {
+        FetchAction::Abort => {
             cluster.state.cuts.release(fetch.run);
         }
-        Step::Close => set_run_snapshot(cluster, fetch.run, None),
+        FetchAction::Close => set_run_snapshot(cluster, fetch.run, None),
     }
     Ok(response.into())
 }
 
-async fn open(
+async fn open_snapshot(
     cluster: &Cluster,
     group: Arc<Group>,
     fetch: &Fetch,
     unless_index: Option<u64>,
-) -> Result<Opened, OperationError> {
+) -> Result<OpenResponse, OperationError> {
     let (router, partition) = (&cluster.router, group.id());
     let capture = Capture::select(cluster, group, fetch.has_cut.then_some(fetch.run)).await?;
     let mut image = None;
@@ -282,7 +288,7 @@ async fn open(
         set_run_snapshot(cluster, fetch.run, Some(snapshot));
         image = Some(info);
     }
-    Ok(Opened {
+    Ok(OpenResponse {
         node: router.node().0,
         applied_index: capture.index(),
         partition_count: cut::partition_count(cluster),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use levada_storage::Cipher;
 
 use super::manifest::{Blob, Pack};
-use super::set::{Set, map_concurrently, pack_name};
+use super::set::{BackupSet, map_concurrently, pack_name};
 use crate::backup::BackupError;
 
 /// A pack is closed once it has this size.
@@ -22,7 +22,7 @@ const SMALL_PACKS_MAX: usize = 64;
 const COMPACTION_BYTES_MAX: u64 = 32 << 20;
 
 /// The number of live (still referenced) bytes, by pack ID.
-pub(super) type Usage = BTreeMap<u64, u64>;
+pub(super) type PackUsage = BTreeMap<u64, u64>;
 
 /// The packs that a backup may reference.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub(super) struct Packs {
     /// The pack that is being filled.
     open: Option<(u64, Vec<u8>)>,
     /// Closed packs that await upload. They stay here after a failed upload, so references to their blobs remain valid.
-    unsent: Vec<(u64, Bytes)>,
+    pending_uploads: Vec<(u64, Bytes)>,
     /// Stored packs in which a read found damage.
     damaged: Mutex<BTreeSet<u64>>,
 }
@@ -67,14 +67,17 @@ impl Packs {
 
     fn buffered_pack(&self, pack: u64) -> Option<&[u8]> {
         let open = self.open.iter().map(|(id, bytes)| (*id, &bytes[..]));
-        let unsent = self.unsent.iter().map(|(id, bytes)| (*id, &bytes[..]));
-        open.chain(unsent)
+        let pending_uploads = self
+            .pending_uploads
+            .iter()
+            .map(|(id, bytes)| (*id, &bytes[..]));
+        open.chain(pending_uploads)
             .find_map(|(id, bytes)| (id == pack).then_some(bytes))
     }
 
     /// Adds a blob. It is durable after [`Self::flush`].
-    pub(super) fn append(&mut self, set: Set<'_>, bytes: &[u8]) -> Result<Blob, BackupError> {
-        if self.unsent.len() >= PACKS_PER_UPLOAD_MAX {
+    pub(super) fn append(&mut self, set: BackupSet<'_>, bytes: &[u8]) -> Result<Blob, BackupError> {
+        if self.pending_uploads.len() >= PACKS_PER_UPLOAD_MAX {
             self.flush(set)?;
         }
         let (pack, buffer) = self
@@ -94,20 +97,20 @@ impl Packs {
             crc32c: crc32c::crc32c(bytes),
         };
         if buffer.len() >= PACK_BYTES {
-            self.close();
+            self.close_pack();
         }
         Ok(blob)
     }
 
-    fn close(&mut self) {
-        self.unsent
+    fn close_pack(&mut self) {
+        self.pending_uploads
             .extend(self.open.take().map(|(id, bytes)| (id, bytes.into())));
     }
 
     /// Uploads all buffered blobs.
-    pub(super) fn flush(&mut self, set: Set<'_>) -> Result<(), BackupError> {
-        self.close();
-        let uploaded = map_concurrently(&self.unsent, |(id, bytes)| {
+    pub(super) fn flush(&mut self, set: BackupSet<'_>) -> Result<(), BackupError> {
+        self.close_pack();
+        let uploaded = map_concurrently(&self.pending_uploads, |(id, bytes)| {
             let pack = Pack {
                 backup: self.backup,
                 bytes: bytes.len() as u64,
@@ -117,14 +120,18 @@ impl Packs {
             set.create(&pack_name(*id, &pack), bytes.clone())?;
             Ok((*id, pack))
         })?;
-        self.unsent.clear();
+        self.pending_uploads.clear();
         self.uploaded_bytes += uploaded.iter().map(|(_, pack)| pack.bytes).sum::<u64>();
         self.stored.extend(uploaded);
         Ok(())
     }
 
     /// Reads, verifies and decrypts blobs. Adjacent blobs in a pack are read with one request.
-    pub(super) fn read(&self, set: Set<'_>, blobs: &[Blob]) -> Result<Vec<Bytes>, BackupError> {
+    pub(super) fn read(
+        &self,
+        set: BackupSet<'_>,
+        blobs: &[Blob],
+    ) -> Result<Vec<Bytes>, BackupError> {
         let end = |blob: &Blob| u64::from(blob.offset) + u64::from(blob.length);
         let runs: Vec<_> = blobs
             .chunk_by(|a, b| a.pack == b.pack && end(a) == u64::from(b.offset))
@@ -140,7 +147,12 @@ impl Packs {
         Ok(read.concat())
     }
 
-    fn read_range(&self, set: Set<'_>, pack: u64, range: Range<u64>) -> Result<Bytes, BackupError> {
+    fn read_range(
+        &self,
+        set: BackupSet<'_>,
+        pack: u64,
+        range: Range<u64>,
+    ) -> Result<Bytes, BackupError> {
         if let Some(bytes) = self.buffered_pack(pack) {
             return Ok(Bytes::copy_from_slice(
                 &bytes[range.start as usize..range.end as usize],
@@ -159,7 +171,7 @@ impl Packs {
 
     fn verify_and_decrypt_blob(
         &self,
-        set: Set<'_>,
+        set: BackupSet<'_>,
         blob: &Blob,
         bytes: Bytes,
     ) -> Result<Bytes, BackupError> {
@@ -174,7 +186,12 @@ impl Packs {
     }
 
     /// Downloads a stored pack and checks its checksum.
-    pub(super) fn verify(&self, set: Set<'_>, id: u64, pack: &Pack) -> Result<(), BackupError> {
+    pub(super) fn verify(
+        &self,
+        set: BackupSet<'_>,
+        id: u64,
+        pack: &Pack,
+    ) -> Result<(), BackupError> {
         if crc32c::crc32c(&self.read_range(set, id, 0..pack.bytes)?) == pack.crc32c {
             return Ok(());
         }
@@ -184,7 +201,7 @@ impl Packs {
     /// Returns one error for each pack that is missing from the store's `listing`, or has another size there.
     pub(super) fn check_listing(
         &self,
-        set: Set<'_>,
+        set: BackupSet<'_>,
         listing: &BTreeMap<String, u64>,
     ) -> Vec<BackupError> {
         let check = |(id, pack): (&u64, &Pack)| match listing.get(&pack_name(*id, pack)) {
@@ -205,7 +222,7 @@ impl Packs {
     }
 
     /// Marks a pack as damaged, and returns the error that names it.
-    pub(super) fn mark_damaged(&self, set: Set<'_>, pack: u64, reason: &str) -> BackupError {
+    pub(super) fn mark_damaged(&self, set: BackupSet<'_>, pack: u64, reason: &str) -> BackupError {
         self.damaged
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -214,7 +231,7 @@ impl Packs {
     }
 
     /// Stops using damaged packs. Returns whether there were any.
-    pub(super) fn drop_damaged(&mut self) -> bool {
+    pub(super) fn discard_damaged_packs(&mut self) -> bool {
         let damaged = self
             .damaged
             .get_mut()
@@ -225,9 +242,9 @@ impl Packs {
     }
 
     /// Copies the blobs that are in the packs `from` to new packs.
-    pub(super) fn relocate(
+    pub(super) fn relocate_blobs(
         &mut self,
-        set: Set<'_>,
+        set: BackupSet<'_>,
         blobs: &mut [Blob],
         from: &BTreeSet<u64>,
     ) -> Result<(), BackupError> {
@@ -244,7 +261,7 @@ impl Packs {
 
     /// Chooses the packs to compact, starting with the fewest live bytes. Small packs are chosen if there are too many.
     /// Packs that are mostly garbage are chosen if most of all stored bytes are garbage.
-    pub(super) fn packs_to_compact(&self, usage: &Usage) -> BTreeSet<u64> {
+    pub(super) fn packs_to_compact(&self, usage: &PackUsage) -> BTreeSet<u64> {
         let mut packs: Vec<_> = usage
             .iter()
             .filter_map(|(id, used)| Some((*used, self.stored.get(id)?.bytes, *id)))
@@ -284,7 +301,7 @@ mod tests {
     fn compaction_limits_pack_count_with_bounded_write_amplification() {
         const BACKUPS: u64 = 3_000;
         for added in [1_000, 300_000, 3_000_000] {
-            let (mut packs, mut usage, mut uploaded) = (Packs::default(), Usage::new(), 0);
+            let (mut packs, mut usage, mut uploaded) = (Packs::default(), PackUsage::new(), 0);
             for id in 0..BACKUPS {
                 let moved = packs
                     .packs_to_compact(&usage)

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::backup::TransferWatermarks;
 
 /// Maximum total bytes of the ranges in one request. A response with payloads ends once it reaches this size.
-pub(super) const READ_BYTES_MAX: usize = 4 << 20;
+pub(super) const FETCH_BYTES_MAX: usize = 4 << 20;
 
 /// The response to `backup/start`.
 #[derive(Serialize, Deserialize)]
-pub struct Started {
+pub struct StartResponse {
     pub(super) cluster: u64,
     /// The random ID of this backup run, which each `backup/fetch` must include.
     pub(super) run: u64,
@@ -28,7 +28,7 @@ pub struct Fetch {
     pub(super) partition: u32,
     /// The node that holds the snapshot; absent when opening one.
     pub(super) node: Option<u64>,
-    pub(super) step: Step,
+    pub(super) step: FetchAction,
     /// Whether the client can record an unreadable tiered object as missing, instead of failing the backup.
     #[serde(default)]
     pub(super) allows_gaps: bool,
@@ -39,8 +39,8 @@ pub struct Fetch {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Step {
-    /// Takes a snapshot, unless the partition's applied index is still `unless_index`. Returns [`Opened`].
+pub(super) enum FetchAction {
+    /// Takes a snapshot, unless the partition's applied index is still `unless_index`. Returns [`OpenResponse`].
     Open { unless_index: Option<u64> },
     /// Reads byte ranges, as (offset, length), from the snapshot: the encoded image followed by its chunk IDs.
     Ranges(Vec<(usize, usize)>),
@@ -60,7 +60,7 @@ pub(super) enum ForwardedRequest {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Opened {
+pub(super) struct OpenResponse {
     pub(super) node: u64,
     /// The snapshot contains at least the Raft log entries up to this index.
     pub(super) applied_index: u64,

@@ -6,12 +6,12 @@ use levada_types::PartitionId;
 use prost::Message as _;
 use serde::Serialize;
 
-use super::chain::{self, State};
+use super::chain::{self, PartitionState};
 use super::manifest::Manifest;
 use super::packs::{PACK_BYTES, Packs};
-use super::set::{Set, Store, backup_id_from_name, manifest_name, map_concurrently};
+use super::set::{BackupSet, Store, backup_id_from_name, manifest_name, map_concurrently};
 use crate::backup::partition_restore::PartitionRestore;
-use crate::backup::{BackupError, Restored, Target};
+use crate::backup::{BackupError, RestoreSummary, RestoreTarget};
 
 /// A restore downloads payloads in batches of about this size.
 const DOWNLOAD_BATCH_BYTES: usize = 2 * PACK_BYTES;
@@ -20,7 +20,7 @@ const MISSING_MANIFESTS_MAX: u64 = 1_000;
 
 /// One completed backup in the listing of a backup set.
 #[derive(Debug, Default, Serialize)]
-pub struct Listed {
+pub struct BackupListEntry {
     /// The value for `levada restore --backup`.
     pub id: String,
     /// When the backup started, in milliseconds since the epoch; absent if its manifest is unreadable.
@@ -35,8 +35,8 @@ pub struct Listed {
 }
 
 /// The IDs of the backups that have not expired, oldest first, including those whose manifest is missing.
-fn retained_backup_ids(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
-    let mut ids = set.backups()?;
+fn retained_backup_ids(set: BackupSet<'_>) -> Result<Vec<u64>, BackupError> {
+    let mut ids = set.backup_ids()?;
     let oldest = match ids.last().map(|newest| set.manifest(*newest)) {
         None | Some(Err(BackupError::Damaged { .. })) => 0,
         Some(newest) => {
@@ -49,19 +49,19 @@ fn retained_backup_ids(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
 }
 
 /// The ID of the oldest retained backup. A concurrent writer may delete the objects of older backups at any time.
-fn oldest_retained_id(set: Set<'_>) -> Result<u64, BackupError> {
+fn oldest_retained_id(set: BackupSet<'_>) -> Result<u64, BackupError> {
     Ok(retained_backup_ids(set)?.first().copied().unwrap_or(0))
 }
 
 /// The backups of a set, oldest first.
-pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
-    let set = Set(store);
+pub fn list(store: &dyn Store) -> Result<Vec<BackupListEntry>, BackupError> {
+    let set = BackupSet(store);
     let ids = retained_backup_ids(set)?;
     let listing = set.packs()?;
     let mut backups = map_concurrently(&ids, |id| {
-        let mut listed = Listed {
+        let mut listed = BackupListEntry {
             id: id.to_string(),
-            ..Listed::default()
+            ..BackupListEntry::default()
         };
         let error = match set.manifest(*id) {
             Ok(manifest) => {
@@ -90,9 +90,9 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
 pub fn restore(
     store: &dyn Store,
     id: Option<&str>,
-    target: &Target<'_>,
-) -> Result<(u64, Restored), BackupError> {
-    let set = Set(store);
+    target: &RestoreTarget<'_>,
+) -> Result<(u64, RestoreSummary), BackupError> {
+    let set = BackupSet(store);
     let ids = retained_backup_ids(set)?;
     let (oldest, newest) = ids
         .first()
@@ -135,7 +135,11 @@ pub fn restore(
     }
 }
 
-fn restore_backup(set: Set<'_>, id: u64, target: &Target<'_>) -> Result<Restored, BackupError> {
+fn restore_backup(
+    set: BackupSet<'_>,
+    id: u64,
+    target: &RestoreTarget<'_>,
+) -> Result<RestoreSummary, BackupError> {
     let (manifest, name) = (set.manifest(id)?, manifest_name(id));
     let cipher = MasterKeys::cipher(target.keys, manifest.key().as_ref())
         .map_err(|error| BackupError::Failed(format!("{}: {error}", set.0.location().display())))?;
@@ -149,7 +153,7 @@ fn restore_backup(set: Set<'_>, id: u64, target: &Target<'_>) -> Result<Restored
         manifest.is_cut,
         |number, new| {
             let stored = &manifest.partitions[number];
-            let (state, image) = State::parse(chain::load(set, &packs, &stored.links)?)?;
+            let (state, image) = PartitionState::parse(chain::load(set, &packs, &stored.links)?)?;
             let rows = image
                 .rows()
                 .ok_or_else(|| set.damaged(&name, "the backup contains invalid partition state"))?;

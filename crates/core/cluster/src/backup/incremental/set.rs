@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::manifest::{FORMAT, Manifest, Pack};
+use super::manifest::{Manifest, Pack, SET_FORMAT_VERSION};
 use crate::backup::new_cluster::failed;
 use crate::backup::{BackupError, Source};
 
@@ -53,7 +53,7 @@ struct OwnerMarker {
 
 /// Whether a store holds a backup set.
 pub fn is_backup_set(store: &dyn Store) -> Result<bool, BackupError> {
-    let entries = Set(store).list("")?;
+    let entries = BackupSet(store).list("")?;
     Ok(entries.contains_key(MARKER_FILE) || entries.contains_key(MANIFESTS_FOLDER))
 }
 
@@ -91,9 +91,9 @@ pub(super) fn map_concurrently<T: Sync, R: Send>(
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Set<'a>(pub(super) &'a dyn Store);
+pub(super) struct BackupSet<'a>(pub(super) &'a dyn Store);
 
-impl Set<'_> {
+impl BackupSet<'_> {
     pub(super) fn path(self, name: &str) -> PathBuf {
         self.0.location().join(name)
     }
@@ -156,7 +156,7 @@ impl Set<'_> {
                 )));
             }
             // The marker file is missing, so the newest manifest, if any, must show that this cluster owns the set.
-            if let Some(newest) = self.backups()?.last() {
+            if let Some(newest) = self.backup_ids()?.last() {
                 self.check_owner(self.manifest(*newest)?.cluster, cluster)?;
             }
             self.create(MARKER_FILE, encoded.clone())?;
@@ -200,14 +200,14 @@ impl Set<'_> {
     }
 
     /// The IDs of all manifests, including expired ones that have not been deleted yet.
-    pub(super) fn backups(self) -> Result<BTreeSet<u64>, BackupError> {
+    pub(super) fn backup_ids(self) -> Result<BTreeSet<u64>, BackupError> {
         Ok(manifest_ids(&self.objects(MANIFESTS_FOLDER)?))
     }
 
     pub(super) fn manifest(self, id: u64) -> Result<Manifest, BackupError> {
         let name = manifest_name(id);
         match Manifest::from_bytes(&self.read(&name)?) {
-            Some(manifest) if manifest.format > FORMAT => {
+            Some(manifest) if manifest.format > SET_FORMAT_VERSION => {
                 Err(self
                     .incompatible("was written by a newer version of levada; upgrade this command"))
             }
@@ -228,7 +228,7 @@ impl Set<'_> {
         }
         // Check that the new manifest has not already expired. If this process was suspended for a long time, another
         // writer may have created a backup with the same ID, and later deleted it as expired.
-        match self.backups()?.last() {
+        match self.backup_ids()?.last() {
             Some(newest) if *newest > manifest.id => {
                 Ok(self.manifest(*newest)?.oldest <= manifest.id)
             }
@@ -292,7 +292,7 @@ mod tests {
     use super::*;
 
     /// Returns a manifest whose packs are given as (uploading backup, pack ID), and uploads the packs of backup `id`.
-    fn prepare_backup(set: Set<'_>, id: u64, oldest: u64, packs: &[(u64, u64)]) -> Manifest {
+    fn prepare_backup(set: BackupSet<'_>, id: u64, oldest: u64, packs: &[(u64, u64)]) -> Manifest {
         let mut manifest = Manifest {
             id,
             oldest,
@@ -315,7 +315,7 @@ mod tests {
     }
 
     /// Collects garbage, and returns the last digit of each remaining pack's ID.
-    fn collect(set: Set<'_>, newest: &Manifest) -> String {
+    fn collect_garbage_and_list(set: BackupSet<'_>, newest: &Manifest) -> String {
         set.collect_garbage(newest, &mut set.packs().unwrap())
             .unwrap();
         set.packs()
@@ -329,7 +329,7 @@ mod tests {
     fn garbage_collection_preserves_retained_backups_and_uploads_in_flight() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
-        let set = Set(&store);
+        let set = BackupSet(&store);
         assert!(
             set.commit(&prepare_backup(set, 1, 1, &[(1, 1), (1, 2)]))
                 .unwrap()
@@ -341,21 +341,21 @@ mod tests {
         assert!(set.commit(&winner).unwrap(), "a retry succeeds");
         assert!(!set.commit(&prepare_backup(set, 4, 2, &[(4, 5)])).unwrap());
         prepare_backup(set, 5, 3, &[(5, 6)]);
-        assert_eq!(collect(set, &winner), "2346");
-        assert_eq!(set.backups().unwrap(), BTreeSet::from([2, 3, 4]));
+        assert_eq!(collect_garbage_and_list(set, &winner), "2346");
+        assert_eq!(set.backup_ids().unwrap(), BTreeSet::from([2, 3, 4]));
     }
 
     #[test]
     fn superseded_writer_cannot_commit_or_delete_packs() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
-        let set = Set(&store);
+        let set = BackupSet(&store);
         let suspended = prepare_backup(set, 1, 1, &[(1, 9)]);
         assert!(set.commit(&prepare_backup(set, 1, 1, &[(1, 1)])).unwrap());
         let newest = prepare_backup(set, 2, 2, &[(1, 1), (2, 2)]);
         assert!(set.commit(&newest).unwrap());
-        assert_eq!(collect(set, &newest), "12");
+        assert_eq!(collect_garbage_and_list(set, &newest), "12");
         assert!(!set.commit(&suspended).unwrap());
-        assert_eq!(collect(set, &suspended), "12");
+        assert_eq!(collect_garbage_and_list(set, &suspended), "12");
     }
 }

@@ -11,15 +11,15 @@ use levada_storage::{Cipher, MasterKeys};
 use levada_types::PartitionId;
 use prost::Message as _;
 
-use super::chain::{self, State};
-use super::client::{self, Node, Snapshot, invalid_response};
+use super::chain::{self, PartitionState};
+use super::client::{self, NodeClient, Snapshot, invalid_response};
 use super::image::Image;
-use super::manifest::{Blob, Chain, FORMAT, Link, Manifest};
-use super::packs::{Packs, Usage};
-use super::protocol::{ImageInfo, Opened, Started};
-use super::set::{Set, Store, pack_name};
+use super::manifest::{Blob, Chain, ChainLink, Manifest, SET_FORMAT_VERSION};
+use super::packs::{PackUsage, Packs};
+use super::protocol::{ImageInfo, OpenResponse, StartResponse};
+use super::set::{BackupSet, Store, pack_name};
 use crate::backup::payloads::{PayloadId, gap_reason};
-use crate::backup::{BackupError, Captures, Gaps, NO_CUT_WARNING};
+use crate::backup::{BackupError, Captures, Gaps, NO_CONSISTENT_CUT_WARNING};
 
 /// The default number of backups to retain: one hour's worth at the default interval.
 const RETAINED_BACKUPS_DEFAULT: u32 = 240;
@@ -40,7 +40,7 @@ pub struct Options {
 /// The source, destination and output of a backup.
 pub struct Context<'a> {
     /// The node to back up from.
-    pub node: &'a dyn Node,
+    pub node: &'a dyn NodeClient,
     /// The destination.
     pub store: &'a dyn Store,
     /// Receives frequent progress messages.
@@ -50,8 +50,8 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    fn set(&self) -> Set<'_> {
-        Set(self.store)
+    fn set(&self) -> BackupSet<'_> {
+        BackupSet(self.store)
     }
 
     /// Logs a warning if `error` reports a damaged object, which the new backup will not use. Returns any other error.
@@ -104,7 +104,7 @@ struct TrackedPartition {
     /// The encoded partition state after applying all deltas, if it fits in the cache.
     cached: Option<Bytes>,
     /// The bytes that the partition references in each pack; absent until the chain has been read.
-    usage: Option<Usage>,
+    usage: Option<PackUsage>,
     /// Payloads that an unfinished attempt has already copied, so that a retry skips them.
     copied_payloads: BTreeMap<PayloadId, Blob>,
 }
@@ -127,7 +127,7 @@ impl Writer {
             match self.try_back_up(cx, started_ms) {
                 Ok(Some(summary)) => return Ok(summary),
                 Ok(None) => {}
-                Err(error) if !self.packs.drop_damaged() => return Err(error),
+                Err(error) if !self.packs.discard_damaged_packs() => return Err(error),
                 // Another writer has completed a backup, and deleted packs that this attempt was using.
                 Err(_) if self.is_superseded(cx) => {}
                 Err(error) => {
@@ -145,7 +145,7 @@ impl Writer {
 
     /// Deletes a batch of expired objects after a backup. Returns whether more remain.
     pub fn collect_garbage(&mut self, store: &dyn Store) -> Result<bool, BackupError> {
-        match Set(store).collect_garbage(&self.base, &mut self.pack_listing) {
+        match BackupSet(store).collect_garbage(&self.base, &mut self.pack_listing) {
             // The oldest manifest is unreadable. Garbage collection resumes once that backup has expired.
             Err(BackupError::Damaged { .. }) => Ok(false),
             other => other,
@@ -154,7 +154,7 @@ impl Writer {
 
     fn is_superseded(&self, cx: &Context<'_>) -> bool {
         cx.set()
-            .backups()
+            .backup_ids()
             .is_ok_and(|ids| ids.last() > Some(&self.base.id))
     }
 
@@ -165,7 +165,7 @@ impl Writer {
         started_ms: u64,
     ) -> Result<Option<Summary>, BackupError> {
         let mut started = client::start(cx.node)?;
-        self.read_base(cx, &started)?;
+        self.load_base_manifest(cx, &started)?;
         self.pack_listing = cx.set().packs()?;
         let damage = self.packs.check_listing(cx.set(), &self.pack_listing);
         if !damage.is_empty() && self.is_superseded(cx) {
@@ -174,7 +174,7 @@ impl Writer {
         damage
             .into_iter()
             .try_for_each(|error| cx.warn_if_damaged(error))?;
-        self.packs.drop_damaged();
+        self.packs.discard_damaged_packs();
         if self.options.verify {
             // Verification is slow, so the backup starts over afterwards from what is then the newest manifest.
             self.verify(cx)?;
@@ -197,9 +197,13 @@ impl Writer {
     }
 
     /// Makes the set's newest backup the base on which the next one builds.
-    fn read_base(&mut self, cx: &Context<'_>, started: &Started) -> Result<(), BackupError> {
+    fn load_base_manifest(
+        &mut self,
+        cx: &Context<'_>,
+        started: &StartResponse,
+    ) -> Result<(), BackupError> {
         let set = cx.set();
-        let ids = set.backups()?;
+        let ids = set.backup_ids()?;
         let mut base = Manifest {
             cluster: started.cluster,
             oldest: 1,
@@ -277,7 +281,7 @@ impl Writer {
                 }
             }
         }
-        self.packs.drop_damaged();
+        self.packs.discard_damaged_packs();
         Ok(())
     }
 
@@ -286,7 +290,7 @@ impl Writer {
     fn read_chains(&mut self, cx: &Context<'_>) -> Result<bool, BackupError> {
         let mut unread = Vec::new();
         for (number, tracked) in &mut self.partitions {
-            let is_lost = |link: &Link| {
+            let is_lost = |link: &ChainLink| {
                 link.blobs
                     .iter()
                     .any(|blob| !self.packs.contains(blob.pack))
@@ -304,13 +308,13 @@ impl Writer {
                 "reading partition {number} of the previous backup"
             ));
             let bytes = chain::load(cx.set(), &self.packs, links)?;
-            let usage = State::parse(bytes.clone())?.0.usage(links);
-            self.cache(*number, bytes).usage = Some(usage);
+            let usage = PartitionState::parse(bytes.clone())?.0.usage(links);
+            self.cache_state(*number, bytes).usage = Some(usage);
         }
         Ok(!unread.is_empty())
     }
 
-    fn cache(&mut self, partition: u32, state: Bytes) -> &mut TrackedPartition {
+    fn cache_state(&mut self, partition: u32, state: Bytes) -> &mut TrackedPartition {
         let others = self
             .partitions
             .iter()
@@ -324,8 +328,8 @@ impl Writer {
         tracked
     }
 
-    fn usage(&self) -> Usage {
-        let mut total = Usage::new();
+    fn usage(&self) -> PackUsage {
+        let mut total = PackUsage::new();
         for (pack, bytes) in self
             .partitions
             .values()
@@ -341,27 +345,27 @@ impl Writer {
     fn capture_all(
         &mut self,
         cx: &Context<'_>,
-        started: Started,
-    ) -> Result<Option<Opened>, BackupError> {
+        started: StartResponse,
+    ) -> Result<Option<OpenResponse>, BackupError> {
         let count = started.partitions.len();
         let mut captures = Captures::new(started.partitions);
 
         loop {
             while let Some(numbers) = captures.next_pass()? {
                 for number in numbers {
-                    let Some(opened) = self.capture(cx, started.run, number)? else {
+                    let Some(opened) = self.capture_partition(cx, started.run, number)? else {
                         return Ok(None);
                     };
                     captures.record(number, opened.watermarks);
                 }
             }
-            let catalog = self.capture(cx, started.run, PartitionId::CATALOG.0)?;
+            let catalog = self.capture_partition(cx, started.run, PartitionId::CATALOG.0)?;
             let Some(catalog) = catalog.filter(|opened| opened.partition_count == count) else {
                 return Ok(None);
             };
             if captures.record_catalog(catalog.watermarks.clone(), cx.warn) {
                 if !catalog.has_cut {
-                    (cx.warn)(NO_CUT_WARNING);
+                    (cx.warn)(NO_CONSISTENT_CUT_WARNING);
                 }
                 let is_complete = self.partitions.keys().copied().eq(0..count as u32);
                 return Ok(is_complete.then_some(catalog));
@@ -370,12 +374,12 @@ impl Writer {
     }
 
     /// Copies a partition's changes into the backup. Returns `None` if the backup must start over.
-    fn capture(
+    fn capture_partition(
         &mut self,
         cx: &Context<'_>,
         run: u64,
         number: u32,
-    ) -> Result<Option<Opened>, BackupError> {
+    ) -> Result<Option<OpenResponse>, BackupError> {
         (cx.progress)(&format!("copying partition {number}"));
         let tracked = self.partitions.entry(number).or_default();
         let is_usable =
@@ -421,7 +425,7 @@ impl Writer {
         };
         let known = &mut tracked.copied_payloads;
         let image = {
-            let (state, image) = State::parse(previous.clone())?;
+            let (state, image) = PartitionState::parse(previous.clone())?;
             let stored = image.payloads.into_iter().zip(state.payloads);
             known.retain(|_, blob| packs.contains(blob.pack));
             known.extend(stored.filter(|(id, blob)| {
@@ -457,7 +461,7 @@ impl Writer {
         }
         drop(snapshot);
         gaps.warnings().for_each(|warning| (cx.warn)(&warning));
-        let mut state = State {
+        let mut state = PartitionState {
             image,
             payloads: ids
                 .iter()
@@ -465,12 +469,12 @@ impl Writer {
                 .collect(),
             gaps: unreadable.into_keys().collect(),
         };
-        packs.relocate(set, &mut state.payloads, &self.packs_being_compacted)?;
+        packs.relocate_blobs(set, &mut state.payloads, &self.packs_being_compacted)?;
         let encoded = Bytes::from(state.encode_to_vec());
         state.image = Bytes::new();
         let mut links = chain::extend(set, packs, &tracked.chain.links, previous, &encoded)?;
         for link in &mut links {
-            packs.relocate(set, &mut link.blobs, &self.packs_being_compacted)?;
+            packs.relocate_blobs(set, &mut link.blobs, &self.packs_being_compacted)?;
         }
         *tracked = TrackedPartition {
             usage: Some(state.usage(&links)),
@@ -478,7 +482,7 @@ impl Writer {
         };
         tracked.chain.links = links;
         tracked.chain.gaps = gaps.count;
-        Ok(self.cache(number, encoded))
+        Ok(self.cache_state(number, encoded))
     }
 
     fn commit(
@@ -499,7 +503,7 @@ impl Writer {
             .max(1);
         let id = self.base.id + 1;
         let manifest = Manifest {
-            format: FORMAT,
+            format: SET_FORMAT_VERSION,
             cluster: self.base.cluster,
             id,
             oldest: self.base.oldest.max((id + 1).saturating_sub(keep.into())),

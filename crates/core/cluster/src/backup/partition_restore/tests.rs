@@ -10,7 +10,7 @@ use super::*;
 use crate::backup::payloads::verify_repaired_block;
 
 /// Returns a partition with one block of nine blobs, and the ID and records of that block.
-fn nine_blobs() -> (Partition, BlockId, Vec<(u64, Bytes)>) {
+fn partition_with_nine_blobs() -> (Partition, BlockId, Vec<(u64, Bytes)>) {
     let config = Some(TableConfig {
         table: 7,
         version: 1,
@@ -40,9 +40,9 @@ fn nine_blobs() -> (Partition, BlockId, Vec<(u64, Bytes)>) {
     (source, id, sealed.records.to_vec())
 }
 
-/// Restores the partition of `nine_blobs` from a backup that has only its first `present` blobs.
-fn restore_blobs(present: usize) -> Restored {
-    let (source, id, records) = nine_blobs();
+/// Restores the partition of `partition_with_nine_blobs` from a backup that has only its first `present` blobs.
+fn restore_blobs(present: usize) -> RestoreSummary {
+    let (source, id, records) = partition_with_nine_blobs();
     let records = records.into_iter().take(present);
     let block = proto::Block {
         name: Some(proto::BlockName {
@@ -55,7 +55,7 @@ fn restore_blobs(present: usize) -> Restored {
     };
 
     let dir = tempfile::tempdir().unwrap();
-    let target = Target {
+    let target = RestoreTarget {
         dir: dir.path(),
         peers_address: "",
         keys: None,
@@ -79,7 +79,7 @@ fn restore_counts_blobs_missing_from_a_compacted_block_as_lost() {
 
 #[test]
 fn backup_rejects_a_repaired_block_that_lacks_blobs() {
-    let (source, id, records) = nine_blobs();
+    let (source, id, records) = partition_with_nine_blobs();
     assert_eq!(
         verify_repaired_block(source.snapshot(), id, &records),
         Ok(())

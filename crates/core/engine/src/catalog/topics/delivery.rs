@@ -23,7 +23,7 @@ impl Catalog {
 
     /// The row of a queue. For a subscription's on-demand (implicit) delivery queue, the row is derived from the
     /// subscription.
-    pub fn any_queue(&self, id: QueueId) -> Option<Cow<'_, QueueRow>> {
+    pub fn queue_or_delivery_queue(&self, id: QueueId) -> Option<Cow<'_, QueueRow>> {
         self.queue(id)
             .map(Cow::Borrowed)
             .or_else(|| self.implicit_queue(id).map(Cow::Owned))
@@ -78,7 +78,7 @@ impl Catalog {
             ..QueueRow::default()
         };
         effects.catalog_queues.push(QueueId(queue));
-        self.count_queue_partitions(&row);
+        self.add_queue_to_resource_counts(&row);
         self.queues.insert(queue, row);
         queue
     }

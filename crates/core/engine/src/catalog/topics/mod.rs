@@ -23,7 +23,7 @@ pub use subscription::Subscription;
 use subscription::{Index, owner_key};
 
 /// Maximum number of subscriptions that one command drops, which bounds the command's cost.
-pub const SUBSCRIPTIONS_DROPPED_MAX: usize = 1_000;
+pub const SUBSCRIPTION_DROP_BATCH_MAX: usize = 1_000;
 
 /// A topic and its subscriptions.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +33,7 @@ pub(super) struct Topic {
     /// The number of unconfirmed subscriptions.
     pending: usize,
     /// The number of confirmed subscriptions without a filter policy.
-    unfiltered: usize,
+    unfiltered_count: usize,
 }
 
 /// Topics and subscriptions, and their indexes.
@@ -44,7 +44,7 @@ pub(super) struct Topics {
     pub(super) subscriptions: BTreeMap<u64, Arc<Subscription>>,
     index: Index,
     /// Deleted topics that still have subscriptions.
-    dropping: BTreeSet<u64>,
+    deletions_in_progress: BTreeSet<u64>,
 }
 
 /// How many subscriptions a topic has.
@@ -94,7 +94,7 @@ impl Catalog {
 
     /// The IDs of deleted topics that still have subscriptions.
     pub fn topics_being_dropped(&self) -> impl Iterator<Item = u64> + '_ {
-        self.topics.dropping.iter().copied()
+        self.topics.deletions_in_progress.iter().copied()
     }
 
     /// The subscription counts of a topic.
@@ -110,11 +110,11 @@ impl Catalog {
     }
 
     /// The number of a topic's confirmed subscriptions that have no filter policy.
-    pub fn unfiltered_subscriptions(&self, topic: u64) -> usize {
+    pub fn unfiltered_subscription_count(&self, topic: u64) -> usize {
         self.topics
             .rows
             .get(&topic)
-            .map_or(0, |topic| topic.unfiltered)
+            .map_or(0, |topic| topic.unfiltered_count)
     }
 
     /// The subscription with this ID, unless its topic was deleted.
@@ -181,7 +181,7 @@ impl Catalog {
 
     /// The subscriptions for which an archive replay was ever requested, in ID order. The topic partition tracks each
     /// replay's progress.
-    pub fn subscriptions_replayed(&self) -> impl Iterator<Item = &Arc<Subscription>> {
+    pub fn subscriptions_with_replay(&self) -> impl Iterator<Item = &Arc<Subscription>> {
         let numbers = self.topics.index.replayed();
         numbers.filter_map(|number| self.subscription(number))
     }
@@ -249,7 +249,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Removes a topic and up to `SUBSCRIPTIONS_DROPPED_MAX` of its subscriptions. For a topic that is already removed,
+    /// Removes a topic and up to `SUBSCRIPTION_DROP_BATCH_MAX` of its subscriptions. For a topic that is already removed,
     /// removes the next batch of subscriptions. The partitions drop the topic's data.
     pub(super) fn drop_topic(
         &mut self,
@@ -267,7 +267,7 @@ impl Catalog {
             let row = &topic.row;
             let name = Name::new(&row.account, &row.region, &row.name);
             self.topics.by_name.remove(&name);
-            self.topics.dropping.insert(command.topic);
+            self.topics.deletions_in_progress.insert(command.topic);
             let partitions = row.partitions.clone();
             self.adjust_resource_counts(&partitions, false);
         }
@@ -277,7 +277,7 @@ impl Catalog {
         let some: Vec<u64> = subscriptions
             .into_iter()
             .flatten()
-            .take(SUBSCRIPTIONS_DROPPED_MAX)
+            .take(SUBSCRIPTION_DROP_BATCH_MAX)
             .copied()
             .collect();
         for subscription in some {
@@ -286,7 +286,7 @@ impl Catalog {
         let is_empty = |topic: &Topic| topic.subscriptions.is_empty();
         if self.topics.rows.get(&command.topic).is_some_and(is_empty) {
             self.topics.rows.remove(&command.topic);
-            self.topics.dropping.remove(&command.topic);
+            self.topics.deletions_in_progress.remove(&command.topic);
         }
         Ok(())
     }
@@ -342,7 +342,7 @@ impl Catalog {
         if let Some(delivery) = command.delivery.filter(|_| row.queue == 0) {
             row.queue = self.add_delivery_queue(at, &row, delivery, effects);
         }
-        row.version = self.touch_topic(row.topic, effects);
+        row.version = self.bump_topic_version(row.topic, effects);
         if row.replay != replay_before {
             row.replay = row.version;
         }
@@ -367,12 +367,12 @@ impl Catalog {
         }
         let topic = row.topic;
         self.remove_subscription(command.subscription, effects);
-        self.touch_topic(topic, effects);
+        self.bump_topic_version(topic, effects);
         Ok(())
     }
 
     /// Increments a topic's version, and returns the new version.
-    fn touch_topic(&mut self, topic: u64, effects: &mut Effects) -> u64 {
+    fn bump_topic_version(&mut self, topic: u64, effects: &mut Effects) -> u64 {
         effects.catalog_queues.push(QueueId(topic));
         let topic = self.topics.rows.get_mut(&topic);
         topic.map_or(0, |topic| {
@@ -417,7 +417,7 @@ impl Topics {
     /// Inserts a topic's row, or replaces it.
     fn insert(&mut self, row: TopicRow) {
         if row.dropped {
-            self.dropping.insert(row.topic);
+            self.deletions_in_progress.insert(row.topic);
         } else {
             let name = Name::new(&row.account, &row.region, &row.name);
             self.by_name.insert(name, row.topic);
@@ -429,7 +429,7 @@ impl Topics {
                     row,
                     subscriptions: BTreeSet::new(),
                     pending: 0,
-                    unfiltered: 0,
+                    unfiltered_count: 0,
                 };
                 self.rows.insert(topic.row.topic, topic);
             }
@@ -446,12 +446,14 @@ impl Topics {
             topic.pending = topic
                 .pending
                 .saturating_sub(usize::from(!old.is_confirmed()));
-            topic.unfiltered = topic.unfiltered.saturating_sub(old.is_unfiltered().into());
+            topic.unfiltered_count = topic
+                .unfiltered_count
+                .saturating_sub(old.is_unfiltered().into());
             self.index.remove(old, &topic.row.region);
         }
         topic.subscriptions.insert(row.number);
         topic.pending += usize::from(!row.is_confirmed());
-        topic.unfiltered += usize::from(row.is_unfiltered());
+        topic.unfiltered_count += usize::from(row.is_unfiltered());
         self.index.insert(&row, &topic.row.region);
         self.subscriptions.insert(row.number, Arc::new(row));
         Ok(())
@@ -464,7 +466,9 @@ impl Topics {
             topic.pending = topic
                 .pending
                 .saturating_sub(usize::from(!row.is_confirmed()));
-            topic.unfiltered = topic.unfiltered.saturating_sub(row.is_unfiltered().into());
+            topic.unfiltered_count = topic
+                .unfiltered_count
+                .saturating_sub(row.is_unfiltered().into());
             topic.row.subscriptions_deleted += 1;
             self.index.remove(&row, &topic.row.region);
         }

@@ -134,7 +134,7 @@ pub(super) struct Index {
     /// Unconfirmed subscriptions by token.
     by_token: BTreeMap<[u8; 16], u64>,
     /// Unconfirmed subscriptions as (creation time, ID), oldest first.
-    by_age: BTreeSet<(u64, u64)>,
+    pending_by_age: BTreeSet<(u64, u64)>,
     /// The IDs of the subscriptions for which an archive replay was ever requested.
     replayed: BTreeSet<u64>,
 }
@@ -146,7 +146,7 @@ impl Index {
         self.by_endpoint.insert((row.hash(), row.number));
         if let Some(token) = row.token() {
             self.by_token.insert(token, row.number);
-            self.by_age.insert((row.created_at, row.number));
+            self.pending_by_age.insert((row.created_at, row.number));
         }
         if row.replay != 0 {
             self.replayed.insert(row.number);
@@ -164,7 +164,7 @@ impl Index {
         self.by_endpoint.remove(&(row.hash(), row.number));
         if let Some(token) = row.token() {
             self.by_token.remove(&token);
-            self.by_age.remove(&(row.created_at, row.number));
+            self.pending_by_age.remove(&(row.created_at, row.number));
         }
         self.replayed.remove(&row.number);
     }
@@ -185,7 +185,7 @@ impl Index {
 
     /// Unconfirmed subscriptions that were created before `before_ms`, oldest first.
     pub(super) fn pending_before(&self, before_ms: u64) -> impl Iterator<Item = u64> + '_ {
-        let old = self.by_age.range(..(before_ms, 0));
+        let old = self.pending_by_age.range(..(before_ms, 0));
         old.map(|(_, number)| *number)
     }
 

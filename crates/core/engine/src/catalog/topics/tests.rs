@@ -109,7 +109,7 @@ fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
 fn topic_with_many_subscriptions_is_dropped_in_batches() {
     let mut catalog = Catalog::default();
     create(&mut catalog, "a").unwrap();
-    for n in 0..=SUBSCRIPTIONS_DROPPED_MAX {
+    for n in 0..=SUBSCRIPTION_DROP_BATCH_MAX {
         subscribe(&mut catalog, 1, &n.to_string());
     }
     let drop = proto::DropTopic {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     Changed, Claim, DeliveryRank, Message, RankAllocator, ReceiveRequest, ReceiveResult, Settings,
-    change, counts, ended, expiry, next_change,
+    change, counts, expired_claims, expiry, next_deadline,
 };
 
 /// How long deduplication IDs and receive attempt IDs stay valid.
@@ -124,7 +124,7 @@ impl Fifo {
         for position in old.map(|m| m.position).collect::<Vec<_>>() {
             self.end_claim(position, true);
         }
-        for position in ended(&self.messages, at) {
+        for position in expired_claims(&self.messages, at) {
             self.end_claim(position, false);
         }
     }
@@ -183,7 +183,7 @@ impl Fifo {
     }
 
     pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> ReceiveResult {
-        if let Some(got) = self.repeat(at, request) {
+        if let Some(got) = self.retry_attempt(at, request) {
             return got;
         }
         let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
@@ -242,7 +242,7 @@ impl Fifo {
     }
 
     /// Retries an attempt, if it is less than five minutes old and all its claims are unchanged.
-    fn repeat(&mut self, at: u64, request: ReceiveRequest) -> Option<ReceiveResult> {
+    fn retry_attempt(&mut self, at: u64, request: ReceiveRequest) -> Option<ReceiveResult> {
         let same =
             |a: &&Attempt| a.id == request.attempt && at < a.first_at + DEDUPLICATION_WINDOW_MS;
         let attempt = self
@@ -344,8 +344,8 @@ impl Fifo {
         in_flight < self.settings.in_flight_max as u64 && self.next(at, &[], None).is_some()
     }
 
-    pub(crate) fn next_change(&self, at: u64) -> Option<u64> {
-        next_change(&self.messages, at, self.settings.retention_ms)
+    pub(crate) fn next_deadline(&self, at: u64) -> Option<u64> {
+        next_deadline(&self.messages, at, self.settings.retention_ms)
     }
 
     pub(crate) fn messages(&self) -> &[Message] {

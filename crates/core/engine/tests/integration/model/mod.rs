@@ -106,12 +106,15 @@ fn expiry(message: &Message, retention_ms: u64) -> u64 {
 }
 
 /// The messages whose claims have ended by `at`, in the order in which they ended.
-fn ended(messages: &[Message], at: u64) -> Vec<u64> {
+fn expired_claims(messages: &[Message], at: u64) -> Vec<u64> {
     let end = |m: &Message| Some((m.claim?.visible_at, m.position));
-    let mut ended: Vec<_> = messages.iter().filter_map(end).collect();
-    ended.retain(|(visible_at, _)| *visible_at <= at);
-    ended.sort_unstable();
-    ended.into_iter().map(|(_, position)| position).collect()
+    let mut expired_claims: Vec<_> = messages.iter().filter_map(end).collect();
+    expired_claims.retain(|(visible_at, _)| *visible_at <= at);
+    expired_claims.sort_unstable();
+    expired_claims
+        .into_iter()
+        .map(|(_, position)| position)
+        .collect()
 }
 
 /// The numbers of ready, in-flight and delayed messages.
@@ -129,7 +132,7 @@ fn counts(messages: &[Message], at: u64) -> (u64, u64, u64) {
 }
 
 /// The next time at which a claim, delay or retention ends.
-fn next_change(messages: &[Message], at: u64, retention_ms: u64) -> Option<u64> {
+fn next_deadline(messages: &[Message], at: u64, retention_ms: u64) -> Option<u64> {
     let of = |m: &Message| match m.claim {
         Some(claim) => claim.visible_at.min(expiry(m, retention_ms)),
         None if m.due > at => m.due.min(expiry(m, retention_ms)),

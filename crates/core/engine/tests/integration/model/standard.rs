@@ -2,7 +2,7 @@
 
 use super::{
     Changed, Claim, Message, RankAllocator, ReceiveRequest, ReceiveResult, Settings, change,
-    counts, ended, expiry, next_change,
+    counts, expired_claims, expiry, next_deadline,
 };
 
 /// A standard queue.
@@ -63,8 +63,8 @@ impl Standard {
     }
 
     pub(crate) fn advance(&mut self, at: u64) {
-        for position in ended(&self.messages, at) {
-            self.return_message(position);
+        for position in expired_claims(&self.messages, at) {
+            self.requeue_message(position);
         }
         let retention_ms = self.settings.retention_ms;
         self.messages.retain(|m| expiry(m, retention_ms) > at);
@@ -75,7 +75,7 @@ impl Standard {
     }
 
     /// Requeues a claimed message after the waiting messages or, in format 1, before all unreceived messages.
-    fn return_message(&mut self, position: u64) {
+    fn requeue_message(&mut self, position: u64) {
         let rank = self
             .rank_allocator
             .next(self.last_position)
@@ -163,7 +163,7 @@ impl Standard {
             got.claimed.push(m.clone());
         }
         for position in zero_timeout {
-            self.return_message(position);
+            self.requeue_message(position);
         }
         got
     }
@@ -186,7 +186,7 @@ impl Standard {
         let was_claimed = m.claim.is_some();
         let changed = change(m, timeout_ms, at);
         if was_claimed && m.claim.is_none() {
-            self.return_message(position);
+            self.requeue_message(position);
         }
         changed
     }
@@ -211,8 +211,8 @@ impl Standard {
         ready > 0 && in_flight < self.settings.in_flight_max as u64
     }
 
-    pub(crate) fn next_change(&self, at: u64) -> Option<u64> {
-        next_change(&self.messages, at, self.settings.retention_ms)
+    pub(crate) fn next_deadline(&self, at: u64) -> Option<u64> {
+        next_deadline(&self.messages, at, self.settings.retention_ms)
     }
 
     pub(crate) fn messages(&self) -> &[Message] {

@@ -10,8 +10,8 @@ use levada_types::{PartitionId, Timestamp};
 use proptest::prelude::*;
 use prost::Message;
 
-use tables::on_table;
-use topics::{on_topic, topics_of_catalog};
+use tables::table_op;
+use topics::{catalog_topic_op, topic_op};
 
 /// Generates small numbers, which often match an existing ID, and extreme ones.
 fn number() -> BoxedStrategy<u64> {
@@ -194,7 +194,7 @@ fn shard() -> BoxedStrategy<command::Kind> {
     prop_oneof![2 => config, 2 => put, 1 => restore].boxed()
 }
 
-fn on_queue() -> BoxedStrategy<command::Kind> {
+fn queue_op() -> BoxedStrategy<command::Kind> {
     let receive = (
         number(),
         number(),
@@ -333,7 +333,7 @@ fn attributes() -> BoxedStrategy<std::collections::BTreeMap<String, String>> {
     prop::collection::btree_map(name.prop_map(String::from), value, 0..4).boxed()
 }
 
-fn on_catalog() -> BoxedStrategy<catalog::Kind> {
+fn catalog_op() -> BoxedStrategy<catalog::Kind> {
     let create = (
         text(),
         text(),
@@ -410,7 +410,7 @@ fn on_catalog() -> BoxedStrategy<catalog::Kind> {
         1 => number().prop_map(|queue| catalog::Kind::DeleteQueue(proto::DeleteQueue { queue })),
         1 => number().prop_map(|queue| catalog::Kind::RecordPurge(proto::RecordPurge { queue })),
         1 => number().prop_map(|node| catalog::Kind::RemoveMember(proto::RemoveMember { node })),
-        4 => topics_of_catalog(),
+        4 => catalog_topic_op(),
         1 => number().prop_map(|queue| catalog::Kind::UntagQueue(proto::UntagQueue { queue, keys: vec![] })),
     ]
     .boxed()
@@ -420,12 +420,12 @@ fn command() -> BoxedStrategy<proto::Command> {
     let kind = prop_oneof![
         3 => prop::option::of(config()).prop_map(|config| command::Kind::ConfigureQueue(proto::ConfigureQueue { config })),
         4 => send(),
-        6 => on_queue(),
+        6 => queue_op(),
         3 => shard(),
         3 => transfer(),
-        3 => on_table(),
-        4 => on_topic(),
-        3 => prop::option::of(on_catalog()).prop_map(|kind| command::Kind::Catalog(Box::new(proto::Catalog { kind }))),
+        3 => table_op(),
+        4 => topic_op(),
+        3 => prop::option::of(catalog_op()).prop_map(|kind| command::Kind::Catalog(Box::new(proto::Catalog { kind }))),
         1 => Just(command::Kind::Tick(proto::Tick {})),
         1 => small().prop_map(|format| command::Kind::RaiseFormat(proto::RaiseFormat { format })),
     ];
@@ -454,7 +454,7 @@ fn proposal() -> BoxedStrategy<(u64, proto::Proposal)> {
 }
 
 /// A partition with both queue types, a table and a topic, at the IDs that random commands use most.
-fn seeded(id: PartitionId) -> Partition {
+fn seeded_partition(id: PartitionId) -> Partition {
     let mut partition = Partition::new(id);
     let configure = |queue, fifo| {
         let config = proto::QueueConfig {
@@ -506,7 +506,7 @@ fn seeded(id: PartitionId) -> Partition {
 }
 
 /// Calls every read-only method of the partition.
-fn read(partition: &Partition) {
+fn call_read_methods(partition: &Partition) {
     for queue in partition.queues().collect::<Vec<_>>() {
         let _ = (partition.queue(queue), partition.peek_ready(queue, 10));
         for position in [0, 1, 2, u64::MAX] {
@@ -540,7 +540,7 @@ fn read(partition: &Partition) {
     let _ = (
         partition.next_due(),
         partition.blocks(),
-        partition.catalog().map(|c| c.running_move_tasks().len()),
+        partition.catalog().map(|c| c.active_move_tasks().len()),
     );
 }
 
@@ -548,13 +548,13 @@ proptest! {
     #[test]
     fn arbitrary_proposals_never_panic(proposals in prop::collection::vec(proposal(), 1..40)) {
         let id = PartitionId::CATALOG;
-        let mut partition = seeded(id);
+        let mut partition = seeded_partition(id);
         for (at, proposal) in proposals {
             // Round-trip through the encoding, as for a proposal from the log.
             let proposal = proto::Proposal::decode(&*proposal.encode_to_vec()).expect("encoded here");
             let at = partition.last_applied_at().plus_millis(at / 20);
             partition.apply(at, proposal, &mut Effects::default());
-            read(&partition);
+            call_read_methods(&partition);
             let rows = partition.snapshot();
             let back = Partition::restore(id, rows.clone()).expect("own rows");
             prop_assert_eq!(back.snapshot(), rows);
@@ -564,7 +564,7 @@ proptest! {
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         if let Ok(proposal) = proto::Proposal::decode(&*bytes) {
-            seeded(PartitionId::CATALOG).apply(Timestamp::ZERO, proposal, &mut Effects::default());
+            seeded_partition(PartitionId::CATALOG).apply(Timestamp::ZERO, proposal, &mut Effects::default());
         }
     }
 
@@ -574,7 +574,7 @@ proptest! {
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<prop::sample::Index>(), any::<u8>(), any::<bool>()), 1..4),
     ) {
         let id = PartitionId::CATALOG;
-        let mut partition = seeded(id);
+        let mut partition = seeded_partition(id);
         for (at, proposal) in proposals {
             let at = partition.last_applied_at().plus_millis(at / 20);
             partition.apply(at, proposal, &mut Effects::default());

@@ -42,7 +42,7 @@ fn item() -> BoxedStrategy<bytes::Bytes> {
     .boxed()
 }
 
-pub(super) fn on_table() -> BoxedStrategy<command::Kind> {
+pub(super) fn table_op() -> BoxedStrategy<command::Kind> {
     let test = prop_oneof![
         path().prop_map(proto::condition_step::Kind::Exists),
         path().prop_map(proto::condition_step::Kind::Absent),

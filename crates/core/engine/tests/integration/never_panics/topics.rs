@@ -44,7 +44,7 @@ fn destination() -> BoxedStrategy<proto::Destination> {
         .boxed()
 }
 
-pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
+pub(super) fn topic_op() -> BoxedStrategy<command::Kind> {
     let variants = prop::collection::vec(bytes(), 0..3);
     let destinations = prop::collection::vec(destination(), 0..4);
     let message = (
@@ -132,7 +132,7 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
     prop_oneof![5 => publish, 3 => page, 2 => replay, 1 => configure].boxed()
 }
 
-pub(super) fn topics_of_catalog() -> BoxedStrategy<catalog::Kind> {
+pub(super) fn catalog_topic_op() -> BoxedStrategy<catalog::Kind> {
     let topic = (number(), text(), text(), attributes(), number()).prop_map(
         |(topic, region, name, attributes, if_version)| {
             let row = proto::TopicRow {

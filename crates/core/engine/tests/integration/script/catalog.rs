@@ -12,11 +12,11 @@
 use std::collections::BTreeMap;
 
 use levada_engine::proto::{self, catalog, catalog_outcome, command, outcome};
-use levada_engine::{Catalog, config_of};
+use levada_engine::{Catalog, queue_config_of};
 use levada_types::QueueId;
 
 use super::times::show_ms;
-use super::{Script, Words};
+use super::{Script, ScriptArgs};
 
 const ACCOUNT: &str = "000000000000";
 const REGION: &str = "us-east-1";
@@ -25,7 +25,7 @@ const REGION: &str = "us-east-1";
 const OPTIONS: [&str; 3] = ["on", "reuse", "if"];
 
 impl Script {
-    pub(super) fn on_catalog(&mut self, words: &Words<'_>) -> Vec<String> {
+    pub(super) fn run_catalog_command(&mut self, words: &ScriptArgs<'_>) -> Vec<String> {
         let id = || words.plain[1].parse::<u64>().expect("an id");
         let named = || -> BTreeMap<String, String> {
             let pairs = words.named.iter().filter(|(key, _)| !OPTIONS.contains(key));
@@ -95,7 +95,7 @@ impl Script {
         lines
     }
 
-    fn query_catalog(&mut self, words: &Words<'_>) -> Vec<String> {
+    fn query_catalog(&mut self, words: &ScriptArgs<'_>) -> Vec<String> {
         let catalog: &Catalog = self
             .node(0)
             .partition
@@ -121,7 +121,7 @@ impl Script {
                 .map(show_task)
                 .collect(),
             "running" => catalog
-                .running_move_tasks()
+                .active_move_tasks()
                 .into_iter()
                 .map(show_task)
                 .collect(),
@@ -133,7 +133,7 @@ impl Script {
                 let Some(row) = catalog.queue(queue()) else {
                     return vec!["no such queue".into()];
                 };
-                show_config(&config_of(
+                show_config(&queue_config_of(
                     row,
                     catalog,
                     words.number("parts").unwrap_or(1) as usize,
@@ -144,7 +144,7 @@ impl Script {
     }
 }
 
-fn create(words: &Words<'_>, attributes: BTreeMap<String, String>) -> proto::CreateQueue {
+fn create(words: &ScriptArgs<'_>, attributes: BTreeMap<String, String>) -> proto::CreateQueue {
     let partitions = words.named.get("on").unwrap_or(&"1");
     proto::CreateQueue {
         account: ACCOUNT.into(),

@@ -52,12 +52,12 @@ pub(crate) struct Script {
 }
 
 /// The words of a line: positional arguments and `key=value` pairs.
-struct Words<'a> {
+struct ScriptArgs<'a> {
     plain: Vec<&'a str>,
     named: BTreeMap<&'a str, &'a str>,
 }
 
-impl<'a> Words<'a> {
+impl<'a> ScriptArgs<'a> {
     fn new(line: &'a str) -> Self {
         let (mut plain, mut named) = (Vec::new(), BTreeMap::new());
         for word in line.split_whitespace() {
@@ -97,7 +97,7 @@ fn hash(word: Option<&&str>) -> Bytes {
     Bytes::copy_from_slice(&bytes)
 }
 
-fn id_of(message: u64) -> Bytes {
+fn message_id_of(message: u64) -> Bytes {
     Bytes::copy_from_slice(&u128::from(message).to_be_bytes())
 }
 
@@ -118,15 +118,15 @@ impl Script {
 
     /// Runs one line, and returns its output lines.
     pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
-        let words = Words::new(line);
+        let words = ScriptArgs::new(line);
         match words.plain[..] {
             ["at", time] => self.at(time),
             ["ship", from, to, ..] => self.ship(from, to, words.has("lost")),
             [partition, verb, queue, ..] if partition.starts_with('p') => {
                 let id = partition[1..].parse().expect("pN");
-                self.on_queue(id, verb, queue.parse().expect("a queue"), &words)
+                self.run_partition_command(id, verb, queue.parse().expect("a queue"), &words)
             }
-            _ => self.on_catalog(&words),
+            _ => self.run_catalog_command(&words),
         }
     }
 
@@ -142,7 +142,7 @@ impl Script {
         let at = Timestamp::from_millis(self.at_ms);
         let mut lines = Vec::new();
         for (id, node) in &mut self.nodes {
-            node.one(at, command::Kind::Tick(proto::Tick {}));
+            node.apply_one(at, command::Kind::Tick(proto::Tick {}));
             lines.extend(
                 effects(node)
                     .into_iter()
@@ -156,14 +156,20 @@ impl Script {
     fn apply(&mut self, partition: u32, kind: command::Kind) -> (outcome::Kind, Vec<String>) {
         let at = Timestamp::from_millis(self.at_ms);
         let node = self.node(partition);
-        let outcome = node.one(at, kind);
+        let outcome = node.apply_one(at, kind);
         (outcome, effects(node))
     }
 
-    fn on_queue(&mut self, p: u32, verb: &str, queue: u64, words: &Words<'_>) -> Vec<String> {
+    fn run_partition_command(
+        &mut self,
+        p: u32,
+        verb: &str,
+        queue: u64,
+        words: &ScriptArgs<'_>,
+    ) -> Vec<String> {
         let kind = match verb {
-            "queue" => self.configuration(queue, words),
-            "send" => self.sending(queue, words),
+            "queue" => self.configure_queue_command(queue, words),
+            "send" => self.send_command(queue, words),
             "fence" => command::Kind::Fence(proto::Fence {
                 queue,
                 config_version: 1,
@@ -195,26 +201,26 @@ impl Script {
                 let receipts = words.plain[3..].iter().map(|word| receipt(word)).collect();
                 command::Kind::RestoreRecords(proto::RestoreRecords { queue, receipts })
             }
-            "release" => resolving(queue, proto::Resolution::Release, words),
-            "uncount" => resolving(queue, proto::Resolution::Uncount, words),
-            "confirm" => resolving(queue, proto::Resolution::Confirm, words),
+            "release" => resolve_command(queue, proto::Resolution::Release, words),
+            "uncount" => resolve_command(queue, proto::Resolution::Uncount, words),
+            "confirm" => resolve_command(queue, proto::Resolution::Confirm, words),
             "format" => command::Kind::RaiseFormat(proto::RaiseFormat {
                 format: queue as u32,
             }),
             "purge" => command::Kind::Purge(proto::Purge { queue }),
             "drop" => command::Kind::DropQueue(proto::DropQueue { queue }),
-            "move" => self.moving(p, queue, words),
+            "move" => self.move_command(p, queue, words),
             "shard" => self.shard(queue, words),
-            "put" => shard::putting(queue, words),
+            "put" => shard::put_records_command(queue, words),
             "table" => self.table(queue, words),
-            "write" => table::writing(queue, words),
+            "write" => table::write_items_command(queue, words),
             "scan" => return self.scan(p, queue, words),
             "topic" => self.topic(queue, words),
-            "publish" => self.publishing(queue, words),
-            "replay" => topic::replaying(queue, words),
+            "publish" => self.publish_command(queue, words),
+            "replay" => topic::replay_command(queue, words),
             "read" => return self.read_shard(p, queue, words),
-            "since" => return vec![self.since(p, queue, words)],
-            "ends" => return vec![self.ends(p, queue)],
+            "since" => return vec![self.show_position_at(p, queue, words)],
+            "ends" => return vec![self.show_shard_range(p, queue)],
             "counts" => return vec![self.counts(p, queue)],
             other => panic!("no such command: {other}"),
         };
@@ -224,7 +230,7 @@ impl Script {
         lines
     }
 
-    fn configuration(&mut self, queue: u64, words: &Words<'_>) -> command::Kind {
+    fn configure_queue_command(&mut self, queue: u64, words: &ScriptArgs<'_>) -> command::Kind {
         self.versions += 1;
         let redrive = words.named.get("redrive").map(|redrive| {
             let (count, target) = redrive.split_once(':').expect("N:Q@P");
@@ -254,10 +260,10 @@ impl Script {
         })
     }
 
-    fn sending(&mut self, queue: u64, words: &Words<'_>) -> command::Kind {
+    fn send_command(&mut self, queue: u64, words: &ScriptArgs<'_>) -> command::Kind {
         self.messages += 1;
         let message = proto::NewMessage {
-            message_id: id_of(self.messages),
+            message_id: message_id_of(self.messages),
             payload: words.plain[3].to_owned().into(),
             group: words.named.get("group").unwrap_or(&"").to_string(),
             deduplication: hash(words.named.get("dedup")),
@@ -278,7 +284,7 @@ impl Script {
         }
     }
 
-    fn moving(&mut self, p: u32, queue: u64, words: &Words<'_>) -> command::Kind {
+    fn move_command(&mut self, p: u32, queue: u64, words: &ScriptArgs<'_>) -> command::Kind {
         let max = words.number("max").unwrap_or(10) as usize;
         let (to_queue, to_partition) = words.plain[4].split_once('@').expect("Q@P");
         let positions = self.node(p).partition.peek_ready(QueueId(queue), max);
@@ -288,7 +294,7 @@ impl Script {
                 position,
                 to_queue: to_queue.parse().expect("a queue"),
                 to_partition: to_partition.parse().expect("a partition"),
-                new_message_id: id_of(self.messages),
+                new_message_id: message_id_of(self.messages),
                 generation: 0,
             }
         });
@@ -425,7 +431,11 @@ fn show_received(received: &proto::ReceiveOutcome) -> Vec<String> {
     lines.collect()
 }
 
-fn resolving(queue: u64, resolution: proto::Resolution, words: &Words<'_>) -> command::Kind {
+fn resolve_command(
+    queue: u64,
+    resolution: proto::Resolution,
+    words: &ScriptArgs<'_>,
+) -> command::Kind {
     let hold = words.ms("visible").zip(words.ms("held"));
     let claims = words.plain[3..].iter().map(|word| proto::ClaimResolution {
         receipt: Some(receipt(word)),

@@ -6,10 +6,10 @@ use levada_types::{QueueId, Timestamp};
 use prost::Message as _;
 
 use super::times::{parse_ms, show_ms};
-use super::{Script, Words};
+use super::{Script, ScriptArgs};
 
 impl Script {
-    pub(super) fn shard(&mut self, log: u64, words: &Words<'_>) -> command::Kind {
+    pub(super) fn shard(&mut self, log: u64, words: &ScriptArgs<'_>) -> command::Kind {
         self.versions += 1;
         let limits = words.named.get("limits").and_then(|l| l.split_once(','));
         let number = |text: &str| text.parse::<u64>().expect("a limit");
@@ -30,7 +30,7 @@ impl Script {
         })
     }
 
-    pub(super) fn read_shard(&mut self, p: u32, log: u64, words: &Words<'_>) -> Vec<String> {
+    pub(super) fn read_shard(&mut self, p: u32, log: u64, words: &ScriptArgs<'_>) -> Vec<String> {
         let from = words.plain[3].parse().expect("a position");
         let slice = self
             .node(p)
@@ -44,7 +44,7 @@ impl Script {
         }
     }
 
-    pub(super) fn since(&mut self, p: u32, log: u64, words: &Words<'_>) -> String {
+    pub(super) fn show_position_at(&mut self, p: u32, log: u64, words: &ScriptArgs<'_>) -> String {
         let at = Timestamp::from_millis(parse_ms(words.plain[3]));
         match self.node(p).partition.position_bounds_at(QueueId(log), at) {
             None => "no such shard".into(),
@@ -52,9 +52,9 @@ impl Script {
         }
     }
 
-    pub(super) fn ends(&mut self, p: u32, log: u64) -> String {
+    pub(super) fn show_shard_range(&mut self, p: u32, log: u64) -> String {
         let partition = &self.node(p).partition;
-        match partition.readable(QueueId(log)) {
+        match partition.shard_or_archive(QueueId(log)) {
             None => "no such shard".into(),
             Some(view) => {
                 let closed = if view.closed { ", closed" } else { "" };
@@ -108,7 +108,7 @@ pub(super) fn show_claimed(claimed: &proto::Claimed, record: &proto::Record) -> 
     line
 }
 
-pub(super) fn putting(log: u64, words: &Words<'_>) -> command::Kind {
+pub(super) fn put_records_command(log: u64, words: &ScriptArgs<'_>) -> command::Kind {
     let records = words.named.iter().map(|(key, data)| proto::NewRecord {
         partition_key: (*key).into(),
         data: data.to_string().into(),

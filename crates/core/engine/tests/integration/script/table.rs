@@ -7,7 +7,7 @@ use levada_engine::proto::{
 use levada_types::attribute::{decode_item, encode_item};
 use levada_types::{AttributeValue, Item};
 
-use super::{Script, Words, hash};
+use super::{Script, ScriptArgs, hash};
 
 fn value(text: &str) -> AttributeValue {
     match text.parse() {
@@ -31,7 +31,7 @@ fn key_attribute(name: &str) -> Option<proto::KeyDefinition> {
 }
 
 impl Script {
-    pub(super) fn table(&mut self, table: u64, words: &Words<'_>) -> command::Kind {
+    pub(super) fn table(&mut self, table: u64, words: &ScriptArgs<'_>) -> command::Kind {
         self.versions += 1;
         let key = |name| proto::KeySchema {
             hash: key_attribute(name),
@@ -54,7 +54,7 @@ impl Script {
         })
     }
 
-    pub(super) fn scan(&mut self, p: u32, table: u64, words: &Words<'_>) -> Vec<String> {
+    pub(super) fn scan(&mut self, p: u32, table: u64, words: &ScriptArgs<'_>) -> Vec<String> {
         let owner = words.named.get("owner");
         let page = self.node(p).partition.query_table(&proto::QueryTable {
             table,
@@ -72,10 +72,10 @@ impl Script {
 }
 
 /// Builds one command, with a write for each pair of a verb (`put`, `update`, `count`, `delete`, `check`) and a key.
-pub(super) fn writing(table: u64, words: &Words<'_>) -> command::Kind {
+pub(super) fn write_items_command(table: u64, words: &ScriptArgs<'_>) -> command::Kind {
     let mut writes = Vec::new();
     for keys in words.plain[3..].chunks(2).filter(|keys| keys.len() == 2) {
-        writes.push(write(table, keys[0], keys[1], words));
+        writes.push(item_write_of(table, keys[0], keys[1], words));
     }
     command::Kind::WriteItems(proto::WriteItems {
         writes,
@@ -85,12 +85,12 @@ pub(super) fn writing(table: u64, words: &Words<'_>) -> command::Kind {
     })
 }
 
-fn write(table: u64, verb: &str, key: &str, words: &Words<'_>) -> proto::ItemWrite {
+fn item_write_of(table: u64, verb: &str, key: &str, words: &ScriptArgs<'_>) -> proto::ItemWrite {
     let key: Item = [("key".into(), AttributeValue::S(key.into()))].into();
     let (mut condition, mut item, mut set) = (Vec::new(), key.clone(), Vec::new());
     for (name, text) in &words.named {
         if let Some(name) = name.strip_prefix("if.") {
-            condition.push(test(name, text));
+            condition.push(parse_condition(name, text));
         } else if !["token", "fingerprint"].contains(name) {
             item.insert((*name).into(), value(text));
             set.push(proto::SetAction {
@@ -135,7 +135,7 @@ fn write(table: u64, verb: &str, key: &str, words: &Words<'_>) -> proto::ItemWri
 }
 
 /// A condition: the attribute equals the text, or is missing if the text is `-`.
-fn test(name: &str, text: &str) -> proto::ConditionStep {
+fn parse_condition(name: &str, text: &str) -> proto::ConditionStep {
     let of = |kind| Some(proto::Operand { kind: Some(kind) });
     let kind = match text {
         "-" => condition_step::Kind::Absent(path(name)),

@@ -2,10 +2,10 @@
 
 use levada_engine::proto::{self, command};
 
-use super::{Script, Words, hash, id_of, show_id};
+use super::{Script, ScriptArgs, hash, message_id_of, show_id};
 
 impl Script {
-    pub(super) fn topic(&mut self, topic: u64, words: &Words<'_>) -> command::Kind {
+    pub(super) fn topic(&mut self, topic: u64, words: &ScriptArgs<'_>) -> command::Kind {
         self.versions += 1;
         let config = proto::TopicConfig {
             topic,
@@ -19,10 +19,10 @@ impl Script {
         })
     }
 
-    pub(super) fn publishing(&mut self, topic: u64, words: &Words<'_>) -> command::Kind {
+    pub(super) fn publish_command(&mut self, topic: u64, words: &ScriptArgs<'_>) -> command::Kind {
         self.messages += 1;
         let message = proto::PublishedMessage {
-            message_id: id_of(self.messages),
+            message_id: message_id_of(self.messages),
             group: words.named.get("group").unwrap_or(&"").to_string(),
             deduplication: hash(words.named.get("dedup")),
             variants: vec![words.plain[3].to_owned().into()],
@@ -39,7 +39,7 @@ impl Script {
 }
 
 /// Parses the `to=` destinations. Each subscription ID is its queue's ID plus 100.
-fn destinations<'a>(words: &'a Words<'_>) -> impl Iterator<Item = proto::Destination> + 'a {
+fn destinations<'a>(words: &'a ScriptArgs<'_>) -> impl Iterator<Item = proto::Destination> + 'a {
     let to = words.named.get("to").map(|to| to.split(','));
     to.into_iter().flatten().map(|to| {
         let (queue, partition) = to.split_once('@').expect("QUEUE@PARTITION");
@@ -55,7 +55,7 @@ fn destinations<'a>(words: &'a Words<'_>) -> impl Iterator<Item = proto::Destina
     })
 }
 
-pub(super) fn replaying(topic: u64, words: &Words<'_>) -> command::Kind {
+pub(super) fn replay_command(topic: u64, words: &ScriptArgs<'_>) -> command::Kind {
     let positions = words.named.get("at").map(|at| at.split(','));
     let messages = positions
         .into_iter()

@@ -30,9 +30,9 @@ pub(crate) enum Op {
     Purge {
         dead: bool,
     },
-    /// Ships the pending outbox items. Without `settle`, the sources get no acknowledgement.
+    /// Ships the pending outbox items. Without `acknowledge`, the sources get no acknowledgement.
     Ship {
-        settle: bool,
+        acknowledge: bool,
     },
     MoveBack {
         max: usize,
@@ -69,7 +69,7 @@ pub(crate) fn ops(fifo: bool) -> impl Strategy<Value = Vec<Op>> {
         4 => (0..64_usize, prop_oneof![Just(0), 1..90_000_u64, Just(43_200_000)])
             .prop_map(|(pick, timeout_ms)| Op::Change { pick, timeout_ms }),
         1 => prop::bool::weighted(0.2).prop_map(|dead| Op::Purge { dead }),
-        3 => any::<bool>().prop_map(|settle| Op::Ship { settle }),
+        3 => any::<bool>().prop_map(|acknowledge| Op::Ship { acknowledge }),
         2 => (1..5_usize).prop_map(|max| Op::MoveBack { max }),
         1 => Just(Op::RepeatProposal),
         1 => Just(Op::RaiseFormat),

@@ -42,7 +42,7 @@ impl Node {
     }
 
     /// Applies one command.
-    pub(crate) fn one(&mut self, at: Timestamp, kind: command::Kind) -> outcome::Kind {
+    pub(crate) fn apply_one(&mut self, at: Timestamp, kind: command::Kind) -> outcome::Kind {
         self.apply(at, vec![kind]).remove(0)
     }
 
@@ -62,7 +62,7 @@ impl Node {
         let (queue, claims): (_, Vec<_>) = (received.queue, claims.collect());
         if !claims.is_empty() {
             let wake = std::mem::take(&mut self.effects.wake);
-            self.one(
+            self.apply_one(
                 at,
                 command::Kind::ResolveClaims(proto::ResolveClaims { queue, claims }),
             );
@@ -116,7 +116,7 @@ impl Node {
     }
 
     /// Retries the last proposal, and checks that the outcomes are the same and the state is unchanged.
-    pub(crate) fn repeat_last(&mut self, at: Timestamp) {
+    pub(crate) fn retry_last_proposal(&mut self, at: Timestamp) {
         let Some((proposal, outcomes)) = self.last.take() else {
             return;
         };

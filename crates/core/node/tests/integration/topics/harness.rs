@@ -58,7 +58,7 @@ pub(crate) async fn create_queue(broker: &Broker, name: &str) -> Arc<Queue> {
     created.expect("a new name")
 }
 
-pub(crate) fn to_queue(topic: &Topic, queue: &Queue) -> SubscriptionRow {
+pub(crate) fn queue_subscription(topic: &Topic, queue: &Queue) -> SubscriptionRow {
     SubscriptionRow {
         topic: topic.row.topic,
         account: AccountId::DEFAULT.to_string(),
@@ -70,7 +70,10 @@ pub(crate) fn to_queue(topic: &Topic, queue: &Queue) -> SubscriptionRow {
 
 pub(crate) async fn subscribe(broker: &Broker, topic: &Topic, queue: &Queue) -> SubscriptionRow {
     loop {
-        match broker.subscribe(to_queue(topic, queue), None).await {
+        match broker
+            .subscribe(queue_subscription(topic, queue), None)
+            .await
+        {
             Ok(created) => return created.expect("the topic exists").row,
             Err(RouteError::Unavailable) => {}
             Err(error) => panic!("{error}"),
@@ -157,7 +160,7 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
 fn has_empty_outboxes(nodes: &[Node], partition: PartitionId) -> bool {
     let groups = nodes.iter().filter_map(|n| n.replicas().group(partition));
     let leaders = groups.filter(|group| group.is_caught_up_leader());
-    leaders.map(|g| g.read(|p| p.outbox_waiting())).max() == Some(0)
+    leaders.map(|g| g.read(|p| p.outbox_item_count())).max() == Some(0)
 }
 
 /// Waits until all outboxes are empty, and asserts that the queues are empty.
@@ -176,7 +179,7 @@ pub(crate) async fn assert_drained(nodes: &[Node], queues: &[Arc<Queue>]) {
     }
 }
 
-pub(crate) fn expected(queue: &Queue, numbers: impl Iterator<Item = u64>) -> Vec<Bytes> {
+pub(crate) fn message_bodies(queue: &Queue, numbers: impl Iterator<Item = u64>) -> Vec<Bytes> {
     numbers
         .map(|n| Bytes::from(format!("message {n} for {}", queue.name)))
         .collect()

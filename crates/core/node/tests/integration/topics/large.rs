@@ -5,7 +5,7 @@ use levada_broker::{Outgoing, PublishError};
 use crate::topics::harness::*;
 
 /// Enough destinations to exceed the maximum size of an RPC message, when each adds `SUFFIX_BYTES` bytes.
-const DESTINATIONS: usize = 34_000;
+const DESTINATION_COUNT: usize = 34_000;
 const SUFFIX_BYTES: usize = 500;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -19,7 +19,7 @@ async fn oversized_publish_is_split_for_standard_topics_and_rejected_for_fifo() 
         let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
         let mut destination = destinations(&broker, &subscribers).await.remove(0);
         destination.suffix = vec![b'x'; SUFFIX_BYTES].into();
-        let messages = [(1, DESTINATIONS), (2, 0), (3, 1)].map(|(id, count)| Outgoing {
+        let messages = [(1, DESTINATION_COUNT), (2, 0), (3, 1)].map(|(id, count)| Outgoing {
             message_id: [id; 16],
             group: String::new(),
             deduplication: None,
@@ -35,7 +35,7 @@ async fn oversized_publish_is_split_for_standard_topics_and_rejected_for_fifo() 
             let published = result.expect("a leader");
             let ids: Vec<u8> = published.iter().map(|one| one.message_id[0]).collect();
             assert_eq!(ids, [1, 2, 3]);
-            DESTINATIONS as u64 + 1
+            DESTINATION_COUNT as u64 + 1
         };
         assert_drained(&nodes, &[]).await;
         assert_eq!(

@@ -31,12 +31,12 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         let created = subscribe(&brokers[n % 3], &topic, &queue).await;
         queues.push(queue);
         publish(&brokers[(n + 1) % 3], &topic, n as u64, "").await;
-        let again = brokers[(n + 2) % 3].subscribe(to_queue(&topic, &queues[n]), None);
+        let again = brokers[(n + 2) % 3].subscribe(queue_subscription(&topic, &queues[n]), None);
         let again = again.await.expect("a leader").expect("the resource exists");
         assert_eq!((again.row, again.existed), (created, true));
     }
     for (n, queue) in queues.iter().enumerate() {
-        let expected_bodies = expected(queue, n as u64..count as u64);
+        let expected_bodies = message_bodies(queue, n as u64..count as u64);
         let mut got = receive_all(&brokers[n % 3], queue, expected_bodies.len()).await;
         got.sort();
         let mut sorted = expected_bodies;
@@ -59,7 +59,7 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     assert!(Arc::ptr_eq(&still, &cached));
     assert_eq!(after.extension::<Arc<u64>>(), None, "it is of another type");
     let mut last = receive_all(&brokers[0], &queues[1], 1).await;
-    assert_eq!(last.pop(), expected(&queues[1], 99..100).pop());
+    assert_eq!(last.pop(), message_bodies(&queues[1], 99..100).pop());
     let deleted = brokers[2].delete_topic(&topic).await;
     deleted.expect("a leader").expect("the resource exists");
     let message = Outgoing {
@@ -112,7 +112,7 @@ async fn messages_arrive_exactly_once_despite_leader_crash() {
         let got = receive_all(&broker, queue, count).await;
         let mut sorted = got.clone();
         sorted.sort();
-        let mut expected_bodies = expected(queue, 0..count as u64);
+        let mut expected_bodies = message_bodies(queue, 0..count as u64);
         expected_bodies.sort();
         assert_eq!(sorted, expected_bodies, "{}", queue.name);
         if queue.settings.fifo {
@@ -134,7 +134,7 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
     let row = SubscriptionRow {
         protocol: "https".into(),
         endpoint: "https://example.com/".into(),
-        ..to_queue(&topic, &queue)
+        ..queue_subscription(&topic, &queue)
     };
     let token = [7; 16];
     let pending = SubscriptionRow {
@@ -200,7 +200,7 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
     let dead_letter_queue = create_queue(&broker, "letters").await;
     let mut got = Vec::new();
     while got.len() < 3 {
-        for (queue, partition) in broker.next_deliveries().await {
+        for (queue, partition) in broker.next_ready_partitions().await {
             assert_eq!(queue.id, delivery.id);
             let options = ReceiveOptions {
                 messages_max: 10,
@@ -258,7 +258,7 @@ async fn publish_once_repeated_on_every_node_delivers_each_message_once() {
     }
     let mut got = receive_all(&brokers[0], &queue, 2).await;
     got.sort();
-    assert_eq!(got, expected(&queue, 1..3));
+    assert_eq!(got, message_bodies(&queue, 1..3));
     assert_drained(&nodes, &[queue]).await;
     for node in nodes {
         node.shutdown().await;

@@ -68,7 +68,7 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
     assert_eq!(seen.map(|seen| seen.next), Some(12));
     publish(&broker, &topic, 11, "g").await;
     let got = receive_all(&broker, &queue, 7).await;
-    assert_eq!(got, expected(&queue, 5..12));
+    assert_eq!(got, message_bodies(&queue, 5..12));
     assert_drained(&nodes, &[queue]).await;
     for node in nodes {
         node.shutdown().await;
@@ -127,7 +127,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     }
     let row = SubscriptionRow {
         replay: 1,
-        ..to_queue(&topic, &queue)
+        ..queue_subscription(&topic, &queue)
     };
     let created = nodes[1].broker().subscribe(row, None).await;
     let row = created.expect("a leader").expect("the topic exists").row;
@@ -144,7 +144,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
             let mut watch = broker.watch_replays();
             loop {
                 watch.mark_seen();
-                for due in broker.replays_due() {
+                for due in broker.unfinished_replays() {
                     let known = broker.replay_of(&topic, due.number);
                     if known.is_none_or(|known| known.next < limit.load(Ordering::Relaxed)) {
                         replay_step(&broker, &topic, due.number, &queue).await;
@@ -181,7 +181,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     assert_in_order(&got);
     let (got, all): (BTreeSet<_>, BTreeSet<_>) = (
         got.into_iter().collect(),
-        expected(&queue, 0..90).into_iter().collect(),
+        message_bodies(&queue, 0..90).into_iter().collect(),
     );
     assert_eq!(got, all);
     assert_drained(&nodes, &[queue]).await;
@@ -193,7 +193,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     assert!(
         nodes
             .iter()
-            .all(|node| node.broker().replays_due().is_empty())
+            .all(|node| node.broker().unfinished_replays().is_empty())
     );
     workers.iter().for_each(|worker| worker.abort());
     for node in nodes {

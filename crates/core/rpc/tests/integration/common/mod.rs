@@ -63,13 +63,13 @@ impl Handler {
         })
     }
 
-    pub(crate) async fn until_stalled(&self, count: usize) {
-        until(self.stalled.subscribe(), |now| *now == count).await;
+    pub(crate) async fn wait_for_stalled_calls(&self, count: usize) {
+        wait_until(self.stalled.subscribe(), |now| *now == count).await;
     }
 }
 
 /// Waits until a watched value satisfies a condition.
-pub(crate) async fn until<T: Clone + std::fmt::Debug>(
+pub(crate) async fn wait_until<T: Clone + std::fmt::Debug>(
     mut watch: watch::Receiver<T>,
     expected: impl FnMut(&T) -> bool,
 ) {
@@ -81,9 +81,9 @@ pub(crate) async fn until<T: Clone + std::fmt::Debug>(
     }
 }
 
-struct Stalled(watch::Sender<usize>);
+struct StalledCallGuard(watch::Sender<usize>);
 
-impl Drop for Stalled {
+impl Drop for StalledCallGuard {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
     }
@@ -109,7 +109,7 @@ impl PeerHandler for Handler {
                 stalled.send_modify(|count| *count += 1);
                 self.stalled_max
                     .fetch_max(*stalled.borrow(), Ordering::Relaxed);
-                let stalled = Stalled(stalled);
+                let stalled = StalledCallGuard(stalled);
                 async move {
                     let _stalled = stalled;
                     std::future::pending().await
@@ -257,8 +257,8 @@ pub(crate) fn peers() -> Peers {
     Peers::new(me, PeerOptions::default())
 }
 
-pub(crate) async fn until_state(peer: &levada_rpc::Peer, expected: PeerState) {
-    until(peer.state(), |state| *state == expected).await;
+pub(crate) async fn wait_for_state(peer: &levada_rpc::Peer, expected: PeerState) {
+    wait_until(peer.state(), |state| *state == expected).await;
 }
 
 /// A TCP proxy between a caller and a server. While it is paused no bytes pass, and the connections stay open.

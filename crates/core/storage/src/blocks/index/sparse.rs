@@ -18,7 +18,7 @@ const SMALL_SEGMENTS_MAX: usize = 32;
 /// Minimum size of the segment that is being written before it can be compacted for having few live bytes.
 const OPEN_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 /// A full segment is compacted incrementally in this many steps. With the default segment size, each copies 4 MiB.
-const STEPS_PER_SEGMENT: u64 = 16;
+const COMPACTION_STEPS_PER_SEGMENT: u64 = 16;
 
 impl Index {
     pub(in crate::blocks) fn stored(&self, id: BlockId) -> Option<StoredBlock> {
@@ -45,9 +45,10 @@ impl Index {
         }
         let (headroom, segment_bytes) = (self.headroom, options.segment_bytes);
         let movable = || {
-            let fits = |s: &Segment| s.live_bytes.min(step_bytes(s, options)) <= headroom.bytes;
+            let fits =
+                |s: &Segment| s.live_bytes.min(compaction_step_bytes(s, options)) <= headroom.bytes;
             let segments = self.segments.iter();
-            segments.filter(move |(_, s)| !s.is_blocked() && fits(s))
+            segments.filter(move |(_, s)| !s.has_unmovable_block() && fits(s))
         };
         let is_due = |since| now.duration_since(since) >= options.compaction_delay;
         let is_urgent = |s: &Segment| {
@@ -55,7 +56,7 @@ impl Index {
             // compaction repeatedly.
             let bytes = if s.sealed { s.bytes } else { segment_bytes };
             let dead_bytes = s.bytes.saturating_sub(s.live_bytes);
-            !s.is_shared && headroom.pressure.justifies(dead_bytes, bytes)
+            !s.is_shared_with_log && headroom.pressure.justifies_compaction(dead_bytes, bytes)
         };
         let sparse = movable()
             .filter(|(_, s)| s.sparse_since.is_some_and(is_due) || is_urgent(s))
@@ -76,7 +77,7 @@ impl Index {
     }
 
     /// Selects the last blocks of a segment for the next compaction step, sorted by key.
-    pub(in crate::blocks) fn next_step(
+    pub(in crate::blocks) fn plan_compaction_step(
         &self,
         number: u64,
         options: &BlockOptions,
@@ -95,11 +96,11 @@ impl Index {
             }) else {
                 continue;
             };
-            if bytes >= step_bytes(segment, options) {
-                step.start = key + location.header.footprint();
+            if bytes >= compaction_step_bytes(segment, options) {
+                step.start = key + location.header.padded_len();
                 break;
             }
-            bytes += location.header.footprint();
+            bytes += location.header.padded_len();
             step.blocks.push((put, location.clone()));
         }
         step.blocks.reverse();
@@ -108,10 +109,14 @@ impl Index {
 
     /// Finishes a compaction step whose blocks were copied. Returns the segment's path if its file should be truncated
     /// to `start`.
-    pub(in crate::blocks) fn end_step(&mut self, number: u64, start: u64) -> Option<PathBuf> {
+    pub(in crate::blocks) fn finish_compaction_step(
+        &mut self,
+        number: u64,
+        start: u64,
+    ) -> Option<PathBuf> {
         let segment = self.segments.get_mut(&number)?;
-        segment.blocked_by = segment.live.range(start..).next_back().map(|(key, _)| *key);
-        if segment.blocked_by.is_some() || start == 0 {
+        segment.unmovable_block = segment.live.range(start..).next_back().map(|(key, _)| *key);
+        if segment.unmovable_block.is_some() || start == 0 {
             return None;
         }
         self.disk_bytes -= segment.bytes.saturating_sub(start);
@@ -120,8 +125,8 @@ impl Index {
     }
 
     /// The segment number and path of each hard-linked file that the Raft log may not have deleted yet.
-    pub(in crate::blocks) fn shared_files(&self) -> Vec<(u64, PathBuf)> {
-        let shared = self.segments.iter().filter(|(_, s)| s.is_shared);
+    pub(in crate::blocks) fn files_shared_with_log(&self) -> Vec<(u64, PathBuf)> {
+        let shared = self.segments.iter().filter(|(_, s)| s.is_shared_with_log);
         shared.map(|(n, s)| (*n, s.file.path.clone())).collect()
     }
 }
@@ -137,15 +142,15 @@ pub(in crate::blocks) struct CompactionStep {
 
 /// The bytes to copy in one compaction step. A linked Raft log file is copied in a single step, because the index lacks
 /// the offsets needed to truncate it.
-fn step_bytes(segment: &Segment, options: &BlockOptions) -> u64 {
-    if segment.file.is_log {
+fn compaction_step_bytes(segment: &Segment, options: &BlockOptions) -> u64 {
+    if segment.file.is_raft_log {
         return u64::MAX;
     }
-    options.segment_bytes.div_ceil(STEPS_PER_SEGMENT)
+    options.segment_bytes.div_ceil(COMPACTION_STEPS_PER_SEGMENT)
 }
 
 fn is_sparse(segment: &Segment) -> bool {
-    if segment.file.is_log {
+    if segment.file.is_raft_log {
         return segment.live_bytes * 100 < segment.bytes * LOG_LIVE_PERCENT_MIN;
     }
     (segment.sealed || segment.bytes >= OPEN_SEGMENT_BYTES_MIN)

@@ -17,7 +17,7 @@ use crate::{
 const PARTITION: PartitionId = PartitionId(1);
 const PAYLOAD_BYTES: usize = 2_000;
 const RECORDS: u64 = 8;
-const NEVER: Duration = Duration::MAX;
+const NEVER_COMPACT: Duration = Duration::MAX;
 
 struct Stores {
     log: LogStore,
@@ -119,7 +119,7 @@ impl Stores {
             .skip(1)
             .map(|((position, _), chunk)| entry.origin(*position, &chunk[1..]).unwrap())
             .collect();
-        self.blocks.put_logged(id(block), records, origins);
+        self.blocks.put_with_origins(id(block), records, origins);
         Some(index)
     }
 
@@ -133,7 +133,7 @@ impl Stores {
         is_durable
     }
 
-    fn check(&self, blocks: impl IntoIterator<Item = u64>) {
+    fn assert_readable(&self, blocks: impl IntoIterator<Item = u64>) {
         for block in blocks {
             assert_eq!(*self.blocks.read_block(id(block)).unwrap(), records(block));
         }
@@ -144,15 +144,15 @@ impl Stores {
 fn linked_payloads_stay_readable_after_the_raft_log_is_purged() {
     for is_encrypted in [false, true] {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
-        let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER);
+        let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER_COMPACT);
         assert!((0..100).all(|block| stores.store(block, 10)));
         assert!(stores.blocks.stats().written_bytes.load(Relaxed) < 100 * 2 * PAYLOAD_BYTES as u64);
         assert!(!dir.path().join("log/0000000000000001.raftlog").exists());
-        stores.check(0..100);
+        stores.assert_readable(0..100);
         drop(stores);
-        let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER);
+        let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER_COMPACT);
         assert!((100..140).all(|block| stores.store(block, 10)));
-        stores.check(0..140);
+        stores.assert_readable(0..140);
 
         let first = &linked_files(dir.path())[0];
         assert_eq!(
@@ -167,7 +167,7 @@ fn linked_payloads_stay_readable_after_the_raft_log_is_purged() {
             stores.blocks.read_block(id(0)),
             Err(BlockError::Corrupt { .. })
         ));
-        stores.check(1..140);
+        stores.assert_readable(1..140);
 
         (0..140).for_each(|block| stores.blocks.drop_block(id(block)));
         stores.blocks.sync_all().unwrap();
@@ -178,18 +178,18 @@ fn linked_payloads_stay_readable_after_the_raft_log_is_purged() {
 #[test]
 fn unsynced_or_sparse_payloads_are_copied_instead_of_linked() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
-    let stores = Stores::open(dir.path(), &disk, false, NEVER);
+    let stores = Stores::open(dir.path(), &disk, false, NEVER_COMPACT);
     stores.append(0, 10);
     stores.blocks.sync_all().unwrap();
     assert!((1..20).all(|block| stores.store(block, 20_000)));
     assert!(linked_files(dir.path()).is_empty());
-    stores.check(0..20);
+    stores.assert_readable(0..20);
 }
 
 #[test]
 fn sparse_linked_log_files_are_deleted_by_compaction() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
-    let stores = Stores::open(dir.path(), &disk, false, NEVER);
+    let stores = Stores::open(dir.path(), &disk, false, NEVER_COMPACT);
     assert!((0..40).all(|block| stores.store(block, 10)));
     drop(stores);
     // Blocks 4 to 7 fill the second log file.
@@ -199,14 +199,14 @@ fn sparse_linked_log_files_are_deleted_by_compaction() {
         stores.blocks.retain(PARTITION, &live.map(id).into());
         stores.blocks.sync_all().unwrap();
         assert_eq!(linked_files(dir.path()).len(), 1);
-        stores.check(live);
+        stores.assert_readable(live);
     }
 }
 
 #[test]
 fn full_disk_compacts_hard_linked_files_after_raft_log_deletes_them() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
-    let stores = Stores::open(dir.path(), &disk, false, NEVER);
+    let stores = Stores::open(dir.path(), &disk, false, NEVER_COMPACT);
     // Three log files, which is below the purge threshold.
     assert!((0..12).all(|block| stores.store(block, 10)));
     for block in [0, 4, 8] {
@@ -215,7 +215,7 @@ fn full_disk_compacts_hard_linked_files_after_raft_log_deletes_them() {
     let compact = || {
         let (pressure, bytes) = (Pressure::Full, 60_000);
         stores.blocks.set_headroom(Headroom { pressure, bytes });
-        stores.blocks.find_released_files();
+        stores.blocks.detect_files_deleted_by_log();
         while stores.blocks.work() {}
         linked_files(dir.path()).len()
     };
@@ -223,7 +223,7 @@ fn full_disk_compacts_hard_linked_files_after_raft_log_deletes_them() {
     stores.log.shrink();
     stores.log.work();
     assert_eq!((stores.log.file_count(), compact()), (1, 0));
-    stores.check((0..12).filter(|block| block % 4 != 0));
+    stores.assert_readable((0..12).filter(|block| block % 4 != 0));
 }
 
 #[test]
@@ -235,14 +235,14 @@ fn synced_blocks_survive_power_cuts() {
             let compaction_delay = if iteration == 2 {
                 Duration::ZERO
             } else {
-                NEVER
+                NEVER_COMPACT
             };
             let stores = Stores::open(dir.path(), &disk, seed % 2 == 0, compaction_delay);
             durable.retain(|block| iteration != 2 || block % 2 == 0);
             stores
                 .blocks
                 .retain(PARTITION, &durable.iter().copied().map(id).collect());
-            stores.check(durable.clone());
+            stores.assert_readable(durable.clone());
             disk.arm(Fault::PowerCut, 20 + (seed * 7 + iteration * 31) % 90);
             while stores.store(next, 10) {
                 durable.push(next);

@@ -21,9 +21,12 @@ impl Writer {
         }
         // The sync also releases the old versions of replaced blocks, so that the segment can be truncated past them.
         self.sync_dirty()?;
-        let step = self.shared.index().next_step(segment, &self.shared.options);
+        let step = self
+            .shared
+            .index()
+            .plan_compaction_step(segment, &self.shared.options);
         for (put, location) in step.blocks {
-            match self.read_for_move(segment, &location) {
+            match self.read_for_compaction(segment, &location) {
                 Ok(form) => {
                     let block = PendingWrite {
                         id: location.header.id,
@@ -31,7 +34,7 @@ impl Writer {
                         records: form.records.clone(),
                         origins: Arc::default(),
                     };
-                    self.write_forms(&[block], vec![form])?;
+                    self.write_stored_forms(&[block], vec![form])?;
                     self.shared.stats.copied_blocks.fetch_add(1, Relaxed);
                 }
                 Err(error) if error.is_out_of_descriptors() => {
@@ -44,7 +47,11 @@ impl Writer {
             }
         }
         self.sync_dirty()?;
-        let Some(path) = self.shared.index().end_step(segment, step.start) else {
+        let Some(path) = self
+            .shared
+            .index()
+            .finish_compaction_step(segment, step.start)
+        else {
             return Ok(());
         };
         self.shared.index().publish_stats(&self.shared.stats);
@@ -58,7 +65,7 @@ impl Writer {
 
     /// Reads a block for compaction. A linked block stays linked, unless `segment` is the Raft log file that holds its
     /// payloads.
-    fn read_for_move(
+    fn read_for_compaction(
         &self,
         segment: u64,
         location: &BlockLocation,
@@ -66,7 +73,7 @@ impl Writer {
         let (id, cipher) = (location.header.id, self.shared.options.cipher.as_deref());
         let linked = location.linked.clone().filter(|(log, _)| *log != segment);
         let records = match linked {
-            Some(_) => scan::read_stored(id, location, cipher),
+            Some(_) => scan::read_without_linked_payloads(id, location, cipher),
             None => scan::read_block(id, location, cipher, &self.shared.decrypted),
         }?;
         Ok(StoredForm {

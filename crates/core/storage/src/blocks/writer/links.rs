@@ -65,7 +65,7 @@ impl Writer {
             .iter()
             .rfind(|(_, segment)| segment.file.salt == log.id)
         {
-            return Ok((!segment.is_blocked()).then(|| (*number, segment.file.clone())));
+            return Ok((!segment.has_unmovable_block()).then(|| (*number, segment.file.clone())));
         }
         let (disk, number) = (&*shared.options.disk, self.next_segment);
         self.next_segment += 1;
@@ -86,7 +86,7 @@ impl Writer {
             open_files: shared.open_files.clone(),
             path,
             salt: log.id,
-            is_log: true,
+            is_raft_log: true,
         });
         // Use the file's target size, because the Raft log may still be appending to it.
         shared

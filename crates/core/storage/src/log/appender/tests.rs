@@ -91,7 +91,7 @@ impl Harness {
         let bytes = &self.written[at..];
         self.appender.write_at(bytes, at as u64).unwrap();
         self.size = self.size.max(at + len);
-        self.check();
+        self.assert_contents();
     }
 
     fn allocate(&mut self, len: usize) {
@@ -102,7 +102,7 @@ impl Harness {
     }
 
     /// Verifies the file. Reading it also loads the next page to be written into the page cache.
-    fn check(&self) {
+    fn assert_contents(&self) {
         let found = std::fs::read(self.dir.path().join("file")).unwrap();
         assert_eq!(found.len(), self.size);
         let (valid, behind) = found.split_at(self.written.len());
@@ -112,20 +112,20 @@ impl Harness {
 }
 
 #[derive(Clone, Debug)]
-enum Step {
+enum FileOperation {
     Append(usize),
-    Cut(prop::sample::Index),
+    Truncate(prop::sample::Index),
     Allocate(usize),
     Reopen,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn operation() -> impl Strategy<Value = FileOperation> {
     prop_oneof![
-        4 => (0..3 * PAGE_BYTES).prop_map(Step::Append),
-        2 => (1..4_usize).prop_map(|pages| Step::Append(pages * PAGE_BYTES)),
-        1 => any::<prop::sample::Index>().prop_map(Step::Cut),
-        2 => (1..8 * PAGE_BYTES).prop_map(Step::Allocate),
-        1 => Just(Step::Reopen),
+        4 => (0..3 * PAGE_BYTES).prop_map(FileOperation::Append),
+        2 => (1..4_usize).prop_map(|pages| FileOperation::Append(pages * PAGE_BYTES)),
+        1 => any::<prop::sample::Index>().prop_map(FileOperation::Truncate),
+        2 => (1..8 * PAGE_BYTES).prop_map(FileOperation::Allocate),
+        1 => Just(FileOperation::Reopen),
     ]
 }
 
@@ -139,19 +139,19 @@ proptest! {
     #[test]
     fn file_matches_writes_after_random_operations(
         stale_bytes in 0..12 * PAGE_BYTES,
-        steps in prop::collection::vec(step(), 1..20),
+        steps in prop::collection::vec(operation(), 1..20),
     ) {
         let mut harness = Harness::new(stale_bytes);
-        for step in steps {
-            match step {
-                Step::Append(len) => harness.append(len),
-                Step::Cut(at) => {
+        for operation in steps {
+            match operation {
+                FileOperation::Append(len) => harness.append(len),
+                FileOperation::Truncate(at) => {
                     harness.size = at.index(harness.written.len() + 1);
                     harness.written.truncate(harness.size);
                     harness.appender.truncate(harness.size as u64).unwrap();
                 }
-                Step::Allocate(len) => harness.allocate(len),
-                Step::Reopen => harness.appender = Harness::open(harness.dir.path()),
+                FileOperation::Allocate(len) => harness.allocate(len),
+                FileOperation::Reopen => harness.appender = Harness::open(harness.dir.path()),
             }
         }
     }

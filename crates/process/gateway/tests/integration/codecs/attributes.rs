@@ -364,7 +364,7 @@ fn encryption_attributes_are_mutually_exclusive() {
     let fifo = QueueAttributes::from_stored(&map(&[("FifoQueue", "true")]));
     assert_eq!(
         fifo.with(&changes)
-            .check_together()
+            .check_consistency()
             .unwrap_err()
             .to_string(),
         "InvalidAttributeValue: The perMessageGroupId value is allowed only when the value for DeduplicationScope is messageGroup"
@@ -377,7 +377,7 @@ fn encryption_attributes_are_mutually_exclusive() {
         scoped.deduplication_scope,
         Some(DeduplicationScope::MessageGroup)
     );
-    assert!(scoped.with(&changes).check_together().is_ok());
+    assert!(scoped.with(&changes).check_consistency().is_ok());
 }
 
 fn described(attributes: &QueueAttributes, names: &[QueueAttributeName]) -> Map {
@@ -434,7 +434,7 @@ fn fifo_queue_returns_the_attributes_that_were_set() {
         ("Policy", ""),
     ]);
     let created = QueueAttributes::for_create(&set, true).unwrap();
-    assert_eq!((created.delay_secs(), created.facts().fifo), (7, true));
+    assert_eq!((created.delay_secs(), created.properties().fifo), (7, true));
     let stored = QueueAttributes::from_stored(&created.verbatim);
     assert_eq!(stored.redrive_policy.as_ref().unwrap().max_receive_count, 3);
     let read = described(&stored, QueueAttributeName::ALL);

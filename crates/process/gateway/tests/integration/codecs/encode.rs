@@ -37,7 +37,7 @@ fn stored() -> StoredMessage {
 }
 
 fn received(receive: ReceiveMessageRequest) -> ReceivedMessage {
-    let facts = MessageFacts {
+    let properties = MessageProperties {
         message_id: "0b1e7f0c-1111-4222-8333-444455556666".into(),
         receipt_handle: "AQAAAAMAAAAAAAAABwAAAQAAAAAAAAAAApzIUEM".into(),
         sent_at: Timestamp::from_millis(1_700_000_000_123),
@@ -46,7 +46,7 @@ fn received(receive: ReceiveMessageRequest) -> ReceivedMessage {
         sequence: Some(77),
         dead_letter_source: Some("arn:aws:sqs:us-east-1:000000000001:source.fifo".into()),
     };
-    ReceivedMessage::new(stored(), facts, &receive.selection())
+    ReceivedMessage::new(stored(), properties, &receive.selection())
 }
 
 fn receive(system: &[&str], user: &[&str]) -> ReceiveMessageRequest {

@@ -9,8 +9,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Uri};
 use levada_sqs::codec::{
-    MessageFacts, QueueFacts, ReceiveMessageRequest, ReceiveMessageResponse, ReceivedMessage,
-    Request, Response, StoredMessage,
+    MessageProperties, QueueProperties, ReceiveMessageRequest, ReceiveMessageResponse,
+    ReceivedMessage, Request, Response, StoredMessage,
 };
 use levada_types::Timestamp;
 use levada_wire::Protocol;
@@ -49,7 +49,7 @@ fn print_codec_timings_for_a_1_kib_message() {
         HeaderValue::from_static("application/x-amz-json-1.0"),
     );
     let uri = Uri::from_static("/");
-    let facts = QueueFacts {
+    let properties = QueueProperties {
         fifo: false,
         content_based_deduplication: false,
         maximum_message_size_bytes: 1_048_576,
@@ -61,12 +61,16 @@ fn print_codec_timings_for_a_1_kib_message() {
     measure("decode SendMessage, JSON", || drop(black_box(request())));
     let send = request();
     measure("validate", || {
-        black_box(send.validate().and_then(|()| send.check_against(&facts))).unwrap()
+        black_box(
+            send.validate()
+                .and_then(|()| send.check_against(&properties)),
+        )
+        .unwrap()
     });
     measure("decode, validate, digest, payload", || {
         let send = request();
         send.validate()
-            .and_then(|()| send.check_against(&facts))
+            .and_then(|()| send.check_against(&properties))
             .unwrap();
         black_box(send.into_stored("AIDA").to_payload());
     });
@@ -86,7 +90,7 @@ fn print_codec_timings_for_a_1_kib_message() {
         measure(
             &format!("payload to a received message, {}", protocol.as_str()),
             || {
-                let facts = MessageFacts {
+                let properties = MessageProperties {
                     message_id: "0b1e7f0c-1111-4222-8333-444455556666".into(),
                     receipt_handle: "AQAAAAMAAAAAAAAABwAAAQAAAAAAAAAAApzIUEM".into(),
                     sent_at: Timestamp::ZERO,
@@ -96,7 +100,7 @@ fn print_codec_timings_for_a_1_kib_message() {
                     dead_letter_source: None,
                 };
                 let stored = StoredMessage::from_payload(payload.clone()).unwrap();
-                let messages = vec![ReceivedMessage::new(stored, facts, &selection)];
+                let messages = vec![ReceivedMessage::new(stored, properties, &selection)];
                 black_box(
                     Response::ReceiveMessage(ReceiveMessageResponse { messages })
                         .encode(protocol, "id"),

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn reads_use_the_finest_resolution_of_each_day() {
-    let run = |level, start| Run {
+    let run = |level, start| SortedRun {
         level,
         start,
         directory: 0,
@@ -44,7 +44,7 @@ fn rollup_counts_sampled_minutes_without_points_as_zero() {
 
 #[test]
 fn only_finished_days_are_rolled_up() {
-    let run = |level, start| Run {
+    let run = |level, start| SortedRun {
         level,
         start,
         directory: 0,

@@ -294,7 +294,7 @@ pub fn key_query(
     };
     let (mut of_hash, mut of_range) = (None, None);
     for test in tests {
-        let (path, how, value, high) = key_test(test).ok_or_else(not_supported)?;
+        let (path, how, value, high) = key_comparison(test).ok_or_else(not_supported)?;
         let [super::PathStep::Name(name)] = path.0.as_slice() else {
             return Err(not_supported());
         };
@@ -330,9 +330,9 @@ pub fn key_query(
     })
 }
 
-type KeyTest<'a> = (&'a Path, RangeTest, AttributeValue, Option<AttributeValue>);
+type KeyComparison<'a> = (&'a Path, RangeTest, AttributeValue, Option<AttributeValue>);
 
-fn key_test(step: &ConditionStep) -> Option<KeyTest<'_>> {
+fn key_comparison(step: &ConditionStep) -> Option<KeyComparison<'_>> {
     use Operand::{Path, Value};
     Some(match step {
         ConditionStep::Compare(comparator, Path(path), Value(value)) => {

@@ -17,13 +17,13 @@ pub(super) fn budget(variable_bytes: usize) -> usize {
 }
 
 /// The estimated memory of a value, which can be far more than its size as DynamoDB counts it.
-pub(super) fn memory_of(value: &AttributeValue) -> usize {
+pub(super) fn estimate_memory(value: &AttributeValue) -> usize {
     let content = match value {
-        AttributeValue::L(list) => list.iter().map(memory_of).sum(),
+        AttributeValue::L(list) => list.iter().map(estimate_memory).sum(),
         AttributeValue::M(map) => {
             let entries = map
                 .iter()
-                .map(|(name, value)| name.len() + memory_of(value));
+                .map(|(name, value)| name.len() + estimate_memory(value));
             MAP_BYTES + entries.sum::<usize>()
         }
         AttributeValue::Ss(set) => set.len() * ELEMENT_BYTES + value.size(),

@@ -198,7 +198,7 @@ impl<'a> Variables<'a> {
         let of_values = values
             .into_iter()
             .flat_map(Item::values)
-            .map(expansion::memory_of);
+            .map(expansion::estimate_memory);
         Ok(Self {
             expansion_left: expansion::budget(of_names.chain(of_values).sum()),
             names,

@@ -3,7 +3,7 @@
 use levada_types::AttributeValue;
 use levada_types::limits::EXPRESSION_OPERATORS_MAX;
 
-use super::expansion::memory_of;
+use super::expansion::estimate_memory;
 use super::lexer::{Kind, Token, context_around, tokenize};
 use super::{Path, PathStep, Variables};
 use crate::codec::DynamoDbError;
@@ -143,7 +143,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     /// Charges one placeholder substitution to the request's memory budget.
-    fn expand(&mut self, bytes: usize) -> Result<(), DynamoDbError> {
+    fn charge_substitution(&mut self, bytes: usize) -> Result<(), DynamoDbError> {
         let left = self.variables.expansion_left.checked_sub(bytes);
         self.variables.expansion_left = left.ok_or_else(|| {
             self.invalid("The expression refers to large attribute names or values too many times")
@@ -164,7 +164,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             )));
         };
         self.variables.used.insert(token.text.to_owned());
-        self.expand(name.len())?;
+        self.charge_substitution(name.len())?;
         Ok(name.clone())
     }
 
@@ -185,7 +185,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             )));
         };
         self.variables.used.insert(token.text.to_owned());
-        self.expand(memory_of(value))?;
+        self.charge_substitution(estimate_memory(value))?;
         Ok(value.clone())
     }
 

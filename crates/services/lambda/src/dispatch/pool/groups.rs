@@ -101,7 +101,7 @@ impl Groups {
     }
 
     /// The number of workers that belong to supervisors rather than function hosts. Each is one process.
-    pub(super) fn supervised(&self) -> usize {
+    pub(super) fn supervised_count(&self) -> usize {
         self.0
             .iter()
             .filter(|(name, _)| *name != HOSTED_GROUP)

@@ -14,9 +14,9 @@ use crate::format::millis;
 use crate::limits::WORKERS_MAX;
 
 /// How long after its creation a pool retains outcomes whose handoff has not arrived.
-const EARLY_RESULTS_PERIOD: Duration = Duration::from_secs(30);
+const EARLY_OUTCOME_RETENTION: Duration = Duration::from_secs(30);
 /// The memory budget, in KiB and across all pools, for outcomes whose handoff has not arrived.
-static EARLY_RESULTS_KIB: Semaphore = Semaphore::const_new(128 * 1024);
+static EARLY_OUTCOME_MEMORY_KIB: Semaphore = Semaphore::const_new(128 * 1024);
 
 /// Identifies a running job to the function's next owner. Nodes of other versions read it: never reuse a field number.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -35,25 +35,25 @@ pub(crate) struct Handoff {
 
 /// Outcomes that arrived before their handoff, by worker and job.
 #[derive(Debug)]
-pub(super) struct EarlyResults {
+pub(super) struct EarlyOutcomes {
     until: Instant,
     outcomes: HashMap<(String, String), (Outcome, SemaphorePermit<'static>)>,
 }
 
-impl Default for EarlyResults {
+impl Default for EarlyOutcomes {
     fn default() -> Self {
         Self {
-            until: Instant::now() + EARLY_RESULTS_PERIOD,
+            until: Instant::now() + EARLY_OUTCOME_RETENTION,
             outcomes: HashMap::new(),
         }
     }
 }
 
-impl EarlyResults {
+impl EarlyOutcomes {
     pub(super) fn add(&mut self, worker: &str, Completion { id, outcome }: Completion) {
         let bytes = worker.len() + id.len() + outcome.payload.len() + outcome.log.len();
         if Instant::now() < self.until
-            && let Ok(permit) = EARLY_RESULTS_KIB.try_acquire_many((bytes / 1024 + 1) as u32)
+            && let Ok(permit) = EARLY_OUTCOME_MEMORY_KIB.try_acquire_many((bytes / 1024 + 1) as u32)
         {
             self.outcomes
                 .insert((worker.to_owned(), id), (outcome, permit));
@@ -66,8 +66,8 @@ impl Pool {
     pub(crate) fn maintain(&self, expects_heartbeats: bool) {
         let mut state = self.lock();
         state.expects_heartbeats = expects_heartbeats;
-        if Instant::now() >= state.early_results.until {
-            state.early_results.outcomes = HashMap::new();
+        if Instant::now() >= state.early_outcomes.until {
+            state.early_outcomes.outcomes = HashMap::new();
         }
     }
 
@@ -110,7 +110,7 @@ impl Pool {
         {
             let mut state = self.lock();
             let key = (handoff.worker.clone(), handoff.job.clone());
-            if let Some((outcome, _)) = state.early_results.outcomes.remove(&key) {
+            if let Some((outcome, _)) = state.early_outcomes.outcomes.remove(&key) {
                 state.count(outcome.is_error, now);
                 return Ok(Some(outcome));
             }

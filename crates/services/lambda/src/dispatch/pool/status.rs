@@ -24,7 +24,7 @@ impl Pool {
         Stats {
             idle: state.groups.waiting(),
             busy: state.busy,
-            processes: Some(state.groups.supervised() as u64 + state.hosted.total()),
+            processes: Some(state.groups.supervised_count() as u64 + state.hosted.total()),
             invocations: state.invocations,
             errors: state.errors,
             duration_ms: state.duration_ms,

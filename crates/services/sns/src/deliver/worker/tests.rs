@@ -31,7 +31,7 @@ struct State {
     claimed: usize,
     claimed_max: usize,
     claims: Vec<usize>,
-    done: Vec<u64>,
+    complete: Vec<u64>,
     given_up: Vec<(u64, GiveUp)>,
     renewed: Vec<(u64, Instant)>,
     put_back: Vec<(u64, Duration)>,
@@ -48,7 +48,7 @@ impl MemoryInbox {
         self.state.lock().unwrap()
     }
 
-    fn fail(&self) -> Result<(), InboxError> {
+    fn inject_failure(&self) -> Result<(), InboxError> {
         let failed = self
             .fails
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
@@ -59,7 +59,7 @@ impl MemoryInbox {
     }
 
     fn settle(&self, with: impl FnOnce(&mut State)) -> Result<(), InboxError> {
-        self.fail()?;
+        self.inject_failure()?;
         let mut state = self.state();
         state.claimed -= 1;
         with(&mut state);
@@ -69,12 +69,12 @@ impl MemoryInbox {
     }
 
     /// Waits until the inbox state satisfies a condition.
-    async fn until(&self, is_so: impl Fn(&State) -> bool) {
+    async fn wait_until(&self, condition: impl Fn(&State) -> bool) {
         loop {
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            if is_so(&self.state()) {
+            if condition(&self.state()) {
                 return;
             }
             changed.await;
@@ -87,7 +87,7 @@ impl Inbox for MemoryInbox {
     type Message = u64;
 
     async fn claim(&self, max: usize) -> ClaimResult<u64, u64> {
-        self.fail()?;
+        self.inject_failure()?;
         loop {
             let changed = self.changed.notified();
             let next = {
@@ -132,7 +132,7 @@ impl Inbox for MemoryInbox {
     }
 
     async fn renew(&self, claim: &u64) -> Result<(), InboxError> {
-        self.fail()?;
+        self.inject_failure()?;
         self.state().renewed.push((*claim, Instant::now()));
         Ok(())
     }
@@ -141,8 +141,8 @@ impl Inbox for MemoryInbox {
         *self.state().attempts.entry(*claim).or_insert(1) -= 1;
     }
 
-    async fn done(&self, claim: &u64, _: &Report) -> Result<(), InboxError> {
-        self.settle(|state| state.done.push(*claim))
+    async fn complete(&self, claim: &u64, _: &Report) -> Result<(), InboxError> {
+        self.settle(|state| state.complete.push(*claim))
     }
 
     async fn retry_later(
@@ -194,13 +194,13 @@ impl<F> Endpoint<F> {
     }
 }
 
-struct Running {
+struct RunningWorker {
     stop: CancellationToken,
     status: Arc<DeliveryStats>,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Running {
+impl RunningWorker {
     fn start<C: Transport<Message = u64>>(
         inbox: &Arc<MemoryInbox>,
         transport: &Arc<C>,
@@ -233,19 +233,19 @@ fn settings() -> WorkerSettings {
 }
 
 /// Settings for email, whose receivers cannot detect duplicates.
-fn mail() -> WorkerSettings {
+fn email_settings() -> WorkerSettings {
     let protocol = SubscriptionProtocol::Email;
     WorkerSettings::new(schedule(protocol, fixed_policy(protocol)))
 }
 
-const QUICK: Duration = Duration::from_millis(10);
+const SHORT_LATENCY: Duration = Duration::from_millis(10);
 
 #[tokio::test(start_paused = true)]
 async fn all_messages_are_delivered_within_in_flight_limit() {
     let inbox = MemoryInbox::with(1000);
-    let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.done.len() == 1000).await;
+    let transport = endpoint(SHORT_LATENCY, |_, _| Report::delivered(Some(200), ""));
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.complete.len() == 1000).await;
     let status = running.stop().await;
     let state = inbox.state();
     assert_eq!(state.claimed_max, IN_FLIGHT_MAX);
@@ -266,12 +266,12 @@ async fn all_messages_are_delivered_within_in_flight_limit() {
 #[tokio::test(start_paused = true)]
 async fn message_is_abandoned_after_policy_retries_are_exhausted() {
     let inbox = MemoryInbox::with(2);
-    let transport = endpoint(QUICK, |message, _| match message {
+    let transport = endpoint(SHORT_LATENCY, |message, _| match message {
         0 => Report::retry(Some(500), "down"),
         _ => Report::permanent_failure(Some(403), "no"),
     });
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.given_up.len() == 2).await;
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.given_up.len() == 2).await;
     let status = running.stop().await;
     let state = inbox.state();
     assert_eq!(
@@ -293,14 +293,14 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     let inbox = MemoryInbox::with(1_000_000);
     let started = Instant::now();
     let dead_for = Duration::from_secs(600);
-    let transport = endpoint(QUICK, move |_, now| {
+    let transport = endpoint(SHORT_LATENCY, move |_, now| {
         if now - started < dead_for {
             Report::retry(None, "cannot connect")
         } else {
             Report::delivered(Some(200), "")
         }
     });
-    let running = Running::start(&inbox, &transport, settings());
+    let running = RunningWorker::start(&inbox, &transport, settings());
     tokio::time::sleep(dead_for).await;
     let tried = transport.tried();
     let pauses = dead_for.as_secs() as usize / FAILING_DELAY_MAX.as_secs() as usize;
@@ -326,7 +326,9 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     );
 
     // The worker detects the endpoint's recovery within a second, and the limit rises again.
-    inbox.until(|state| state.done.len() > 10_000).await;
+    inbox
+        .wait_until(|state| state.complete.len() > 10_000)
+        .await;
     running.stop().await;
     assert_eq!(inbox.state().claimed_max, IN_FLIGHT_MAX);
 }
@@ -334,12 +336,12 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
 #[tokio::test(start_paused = true)]
 async fn deliveries_stay_within_max_receives_per_second() {
     let inbox = MemoryInbox::with(10_000);
-    let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
+    let transport = endpoint(SHORT_LATENCY, |_, _| Report::delivered(Some(200), ""));
     let slow = WorkerSettings {
         receives_per_second: NonZeroU32::new(5),
         ..settings()
     };
-    let running = Running::start(&inbox, &transport, slow);
+    let running = RunningWorker::start(&inbox, &transport, slow);
     tokio::time::sleep(Duration::from_secs(20)).await;
     running.stop().await;
     let tries: Vec<Instant> = transport
@@ -360,14 +362,14 @@ async fn skipped_attempts_do_not_count_toward_retry_limit() {
     let inbox = MemoryInbox::with(1);
     let tries = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&tries);
-    let transport = endpoint(QUICK, move |_, _| {
+    let transport = endpoint(SHORT_LATENCY, move |_, _| {
         match count.fetch_add(1, Ordering::SeqCst) {
             0..10 => Report::not_tried("busy"),
             _ => Report::delivered(Some(200), ""),
         }
     });
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.done.len() == 1).await;
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.complete.len() == 1).await;
     let status = running.stop().await;
     assert_eq!(
         (status.not_tried, status.failed, status.given_up),
@@ -380,22 +382,22 @@ async fn skipped_attempts_do_not_count_toward_retry_limit() {
 async fn failed_inbox_requests_are_retried() {
     let inbox = MemoryInbox::with(20);
     inbox.fails.store(7, Ordering::SeqCst);
-    let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.done.len() == 20).await;
+    let transport = endpoint(SHORT_LATENCY, |_, _| Report::delivered(Some(200), ""));
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.complete.len() == 20).await;
     assert_eq!(inbox.fails.load(Ordering::SeqCst), 0);
     assert_eq!(running.stop().await.delivered, 20);
 }
 
 #[tokio::test(start_paused = true)]
 async fn stop_releases_messages_still_in_flight_after_grace_period() {
-    for (takes, done, back) in [
+    for (takes, complete, back) in [
         (SHUTDOWN_GRACE / 2, 5, 0),
         (Duration::from_secs(3600), 0, 5),
     ] {
         let inbox = MemoryInbox::with(5);
         let transport = endpoint(takes, |_, _| Report::delivered(Some(200), ""));
-        let running = Running::start(&inbox, &transport, settings());
+        let running = RunningWorker::start(&inbox, &transport, settings());
         while transport.tried() < 5 {
             tokio::task::yield_now().await;
         }
@@ -403,7 +405,10 @@ async fn stop_releases_messages_still_in_flight_after_grace_period() {
         running.stop().await;
         assert!(started.elapsed() <= SHUTDOWN_GRACE);
         let state = inbox.state();
-        assert_eq!((state.done.len(), state.put_back.len()), (done, back));
+        assert_eq!(
+            (state.complete.len(), state.put_back.len()),
+            (complete, back)
+        );
         assert!(state.put_back.iter().all(|(_, delay)| delay.is_zero()));
         assert_eq!(state.claimed, 0);
     }
@@ -415,8 +420,8 @@ async fn hanging_delivery_times_out() {
     let transport = endpoint(Duration::from_secs(1_000_000), |_, _| {
         Report::delivered(Some(200), "")
     });
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.given_up.len() == 1).await;
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.given_up.len() == 1).await;
     let status = running.stop().await;
     assert_eq!((status.failed, status.given_up), (4, 1));
     assert_eq!(transport.tried(), 4);
@@ -429,12 +434,12 @@ async fn claim_is_renewed_while_delivery_is_in_flight() {
     let ten_minutes = Duration::from_secs(600);
     let transport = endpoint(ten_minutes, |_, _| Report::delivered(Some(250), ""));
     let started = Instant::now();
-    let running = Running::start(&inbox, &transport, mail());
+    let running = RunningWorker::start(&inbox, &transport, email_settings());
     while transport.tried() == 0 {
         tokio::task::yield_now().await;
     }
     inbox.fails.store(1, Ordering::SeqCst);
-    inbox.until(|state| state.done.len() == 1).await;
+    inbox.wait_until(|state| state.complete.len() == 1).await;
     let ended = Instant::now();
     running.stop().await;
     let mut claimed_until = started + CLAIM_TIME_MIN;
@@ -447,9 +452,9 @@ async fn claim_is_renewed_while_delivery_is_in_flight() {
 }
 
 /// Accepts messages and never responds.
-struct Silent;
+struct UnresponsiveEndpoint;
 
-impl Transport for Silent {
+impl Transport for UnresponsiveEndpoint {
     type Message = u64;
 
     async fn deliver(&self, message: &u64, _: EndpointHealth) -> Report {
@@ -465,8 +470,8 @@ impl Transport for Silent {
 #[tokio::test(start_paused = true)]
 async fn stop_delays_resend_of_in_doubt_messages() {
     let inbox = MemoryInbox::with(2);
-    let running = Running::start(&inbox, &Arc::new(Silent), mail());
-    inbox.until(|_| true).await;
+    let running = RunningWorker::start(&inbox, &Arc::new(UnresponsiveEndpoint), email_settings());
+    inbox.wait_until(|_| true).await;
     while inbox.state().claimed < 2 {
         tokio::task::yield_now().await;
     }
@@ -481,15 +486,15 @@ async fn retry_after_pauses_all_deliveries() {
     let inbox = MemoryInbox::with(100);
     let minute = Duration::from_secs(60);
     let started = Instant::now();
-    let transport = endpoint(QUICK, move |_, now| {
+    let transport = endpoint(SHORT_LATENCY, move |_, now| {
         if now - started < minute {
             Report::retry(Some(429), "too many").with_wait(Some(minute))
         } else {
             Report::delivered(Some(200), "")
         }
     });
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.done.len() == 100).await;
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.complete.len() == 100).await;
     running.stop().await;
     let tried = transport.tried.lock().unwrap().clone();
     let early = tried.iter().filter(|(at, _)| *at - started < minute);
@@ -500,8 +505,8 @@ async fn retry_after_pauses_all_deliveries() {
 #[tokio::test(start_paused = true)]
 async fn stop_ends_idle_worker() {
     let inbox = MemoryInbox::with(0);
-    let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
-    let running = Running::start(&inbox, &transport, settings());
+    let transport = endpoint(SHORT_LATENCY, |_, _| Report::delivered(Some(200), ""));
+    let running = RunningWorker::start(&inbox, &transport, settings());
     tokio::time::sleep(Duration::from_secs(3600)).await;
     running.stop().await;
     assert_eq!(transport.tried(), 0);
@@ -510,11 +515,11 @@ async fn stop_ends_idle_worker() {
 #[tokio::test(start_paused = true)]
 async fn panicking_attempt_does_not_stop_worker() {
     let inbox = MemoryInbox::with(10);
-    let transport = endpoint(QUICK, |message, _| {
+    let transport = endpoint(SHORT_LATENCY, |message, _| {
         assert_ne!(message, 3, "for the test");
         Report::delivered(Some(200), "")
     });
-    let running = Running::start(&inbox, &transport, settings());
-    inbox.until(|state| state.done.len() == 9).await;
+    let running = RunningWorker::start(&inbox, &transport, settings());
+    inbox.wait_until(|state| state.complete.len() == 9).await;
     assert_eq!(running.stop().await.in_flight, 0);
 }

@@ -64,7 +64,7 @@ impl fmt::Display for Step {
 }
 
 impl Step {
-    fn time_max(self) -> Duration {
+    fn standard_timeout(self) -> Duration {
         match self {
             Self::Greeting => MAIL_CONNECT_TIMEOUT + 2 * MAIL_COMMAND_TIMEOUT,
             // STARTTLS is followed by another EHLO, and a login may take several round trips.
@@ -189,7 +189,7 @@ impl Server {
         step: Step,
         doing: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Report> {
-        let standard_limit = step.time_max();
+        let standard_limit = step.standard_timeout();
         let limit = self
             .step_time
             .map_or(standard_limit, |time| time.min(standard_limit));

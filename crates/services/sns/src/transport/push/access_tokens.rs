@@ -46,7 +46,7 @@ impl AccessTokens {
     pub(super) async fn call(
         &self,
         key: [u8; 32],
-        grant: &Grant<'_>,
+        grant: &TokenRequest<'_>,
         request: &Call<'_>,
         client: &Client,
     ) -> Result<CallResponse, Report> {
@@ -83,14 +83,14 @@ impl AccessTokens {
 }
 
 /// The request for an access token.
-pub(super) struct Grant<'a> {
+pub(super) struct TokenRequest<'a> {
     /// The URL of the OAuth token endpoint.
     pub(super) endpoint: &'a Endpoint,
     /// Builds the form. It is called only when a token is needed, because the form may have to be signed.
     pub(super) form: &'a (dyn Fn() -> Result<Vec<(&'static str, String)>, Report> + Sync),
 }
 
-impl Grant<'_> {
+impl TokenRequest<'_> {
     async fn fetch(&self, client: &Client, health: EndpointHealth) -> Result<Token, Report> {
         let body = encode_form((self.form)()?);
         let mut headers = HeaderMap::new();

@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::access_tokens::Grant;
+use super::access_tokens::TokenRequest;
 use super::{Inner, PushMessage, credential_cache, plain_data};
 
 const SCOPE: &str = "messaging:push";
@@ -65,7 +65,7 @@ pub(super) async fn send(
             ("client_secret", secret.clone()),
         ])
     };
-    let grant = Grant {
+    let grant = TokenRequest {
         endpoint: &push.amazon_tokens,
         form: &form,
     };

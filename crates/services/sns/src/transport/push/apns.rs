@@ -162,19 +162,20 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
     let platform = message.platform.as_str();
     let is_voip = platform.contains("VOIP");
     // Attributes may name the exact platform, or `APNS` for all of Apple's.
-    let reserved = |name: &str| {
-        let specific = message.reserved(platform, name);
-        specific.or_else(|| message.reserved("APNS", name))
+    let mobile_attribute = |name: &str| {
+        let specific = message.mobile_attribute(platform, name);
+        specific.or_else(|| message.mobile_attribute("APNS", name))
     };
-    let kind = reserved("PUSH_TYPE").unwrap_or(match is_voip {
+    let kind = mobile_attribute("PUSH_TYPE").unwrap_or(match is_voip {
         true => "voip",
         false if is_background(document) => "background",
         false => "alert",
     });
     // Apple rejects background messages with the highest priority.
-    let priority = reserved("PRIORITY").unwrap_or(if kind == "background" { "5" } else { "10" });
+    let priority =
+        mobile_attribute("PRIORITY").unwrap_or(if kind == "background" { "5" } else { "10" });
     let bundle = &message.credentials.bundle_id;
-    let topic = match reserved("TOPIC") {
+    let topic = match mobile_attribute("TOPIC") {
         Some(topic) => Some(topic.to_owned()),
         None if bundle.is_empty() => None,
         None if kind == "voip" => Some(format!("{bundle}.voip")),
@@ -206,7 +207,7 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
     set("apns-priority", Some(priority))?;
     set("apns-topic", topic.as_deref())?;
     set("apns-expiration", expiration.as_deref())?;
-    set("apns-collapse-id", reserved("COLLAPSE_ID"))?;
+    set("apns-collapse-id", mobile_attribute("COLLAPSE_ID"))?;
     // The ID is the same in each attempt, so that a message can be found in Apple's logs.
     let is_uuid = message.message_id.len() == 36;
     set("apns-id", is_uuid.then_some(&*message.message_id))?;

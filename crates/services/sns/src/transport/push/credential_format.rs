@@ -10,7 +10,7 @@ const AMAZON_CLIENT_ID_PREFIX: &str = "amzn1.";
 
 impl PushMessage {
     /// Whether the platform may have issued the application's credentials. Only their form is checked.
-    pub fn has_issued_credentials(&self) -> bool {
+    pub fn has_well_formed_credentials(&self) -> bool {
         let credentials = &self.credentials;
         match self.platform.as_str() {
             "ADM" => credentials.principal.starts_with(AMAZON_CLIENT_ID_PREFIX),
@@ -58,7 +58,7 @@ mod tests {
                 message_id: "m".to_owned(),
                 time: Timestamp::from_millis(0),
             };
-            let actual = message.has_issued_credentials();
+            let actual = message.has_well_formed_credentials();
             assert_eq!(actual, is_issued, "{platform} {credential}");
         }
     }

@@ -14,12 +14,12 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::access_tokens::Grant;
+use super::access_tokens::TokenRequest;
 use super::jwt::JwtKey;
 use super::{Inner, PushMessage, credential_cache, plain_data};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
-const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
 /// The lifetime of a JWT assertion. Google accepts at most an hour.
 const ASSERTION_LIFETIME_SECS: u64 = 3_600;
 
@@ -68,7 +68,7 @@ pub(super) async fn send(
     };
     let audience = push.google_tokens.without_user();
     let form = || grant_form(push.client.now(), &account, &audience);
-    let grant = Grant {
+    let grant = TokenRequest {
         endpoint: &push.google_tokens,
         form: &form,
     };
@@ -102,7 +102,7 @@ fn grant_form(
         .sign(&account.private_key_id, &claims)
         .map_err(|_| bad())?;
     Ok(vec![
-        ("grant_type", GRANT.to_owned()),
+        ("grant_type", GRANT_TYPE.to_owned()),
         ("assertion", assertion),
     ])
 }

@@ -122,7 +122,7 @@ pub struct PushMessage {
 
 impl PushMessage {
     /// Returns the message attribute `AWS.SNS.MOBILE.<platform>.<name>`.
-    fn reserved(&self, platform: &str, name: &str) -> Option<&str> {
+    fn mobile_attribute(&self, platform: &str, name: &str) -> Option<&str> {
         let attribute = self
             .attributes
             .get(&format!("AWS.SNS.MOBILE.{platform}.{name}"))?;
@@ -131,7 +131,7 @@ impl PushMessage {
 
     /// Returns the message attribute `AWS.SNS.MOBILE.<platform>.TTL`, in seconds.
     fn ttl_secs(&self, platform: &str) -> Option<u64> {
-        self.reserved(platform, "TTL")?.trim().parse().ok()
+        self.mobile_attribute(platform, "TTL")?.trim().parse().ok()
     }
 }
 

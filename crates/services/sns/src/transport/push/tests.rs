@@ -27,7 +27,7 @@ fn message(platform: &str, credentials: PushCredentials, text: PushText) -> Push
     }
 }
 
-fn reserved(pairs: &[(&str, &str)]) -> Arc<MessageAttributeMap> {
+fn mobile_attributes(pairs: &[(&str, &str)]) -> Arc<MessageAttributeMap> {
     let attribute = |(name, value): &(&str, &str)| {
         let name = format!("AWS.SNS.MOBILE.{name}");
         (name, MessageAttributeValue::string(*value))
@@ -158,7 +158,7 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
         "topic": "all", "token": "another", "notification": {"title": "t"}, "android": {"priority": "high"},
     }}});
     let mut newer = with(structured(newer));
-    newer.attributes = reserved(&[("GCM.TTL", "1"), ("FCM.TTL", "60")]);
+    newer.attributes = mobile_attributes(&[("GCM.TTL", "1"), ("FCM.TTL", "60")]);
     assert_eq!(send(&push, &newer).await.verdict, Verdict::Delivered);
     assert_eq!(
         fcm.requests()[2].json(),
@@ -268,7 +268,7 @@ async fn adm_sends_required_headers_and_updates_device_token() {
         ("many", Verdict::Retry, EndpointAction::Unchanged),
     ] {
         let mut message = message("ADM", credentials.clone(), plain(alert));
-        message.attributes = reserved(&[("ADM.TTL", "60")]);
+        message.attributes = mobile_attributes(&[("ADM.TTL", "60")]);
         let report = send(&push, &message).await;
         assert_eq!(
             (report.verdict, report.endpoint_action),
@@ -402,7 +402,7 @@ async fn apns_token_auth_uses_one_connection() {
 
     let mut chosen = with(structured(json!({"aps": {"content-available": 1}, "x": 1})));
     assert_eq!(send(&push, &chosen).await.verdict, Verdict::Delivered);
-    chosen.attributes = reserved(&[
+    chosen.attributes = mobile_attributes(&[
         ("APNS.TOPIC", "com.example.other"),
         ("APNS.PUSH_TYPE", "liveactivity"),
         ("APNS.PRIORITY", "1"),
@@ -410,7 +410,7 @@ async fn apns_token_auth_uses_one_connection() {
         ("APNS.COLLAPSE_ID", "c"),
     ]);
     send(&push, &chosen).await;
-    chosen.attributes = reserved(&[("APNS.TTL", "0")]);
+    chosen.attributes = mobile_attributes(&[("APNS.TTL", "0")]);
     send(&push, &chosen).await;
     let seen = apns.requests();
     let silent = &seen[9];

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use levada_sns::codec::{
     DeliveryPolicy, FilterPolicyScope, ManagementRequest, SubscriptionArn, SubscriptionAttributes,
-    SubscriptionCounts, SubscriptionFacts, SubscriptionProtocol, TopicArn, TopicAttributes,
+    SubscriptionCounts, SubscriptionProperties, SubscriptionProtocol, TopicArn, TopicAttributes,
     TopicDeliveryPolicy,
 };
 
@@ -248,8 +248,8 @@ fn topic_attributes_can_be_set_and_removed() {
         BTreeMap::from([("DisplayName".into(), String::new())])
     );
     now = now.with(&changes(TOPIC, "MaximumMessageSize", "2048"));
-    assert_eq!(now.facts().maximum_message_size_bytes, 2048);
-    assert_eq!(topic(&[]).facts().maximum_message_size_bytes, 262_144);
+    assert_eq!(now.properties().maximum_message_size_bytes, 2048);
+    assert_eq!(topic(&[]).properties().maximum_message_size_bytes, 262_144);
     assert_eq!((now.signature_version(), now.policy()), (1, None));
     let archived = changes(
         FIFO_TOPIC,
@@ -375,14 +375,14 @@ fn subscription(attributes: &[(&str, &str)]) -> SubscriptionAttributes {
 fn subscription_description_matches_the_aws_recording() {
     let arn = SubscriptionArn::parse(SUBSCRIPTION).unwrap();
     let described = |attributes: &[(&str, &str)], protocol, endpoint, confirmed| {
-        let facts = SubscriptionFacts {
+        let properties = SubscriptionProperties {
             protocol,
             endpoint,
             fifo_topic: false,
         };
         subscription(attributes).describe(
             &arn,
-            &facts,
+            &properties,
             confirmed,
             "000000000002".parse().unwrap(),
             &TopicDeliveryPolicy::default(),
@@ -446,7 +446,7 @@ fn subscription_description_matches_the_aws_recording() {
 
 #[test]
 fn subscription_attributes_can_be_set_and_removed() {
-    let facts = SubscriptionFacts {
+    let properties = SubscriptionProperties {
         protocol: SubscriptionProtocol::Sqs,
         endpoint: "arn:aws:sqs:us-east-1:000000000001:q.fifo",
         fifo_topic: true,
@@ -458,7 +458,7 @@ fn subscription_attributes_can_be_set_and_removed() {
             ("AttributeValue", value),
         ];
         match management_request(post(form("SetSubscriptionAttributes", &members))) {
-            ManagementRequest::SetSubscriptionAttributes(set) => set.changes(&facts),
+            ManagementRequest::SetSubscriptionAttributes(set) => set.changes(&properties),
             other => panic!("{other:?}"),
         }
     };

@@ -1,13 +1,13 @@
 //! Arbitrary forms are either decoded or rejected, without a panic.
 
-use levada_sns::codec::{Action, TopicFacts};
+use levada_sns::codec::{Action, TopicProperties};
 use levada_wire::protocol::encode_error;
 use proptest::prelude::*;
 
 use super::{post, recorded};
 use crate::codecs::support::Call;
 
-const FIFO: TopicFacts = TopicFacts {
+const FIFO: TopicProperties = TopicProperties {
     fifo: true,
     content_based_deduplication: false,
     maximum_message_size_bytes: 1024,

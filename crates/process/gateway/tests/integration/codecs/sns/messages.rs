@@ -1,20 +1,20 @@
 //! Validation of published messages, singly and in batches, including the checks that depend on the topic.
 
-use levada_sns::codec::{Request, TopicFacts};
+use levada_sns::codec::{Request, TopicProperties};
 
 use super::{TOPIC, form, outcome, post, request};
 use crate::codecs::support::Call;
 
-const STANDARD: TopicFacts = TopicFacts {
+const STANDARD: TopicProperties = TopicProperties {
     fifo: false,
     content_based_deduplication: false,
     maximum_message_size_bytes: 262_144,
 };
-const FIFO: TopicFacts = TopicFacts {
+const FIFO: TopicProperties = TopicProperties {
     fifo: true,
     ..STANDARD
 };
-const DEDUPLICATING: TopicFacts = TopicFacts {
+const DEDUPLICATING: TopicProperties = TopicProperties {
     content_based_deduplication: true,
     ..FIFO
 };
@@ -29,7 +29,7 @@ fn publish(members: &[(&str, &str)]) -> String {
 }
 
 /// The validation result, including the checks against `topic`.
-fn against(topic: &TopicFacts, action: &str, members: &[(&str, &str)]) -> String {
+fn against(topic: &TopicProperties, action: &str, members: &[(&str, &str)]) -> String {
     let read = request(post(form(action, members)));
     assert_eq!(read.validate(), Ok(()));
     let result = match read {
@@ -142,7 +142,7 @@ fn group_and_deduplication_ids_are_validated_by_topic_type() {
     let base = [("TopicArn", TOPIC), ("Message", "m")];
     let group = ("MessageGroupId", "g");
     let id = ("MessageDeduplicationId", "d");
-    let of = |topic: &TopicFacts, ids: &[(&str, &str)]| {
+    let of = |topic: &TopicProperties, ids: &[(&str, &str)]| {
         against(topic, "Publish", &[&base[..], ids].concat())
     };
     let no_group = "InvalidParameter: Invalid parameter: The MessageGroupId parameter is required for FIFO topics";

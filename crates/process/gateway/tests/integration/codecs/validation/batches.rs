@@ -1,6 +1,6 @@
 //! Validation of SQS batches: which errors fail the whole batch, and which fail one entry.
 
-use levada_sqs::codec::{QueueFacts, Request};
+use levada_sqs::codec::{QueueProperties, Request};
 use serde_json::{Value, json};
 
 use super::{FIFO, STANDARD, at, check, request};
@@ -82,7 +82,7 @@ fn invalid_entries_fail_individually_except_for_missing_fifo_ids() {
         {"Id": "empty", "MessageGroupId": "g"},
         {"Id": "late", "MessageBody": "x", "MessageGroupId": "g", "DelaySeconds": 901},
     ]);
-    let content = QueueFacts {
+    let content = QueueProperties {
         content_based_deduplication: true,
         ..FIFO
     };
@@ -90,7 +90,7 @@ fn invalid_entries_fail_individually_except_for_missing_fifo_ids() {
         "The request must contain the parameter SendMessageBatchRequestEntry.2.MessageBody.";
     let late = "Value 901 for parameter DelaySeconds is invalid. Reason: DelaySeconds must be >= 0 and <= 900.";
     for queue in [&STANDARD, &content] {
-        let (sent, failed) = batch(entries.clone()).triage(queue).unwrap();
+        let (sent, failed) = batch(entries.clone()).split_valid_entries(queue).unwrap();
         assert_eq!(sent.iter().map(|e| &*e.id).collect::<Vec<_>>(), ["good"]);
         let failed: Vec<_> = failed
             .iter()
@@ -104,7 +104,12 @@ fn invalid_entries_fail_individually_except_for_missing_fifo_ids() {
             ]
         );
     }
-    let whole = |entries, queue| batch(entries).triage(queue).unwrap_err().to_string();
+    let whole = |entries, queue| {
+        batch(entries)
+            .split_valid_entries(queue)
+            .unwrap_err()
+            .to_string()
+    };
     assert_eq!(
         whole(json!([{"Id": "a", "MessageBody": "x"}]), &content),
         "InvalidParameterValue: The request must contain the parameter MessageGroupId."
@@ -128,7 +133,7 @@ fn invalid_receipt_handles_fail_individually() {
     ) else {
         panic!("wrong action")
     };
-    let (passed, failed) = batch.triage();
+    let (passed, failed) = batch.split_valid_entries();
     assert_eq!(passed.len(), 1);
     let failed: Vec<_> = failed.iter().map(|f| (&*f.id, &*f.message)).collect();
     assert_eq!(
@@ -151,7 +156,7 @@ fn invalid_receipt_handles_fail_individually() {
     else {
         panic!("wrong action")
     };
-    let (passed, failed) = batch.triage();
+    let (passed, failed) = batch.split_valid_entries();
     assert_eq!(
         (passed.len(), &*failed[0].id, &*failed[0].code),
         (1, "b", "MissingParameter")

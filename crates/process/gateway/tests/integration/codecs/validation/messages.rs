@@ -1,11 +1,11 @@
 //! Validation of messages for standard and FIFO queues.
 
-use levada_sqs::codec::{QueueFacts, Request};
+use levada_sqs::codec::{QueueProperties, Request};
 use serde_json::{Value, json};
 
 use super::{FIFO, STANDARD, at, outcome, request};
 
-fn send(body: Value, queue: &QueueFacts, expected: &str) {
+fn send(body: Value, queue: &QueueProperties, expected: &str) {
     let Request::SendMessage(send) = request("SendMessage", &at(body.clone())) else {
         panic!("wrong action")
     };
@@ -50,7 +50,7 @@ fn message_size_is_limited() {
     let long = "InvalidParameterValue: One or more parameters are invalid. Reason: Message must be shorter than 1048576 bytes.";
     send(body(1_048_576), &STANDARD, "ok");
     send(body(1_048_577), &STANDARD, long);
-    let small = QueueFacts {
+    let small = QueueProperties {
         maximum_message_size_bytes: 1_024,
         ..STANDARD
     };
@@ -96,7 +96,7 @@ fn fifo_parameters_are_validated_by_queue_type() {
         &FIFO,
         "MissingParameter: The request must contain the parameter MessageGroupId.",
     );
-    let content = QueueFacts {
+    let content = QueueProperties {
         content_based_deduplication: true,
         ..FIFO
     };

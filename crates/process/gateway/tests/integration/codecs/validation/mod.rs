@@ -7,18 +7,18 @@ mod queues;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Uri};
-use levada_sqs::codec::{QueueFacts, Request, SqsError};
+use levada_sqs::codec::{QueueProperties, Request, SqsError};
 use serde_json::Value;
 
 use crate::codecs::support::{Call, decode};
 
 const URL: &str = "http://localhost:4566/000000000001/q";
-const STANDARD: QueueFacts = QueueFacts {
+const STANDARD: QueueProperties = QueueProperties {
     fifo: false,
     content_based_deduplication: false,
     maximum_message_size_bytes: 1_048_576,
 };
-const FIFO: QueueFacts = QueueFacts {
+const FIFO: QueueProperties = QueueProperties {
     fifo: true,
     ..STANDARD
 };

@@ -7,13 +7,13 @@ use crate::rank::DeliveryRank;
 
 /// A tenant's messages that became visible again because their claims ended without a delete.
 #[derive(Default)]
-pub(super) struct Returned {
+pub(super) struct RequeuedMessages {
     by_position: BTreeMap<u64, (ReceiveHistory, DeliveryRank)>,
     /// The delivery order: (rank, position) of each message.
     order: BTreeSet<(DeliveryRank, u64)>,
 }
 
-impl Returned {
+impl RequeuedMessages {
     pub(super) fn len(&self) -> u64 {
         self.by_position.len() as u64
     }

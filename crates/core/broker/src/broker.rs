@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use levada_router::{RouteError, Router, Supervisor};
-use levada_types::boxed;
 use levada_types::clock::Clock;
+use levada_types::{OpaqueArc, boxed};
 
 use crate::state::metadata_quota::QuotaMode;
 use crate::state::metric_samples::{SampleKind, SampleSource, Samples};
@@ -15,7 +15,7 @@ use crate::state::{ArrivalObserver, State};
 #[derive(Clone)]
 pub struct Broker {
     pub(crate) router: Router,
-    pub(crate) state: Arc<State>,
+    pub(crate) state: OpaqueArc<State>,
     pub(crate) quota_mode: QuotaMode,
 }
 
@@ -24,7 +24,7 @@ impl Broker {
     pub fn new(router: Router, state: Arc<State>) -> Self {
         Self {
             router,
-            state,
+            state: state.into(),
             quota_mode: QuotaMode::Enforced,
         }
     }

@@ -12,7 +12,7 @@ use levada_engine::proto::{
 };
 use levada_replica::{Group, Replicas};
 use levada_rpc::PeerState;
-use levada_types::{NodeId, PartitionId, boxed};
+use levada_types::{NodeId, OpaqueArc, PartitionId, boxed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -48,7 +48,7 @@ const RELEASE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// A node's routes to every partition; cheap to clone.
 #[derive(Clone)]
 pub struct Router {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: OpaqueArc<Shared>,
 }
 
 /// The components from which a [`Router`] is built.
@@ -132,7 +132,7 @@ impl Router {
             hooks: components.hooks,
         };
         Self {
-            shared: Arc::new(shared),
+            shared: OpaqueArc::new(shared),
         }
     }
 

@@ -24,8 +24,8 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::TrySendError;
-use levada_types::boxed;
 use levada_types::clock::Clock;
+use levada_types::{OpaqueArc, boxed};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use tokio::net::TcpStream;
@@ -202,7 +202,7 @@ pub trait Transport: std::fmt::Debug + Send + Sync {
 
 /// An HTTP client. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Client(Arc<Inner>, Option<Arc<dyn Transport>>);
+pub struct Client(OpaqueArc<Inner>, Option<Arc<dyn Transport>>);
 
 #[derive(Debug)]
 struct Inner {
@@ -223,7 +223,7 @@ impl Client {
         sockets: Sockets,
     ) -> Result<Self, TlsSettingsError> {
         Ok(Self(
-            Arc::new(Inner {
+            OpaqueArc::new(Inner {
                 connector: Connector::new(&settings.roots)?,
                 clock: OnceLock::new(),
                 pool: Pool::default(),
@@ -251,7 +251,7 @@ impl Client {
         key: PrivateKeyDer<'static>,
     ) -> Result<Self, TlsSettingsError> {
         Ok(Self(
-            Arc::new(Inner {
+            OpaqueArc::new(Inner {
                 connector: self.0.connector.with_identity(chain, key)?,
                 clock: self.0.clock.clone(),
                 pool: Pool::default(),

@@ -88,7 +88,6 @@ pub(crate) fn fix(root: &Path) -> bool {
         let name = format!("lock file of {other}");
         tally.cargo(&root, &name, &["fetch", "--quiet"]);
     }
-    tally.count("file length limits", tidy::tighten(root));
     tally.failed == 0
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// Whether the file is source code. The length ratchet applies to these files.
+/// Whether the file is source code. The length limit applies to these files.
 pub(super) fn is_source(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     match name.rsplit_once('.') {

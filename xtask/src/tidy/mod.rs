@@ -30,15 +30,6 @@ pub(crate) fn report(root: &Path) -> bool {
     findings.is_empty()
 }
 
-/// Lowers the length ratchet to today's lengths.
-pub(crate) fn tighten(root: &Path) -> bool {
-    let result = tracked(root).and_then(|paths| length::tighten(root, &lengths(root, &paths)));
-    if let Err(reason) = &result {
-        println!("tidy: {reason}");
-    }
-    result.is_ok()
-}
-
 fn collect(root: &Path) -> Result<Vec<String>, String> {
     let paths = tracked(root)?;
     let mut findings = Vec::new();
@@ -53,13 +44,13 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
         };
         findings.extend(services::check_source(path, text));
         findings.extend(vocabulary::check(path, text));
+        findings.extend(length::check(path, text));
         findings.extend(files::check(
             path,
             text,
             files::executable(&root.join(path)),
         ));
     }
-    findings.extend(length::check(root, &lengths(root, &paths))?);
     findings.extend(cycles::check(&sources(root, &paths)));
 
     let metadata = metadata(root)?;
@@ -102,13 +93,6 @@ fn sources(root: &Path, paths: &[String]) -> Vec<(String, String)> {
     let texts =
         source.map(|path| Some((path.clone(), std::fs::read_to_string(root.join(path)).ok()?)));
     texts.flatten().collect()
-}
-
-fn lengths(root: &Path, paths: &[String]) -> Vec<(String, usize)> {
-    let sources = sources(root, paths).into_iter();
-    sources
-        .map(|(path, text)| (path, text.lines().count()))
-        .collect()
 }
 
 fn metadata(root: &Path) -> Result<Value, String> {

@@ -6,9 +6,7 @@ use levada_broker::{Broker, OwnerKind};
 use levada_firehose::{Firehose, Stores};
 use levada_host::ports::Ports;
 use levada_host::trace::Rate;
-use levada_host::{
-    Caller, ConditionKey, Context, Failure, Host, Options, Pending, Process, Service,
-};
+use levada_host::{Caller, Host, Options, Process, Service};
 use levada_identity::{AuthMode, Identity, ModeSetting};
 use levada_outbound::{
     Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets, Transports,
@@ -17,7 +15,7 @@ use levada_sns::deliver::EgressSettings;
 use levada_sns::transport::{Push, PushAddresses, Senders};
 use levada_sns::{FanOutLimits, MessageSigner, Sns, SnsOptions};
 use levada_types::{AccountId, Region};
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_wire::Api;
 
 use super::destinations::{Destinations, URL};
 use super::ledger::Flow;
@@ -197,14 +195,6 @@ impl Service for ExternalBuckets {
     fn api(&self) -> &'static Api {
         static API: Api = Api::new("external-buckets", &[]);
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
-    }
-
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::unknown_operation().into())
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {

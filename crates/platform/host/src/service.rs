@@ -35,7 +35,9 @@ pub trait Service: Send + Sync {
     fn api(&self) -> &'static Api;
 
     /// The service's own condition keys. A policy condition on any other key with the service's prefix fails closed.
-    fn condition_keys(&self) -> &'static [ConditionKey];
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
+    }
 
     /// Decodes a request and returns the future that executes it. That future cannot borrow the request, so a long poll does not
     /// keep its body in memory.
@@ -44,8 +46,13 @@ pub trait Service: Send + Sync {
     ///
     /// # Errors
     /// The request is malformed, or was denied before it started.
-    fn call<'a>(&'a self, cx: Context<'a>, request: ApiRequest<'_>)
-    -> Result<Pending<'a>, Failure>;
+    fn call<'a>(
+        &'a self,
+        _cx: Context<'a>,
+        _request: ApiRequest<'_>,
+    ) -> Result<Pending<'a>, Failure> {
+        Err(AwsError::unknown_operation().into())
+    }
 
     /// Starts an action whose body is read while its response is sent. A rejected call leaves `body` in place.
     fn call_streaming<'a>(

@@ -3,10 +3,10 @@
 
 use futures::future::BoxFuture;
 use levada_admin_model::endpoints::{Remote, RemoteList};
+use levada_host::Service;
 use levada_host::admin::inspection::Inspection;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
-use levada_host::{ConditionKey, Context, Failure, Pending, Service};
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_wire::Api;
 use serde_json::json;
 
 static API: Api = Api::new("levada-remotes", &[]);
@@ -21,14 +21,6 @@ pub(crate) struct RemoteAdmin;
 impl Service for RemoteAdmin {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
-    }
-
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::unknown_operation().into())
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::Arn;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::api::LARGE_BODY_BYTES_MAX;
 use levada_wire::{Api, ApiRequest};
@@ -43,10 +43,6 @@ impl Analytics {
 impl Service for Analytics {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

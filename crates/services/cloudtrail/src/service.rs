@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_host::{ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::{Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -36,10 +36,6 @@ impl CloudTrail {
 impl Service for CloudTrail {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

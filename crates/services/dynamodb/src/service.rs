@@ -5,7 +5,7 @@ use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
-use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Context, Failure, Host, Pending, Response, Service};
 use levada_wire::{Api, ApiRequest};
 
 use crate::authorization::authorize_account_action;
@@ -21,10 +21,6 @@ pub struct DynamoDb;
 impl Service for DynamoDb {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use levada_host::consumers::Consumer;
-use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_types::AccountId;
 use levada_wire::{Api, ApiRequest};
@@ -26,10 +26,6 @@ pub struct DynamoDbStreams;
 impl Service for DynamoDbStreams {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

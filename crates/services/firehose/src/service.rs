@@ -11,7 +11,7 @@ use levada_host::consumers::Consumer;
 use levada_host::ports::Ports;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::topology::Topology;
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_types::AccountId;
 use levada_wire::{Api, ApiRequest};
@@ -48,10 +48,6 @@ impl Firehose {
 impl Service for Firehose {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

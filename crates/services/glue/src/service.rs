@@ -1,6 +1,6 @@
 //! Implements [`Service`] for Glue.
 
-use levada_host::{ConditionKey, Context, Failure, Pending, Response, Service};
+use levada_host::{Context, Failure, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -20,10 +20,6 @@ pub struct Glue;
 impl Service for Glue {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

@@ -9,7 +9,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, Ports};
 use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::{Api, ApiRequest};
 
 use crate::authorization::authorize_account_action;
@@ -25,10 +25,6 @@ pub struct Kinesis;
 impl Service for Kinesis {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

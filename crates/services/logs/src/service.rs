@@ -10,7 +10,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, LogWrite, Ports};
 use levada_host::tags::{TagChange, Taggable, Tagged};
 use levada_host::topology::Topology;
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest, Protocol};
 use serde_json::json;
@@ -40,10 +40,6 @@ pub struct Logs {
 impl Service for Logs {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

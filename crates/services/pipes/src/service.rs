@@ -11,7 +11,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::consumers::Consumer;
 use levada_host::tags::{TagChange, Taggable, Tagged};
 use levada_host::topology::{Graph, Topology};
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_types::AccountId;
 use levada_wire::api::Rest;
@@ -40,10 +40,6 @@ pub struct Pipes;
 impl Service for Pipes {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

@@ -9,7 +9,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, Claimed, Ports};
 use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::{Api, ApiRequest, AwsError};
 
 use crate::authorization::authorize_account_action;
@@ -24,10 +24,6 @@ pub struct Sqs;
 impl Service for Sqs {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

@@ -1,6 +1,6 @@
 //! Connects the Resource Groups Tagging API to the node.
 
-use levada_host::{ConditionKey, Context, Failure, Pending, Service};
+use levada_host::{Context, Failure, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -21,10 +21,6 @@ pub struct Tagging;
 impl Service for Tagging {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

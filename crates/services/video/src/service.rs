@@ -10,7 +10,7 @@ use levada_host::auth::resource::Arn;
 use levada_host::tags::{TagChange, Taggable, Tagged};
 use levada_host::web::endpoint::{Endpoint, EndpointRequest};
 use levada_host::web::response::{Frames, HttpResponse};
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::{Caller, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::api::Rest;
 use levada_wire::{Api, ApiRequest, AwsError};
@@ -54,10 +54,6 @@ impl Video {
 impl Service for Video {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
     }
 
     fn call<'a>(

@@ -20,9 +20,9 @@ use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::consumers::{Consumer, Lag};
 use levada_host::prometheus::Page;
 use levada_host::table_streams::TableStream;
-use levada_host::{ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::{Host, Service};
 use levada_types::AccountId;
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_wire::Api;
 use levada_worker::LagMeter;
 
 pub(crate) use self::findings::{LagFinding, findings};
@@ -44,14 +44,6 @@ impl ConsumerLag {
 impl Service for ConsumerLag {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
-    }
-
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::unknown_operation().into())
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -11,9 +11,9 @@ use levada_host::admin::{
     AdminCall, AdminOperation, AdminResult, AllowedAccounts, Request, ViewError,
 };
 use levada_host::quotas::change_limits;
-use levada_host::{ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::{Host, Service};
 use levada_types::AccountId;
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_wire::Api;
 use serde::de::DeserializeOwned;
 
 pub(crate) use metrics::write_metrics;
@@ -31,14 +31,6 @@ pub(crate) struct QuotaAdmin;
 impl Service for QuotaAdmin {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
-    }
-
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::unknown_operation().into())
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

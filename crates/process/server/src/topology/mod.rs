@@ -12,9 +12,9 @@ mod snapshot;
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
+use levada_host::Service;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
-use levada_host::{ConditionKey, Context, Failure, Pending, Service};
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_wire::Api;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -53,14 +53,6 @@ pub(crate) struct TopologyAdmin(Cache);
 impl Service for TopologyAdmin {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
-    }
-
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::unknown_operation().into())
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

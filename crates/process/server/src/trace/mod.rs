@@ -21,10 +21,10 @@ mod timeline;
 mod tree;
 
 use futures::future::BoxFuture;
+use levada_host::Service;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
 use levada_host::fair::JobSlots;
-use levada_host::{ConditionKey, Context, Failure, Pending, Service};
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_wire::Api;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -68,14 +68,6 @@ impl TraceAdmin {
 impl Service for TraceAdmin {
     fn api(&self) -> &'static Api {
         &API
-    }
-
-    fn condition_keys(&self) -> &'static [ConditionKey] {
-        &[]
-    }
-
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::unknown_operation().into())
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -18,8 +18,8 @@ pub use cluster::{Frame, frames};
 pub use header::{Header, Kind, Track};
 pub use splitter::{Piece, SplitError, Splitter};
 pub use tags::{
-    CONTINUATION_TOKEN, ERROR_CODE, ERROR_ID, FRAGMENT_NUMBER, MILLIS_BEHIND_NOW,
-    PRODUCER_TIMESTAMP, SERVER_TIMESTAMP, tags,
+    CONTINUATION_TOKEN, FRAGMENT_NUMBER, MILLIS_BEHIND_NOW, PRODUCER_TIMESTAMP, SERVER_TIMESTAMP,
+    tags,
 };
 
 /// The input is not valid Matroska, or uses an unsupported feature.

@@ -14,10 +14,6 @@ pub const PRODUCER_TIMESTAMP: &str = "AWS_KINESISVIDEO_PRODUCER_TIMESTAMP";
 pub const MILLIS_BEHIND_NOW: &str = "AWS_KINESISVIDEO_MILLIS_BEHIND_NOW";
 /// Follows a fragment: the token with which the next GetMedia resumes.
 pub const CONTINUATION_TOKEN: &str = "AWS_KINESISVIDEO_CONTINUATION_TOKEN";
-/// Ends a failed response: the error's name.
-pub const ERROR_CODE: &str = "AWS_KINESISVIDEO_ERROR_CODE";
-/// Ends a failed response: the error's number.
-pub const ERROR_ID: &str = "AWS_KINESISVIDEO_ERROR_ID";
 
 /// The prefix of the tag names that Kinesis Video Streams reserves.
 const RESERVED: &[u8] = b"AWS_KINESISVIDEO_";

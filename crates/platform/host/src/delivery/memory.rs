@@ -330,11 +330,6 @@ impl<T> Buffer<T> {
         &self.permit
     }
 
-    /// The permit, to resize or split it when the data changes.
-    pub const fn permit_mut(&mut self) -> &mut Permit {
-        &mut self.permit
-    }
-
     /// The data and its permit, to borrow both.
     pub const fn parts_mut(&mut self) -> (&mut T, &Permit) {
         (&mut self.value, &self.permit)

@@ -8,8 +8,8 @@ mod tests;
 mod units;
 
 pub use crate::store::QueryError;
+pub use units::Periods;
 pub(crate) use units::read_by_unit;
-pub use units::{NO_UNIT, Periods};
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -5,9 +5,6 @@ use crate::point::Point;
 use crate::shapes::StandardUnit;
 use crate::store::{Metrics, QueryError, RangeQuery};
 
-/// The unit of a datum that specifies none.
-pub const NO_UNIT: &str = "None";
-
 /// The periods that have data, by start time, oldest first.
 pub type Periods = Vec<(u64, Point)>;
 

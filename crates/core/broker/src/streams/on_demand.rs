@@ -381,12 +381,19 @@ mod tests {
             plan_resharding(&stream(2), 30, &HashMap::new()).is_empty(),
             "a stream below the default count is not merged"
         );
+        let warm = StreamRow {
+            warm_mib_per_s: 9,
+            ..row.clone()
+        };
+        assert!(
+            plan_resharding(&warm, 30, &HashMap::new()).is_empty(),
+            "the warm throughput needs more than half of the shards"
+        );
         row.shards.truncate(7);
         assert!(
             plan_resharding(&row, 30, &HashMap::new()).is_empty(),
             "fewer than half of the shards are surplus"
         );
-        row.warm_mib_per_s = 7;
         assert!(
             plan_resharding(&stream(200), 30, &bytes(&[MIB; 200])).is_empty(),
             "the shard limit stops further splits"

@@ -507,11 +507,13 @@ fn send_with_newer_config_version_returns_misconfigured() {
 }
 
 #[test]
-fn tail_is_sealed_at_its_position_count_limit() {
+fn tail_is_sealed_when_small_messages_exceed_its_byte_limit() {
     let mut harness = Harness::new(config(Q));
-    let positions = harness.send_all(vec![message("", None); 16_383]);
-    assert!(harness.effects.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
-    harness.send(2);
+    harness.send(1_000);
+    assert!(harness.effects.sealed.is_empty());
+    // The total is below the limit of 16,384 positions.
+    harness.send(15_000);
+    assert!(!harness.effects.sealed.is_empty());
     assert!(!harness.partition.blocks().is_empty());
 }
 

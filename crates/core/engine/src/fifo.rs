@@ -388,7 +388,7 @@ impl FifoQueue {
     }
 
     /// Ends the claims and delays due by `context.at`, and expires old messages, deduplication IDs and attempts.
-    pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
+    pub(crate) fn advance_time(&mut self, context: &mut CommandContext<'_>) {
         self.deduplication.evict_expired(context.at);
         self.attempts.evict_expired(context.at);
         // Expire messages before ending claims, so that an expired message is not requeued.
@@ -475,7 +475,7 @@ impl FifoQueue {
         context.log.purge(context.effects);
     }
 
-    /// The next time at which `advance` has work to do.
+    /// The next time at which `advance_time` has work to do.
     pub(crate) fn next_due(&self, config: &QueueConfig, log: &Log) -> Option<Timestamp> {
         let claims = self.timers.first().map(|(visible_at, _)| *visible_at);
         let delays = self.delay.next_due(config.delay_ms);

@@ -48,7 +48,7 @@ pub(crate) struct ProposalDedup {
 
 impl ProposalDedup {
     /// Evicts idle proposers.
-    pub(crate) fn advance(&mut self, at: Timestamp) {
+    pub(crate) fn advance_time(&mut self, at: Timestamp) {
         while let Some((last_at, origin)) = self.by_last_proposal.first().copied() {
             if last_at.plus_millis(PROPOSER_IDLE_MS_MAX) > at {
                 return;
@@ -221,9 +221,9 @@ mod tests {
         r.lookup(millis(0), 2, 1, 0);
         r.cache_outcomes(2, 1, &[done_outcome()]);
         r.lookup(millis(5), 2, 2, 0);
-        r.advance(millis(PROPOSER_IDLE_MS_MAX - 1));
+        r.advance_time(millis(PROPOSER_IDLE_MS_MAX - 1));
         assert_eq!(r.proposers.len(), 2);
-        r.advance(millis(PROPOSER_IDLE_MS_MAX));
+        r.advance_time(millis(PROPOSER_IDLE_MS_MAX));
         assert_eq!(r.proposers.keys().collect::<Vec<_>>(), [&2]);
     }
 

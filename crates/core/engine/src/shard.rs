@@ -82,7 +82,7 @@ impl Shard {
         }
         self.configure_queues(&config.queues, effects);
         self.config = ShardConfig { closed, ..config };
-        self.advance(at, effects);
+        self.advance_time(at, effects);
     }
 
     /// Sets the first position of a new shard.
@@ -190,7 +190,7 @@ impl Shard {
     }
 
     /// Expires old records, and ends the stream queues' claims that are due.
-    pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
+    pub(crate) fn advance_time(&mut self, at: Timestamp, effects: &mut Effects) {
         if let Some(through) = self.log.expired_through(at, self.config.retention_ms) {
             self.expire_through(through, effects);
         }
@@ -200,7 +200,7 @@ impl Shard {
     /// Ends the stream queues' claims whose visibility timeouts have expired.
     pub(crate) fn advance_queues(&mut self, at: Timestamp, effects: &mut Effects) {
         for queue in self.queues.values_mut() {
-            queue.advance(at, self.horizon, effects);
+            queue.advance_time(at, self.horizon, effects);
         }
     }
 
@@ -352,17 +352,17 @@ mod tests {
         put(&mut shard, 1_000, &[200_000, 100_000], &mut fx);
         put(&mut shard, 61_000, &[10], &mut fx);
         assert_eq!(fx.sealed.len(), 1);
-        shard.advance(millis(60_000 + DAY_MS - 1), &mut fx);
+        shard.advance_time(millis(60_000 + DAY_MS - 1), &mut fx);
         assert_eq!(shard.view().horizon, 1);
         assert_eq!(shard.next_due(), Some(millis(60_000 + DAY_MS)));
-        shard.advance(millis(60_000 + DAY_MS), &mut fx);
+        shard.advance_time(millis(60_000 + DAY_MS), &mut fx);
         assert_eq!((shard.view().horizon, shard.view().next), (3, 4));
         let block = BlockRef {
             queue: QueueId(3),
             first: 1,
         };
         assert_eq!(fx.dropped, [block]);
-        shard.advance(millis(120_000 + DAY_MS), &mut fx);
+        shard.advance_time(millis(120_000 + DAY_MS), &mut fx);
         assert_eq!((shard.view().horizon, shard.next_due()), (4, None));
     }
 

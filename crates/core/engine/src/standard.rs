@@ -264,7 +264,7 @@ impl StandardQueue {
     }
 
     /// Ends the claims and delays that are due by `context.at`, and expires old messages.
-    pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
+    pub(crate) fn advance_time(&mut self, context: &mut CommandContext<'_>) {
         let mut woken = 0;
         while let Some((visible_at, position)) = self.timers.first().copied()
             && visible_at <= context.at
@@ -372,7 +372,7 @@ impl StandardQueue {
         };
     }
 
-    /// The next time at which `advance` has work to do.
+    /// The next time at which `advance_time` has work to do.
     pub(crate) fn next_due(&self, config: &QueueConfig, log: &Log) -> Option<Timestamp> {
         let claim = self.timers.first().map(|(at, _)| *at);
         let retention_ms = config.retention_ms;

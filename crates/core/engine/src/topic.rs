@@ -132,7 +132,7 @@ impl Topic {
         if before != now {
             self.archive_from = self.log.next_position();
         }
-        self.advance(at, effects);
+        self.advance_time(at, effects);
     }
 
     /// Publishes one message. If it is a duplicate, returns the earlier message instead.
@@ -321,7 +321,7 @@ impl Topic {
     }
 
     /// Evicts old deduplication IDs, and expires archived messages whose retention has ended.
-    pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
+    pub(crate) fn advance_time(&mut self, at: Timestamp, effects: &mut Effects) {
         self.deduplication.evict_expired(at);
         if !self.has_archive() {
             return;

@@ -116,8 +116,8 @@ impl FailureDetector {
             // A member that fails again during its probation is dead immediately, without a second repair delay.
             Some(Observation::Returning(_)) => delay,
         };
-        // This node's restart has reset its downtime counters, so resume from the lowest downtime that its peers
-        // report.
+        // A restart resets this node's record of how long `node` has been down, so resume from the lowest
+        // downtime that the peers report for `node`.
         if !self.responded_since_start.contains(&node) {
             let confirmed = responses.values().map(|peer| downtime(peer, node)).min();
             time = time.max(confirmed.flatten().unwrap_or_default());

@@ -208,13 +208,13 @@ fn balance_counts_with(
     // Each iteration narrows the gap between two nodes, so the loop ends long before this limit.
     let iterations_max = sets.len() * nodes.len() * 4;
     for _ in 0..iterations_max {
-        if !balance_counts_once(sets, nodes, &is_allowed) {
+        if !reduce_replica_imbalance(sets, nodes, &is_allowed) {
             return;
         }
     }
 }
 
-fn balance_counts_once(
+fn reduce_replica_imbalance(
     sets: &mut ReplicaSets,
     nodes: &[NodeId],
     is_allowed: &impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,

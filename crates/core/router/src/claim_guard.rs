@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use crate::resolver::{ClaimReport, Resolver};
 
 /// How long a receive with a visibility timeout of 0 waits for its confirmation to be applied.
-const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
+const RECEIVE_CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Guards the messages that one receive has claimed. Dropping the guard makes them visible again, without increasing
 /// their receive count.
@@ -63,7 +63,7 @@ impl ClaimGuard {
         let (sender, applied) = oneshot::channel();
         resolver.report(report, Some(sender));
         // After the timeout, the confirmation is still retried.
-        let _ = Box::pin(tokio::time::timeout(CONFIRMATION_WAIT_MAX, applied)).await;
+        let _ = Box::pin(tokio::time::timeout(RECEIVE_CONFIRMATION_TIMEOUT, applied)).await;
     }
 
     /// Resolves one claim immediately, and removes it from the guard. `log` is the shard's log for a queue on a stream,

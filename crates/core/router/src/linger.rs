@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn proposal_does_not_linger_long_after_previous_one_completed() {
+    async fn proposal_does_not_linger_after_an_idle_period() {
         let mut linger = Linger::default();
         linger.record_responses(10, 0, COMMIT_LATENCY);
         tokio::time::advance(LINGER_MAX).await;

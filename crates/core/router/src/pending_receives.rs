@@ -50,7 +50,7 @@ pub struct PendingReceive<'a> {
 
 impl PendingReceives {
     /// Returns a new poll's position in line, which it uses for every receive that it offers.
-    pub fn ticket(&self, queue: QueueId) -> PollTicket {
+    pub fn issue_ticket(&self, queue: QueueId) -> PollTicket {
         PollTicket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
     }
 
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn take_returns_oldest_receives_needed_for_message_count() {
         let claims = PendingReceives::default();
-        let [first, second, third] = [QUEUE; 3].map(|queue| claims.ticket(queue));
+        let [first, second, third] = [QUEUE; 3].map(|queue| claims.issue_ticket(queue));
         let polls = [third, first, second].map(|ticket| offer(&claims, ticket));
         assert_eq!(claims.take(QUEUE, PARTITION, 11, 32).len(), 2);
         let taken_by = polls.map(|poll| poll.withdraw());
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn take_returns_only_uncancelled_receives_of_the_queue_partition_up_to_limit() {
         let claims = PendingReceives::default();
-        let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.ticket(queue)));
+        let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.issue_ticket(queue)));
         assert!(claims.take(QueueId(6), PARTITION, 100, 32).is_empty());
         assert!(claims.take(QUEUE, PartitionId(2), 100, 32).is_empty());
         assert_eq!(claims.take(QUEUE, PARTITION, 100, 1).len(), 1);
@@ -184,7 +184,7 @@ mod tests {
     #[tokio::test]
     async fn taken_receive_returns_its_outcome_after_withdrawal() {
         let claims = PendingReceives::default();
-        let mut poll = offer(&claims, claims.ticket(QUEUE));
+        let mut poll = offer(&claims, claims.issue_ticket(QUEUE));
         let taken = claims.take(QUEUE, PARTITION, 1, 32).remove(0);
         assert!(poll.completed().now_or_never().is_none());
         assert_eq!(poll.withdraw(), Some(PARTITION));

@@ -244,7 +244,7 @@ impl Peer {
 
     /// Skips the current dial backoff. Has no effect on a working connection.
     pub(crate) fn redial(&self) {
-        self.start_manager();
+        self.start_connection_manager();
         self.inner.redial.notify_one();
     }
 
@@ -328,11 +328,11 @@ impl Peer {
 
     /// Subscribes to the peer's state. Starts dialling the peer if it has not been used yet.
     pub fn state(&self) -> watch::Receiver<PeerState> {
-        self.start_manager();
+        self.start_connection_manager();
         self.inner.status.state.subscribe()
     }
 
-    fn start_manager(&self) {
+    fn start_connection_manager(&self) {
         self.inner.manager.get_or_init(|| {
             let manager = ConnectionManager {
                 status: Arc::clone(&self.inner.status),
@@ -351,7 +351,7 @@ impl Peer {
         if let Some(link) = link() {
             return Ok(link);
         }
-        self.start_manager();
+        self.start_connection_manager();
         if !status.dialled.load(Ordering::Acquire) {
             let mut state = status.state.subscribe();
             let dialled = state.wait_for(|state| *state != PeerState::Connecting);

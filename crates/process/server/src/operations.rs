@@ -94,7 +94,7 @@ async fn begin_backup(
     master_keys: Option<MasterKeys>,
     with_cut: bool,
 ) -> AdminResponse {
-    let partitions = match operator.backup_watermarks().await {
+    let partitions = match operator.read_transfer_watermarks().await {
         Ok(partitions) => partitions.into_iter(),
         Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
     };
@@ -112,7 +112,7 @@ async fn begin_backup(
     }
     let taken = match with_cut {
         true => operator.backup_cut().await.map(|cut| begin.cut = cut),
-        false => operator.backup_implicit_cut().await,
+        false => operator.take_cut_for_legacy_client().await,
     };
     match taken {
         Ok(()) => AdminResponse::json(200, &json!(begin)),

@@ -25,7 +25,7 @@ pub(crate) async fn status(broker: Option<Broker>, start: Option<StartScrub>) ->
         return AdminResponse::no_cluster_yet();
     };
     let names = NodeNames::new(broker.peer_addresses());
-    let mut scrub = broker.scrub_members(start).await;
+    let mut scrub = broker.scrub_on_all_members(start).await;
     for node in &mut scrub.nodes {
         node.name = names.get(&node.node).map(Into::into);
     }

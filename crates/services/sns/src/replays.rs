@@ -230,7 +230,8 @@ impl ReplayTask {
                     to.suffix = StoredMessage::replayed_suffix(&to.suffix);
                 }
                 let topic = &only.topic;
-                self.broker.replay_destination(topic, &to, message.group)
+                self.broker
+                    .find_replay_destination(topic, &to, message.group)
             });
             messages.extend(destination.map(|destination| ReplayedMessage {
                 position: message.position,

@@ -44,7 +44,7 @@ impl Broker {
         let mut parked = self.router.waiters().park(id);
         let mut late = Vec::new();
         let claims = self.router.pending_receives();
-        let ticket = claims.ticket(id);
+        let ticket = claims.issue_ticket(id);
         loop {
             let partition_set = &source.partition_set();
             self.watch_remote_partitions(partition_set)?;

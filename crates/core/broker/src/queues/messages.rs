@@ -28,7 +28,7 @@ pub(crate) trait Source: Sync {
     /// The source's ID and the partitions that may have messages. A long poll calls this method in every iteration.
     fn partition_set(&self) -> PartitionSet;
 
-    /// Configures the source in a partition that lacks it or has an older version of it.
+    /// Sends the queue's configuration to a partition that lacks it or has an older version.
     fn reconfigure<'a>(
         &'a self,
         broker: &'a Broker,

@@ -53,7 +53,7 @@ impl Broker {
 
     /// Calls [`Self::scrub`] on every member.
     #[boxed]
-    pub async fn scrub_members(&self, start: Option<StartScrub>) -> Scrub {
+    pub async fn scrub_on_all_members(&self, start: Option<StartScrub>) -> Scrub {
         let members = self.router.members().all().into_keys();
         let nodes = join_all(members.map(|node| async move {
             let result = self.scrub_member(node, start).await;

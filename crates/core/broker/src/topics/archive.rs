@@ -153,7 +153,7 @@ impl Broker {
     }
 
     /// Proposes a `Replay` command, which starts a replay, delivers matching messages, or drops the replay. The
-    /// command's `topic` is overwritten; its destinations come from [`Broker::replay_destination`].
+    /// command's `topic` is overwritten; its destinations come from [`Broker::find_replay_destination`].
     #[boxed]
     pub async fn replay(&self, topic: &Topic, step: Replay) -> Result<ReplayOutcome, RouteError> {
         let partition = *topic.partitions().first().ok_or(RouteError::Unavailable)?;

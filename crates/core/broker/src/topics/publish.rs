@@ -316,7 +316,7 @@ impl Broker {
     }
 
     /// The destination of a replayed message, or `None` if its queue has no partitions.
-    pub fn replay_destination(
+    pub fn find_replay_destination(
         &self,
         topic: &Topic,
         to: &Destination,

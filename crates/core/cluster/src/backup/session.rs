@@ -21,7 +21,7 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 impl Operator {
     /// How far each partition has sent and applied transfers (messages that move between partitions).
     #[boxed]
-    pub async fn backup_watermarks(
+    pub async fn read_transfer_watermarks(
         &self,
     ) -> Result<BTreeMap<u32, TransferWatermarks>, OperationError> {
         let mut all = BTreeMap::new();
@@ -46,7 +46,7 @@ impl Operator {
     /// Takes a consistent cut for a version 0.2.0 client, whose requests have no cut ID, and makes it the default for
     /// such requests. Concurrent 0.2.0 clients cannot be distinguished, so their backups use no cut.
     #[boxed]
-    pub async fn backup_implicit_cut(&self) -> Result<(), OperationError> {
+    pub async fn take_cut_for_legacy_client(&self) -> Result<(), OperationError> {
         let (cut, state) = (self.backup_cut().await?, &self.cluster.state);
         let previous = std::mem::replace(&mut state.backups.lock().implicit_cut, cut);
         if previous.is_some_and(|id| state.cuts.release(id))
@@ -58,7 +58,7 @@ impl Operator {
     }
 
     /// Opens a snapshot of a partition in the consistent cut with the ID `cut`. If `cut` is `None`, uses the cut from
-    /// [`Self::backup_implicit_cut`], or else the current state.
+    /// [`Self::take_cut_for_legacy_client`], or else the current state.
     #[boxed]
     pub async fn backup_open(
         &self,

@@ -251,7 +251,7 @@ impl Groups {
         self.unindex(number);
         let removed = self.get_mut(number).waiting.pop_front();
         self.waiting -= u64::from(removed.is_some());
-        self.index_or_remove(number)
+        self.reindex_or_remove_if_empty(number)
     }
 
     /// Removes a waiting message of the named group. Returns whether the message existed.
@@ -265,7 +265,7 @@ impl Groups {
         self.unindex(number);
         self.get_mut(number).waiting.remove(index);
         self.waiting -= 1;
-        self.index_or_remove(number);
+        self.reindex_or_remove_if_empty(number);
         true
     }
 
@@ -290,7 +290,7 @@ impl Groups {
         self.unindex(number);
         self.get_mut(number).remove_in_flight(position);
         self.update_rank(number, was_unblocked, after);
-        self.index_or_remove(number)
+        self.reindex_or_remove_if_empty(number)
     }
 
     /// Assigns a position in the delivery order to a group that has just become unblocked.
@@ -315,7 +315,7 @@ impl Groups {
             let count = group.waiting.partition_point(|p| *p < end);
             group.waiting.drain(..count).for_each(&mut removed);
             self.waiting -= count as u64;
-            self.index_or_remove(number);
+            self.reindex_or_remove_if_empty(number);
         }
     }
 
@@ -329,7 +329,7 @@ impl Groups {
             let [first, end] = [positions.start, positions.end]
                 .map(|bound| waiting.partition_point(|p| *p < bound));
             removed.extend(waiting.drain(first..end));
-            self.index_or_remove(number);
+            self.reindex_or_remove_if_empty(number);
         }
         self.waiting -= removed.len() as u64;
         removed
@@ -449,7 +449,7 @@ impl Groups {
         }
     }
 
-    fn index_or_remove(&mut self, number: GroupNumber) -> bool {
+    fn reindex_or_remove_if_empty(&mut self, number: GroupNumber) -> bool {
         let group = self.get(number);
         if group.waiting.is_empty() && group.in_flight.is_empty() {
             let name = group.name.clone();

@@ -38,7 +38,7 @@ impl ClaimRetries {
 }
 
 impl FifoQueue {
-    /// Confirms or releases a claim, unless the message was received again. The caller must `advance` afterwards,
+    /// Confirms or releases a claim, unless the message was received again. The caller must `advance_time` afterwards,
     /// because the claim's visibility timeout may now have expired.
     pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
         let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {

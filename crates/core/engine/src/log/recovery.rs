@@ -40,8 +40,8 @@ impl Log {
         Some((positions, meta.live.into()))
     }
 
-    /// Reconciles a block with the positions that are `present` on disk. If these are fewer than its live count, marks
-    /// the missing positions dead and returns them.
+    /// Reconciles a block with the positions that are `present` on disk. If the disk has fewer records than the block
+    /// has undeleted messages, marks the missing positions dead and returns them.
     pub(crate) fn retain_in_block(&mut self, first: u64, present: &[u64]) -> Vec<Range<u64>> {
         let Some(meta) = self
             .blocks

@@ -296,7 +296,7 @@ impl Partition {
                 let claimable = queue.view().claimable_now();
                 queue.config = config;
                 // With a shorter retention, messages may expire now.
-                queue.advance(self.at, effects);
+                queue.advance_time(self.at, effects);
                 if !claimable && queue.view().claimable_now() {
                     // A higher in-flight limit may unblock a waiting receiver.
                     effects.add_wake(id, 1);

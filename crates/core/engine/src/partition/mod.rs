@@ -105,7 +105,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Vec<Outcome> {
         self.at = self.at.max(at);
-        self.advance(effects);
+        self.advance_time(effects);
         let Proposal {
             origin,
             sequence,
@@ -156,9 +156,9 @@ impl Partition {
 
     /// Processes expired visibility timeouts, delays and retention periods, and evicts expired proposers, transaction
     /// tokens and tombstones.
-    fn advance(&mut self, effects: &mut Effects) {
-        self.proposal_dedup.advance(self.at);
-        self.transactions.advance(self.at);
+    fn advance_time(&mut self, effects: &mut Effects) {
+        self.proposal_dedup.advance_time(self.at);
+        self.transactions.advance_time(self.at);
         while let Some((at, queue)) = self.dropped_order.first().copied() {
             let old = at.plus_millis(TOMBSTONE_RETENTION_MS) <= self.at;
             if !old && self.dropped.len() <= TOMBSTONES_MAX {
@@ -179,12 +179,12 @@ impl Partition {
             .collect();
         for log in due {
             if let Some(queue) = self.queues.get_mut(&log) {
-                queue.advance(self.at, effects);
+                queue.advance_time(self.at, effects);
             } else if let Some(shard) = self.shards.get_mut(&log) {
-                shard.advance(self.at, effects);
+                shard.advance_time(self.at, effects);
                 shard.expire_objects(self.at, &mut self.deletions);
             } else if let Some(topic) = self.topics.get_mut(&log) {
-                topic.advance(self.at, effects);
+                topic.advance_time(self.at, effects);
             }
             self.reschedule(log);
         }

@@ -171,11 +171,11 @@ impl Queue {
         for change in changes {
             with_context!(self, at, effects, resolve(change));
         }
-        self.advance(at, effects);
+        self.advance_time(at, effects);
     }
 
-    pub(super) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
-        with_context!(self, at, effects, advance());
+    pub(super) fn advance_time(&mut self, at: Timestamp, effects: &mut Effects) {
+        with_context!(self, at, effects, advance_time());
     }
 
     pub(super) fn purge(&mut self, at: Timestamp, effects: &mut Effects) {

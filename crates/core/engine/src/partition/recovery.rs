@@ -20,14 +20,14 @@ const POSITIONS_PER_MS: u64 = 1_000;
 pub enum Inconsistency {
     /// Another partition had delivered messages that this one lacks.
     TransfersLost {
-        /// The other partition.
+        /// The partition that sent the messages.
         source: PartitionId,
         /// An upper bound of the number of messages.
         count: u64,
     },
     /// This partition has messages that the source has no record of sending, and may send again.
     TransfersRepeated {
-        /// The other partition.
+        /// The partition that sent the messages.
         source: PartitionId,
         /// An upper bound of the number of messages.
         count: u64,

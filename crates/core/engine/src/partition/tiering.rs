@@ -116,7 +116,9 @@ impl Partition {
         TierUsage {
             objects: indexes().map(|index| index.count()).sum(),
             bytes: indexes().map(|index| index.bytes()).sum(),
-            inherited: indexes().map(|index| index.inherited(cluster)).sum(),
+            inherited: indexes()
+                .map(|index| index.count_inherited_objects(cluster))
+                .sum(),
             pending_deletes: self.deletions.count(),
         }
     }
@@ -158,7 +160,7 @@ impl Partition {
         if let Some((shard, object)) = self.shards.get_mut(&log).zip(found) {
             let effects = &mut Effects::default();
             shard.expire_through(object.last, effects);
-            shard.advance(self.at, effects);
+            shard.advance_time(self.at, effects);
             shard.expire_objects(self.at, &mut Deletions::default());
             self.reschedule(log);
         }

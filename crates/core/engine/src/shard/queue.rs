@@ -405,7 +405,7 @@ impl ShardQueue {
         }
     }
 
-    /// Confirms or releases a claim, unless the record was received again. The caller must `advance` afterwards.
+    /// Confirms or releases a claim, unless the record was received again. The caller must `advance_time` afterwards.
     pub(crate) fn resolve(
         &mut self,
         at: Timestamp,
@@ -436,7 +436,7 @@ impl ShardQueue {
     }
 
     /// Ends the claims that have expired by `at`, and removes the records before the shard's trim horizon.
-    pub(crate) fn advance(&mut self, at: Timestamp, horizon: u64, effects: &mut Effects) {
+    pub(crate) fn advance_time(&mut self, at: Timestamp, horizon: u64, effects: &mut Effects) {
         let through = horizon.saturating_sub(1);
         let expired = self.live.expire_through(through) + self.dead.expire_through(through);
         self.expired_count += expired;

@@ -5,7 +5,7 @@ use crate::command_context::CommandContext;
 use crate::proto::{ClaimResolution, Hold, Resolution};
 
 impl StandardQueue {
-    /// Confirms or releases a claim, unless the message was received again. The caller must `advance` afterwards,
+    /// Confirms or releases a claim, unless the message was received again. The caller must `advance_time` afterwards,
     /// because the claim's visibility timeout may now have expired.
     pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
         let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {

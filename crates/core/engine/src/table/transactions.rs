@@ -32,7 +32,7 @@ pub(crate) struct Transactions {
 
 impl Transactions {
     /// Evicts expired and excess tokens.
-    pub(crate) fn advance(&mut self, at: Timestamp) {
+    pub(crate) fn advance_time(&mut self, at: Timestamp) {
         while let Some((done_at, token)) = self.by_time.first() {
             let is_old = done_at.plus_millis(TRANSACTION_TOKEN_MS) <= at;
             if !is_old && self.by_token.len() <= TOKENS_MAX {
@@ -92,9 +92,9 @@ mod tests {
         known.record_token(t(5), token.clone(), one.clone());
         assert_eq!(known.lookup(&token, &one), TokenStatus::SameRequest);
         assert_eq!(known.lookup(&token, &two), TokenStatus::OtherRequest);
-        known.advance(t(5 + TRANSACTION_TOKEN_MS - 1));
+        known.advance_time(t(5 + TRANSACTION_TOKEN_MS - 1));
         assert_eq!(known.lookup(&token, &one), TokenStatus::SameRequest);
-        known.advance(t(5 + TRANSACTION_TOKEN_MS));
+        known.advance_time(t(5 + TRANSACTION_TOKEN_MS));
         assert_eq!(known.lookup(&token, &one), TokenStatus::Unknown);
         assert!(known.by_time.is_empty());
     }

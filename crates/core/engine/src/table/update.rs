@@ -53,7 +53,7 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
     }
     // Remove the highest list indexes first, so that the lower ones still refer to the same elements.
     let mut removed: Vec<&AttributePath> = update.remove.iter().collect();
-    removed.sort_by(|a, b| sort_key(b).cmp(sort_key(a)));
+    removed.sort_by(|a, b| path_order_key(b).cmp(path_order_key(a)));
     for path in removed {
         remove(&mut after, path)?;
     }
@@ -95,7 +95,7 @@ fn require_path(path: Option<&AttributePath>) -> Result<&AttributePath, WriteSta
 }
 
 /// A sort key for an attribute path: the attribute name or list index of each of its components.
-fn sort_key(path: &AttributePath) -> impl Iterator<Item = (&str, u32)> {
+fn path_order_key(path: &AttributePath) -> impl Iterator<Item = (&str, u32)> {
     path.steps.iter().map(|step| match &step.kind {
         Some(path_step::Kind::Name(name)) => (name.as_str(), 0),
         Some(path_step::Kind::Index(index)) => ("", *index),

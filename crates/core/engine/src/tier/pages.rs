@@ -125,7 +125,7 @@ impl ObjectIndex {
     }
 
     /// Counts the objects that another cluster owns. They precede all objects that `cluster` owns.
-    pub(crate) fn inherited(&self, cluster: u64) -> u64 {
+    pub(crate) fn count_inherited_objects(&self, cluster: u64) -> u64 {
         let pages = self
             .pages()
             .take_while(|page| page.oldest().cluster != cluster);

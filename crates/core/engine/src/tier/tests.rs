@@ -111,18 +111,18 @@ impl Fixture {
         assert!(self.start(object(first, first, last), b"") && self.complete(first));
     }
 
-    fn advance(&mut self, ms: u64) {
+    fn advance_time(&mut self, ms: u64) {
         self.now_ms += ms;
         self.apply(Kind::Tick(proto::Tick {}));
     }
 
     fn expire_through(&mut self, position: u64) {
-        self.advance((position + 1) * MINUTE_MS + RETENTION_MS - self.now_ms);
+        self.advance_time((position + 1) * MINUTE_MS + RETENTION_MS - self.now_ms);
     }
 
     /// Completes the deletions that are due after `ms`, and returns the objects' ids.
     fn delete_after(&mut self, ms: u64) -> Vec<u64> {
-        self.advance(ms);
+        self.advance_time(ms);
         let due: Vec<_> = self
             .partition
             .due_deletions(Timestamp::from_millis(self.now_ms))
@@ -234,7 +234,7 @@ fn restore_can_take_over_objects_and_convert_them_to_local_blocks() {
     f.partition.expire_object(&object(1, 1, 1));
     f.partition
         .replace_object_with_blocks(&object(2, 2, 4), &[(2, 3), (4, 4)]);
-    f.advance(0);
+    f.advance_time(0);
     assert_eq!(
         (f.blocks(), f.partition.shard(LOG).unwrap().horizon),
         (vec![2, 4, 5], 2)
@@ -261,7 +261,7 @@ fn receive_reported_as_undelivered_does_not_count_toward_dead_letter_limit() {
             queue: QUEUE,
             receipts,
         }));
-        f.advance(10);
+        f.advance_time(10);
         let ready = |queue| {
             f.partition
                 .view_any_queue(QueueId(queue))

@@ -123,7 +123,7 @@ impl World {
     fn apply(&mut self, side: usize, kind: command::Kind) -> outcome::Kind {
         let at = Timestamp::from_millis(self.at);
         let side = &mut self.sides[side];
-        model!(&mut side.model, advance(self.at));
+        model!(&mut side.model, advance_time(self.at));
         side.node.apply_one(at, kind)
     }
 
@@ -207,7 +207,7 @@ impl World {
             Op::RepeatProposal => {
                 let at = Timestamp::from_millis(self.at);
                 for side in &mut self.sides {
-                    model!(&mut side.model, advance(self.at));
+                    model!(&mut side.model, advance_time(self.at));
                     side.node.retry_last_proposal(at);
                 }
                 return;

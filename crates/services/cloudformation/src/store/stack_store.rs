@@ -13,7 +13,7 @@ pub(crate) struct StackStore(pub(crate) Broker);
 /// One write of a transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct StackWrite {
-    /// The group of values that can be listed together.
+    /// The value's type. Values of one kind can be listed together.
     pub(crate) kind: String,
     /// The value's key within its `kind`.
     pub(crate) name: String,

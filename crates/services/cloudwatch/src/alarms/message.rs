@@ -64,7 +64,7 @@ enum Cause<'a> {
     },
     Composite {
         alarm_rule: &'a str,
-        triggering_children: Vec<Child>,
+        triggering_children: Vec<ChildAlarm>,
     },
 }
 
@@ -110,12 +110,12 @@ enum TriggerStatistic {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ReasonData {
-    triggering_alarms: Vec<Child>,
+    triggering_alarms: Vec<ChildAlarm>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all(serialize = "PascalCase"))]
-struct Child {
+struct ChildAlarm {
     arn: String,
     state: ChildState,
 }

@@ -30,7 +30,7 @@ struct Segment {
     packed: Vec<u8>,
 }
 
-struct Slot<'a> {
+struct PackedPoint<'a> {
     tick: u64,
     extent: Range<usize>,
     point: &'a [u8],
@@ -100,7 +100,7 @@ impl Segment {
         self.packed.splice(replaced, head.into_iter().chain(point));
     }
 
-    fn slots(&self) -> impl Iterator<Item = Slot<'_>> {
+    fn slots(&self) -> impl Iterator<Item = PackedPoint<'_>> {
         let mut rest = &self.packed[..];
         std::iter::from_fn(move || {
             let start = self.packed.len() - rest.len();
@@ -108,7 +108,7 @@ impl Segment {
             let length = prost::decode_length_delimiter(&mut rest).ok()?;
             let point = rest.split_off(..length)?;
             let extent = start..self.packed.len() - rest.len();
-            Some(Slot {
+            Some(PackedPoint {
                 tick,
                 extent,
                 point,

@@ -34,7 +34,7 @@ pub(crate) async fn run(host: &Host, metrics: &Metrics) -> Infallible {
     };
     futures::join!(
         workers.run_every_minute(),
-        workers.run_high_resolution(),
+        workers.run_high_resolution_alarms(),
         workers.run_composite()
     )
     .0
@@ -88,7 +88,7 @@ impl Workers<'_> {
         }
     }
 
-    async fn run_high_resolution(&self) -> Infallible {
+    async fn run_high_resolution_alarms(&self) -> Infallible {
         loop {
             let now_ms = self.tick(HIGH_RESOLUTION_INTERVAL_MS).await;
             let delay = sleep(EVALUATION_DELAY);

@@ -212,7 +212,7 @@ pub(super) fn set_checksum(response: &mut HttpResponse, metadata: &Metadata) {
     }
 }
 
-/// Objects cannot have tags, but the AWS CLI and Terraform read them.
+/// Returns an empty tag set. Levada stores no object tags, but the AWS CLI and Terraform request them.
 pub(super) async fn tags(call: &Call<'_>) -> Result<HttpResponse> {
     let (bucket, key) = (call.bucket().await?, &call.request.key);
     bucket

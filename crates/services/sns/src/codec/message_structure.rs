@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn protocol_without_text_uses_default() {
+    fn protocol_without_its_own_message_receives_the_default() {
         let message = r#"{"default":"d","sqs":"q","https":"h","email":"","http":7,"nobody":"n"}"#;
         let texts = json(message).unwrap();
         for (protocol, text) in [

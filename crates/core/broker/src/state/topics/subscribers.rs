@@ -72,7 +72,7 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    /// Creates a snapshot that is not cached.
+    /// Creates a list of a topic's subscribers that is not cached.
     pub(crate) fn uncached(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
         Self {
             topic,

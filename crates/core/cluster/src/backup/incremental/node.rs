@@ -138,7 +138,7 @@ impl Operator {
     /// Starts an incremental backup.
     #[boxed]
     pub async fn backup_start(&self) -> Result<StartResponse, OperationError> {
-        let partitions = self.backup_watermarks().await?;
+        let partitions = self.read_transfer_watermarks().await?;
         let run = rand::random();
         set_run_snapshot(&self.cluster, run, None);
         Ok(StartResponse {

@@ -113,10 +113,10 @@ impl Fifo {
             m.due = m.sent_at + settings.delay_ms;
         }
         self.settings = settings;
-        self.advance(at);
+        self.advance_time(at);
     }
 
-    pub(crate) fn advance(&mut self, at: u64) {
+    pub(crate) fn advance_time(&mut self, at: u64) {
         let retention_ms = self.settings.retention_ms;
         let is_old = |m: &Message| expiry(m, retention_ms) <= at;
         self.messages.retain(|m| m.claim.is_some() || !is_old(m));

@@ -59,10 +59,10 @@ impl Standard {
 
     pub(crate) fn configure(&mut self, at: u64, settings: Settings) {
         self.settings = settings;
-        self.advance(at);
+        self.advance_time(at);
     }
 
-    pub(crate) fn advance(&mut self, at: u64) {
+    pub(crate) fn advance_time(&mut self, at: u64) {
         for position in expired_claims(&self.messages, at) {
             self.requeue_message(position);
         }

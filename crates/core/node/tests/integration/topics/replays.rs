@@ -56,7 +56,7 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
         };
         let messages = read.records.iter().map(|record| ReplayedMessage {
             position: record.position,
-            destination: broker.replay_destination(&topic, &to, &record.group),
+            destination: broker.find_replay_destination(&topic, &to, &record.group),
         });
         step.messages = messages.collect();
         step.after = done.next;
@@ -105,7 +105,7 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
         };
         let messages = read.records.iter().map(|record| ReplayedMessage {
             position: record.position,
-            destination: broker.replay_destination(topic, &to, &record.group),
+            destination: broker.find_replay_destination(topic, &to, &record.group),
         });
         step.messages = messages.collect();
         step.after = known.next;

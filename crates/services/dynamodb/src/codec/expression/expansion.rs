@@ -6,7 +6,7 @@ use levada_wire::protocol::tree::{ELEMENT_BYTES, MAP_BYTES};
 
 /// Memory that placeholder substitution may always use, however small the values are.
 const EXPANSION_BASE_BYTES: usize = 512 << 10;
-/// On top of the base memory, the budget allows this many references to every placeholder.
+/// References to each placeholder that a request's memory budget allows, in addition to `EXPANSION_BASE_BYTES`.
 const REFERENCES_PER_VARIABLE_MAX: usize = 4;
 /// Maximum memory for all substitutions in a request. It fits one copy of the most memory-intensive 400 KiB item.
 const EXPANDED_BYTES_MAX: usize = 96 << 20;

@@ -80,12 +80,12 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         let Some(current) = broker.move_task(task.task) else {
             return;
         };
-        let move_batch = if current.status == MoveTaskStatus::Running as i32 {
+        let outcome = if current.status == MoveTaskStatus::Running as i32 {
             move_batch(broker, group, &task, limiter.next_batch_size()).await
         } else {
             BatchOutcome::Finished
         };
-        match move_batch {
+        match outcome {
             BatchOutcome::Moved(count) => {
                 moved += u64::from(count);
                 limiter.throttle(count).await;

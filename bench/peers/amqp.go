@@ -1,9 +1,10 @@
-// RabbitMQ through amqp091-go: a quorum queue, pipelined publisher confirms, prefetch and cumulative
-// acknowledgements. Clients connect to the node that declares the queue and so becomes its leader.
+// RabbitMQ through amqp091-go: quorum queues, pipelined publisher confirms, prefetch and cumulative
+// acknowledgements. Clients connect to the node that declares the queues and so becomes their leader.
 
 package main
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -20,19 +21,32 @@ const (
 )
 
 type amqpBroker struct {
-	options             options
-	publisher, consumer *amqp.Channel
-	unacknowledged      atomic.Int64
+	options   options
+	publisher *amqp.Channel
+	queues    []amqpQueue
 }
 
-func connectAMQP(o options) (broker, error) {
-	channel, err := openChannel(o)
+// An amqpQueue has a channel of its own, because a cumulative acknowledgement applies to a whole channel.
+type amqpQueue struct {
+	name           string
+	channel        *amqp.Channel
+	unacknowledged atomic.Int64
+}
+
+func connectAMQP(ctx context.Context, o options) (broker, error) {
+	connection, err := amqp.Dial("amqp://" + o.endpoints[0])
 	if err != nil {
 		return nil, err
 	}
-	b := &amqpBroker{options: o, consumer: channel}
-	_, err = b.declare()
-	return b, err
+	b := &amqpBroker{options: o, queues: make([]amqpQueue, o.queues.count())}
+	return b, o.queues.open(ctx, func(queue int) (err error) {
+		q := &b.queues[queue]
+		q.name = o.queues.name(queue)
+		if q.channel, err = connection.Channel(); err == nil {
+			_, err = q.declare()
+		}
+		return err
+	})
 }
 
 func openChannel(o options) (*amqp.Channel, error) {
@@ -43,14 +57,14 @@ func openChannel(o options) (*amqp.Channel, error) {
 	return connection.Channel()
 }
 
-func (b *amqpBroker) declare() (amqp.Queue, error) {
-	return b.consumer.QueueDeclare(queueName, true, false, false, false, amqp.Table{
+func (q *amqpQueue) declare() (amqp.Queue, error) {
+	return q.channel.QueueDeclare(q.name, true, false, false, false, amqp.Table{
 		amqp.QueueTypeArg:        amqp.QueueTypeQuorum,
 		"x-queue-leader-locator": "client-local",
 	})
 }
 
-func (b *amqpBroker) producer(index int) (_ func([]byte) error, err error) {
+func (b *amqpBroker) producer(index int) (_ sender, err error) {
 	if index%amqpInFlightPerConnection == 0 {
 		if b.publisher, err = openChannel(b.options); err != nil {
 			return nil, err
@@ -60,9 +74,9 @@ func (b *amqpBroker) producer(index int) (_ func([]byte) error, err error) {
 		}
 	}
 	channel := b.publisher
-	return func(body []byte) error {
+	return func(queue int, body []byte) error {
 		message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}
-		confirmation, err := channel.PublishWithDeferredConfirm("", queueName, false, false, message)
+		confirmation, err := channel.PublishWithDeferredConfirm("", b.queues[queue].name, false, false, message)
 		if err == nil && !confirmation.Wait() {
 			return errors.New("the broker rejected the message")
 		}
@@ -71,18 +85,21 @@ func (b *amqpBroker) producer(index int) (_ func([]byte) error, err error) {
 }
 
 func (b *amqpBroker) consume(ledger *ledger, fail func(error)) error {
-	if err := b.consumer.Qos(b.options.window()/2, 0, false); err != nil {
+	return b.options.queues.each(func(queue int) error {
+		q, prefetch := &b.queues[queue], b.options.consumerBuffer(queue)
+		if err := q.channel.Qos(prefetch, 0, false); err != nil {
+			return err
+		}
+		deliveries, err := q.channel.Consume(q.name, "", false, false, false, false, nil)
+		if err == nil {
+			go func() { fail(q.receive(deliveries, int64(min(amqpAckBatch, prefetch/2)), ledger)) }()
+		}
 		return err
-	}
-	deliveries, err := b.consumer.Consume(queueName, "", false, false, false, false, nil)
-	if err == nil {
-		go func() { fail(b.receive(deliveries, ledger)) }()
-	}
-	return err
+	})
 }
 
-func (b *amqpBroker) receive(deliveries <-chan amqp.Delivery, ledger *ledger) error {
-	ticks := time.Tick(amqpAckInterval)
+func (q *amqpQueue) receive(deliveries <-chan amqp.Delivery, ackBatch int64, ledger *ledger) error {
+	var ackDue <-chan time.Time
 	var lastTag uint64
 	for {
 		select {
@@ -91,27 +108,30 @@ func (b *amqpBroker) receive(deliveries <-chan amqp.Delivery, ledger *ledger) er
 				return errors.New("the broker closed the consumer's channel")
 			}
 			lastTag = delivery.DeliveryTag
-			count := b.unacknowledged.Add(1)
+			count := q.unacknowledged.Add(1)
 			ledger.receive(delivery.Body)
-			if count < amqpAckBatch {
+			if count == 1 {
+				ackDue = time.After(amqpAckInterval)
+			}
+			if count < ackBatch {
 				continue
 			}
-		case <-ticks:
-			if b.unacknowledged.Load() == 0 {
-				continue
-			}
+		case <-ackDue:
 		}
-		if err := b.consumer.Ack(lastTag, true); err != nil {
+		if err := q.channel.Ack(lastTag, true); err != nil {
 			return err
 		}
 		ledger.acknowledge()
-		b.unacknowledged.Store(0)
+		q.unacknowledged.Store(0)
+		ackDue = nil
 	}
 }
 
-// depth includes the consumer's unacknowledged messages, which AMQP does not report.
+// depth includes the consumers' unacknowledged messages, which AMQP does not report.
 func (b *amqpBroker) depth() (int, error) {
-	unacknowledged := int(b.unacknowledged.Load())
-	queue, err := b.declare()
-	return queue.Messages + unacknowledged, err
+	return b.options.queues.sum(func(queue int) (int, error) {
+		unacknowledged := int(b.queues[queue].unacknowledged.Load())
+		declared, err := b.queues[queue].declare()
+		return declared.Messages + unacknowledged, err
+	})
 }

@@ -16,10 +16,8 @@ type kafkaBroker struct {
 	topic  string
 }
 
-func connectKafka(synced bool) func(options) (broker, error) {
-	return func(o options) (broker, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
-		defer cancel()
+func connectKafka(synced bool) func(context.Context, options) (broker, error) {
+	return func(ctx context.Context, o options) (broker, error) {
 		topic := rand.Text()
 		client, err := kgo.NewClient(kgo.SeedBrokers(o.endpoints...), kgo.DefaultProduceTopic(topic), kgo.MetadataMinAge(retryInterval),
 			kgo.ProducerBatchCompression(kgo.Lz4Compression()), kgo.MaxBufferedRecords(o.window()))
@@ -54,12 +52,12 @@ func (b *kafkaBroker) warmUp(ctx context.Context) error {
 	return err
 }
 
-func (b *kafkaBroker) producer(index int) (func([]byte) error, error) {
+func (b *kafkaBroker) producer(index int) (sender, error) {
 	return single(b.batchProducer(index))
 }
 
-func (b *kafkaBroker) batchProducer(index int) (func([][]byte) error, error) {
-	return func(bodies [][]byte) error {
+func (b *kafkaBroker) batchProducer(index int) (batchSender, error) {
+	return func(_ int, bodies [][]byte) error {
 		records := make([]*kgo.Record, len(bodies))
 		for n, body := range bodies {
 			records[n] = kgo.KeySliceRecord(strconv.AppendInt(nil, int64(index*len(bodies)+n), 10), body)

@@ -72,9 +72,7 @@ func (b *kinesisBroker) callOnce(action string, input map[string]any) (kinesisRe
 	return callKinesis(connection, action, input)
 }
 
-func connectKinesis(o options) (broker, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
-	defer cancel()
+func connectKinesis(ctx context.Context, o options) (broker, error) {
 	b := &kinesisBroker{options: o, stream: rand.Text()}
 	_, err := b.callOnce("CreateStream", map[string]any{"ShardCount": shardCount})
 	for shard := 0; err == nil && shard < shardCount; shard++ {
@@ -87,17 +85,17 @@ func connectKinesis(o options) (broker, error) {
 	return b, err
 }
 
-func (b *kinesisBroker) producer(index int) (func([]byte) error, error) {
+func (b *kinesisBroker) producer(index int) (sender, error) {
 	return single(b.batchProducer(index))
 }
 
-func (b *kinesisBroker) batchProducer(index int) (func([][]byte) error, error) {
+func (b *kinesisBroker) batchProducer(index int) (batchSender, error) {
 	connection, err := kinesisAPI.dial(b.options, index)
 	records := make([]kinesisRecord, b.options.batch)
 	for n := range records {
 		records[n].PartitionKey = strconv.Itoa(index*len(records) + n)
 	}
-	return func(bodies [][]byte) error {
+	return func(_ int, bodies [][]byte) error {
 		for n, body := range bodies {
 			records[n].Data = body
 		}

@@ -31,6 +31,8 @@ type result struct {
 	// From the due time to the first receipt.
 	Latency    latency `json:"latency"`
 	Overloaded bool    `json:"overloaded"`
+	// From the first send to the last receipt.
+	ServerCPUS float64 `json:"server_cpu_s"`
 }
 
 type latency struct {

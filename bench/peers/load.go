@@ -15,7 +15,7 @@ const (
 	drainInterval = 20 * time.Millisecond
 )
 
-// measure runs one load and waits until every message is received and the queue is empty.
+// measure runs one load and waits until every message is received and the queues are empty.
 func measure(client broker, o options) (result, error) {
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer fail(nil)
@@ -33,7 +33,7 @@ func measure(client broker, o options) (result, error) {
 				for n, id := range batch {
 					bodies[n] = ledger.appendBody(bodies[n][:0], id)
 				}
-				if err := send(bodies[:len(batch)]); err != nil {
+				if err := send(o.queues.queueOf(batch[0]), bodies[:len(batch)]); err != nil {
 					fail(fmt.Errorf("failed to send: %w", err))
 					return
 				}
@@ -41,33 +41,46 @@ func measure(client broker, o options) (result, error) {
 			}
 		}()
 	}
-	if err := client.consume(ledger, fail); err != nil {
-		return result{}, fmt.Errorf("failed to start the consumers: %w", err)
+	consume := func() {
+		if err := client.consume(ledger, fail); err != nil {
+			fail(fmt.Errorf("failed to start the consumers: %w", err))
+		}
+	}
+	if o.consumerDelay > 0 {
+		time.AfterFunc(o.consumerDelay, consume)
+	} else {
+		consume()
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, o.warmup+o.duration+o.drainTimeout)
 	defer cancel()
+	// The CPU time excludes opening connections and creating and inspecting queues, which a longer run would amortize.
+	cpuBefore, errBefore := cpuSeconds(o.serverPIDs)
 	schedule(ctx, o, ledger, ids)
-	err := retry(ctx, drainInterval, func() error {
-		if err := ledger.checkComplete(); err != nil {
-			return err
-		}
+	err := retry(ctx, drainInterval, ledger.checkComplete)
+	cpuAfter, errAfter := cpuSeconds(o.serverPIDs)
+	if err := errors.Join(err, errBefore, errAfter); err != nil {
+		return result{}, err
+	}
+	err = retry(ctx, drainInterval, func() error {
 		depth, err := client.depth()
 		if depth > 0 {
-			return fmt.Errorf("%d messages remain in the queue", depth)
+			return fmt.Errorf("%d messages remain in the queues", depth)
 		}
 		return err
 	})
 	if err != nil {
 		return result{}, err
 	}
-	return ledger.result(), context.Cause(ctx)
+	measured := ledger.result()
+	measured.ServerCPUS = cpuAfter - cpuBefore
+	return measured, context.Cause(ctx)
 }
 
-func producer(client broker, o options, index int) (func([][]byte) error, error) {
+func producer(client broker, o options, index int) (batchSender, error) {
 	if o.batch == 1 {
 		send, err := client.producer(index)
-		return func(bodies [][]byte) error { return send(bodies[0]) }, err
+		return func(queue int, bodies [][]byte) error { return send(queue, bodies[0]) }, err
 	}
 	if batcher, ok := client.(batcher); ok {
 		return batcher.batchProducer(index)
@@ -76,8 +89,8 @@ func producer(client broker, o options, index int) (func([][]byte) error, error)
 }
 
 // single adapts a batch producer to one message per call.
-func single(send func([][]byte) error, err error) (func([]byte) error, error) {
-	return func(body []byte) error { return send([][]byte{body}) }, err
+func single(send batchSender, err error) (sender, error) {
+	return func(queue int, body []byte) error { return send(queue, [][]byte{body}) }, err
 }
 
 // schedule passes message IDs to the producers. In an open loop, a message's due time depends only

@@ -17,9 +17,9 @@ type fakeBroker struct {
 	ledger *ledger
 }
 
-func (b *fakeBroker) producer(int) (func([]byte) error, error) {
+func (b *fakeBroker) producer(int) (sender, error) {
 	n := 0
-	return func(body []byte) error {
+	return func(_ int, body []byte) error {
 		n++
 		return b.handle(n, body, func() {
 			b.ledger.receive(body)
@@ -37,7 +37,7 @@ func (b *fakeBroker) depth() (int, error) { return 0, nil }
 
 func simulate(t *testing.T, rate int, handle func(int, []byte, func()) error) (r result, err error) {
 	synctest.Test(t, func(*testing.T) {
-		o := options{inFlight: 1, batch: 1, rate: rate, warmup: time.Second, duration: 10 * time.Second, drainTimeout: time.Minute}
+		o := options{queues: newQueueSet("test", 1, false), inFlight: 1, batch: 1, rate: rate, warmup: time.Second, duration: 10 * time.Second, drainTimeout: time.Minute}
 		r, err = measure(&fakeBroker{handle: handle}, o)
 	})
 	return r, err
@@ -89,5 +89,21 @@ func TestRejectedSendFailsTheRun(t *testing.T) {
 	rejected := errors.New("rejected")
 	if _, err := simulate(t, 0, func(int, []byte, func()) error { return rejected }); !errors.Is(err, rejected) {
 		t.Fatal(err)
+	}
+}
+
+func TestQueuesReceiveTheirShareOfMessagesAndConsumers(t *testing.T) {
+	for skewed, expected := range map[bool][3]int{false: {367, 367, 367}, true: {600, 300, 200}} {
+		queues := newQueueSet("test", 3, skewed)
+		var messages [3]int
+		for id := range 1100 {
+			messages[queues.queueOf(id)]++
+		}
+		for queue, count := range expected {
+			portion := queues.portion(queue, 1100)
+			if math.Abs(float64(messages[queue]-count)) > 3 || math.Abs(float64(portion-count)) > 1 {
+				t.Errorf("skewed %t, queue %d: %d messages, portion %d", skewed, queue, messages[queue], portion)
+			}
+		}
 	}
 }

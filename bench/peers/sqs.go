@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"iter"
 	"time"
@@ -19,32 +20,34 @@ const (
 var sqsAPI = api{"sqs", "AmazonSQS", "application/x-amz-json-1.0"}
 
 type sqsBroker struct {
-	options  options
-	queueURL string
+	options   options
+	queueURLs []string
 }
 
-func connectSQS(o options) (broker, error) {
-	b := &sqsBroker{options: o}
-	response, err := b.callOnce("CreateQueue", `{"QueueName":"%s"}`, queueName)
-	b.queueURL = gjson.GetBytes(response, "QueueUrl").Str
-	return b, err
+func connectSQS(ctx context.Context, o options) (broker, error) {
+	b := &sqsBroker{options: o, queueURLs: make([]string, o.queues.count())}
+	return b, o.queues.open(ctx, func(queue int) error {
+		response, err := b.callOnce("CreateQueue", `{"QueueName":"%s"}`, o.queues.name(queue))
+		b.queueURLs[queue] = gjson.GetBytes(response, "QueueUrl").Str
+		return err
+	})
 }
 
-func (b *sqsBroker) producer(index int) (func([]byte) error, error) {
+func (b *sqsBroker) producer(index int) (sender, error) {
 	connection, err := sqsAPI.dial(b.options, index)
 	var escaped []byte
-	return func(body []byte) error {
+	return func(queue int, body []byte) error {
 		escaped = appendEscaped(escaped[:0], body)
-		_, err := connection.call("SendMessage", `{"QueueUrl":"%s","MessageBody":"%s"}`, b.queueURL, escaped)
+		_, err := connection.call("SendMessage", `{"QueueUrl":"%s","MessageBody":"%s"}`, b.queueURLs[queue], escaped)
 		return err
 	}, err
 }
 
-func (b *sqsBroker) batchProducer(index int) (func([][]byte) error, error) {
+func (b *sqsBroker) batchProducer(index int) (batchSender, error) {
 	connection, err := sqsAPI.dial(b.options, index)
 	var request []byte
-	return func(bodies [][]byte) error {
-		request = fmt.Appendf(request[:0], `{"QueueUrl":"%s","Entries":[`, b.queueURL)
+	return func(queue int, bodies [][]byte) error {
+		request = fmt.Appendf(request[:0], `{"QueueUrl":"%s","Entries":[`, b.queueURLs[queue])
 		for id, body := range bodies {
 			request = append(appendEscaped(fmt.Appendf(request, `{"Id":"%d","MessageBody":"`, id), body), `"},`...)
 		}
@@ -57,21 +60,25 @@ func (b *sqsBroker) batchProducer(index int) (func([][]byte) error, error) {
 }
 
 func (b *sqsBroker) consume(ledger *ledger, fail func(error)) error {
-	for index := range max(1, b.options.inFlight/sqsProducersPerConsumer) {
-		connection, err := sqsAPI.dial(b.options, index)
-		if err != nil {
-			return err
+	index := 0
+	for queue, url := range b.queueURLs {
+		for range b.options.queues.portion(queue, b.options.inFlight/sqsProducersPerConsumer) {
+			connection, err := sqsAPI.dial(b.options, index)
+			if err != nil {
+				return err
+			}
+			index++
+			go func() { fail(receiveMessages(connection, url, ledger)) }()
 		}
-		go func() { fail(b.receive(connection, ledger)) }()
 	}
 	return nil
 }
 
-func (b *sqsBroker) receive(connection *awsConnection, ledger *ledger) error {
+func receiveMessages(connection *awsConnection, queueURL string, ledger *ledger) error {
 	var entries, body []byte
 	for {
 		response, err := connection.call("ReceiveMessage",
-			`{"QueueUrl":"%s","MaxNumberOfMessages":10,"WaitTimeSeconds":20}`, b.queueURL)
+			`{"QueueUrl":"%s","MaxNumberOfMessages":10,"WaitTimeSeconds":20}`, queueURL)
 		if err != nil {
 			return err
 		}
@@ -89,7 +96,7 @@ func (b *sqsBroker) receive(connection *awsConnection, ledger *ledger) error {
 		if len(entries) == 0 {
 			continue
 		}
-		response, err = connection.call("DeleteMessageBatch", `{"QueueUrl":"%s","Entries":[%s]}`, b.queueURL, entries[1:])
+		response, err = connection.call("DeleteMessageBatch", `{"QueueUrl":"%s","Entries":[%s]}`, queueURL, entries[1:])
 		if err != nil {
 			return err
 		}
@@ -100,8 +107,10 @@ func (b *sqsBroker) receive(connection *awsConnection, ledger *ledger) error {
 	}
 }
 
-func (b *sqsBroker) depth() (int, error) {
-	response, err := b.callOnce("GetQueueAttributes", `{"QueueUrl":"%s","AttributeNames":["All"]}`, b.queueURL)
+func (b *sqsBroker) depth() (int, error) { return b.options.queues.sum(b.queueDepth) }
+
+func (b *sqsBroker) queueDepth(queue int) (int, error) {
+	response, err := b.callOnce("GetQueueAttributes", `{"QueueUrl":"%s","AttributeNames":["All"]}`, b.queueURLs[queue])
 	visible := gjson.GetBytes(response, "Attributes.ApproximateNumberOfMessages").Int()
 	inFlight := gjson.GetBytes(response, "Attributes.ApproximateNumberOfMessagesNotVisible").Int()
 	return int(visible + inFlight), err

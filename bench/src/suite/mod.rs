@@ -49,11 +49,12 @@ const CONNECTIONS: usize = 64;
 /// The message size of all measurements.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only when specified by name: four need other programs, and one takes an hour.
-const BY_NAME: [&str; 5] = [
+/// These run only when specified by name: five need other programs, and one takes an hour.
+const BY_NAME: [&str; 6] = [
     "tiering",
     "builds",
     "peers",
+    "peers-queues",
     "peers-bulk",
     "delivery-outage",
 ];
@@ -174,7 +175,11 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "peers",
-        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ, and then peers-bulk (scripts/bench --peers)",
+        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ, and then the next two scenarios (scripts/bench --peers)",
+    ),
+    (
+        "peers-queues",
+        "three nodes: 1, 16 and 1,000 queues against NATS and RabbitMQ, and a quiet queue with busy neighbors (scripts/bench --peers)",
     ),
     (
         "peers-bulk",
@@ -424,6 +429,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "metrics" => metrics::metrics(bench).await,
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,
+        "peers-queues" => peers::queues::queues(bench).await,
         "peers-bulk" => peers::bulk::bulk(bench).await,
         "receipt" => receipt::receipt(bench).await,
         "fifo" => fifo::fifo(bench).await,

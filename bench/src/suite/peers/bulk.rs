@@ -6,10 +6,14 @@ use super::driver::{self, Load, Round};
 use crate::suite::Bench;
 use crate::suite::table::Measurement;
 
-const NATS_TARGET: f64 = 2.0;
-const KAFKA_TARGET: f64 = 1.5;
-const PRODUCTION_TARGET: f64 = 0.8;
-const WRITE_AMPLIFICATION_TARGET: f64 = 1.2;
+/// Levada's rate as a multiple of that of default and of synced NATS.
+const NATS_TARGETS: [f64; 2] = [2.0, 1.0];
+/// Levada's rate as a multiple of that of synced and of default Kafka.
+const KAFKA_TARGETS: [f64; 2] = [1.5, 1.0];
+/// Server CPU time per message with production settings, as a multiple of that without them.
+const PRODUCTION_CPU_TARGET: f64 = 1.25;
+/// Bytes that a replica writes per byte of stream payload, for JSON and for random payloads.
+const WRITE_AMPLIFICATION_TARGETS: [(bool, f64); 2] = [(true, 0.45), (false, 1.2)];
 /// The long round consists of runs of this length. Each deletes its stream, so that the data fits on a small disk.
 const LONG_RUN_SECS: u64 = 20;
 const LONG_ROUND_SECS: u64 = 300;
@@ -66,7 +70,9 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
             batch,
             in_flight: 1_024,
         });
-        compare(bench, &cases, NATS_TARGET).await?;
+        for is_json in [true, false] {
+            compare(bench, &cases, NATS_TARGETS, is_json).await?;
+        }
     }
     let kafka = clusters::kafka(&bench.scenario_dir("peers-bulk/kafka"))?;
     let cases = [
@@ -96,33 +102,36 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
         bench.rate_ratio(
             &ours.report(cases[0].name("five minutes")),
             (&cases[2].name("five minutes"), theirs.messages_per_s),
-            KAFKA_TARGET,
+            KAFKA_TARGETS[0],
         );
     }
-    let amplification = compare(bench, &cases, KAFKA_TARGET)
-        .await?
-        .write_amplification;
-    bench.table.measurement(Measurement {
-        name: "bytes written per byte of random stream payload, per replica".to_owned(),
-        measured: format!("{amplification:.2}"),
-        target: format!("at most {WRITE_AMPLIFICATION_TARGET}"),
-        met: Some(amplification <= WRITE_AMPLIFICATION_TARGET),
-        ratio: None,
-    });
+    for (is_json, target) in WRITE_AMPLIFICATION_TARGETS {
+        let round = compare(bench, &cases, KAFKA_TARGETS, is_json).await?;
+        let name = format!(
+            "bytes written per byte of {} stream payload, per replica",
+            payload(is_json)
+        );
+        report_at_most(bench, name, round.write_amplification, target);
+    }
     Ok(())
 }
 
-/// The cases are Levada, Levada with production settings, the peer that `target` refers to, and another peer. Their
-/// runs are interleaved. Returns Levada's median round with random payloads.
-async fn compare(bench: &mut Bench, cases: &[Case<'_>; 4], target: f64) -> Result<Round, String> {
-    compare_with(bench, cases, target, true).await?;
-    compare_with(bench, cases, target, false).await
+fn report_at_most(bench: &mut Bench, name: String, value: f64, target: f64) {
+    bench.table.measurement(Measurement {
+        name,
+        measured: format!("{value:.2}"),
+        target: format!("at most {target}"),
+        met: Some(value <= target),
+        ratio: None,
+    });
 }
 
-async fn compare_with(
+/// The cases are Levada, Levada with production settings, and the two peers that `targets` refer to. Their runs are
+/// interleaved. Returns Levada's median round.
+async fn compare(
     bench: &mut Bench,
     cases: &[Case<'_>; 4],
-    target: f64,
+    targets: [f64; 2],
     is_json: bool,
 ) -> Result<Round, String> {
     let (mut rounds, mut order) = ([const { Vec::new() }; 4], [0, 1, 2, 3]);
@@ -142,12 +151,15 @@ async fn compare_with(
     });
     let reports: [_; 4] =
         std::array::from_fn(|index| medians[index].report(cases[index].name(payload(is_json))));
-    let [plain, production, peer, _] = &reports;
-    bench.rate_ratio(plain, (&peer.name, peer.messages_per_s), target);
-    bench.rate_ratio(
-        production,
-        (&plain.name, plain.messages_per_s),
-        PRODUCTION_TARGET,
+    let [plain, production, peers @ ..] = &reports;
+    for (peer, target) in peers.iter().zip(targets) {
+        bench.rate_ratio(plain, (&peer.name, peer.messages_per_s), target);
+    }
+    report_at_most(
+        bench,
+        format!("{}: server CPU per message, against plain", production.name),
+        medians[1].server_cpu_s_per_message() / medians[0].server_cpu_s_per_message(),
+        PRODUCTION_CPU_TARGET,
     );
     reports
         .into_iter()

@@ -21,6 +21,17 @@ pub(super) struct Load {
     pub(super) offered_per_s: Option<u64>,
 }
 
+impl Load {
+    /// Sorts the rounds, and returns the median: by rate in a closed loop, and by p99 in an open loop.
+    pub(super) fn median(self, rounds: &mut [Round]) -> Option<Round> {
+        match self.offered_per_s {
+            Some(_) => rounds.sort_by_key(|round| (round.overloaded, round.latency.p99_us)),
+            None => rounds.sort_by(|a, b| a.messages_per_s.total_cmp(&b.messages_per_s)),
+        }
+        rounds.get(rounds.len() / 2).copied()
+    }
+}
+
 /// The result of one run.
 #[derive(Clone, Copy, Deserialize, Serialize)]
 pub(super) struct Round {
@@ -30,7 +41,6 @@ pub(super) struct Round {
     pub(super) messages_per_s: f64,
     pub(super) latency: Latency,
     pub(super) overloaded: bool,
-    #[serde(default)]
     server_cpu_s: f64,
     /// Bytes that each node wrote per byte of payload.
     #[serde(default)]
@@ -39,15 +49,20 @@ pub(super) struct Round {
 
 impl Round {
     pub(super) fn report(self, name: String) -> Report {
+        let note = if self.overloaded { " (overloaded)" } else { "" };
         Report {
-            name,
+            name: name + note,
             messages: self.messages,
             messages_per_s: self.messages_per_s,
             latency: self.latency,
             errors: 0,
             first_error: None,
-            cpu_s_per_100k: Some(self.server_cpu_s * 1e5 / self.messages.max(1) as f64),
+            cpu_s_per_100k: Some(self.server_cpu_s_per_message() * 1e5),
         }
+    }
+
+    pub(super) fn server_cpu_s_per_message(self) -> f64 {
+        self.server_cpu_s / self.messages.max(1) as f64
     }
 }
 
@@ -77,6 +92,7 @@ pub(super) async fn run_with(
         format!("-duration={}s", bench.seconds(3, 1).as_secs()),
         "-warmup=700ms".to_owned(),
     ]);
+    command.args(pids.iter().map(|pid| format!("-server-pid={pid}")));
     command.args(options);
     if let Some(certificate) = cluster.nodes[0].setting("LEVADA_HTTP_TLS_CERTIFICATE") {
         let key = security::root();
@@ -88,7 +104,6 @@ pub(super) async fn run_with(
     // Otherwise, the kernel would write the previous broker's unsynced data during this run.
     rustix::fs::sync();
     let written_before = usage::disk_written_bytes(&pids);
-    let cpu_before_s = usage::cpu_s(&pids);
     let output = tokio::task::spawn_blocking(move || stdout_of(&mut command)).await;
     let output = output.map_err(|error| error.to_string())??;
     let round: Round = serde_json::from_str(&output)
@@ -97,7 +112,6 @@ pub(super) async fn run_with(
     Ok(Round {
         write_amplification: usage::disk_written_bytes(&pids).saturating_sub(written_before) as f64
             / payload_bytes as f64,
-        server_cpu_s: usage::cpu_s(&pids) - cpu_before_s,
         ..round
     })
 }

@@ -6,6 +6,7 @@
 pub(super) mod bulk;
 mod clusters;
 mod driver;
+pub(super) mod queues;
 
 use serde::Serialize;
 
@@ -20,6 +21,9 @@ const UNSYNCED_TARGET: f64 = 2.0;
 const IN_FLIGHT: [usize; 2] = [256, 1_024];
 /// All brokers are offered these shares of the faster synced peer's maximum rate.
 const COMMON_SHARES: [f64; 2] = [0.1, 0.5];
+/// At this share of Levada's maximum rate, its p99 is compared with that of NATS without syncing.
+const MODERATE_SHARE: f64 = 0.2;
+const MODERATE_P99_TARGET: f64 = 1.2;
 /// For the rest of its curve, each broker is offered these shares of its own maximum rate once.
 const OWN_SHARES: [f64; 3] = [0.35, 0.65, 0.85];
 
@@ -42,6 +46,7 @@ struct Results {
 
 pub(super) async fn peers(bench: &mut Bench) -> Result<(), String> {
     single_messages(bench).await?;
+    queues::queues(bench).await?;
     bulk::bulk(bench).await
 }
 
@@ -93,6 +98,21 @@ async fn single_messages(bench: &mut Bench) -> Result<(), String> {
                 &name,
                 "Levada was overloaded, or every round of a broker failed",
             ),
+        }
+    }
+    if let Some(peer) = clusters.iter().find(|cluster| !cluster.is_synced) {
+        let rate = (MODERATE_SHARE * ours.messages_per_s).ceil() as u64;
+        let loads = vec![
+            (levada, results.open_loop(levada, rate)?),
+            (peer, results.open_loop(peer, rate)?),
+        ];
+        results.measure(bench, loads, rounds).await?;
+        if let (Some(ours), Some(theirs)) =
+            (results.median(levada, rate), results.median(peer, rate))
+        {
+            let name = format!("p99 at {rate} messages/s, {MODERATE_SHARE} of Levada's maximum");
+            let theirs = (peer.name.as_str(), theirs.latency.p99_us);
+            bench.slower(name, ours.latency.p99_us, theirs, MODERATE_P99_TARGET);
         }
     }
     for share in OWN_SHARES {
@@ -150,17 +170,8 @@ impl Results {
             order.reverse();
         }
         for ((cluster, load), mut rounds) in loads.into_iter().zip(rounds) {
-            match load.offered_per_s {
-                Some(_) => rounds.sort_by_key(|round| (round.overloaded, round.latency.p99_us)),
-                None => rounds.sort_by(|a, b| a.messages_per_s.total_cmp(&b.messages_per_s)),
-            }
-            if let Some(&median) = rounds.get(rounds.len() / 2) {
-                let note = if median.overloaded {
-                    " (overloaded)"
-                } else {
-                    ""
-                };
-                bench.table.load(median.report(label(cluster, load) + note));
+            if let Some(median) = load.median(&mut rounds) {
+                bench.table.load(median.report(label(cluster, load)));
                 let broker = cluster.name.clone();
                 self.points.push(Point {
                     broker,

@@ -12,9 +12,13 @@ use rustls::pki_types::ServerName;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio::io::BufReader;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::transport::{ByteStream, Connection};
+
+/// The size of a connection's read buffer. Without one, rustls makes a system call for every 4 KiB.
+const READ_BUFFER_BYTES: usize = 64 * 1024;
 
 /// A node's TLS client and server configuration for peer connections.
 #[derive(Clone)]
@@ -70,6 +74,7 @@ impl PeerTls {
     /// # Errors
     /// The stream fails, or the server's certificate is not valid for this cluster.
     pub async fn connect(&self, stream: impl ByteStream) -> io::Result<Connection> {
+        let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         let connected = self.connector.connect(self.name.clone(), stream).await?;
         Ok(Box::new(connected))
     }
@@ -79,6 +84,7 @@ impl PeerTls {
     /// # Errors
     /// The stream fails, or the client's certificate is not valid for this cluster.
     pub async fn accept(&self, stream: impl ByteStream) -> io::Result<Connection> {
+        let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         let accepted = self.acceptor.accept(stream).await?;
         let presented = accepted.get_ref().1.peer_certificates();
         let own = presented.and_then(|chain| chain.first());

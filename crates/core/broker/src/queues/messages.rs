@@ -1,5 +1,6 @@
 //! Sends, receives and deletes messages, and changes their visibility.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -8,11 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_engine::EncodedCommand;
 use levada_engine::proto::{
     self, DeleteResult, NewMessage, ReceiptRef, Receive, ReceiveOutcome, Resolution, Send, Sent,
     VisibilityResult, command, outcome,
 };
+use levada_engine::{EncodedCommand, QueueView};
 use levada_router::{ClaimGuard, REQUEST_TIMEOUT, Route, RouteError};
 use levada_types::{PartitionId, QueueId, Receipt, boxed};
 
@@ -178,7 +179,7 @@ impl Broker {
         let mut failed = None;
         let mut has_response = false;
         let several = partition_set.partitions.len() > 1;
-        for partition in self.partitions_for_receive(partition_set) {
+        for partition in self.partitions_for_receive(partition_set, options.messages_max) {
             let is_in_flight = late
                 .iter()
                 .any(|(late_partition, _)| *late_partition == partition);
@@ -277,17 +278,26 @@ impl Broker {
         })
     }
 
-    /// The partitions in the order in which a receive tries them. Those that this node leads usually come first.
-    fn partitions_for_receive(&self, queue: &PartitionSet) -> Vec<PartitionId> {
+    /// The partitions in the order in which a receive tries them: usually those that can return the most messages
+    /// according to their local replicas, and of these the ones that this node leads.
+    fn partitions_for_receive(&self, queue: &PartitionSet, messages_max: u32) -> Vec<PartitionId> {
         let mut partitions = queue.partitions.clone();
-        let distance = |partition| match self.router.route(partition) {
-            Some(route) => u8::from(!self.is_local_leader(&route)),
-            None => 2,
+        let rank = |partition| {
+            let Some(route) = self.router.route(partition) else {
+                return (Reverse(0), 2);
+            };
+            let view = route
+                .serving_group()
+                .and_then(|group| group.read(|p| p.queue(queue.id)));
+            let ready = view
+                .filter(QueueView::claimable_now)
+                .map_or(0, |view| view.counts.ready);
+            (
+                Reverse(ready.min(messages_max.into())),
+                u8::from(!self.is_local_leader(&route)),
+            )
         };
-        self.state
-            .queues
-            .receive_order
-            .sort(&mut partitions, distance);
+        self.state.queues.receive_order.sort(&mut partitions, rank);
         partitions
     }
 

@@ -1,8 +1,9 @@
 //! The order in which a receive tries the partitions of a queue.
 //!
-//! Partitions that this node leads normally come first. That alone would starve a partition whose leader has no
-//! consumers, so for a quarter of the time one partition, in rotation, takes priority. The rotation uses time slices
-//! instead of counting receives: the receives of a busy node then go to a remote leader together and share a proposal.
+//! The fullest partitions normally come first, and of these the ones that this node leads. That alone would starve a
+//! partition with little traffic, or whose leader has no consumers, so for a quarter of the time one partition, in
+//! rotation, takes priority. The rotation uses time slices instead of counting receives: the receives of a busy node then
+//! go to a remote leader together and share a proposal.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -11,8 +12,8 @@ use tokio::time::Instant;
 
 /// How long one partition has priority: long enough for a few commits.
 const TIME_SLICE: Duration = Duration::from_millis(50);
-/// In one of this many time slices, a rotating partition is tried first. In the others, the partitions that this node
-/// leads are tried first.
+/// In one of this many time slices, a rotating partition is tried first. In the others, the order follows the
+/// partitions' ranks.
 const ROTATION_DIVISOR: u64 = 4;
 /// 2^32 divided by the golden ratio. Its multiples spread evenly, even when a consumer samples them at a fixed poll
 /// rate.
@@ -33,9 +34,9 @@ impl Default for ReceiveOrder {
 }
 
 impl ReceiveOrder {
-    /// Sorts the partitions for one receive: the prioritized one first, then by `distance`, with ties in round-robin
+    /// Sorts the partitions for one receive: the prioritized one first, then by `rank`, with ties in round-robin
     /// order.
-    pub(crate) fn sort<P: Copy + Eq>(&self, partitions: &mut [P], distance: impl Fn(P) -> u8) {
+    pub(crate) fn sort<P: Copy + Eq, R: Ord>(&self, partitions: &mut [P], rank: impl Fn(P) -> R) {
         if partitions.len() < 2 {
             return;
         }
@@ -43,10 +44,10 @@ impl ReceiveOrder {
             .prioritized_index(partitions.len())
             .map(|at| partitions[at]);
         partitions.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % partitions.len());
-        // Each distance is computed once, because leaders can change during the sort, and an inconsistent order can
+        // Each rank is computed once, because it can change during the sort, and an inconsistent order can
         // panic.
         partitions.sort_by_cached_key(|partition| {
-            (Some(*partition) != first_partition, distance(*partition))
+            (Some(*partition) != first_partition, rank(*partition))
         });
     }
 
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn partitions_at_equal_distance_are_tried_round_robin() {
+    async fn partitions_of_equal_rank_are_tried_round_robin() {
         let order = ReceiveOrder::default();
         tokio::time::advance(TIME_SLICE).await;
         let orders = [(); 3].map(|()| {

@@ -10,6 +10,7 @@ mod partition_choice;
 mod plan;
 mod replica_sets;
 mod replication;
+mod shared_partitions;
 
 pub use leaders::{preferred_leader, preferred_leader_in_set};
 pub use liveness::{FailureDetector, Liveness, Observation, Observations};
@@ -18,3 +19,4 @@ pub use partition_choice::{AvailablePartition, choose_partitions};
 pub use plan::{CatalogVersions, ObservedState, Plan, RepairError, VoterStatus, replica_set};
 pub use replica_sets::{Candidate, ReplicaSets, plan, plan_leaders};
 pub use replication::{CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR};
+pub use shared_partitions::{SATURATED_BYTES_PER_S, SharedPartitions};

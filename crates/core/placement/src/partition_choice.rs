@@ -19,10 +19,10 @@ pub struct AvailablePartition {
 
 /// A partition with fewer bytes per second than this counts as idle. Higher loads are rounded to powers of two, so that
 /// small differences do not matter.
-const ACTIVE_BYTES_PER_S_MIN: u64 = 64 * 1024;
+pub(crate) const ACTIVE_BYTES_PER_S_MIN: u64 = 64 * 1024;
 
 impl AvailablePartition {
-    fn load_level(&self) -> u32 {
+    pub(crate) fn load_level(&self) -> u32 {
         (self.bytes_per_s / ACTIVE_BYTES_PER_S_MIN)
             .checked_ilog2()
             .map_or(0, |log| log + 1)

@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_engine::QUEUE_PARTITIONS_DEFAULT;
 use levada_placement::{
-    AvailablePartition, CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR, choose_partitions,
-    preferred_leader, preferred_leader_in_set,
+    AvailablePartition, CATALOG_VOTERS_MAX, DesiredVoters, REPLICATION_FACTOR,
+    SATURATED_BYTES_PER_S, SharedPartitions, choose_partitions, preferred_leader,
+    preferred_leader_in_set,
 };
 use levada_types::{NodeId, PartitionId};
 
@@ -136,22 +137,35 @@ impl Router {
     }
 
     /// Chooses one of `partitions` for a request: a healthy one that this node leads, else any healthy one, else the
-    /// first.
+    /// first. Of several that this node leads, it chooses the shared partition, which has the highest number, unless that is
+    /// saturated.
     pub fn nearest_partition(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = partitions {
             return Some(*only);
         }
-        let first = |predicate: &dyn Fn(&Route) -> bool| {
-            let mut partitions = partitions.iter();
-            partitions.find(|partition| {
-                self.route(**partition)
-                    .is_some_and(|route| predicate(&route))
-            })
+        let healthy = || {
+            let routes = partitions
+                .iter()
+                .filter_map(|partition| self.route(*partition));
+            routes.filter(|route| route.is_healthy())
         };
-        first(&|route| route.leader() == Some(self.node()) && route.is_healthy())
-            .or_else(|| first(&Route::is_healthy))
-            .or(partitions.first())
-            .copied()
+        let rank = |route: &Route| {
+            let is_saturated = route.writes.is_congested()
+                || self.loads().bytes_per_s(route.partition()) >= SATURATED_BYTES_PER_S;
+            (!is_saturated, route.partition())
+        };
+        healthy()
+            .filter(|route| route.leader() == Some(self.node()))
+            .reduce(|best, other| {
+                if rank(&other) > rank(&best) {
+                    other
+                } else {
+                    best
+                }
+            })
+            .or_else(|| healthy().next())
+            .map(|route| route.partition())
+            .or(partitions.first().copied())
     }
 
     /// Partitions that new queues, topics, shards and tables may use: all except the catalog and those whose Raft
@@ -170,46 +184,54 @@ impl Router {
         })
     }
 
-    /// The partitions for a new queue or topic: one if `single` is set or the cluster has a single node, else several whose
-    /// preferred leaders differ.
+    /// The partitions for a new topic, FIFO queue or delivery queue: one if `single` is set or the cluster has a single
+    /// node, else several whose preferred leaders differ.
     pub fn place_queue(&self, name: &str, single: bool) -> Vec<u32> {
-        let available: Vec<AvailablePartition> = self
-            .available_partitions()
-            .into_iter()
-            .map(|partition| AvailablePartition {
-                partition: partition.0,
-                leader: self.preferred_leader(partition),
-                bytes_per_s: self.loads().bytes_per_s(partition),
-                queues: self.catalog().read(|c| c.resource_count_in(partition)),
-            })
-            .collect();
-        let partition_count = if single {
+        let count = if single {
             1
         } else {
-            QUEUE_PARTITIONS_DEFAULT.min(self.members().count()).max(1)
+            self.queue_partition_count()
         };
-        choose_partitions(&available, partition_count, name)
+        choose_partitions(
+            &self.describe_partitions(Self::preferred_leader),
+            count,
+            name,
+        )
     }
 
-    /// Chooses additional partitions for a resource: one for each member that leads none of `partitions`, if that
-    /// member leads an available partition.
-    pub fn partitions_to_add(&self, partitions: &[u32]) -> Vec<u32> {
-        let mut leaders: BTreeSet<_> = partitions
-            .iter()
-            .filter_map(|partition| self.default_leader(PartitionId(*partition)))
-            .collect();
-        let mut available = self.available_partitions();
-        available.sort_by_cached_key(|partition| {
-            (
-                self.loads().bytes_per_s(*partition),
-                self.catalog().read(|c| c.resource_count_in(*partition)),
-            )
-        });
-        available.retain(|partition| {
-            self.default_leader(*partition)
-                .is_some_and(|leader| leaders.insert(leader))
-        });
-        available.into_iter().map(|partition| partition.0).collect()
+    /// The partitions for a new standard queue: shared partitions of different leaders. On a single node, queues do not
+    /// share a partition, because they would not gain another when it is saturated.
+    pub fn place_standard_queue(&self, name: &str) -> Vec<u32> {
+        let count = self.queue_partition_count();
+        let available = self.describe_partitions(Self::preferred_leader);
+        let shared = SharedPartitions::new(&available).candidates();
+        let can_share = count > 1 && shared.len() >= count;
+        choose_partitions(if can_share { &shared } else { &available }, count, name)
+    }
+
+    /// The current state from which additional partitions for queues and topics are chosen.
+    pub fn shared_partitions(&self) -> SharedPartitions {
+        SharedPartitions::new(&self.describe_partitions(Self::default_leader))
+    }
+
+    fn queue_partition_count(&self) -> usize {
+        self.members().count().clamp(1, QUEUE_PARTITIONS_DEFAULT)
+    }
+
+    fn describe_partitions(
+        &self,
+        leader_of: fn(&Self, PartitionId) -> Option<NodeId>,
+    ) -> Vec<AvailablePartition> {
+        let describe = |partition: PartitionId| AvailablePartition {
+            partition: partition.0,
+            leader: leader_of(self, partition),
+            bytes_per_s: self.loads().bytes_per_s(partition),
+            queues: self.catalog().read(|c| c.resource_count_in(partition)),
+        };
+        self.available_partitions()
+            .into_iter()
+            .map(describe)
+            .collect()
     }
 
     /// Chooses a partition for each of `count` new shards or tables, preferring those with the fewest resources.

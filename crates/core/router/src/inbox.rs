@@ -37,6 +37,11 @@ pub(crate) fn bounded<T>(capacity: usize) -> (Sender<T>, Inbox<T>) {
 pub(crate) struct Sender<T>(Arc<Mutex<State<T>>>);
 
 impl<T> Sender<T> {
+    /// The number of queued items.
+    pub(crate) fn len(&self) -> usize {
+        lock(&self.0).items.len()
+    }
+
     /// Returns the item as an error if the queue is full or the receiver was dropped.
     pub(crate) fn try_send(&self, item: T) -> Result<(), T> {
         let mut state = lock(&self.0);

@@ -27,6 +27,8 @@ use crate::{ClaimGuard, RouteError};
 const QUEUED_COMMANDS_MAX: usize = 16_384;
 /// Maximum number of commands in one proposal, which bounds how long one entry takes to apply.
 pub(crate) const PROPOSAL_COMMANDS_MAX: usize = 1_024;
+/// From this many queued commands, sends prefer another partition of their queue.
+const CONGESTED_COMMANDS_MIN: usize = 256;
 /// Maximum number of claims in one proposal. Each may load 10 MiB of messages from disk before any caller gets a
 /// response.
 pub(crate) const PROPOSAL_CLAIMS_MAX: usize = 32;
@@ -90,6 +92,11 @@ impl ProposalQueue {
         ));
         let jobs = Arc::new(jobs);
         Self { jobs }
+    }
+
+    /// Whether so many commands are queued that batching more of them would gain nothing.
+    pub(crate) fn is_congested(&self) -> bool {
+        self.jobs.len() >= CONGESTED_COMMANDS_MIN
     }
 
     /// Submits a command and waits for its result. Retries never apply the command twice.

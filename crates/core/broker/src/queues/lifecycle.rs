@@ -91,8 +91,12 @@ impl Broker {
     /// Creates a queue and configures its partitions. The command's `partitions` field is overwritten.
     #[boxed]
     pub async fn create_queue(&self, mut command: CreateQueue) -> CatalogResult<Arc<Queue>> {
-        let single = command.name.ends_with(".fifo") && !self.should_partition_fifo(&command);
-        command.partitions = self.router.place_queue(&command.name, single);
+        command.partitions = if command.name.ends_with(".fifo") {
+            let single = !self.should_partition_fifo(&command);
+            self.router.place_queue(&command.name, single)
+        } else {
+            self.router.place_standard_queue(&command.name)
+        };
         let row = match self
             .change_catalog(catalog::Kind::CreateQueue(command))
             .await?

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::harness::{ExpectError as _, TestResult, eventually, run, sleep_secs};
 use crate::resources::{
-    Stream, StreamQueue, Subscription, from_base64, items, merged, receive_at_least, sorted, text,
-    texts,
+    Stream, StreamQueue, Subscription, base64, from_base64, items, merged, receive_at_least,
+    sorted, text, texts,
 };
 
 const RECEIVE: &str = "ReceiveQueueRecords";
@@ -60,6 +60,30 @@ async fn apply(queue: &StreamQueue, action: &str, records: &[Value]) -> TestResu
 
 fn data_of(records: &[Value]) -> Vec<String> {
     sorted(records.iter().map(|record| from_base64(&record["Data"])))
+}
+
+#[test]
+fn a_queue_returns_the_original_data_of_compressed_records() {
+    run(async |node| {
+        let stream = Stream::on_demand(node, "clicks").await?;
+        let queue = stream
+            .create_queue("all", json!({"Type": "TRIM_HORIZON"}), json!({}))
+            .await?;
+        // The first 300 kB or so are sealed into a block, and the rest stays in memory.
+        let data =
+            Vec::from_iter((0..40).map(|number| format!("click {number:03} ").repeat(1_000)));
+        let records = data
+            .iter()
+            .map(|data| json!({"PartitionKey": "k", "Data": base64(data)}));
+        stream
+            .call("PutRecords", json!({"Records": Vec::from_iter(records)}))
+            .await?;
+        assert_eq!(
+            data_of(&receive(&queue, RECEIVE, data.len(), None).await?),
+            data
+        );
+        Ok(())
+    });
 }
 
 #[test]

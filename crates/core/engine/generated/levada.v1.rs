@@ -1851,6 +1851,22 @@ pub struct Record {
     /// a SpanContext. A shard stores it in message_id, so that the payload comes last.
     #[prost(bytes = "bytes", tag = "11")]
     pub trace: ::prost::bytes::Bytes,
+    /// From data format 8, in a shard. If set, the record's data is part of a compressed batch. The batch's last record has the
+    /// compressed bytes as its payload, and the others have none.
+    #[prost(message, optional, tag = "12")]
+    pub compressed: ::core::option::Option<BatchSlice>,
+}
+/// The location of a record's data in a `CompressedBatch`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchSlice {
+    /// the distance to the batch's last record
+    #[prost(uint32, tag = "1")]
+    pub records_after: u32,
+    /// in the decompressed batch
+    #[prost(uint32, tag = "2")]
+    pub offset: u32,
+    #[prost(uint32, tag = "3")]
+    pub length: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Delete {
@@ -1946,6 +1962,9 @@ pub struct PutRecords {
     pub log: u64,
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<NewRecord>,
+    /// from data format 8; their records follow `records`
+    #[prost(message, repeated, tag = "3")]
+    pub batches: ::prost::alloc::vec::Vec<CompressedBatch>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewRecord {
@@ -1953,6 +1972,24 @@ pub struct NewRecord {
     pub partition_key: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub data: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub trace: ::prost::bytes::Bytes,
+}
+/// Consecutive records of one request. `data` is the length of their concatenated data as a little-endian u32, followed by
+/// that data as an LZ4 block.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompressedBatch {
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<BatchedRecord>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchedRecord {
+    #[prost(string, tag = "1")]
+    pub partition_key: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub length: u32,
     #[prost(bytes = "bytes", tag = "3")]
     pub trace: ::prost::bytes::Bytes,
 }

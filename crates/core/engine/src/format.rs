@@ -5,7 +5,7 @@
 //! its newest, and rejects snapshots of a later one.
 
 /// The newest format that this version supports.
-pub const FORMAT: u32 = 7;
+pub const FORMAT: u32 = 8;
 /// The first format whose catalog has a key-value store.
 pub const KEY_VALUE_FORMAT: u32 = 3;
 
@@ -30,6 +30,9 @@ pub const TIMER_FORMAT: u32 = 6;
 
 /// The first format in which a claim can be released without counting as a receive.
 pub const CLAIM_RELEASE_FORMAT: u32 = 7;
+
+/// The first format whose shards can store compressed batches of records.
+pub const COMPRESSION_FORMAT: u32 = 8;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

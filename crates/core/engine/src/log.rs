@@ -9,6 +9,7 @@
 //!
 //! Retention uses a sparse time index: messages appended in the same second expire together (see [`expiry`]).
 
+mod append;
 mod footprint;
 mod recovery;
 mod tiering;
@@ -80,6 +81,9 @@ pub(crate) struct Log {
     tail: VecDeque<Option<Bytes>>,
     /// Bytes of the live records in the tail.
     tail_bytes: usize,
+    /// The bytes that compression has saved since the tail was last sealed. They count towards [`TAIL_BYTES_MAX`], so
+    /// that a block spans as many records as it would uncompressed.
+    tail_saved_bytes: u64,
     /// Sealed blocks with at least one live record, by first position.
     blocks: BTreeMap<u64, BlockMeta>,
     /// The time index: (first position, interval number) for each `interval_ms` with an append, both increasing.
@@ -104,6 +108,7 @@ impl Log {
             tail_first: 1,
             tail: VecDeque::new(),
             tail_bytes: 0,
+            tail_saved_bytes: 0,
             blocks: BTreeMap::new(),
             time_index: VecDeque::new(),
             pin_counts: BTreeMap::new(),
@@ -133,44 +138,6 @@ impl Log {
         self.next
     }
 
-    /// Appends a record, and sets and returns its position. The tail may become sealed. `at` must not decrease.
-    pub(crate) fn append(
-        &mut self,
-        mut record: Record,
-        at: Timestamp,
-        effects: &mut Effects,
-    ) -> u64 {
-        let position = self.next;
-        record.position = position;
-        let encoded = Bytes::from(record.encode_to_vec());
-        let interval = at.as_millis() / self.interval_ms;
-        if self.time_index.back().is_none_or(|(_, q)| *q < interval) {
-            self.time_index.push_back((position, interval));
-        }
-        self.next += 1;
-        self.tail_bytes += encoded.len();
-        self.tail.push_back(Some(encoded));
-        if self.tail_bytes > TAIL_BYTES_MAX || self.tail.len() >= TAIL_SPAN_MAX {
-            self.seal(effects);
-        }
-        position
-    }
-
-    /// Consumes a position for a message that is not stored, and returns it. The tail may become sealed.
-    pub(crate) fn skip(&mut self, effects: &mut Effects) -> u64 {
-        let position = self.next;
-        self.next += 1;
-        if self.tail.is_empty() {
-            self.tail_first = self.next;
-            return position;
-        }
-        self.tail.push_back(None);
-        if self.tail.len() >= TAIL_SPAN_MAX {
-            self.seal(effects);
-        }
-        position
-    }
-
     /// Moves the in-memory records into a new block, which the replica writes to disk.
     pub(crate) fn seal(&mut self, effects: &mut Effects) {
         let first = self.tail_first;
@@ -180,10 +147,11 @@ impl Log {
             .collect();
         self.tail_first = self.next;
         self.tail_bytes = 0;
+        self.tail_saved_bytes = 0;
         let Some((last, _)) = records.last() else {
             return;
         };
-        // A block has at most `TAIL_SPAN_MAX` records, so the cast cannot truncate.
+        // A block has at most `TAIL_SPAN_MAX` records and one batch, so the cast cannot truncate.
         let meta = BlockMeta {
             last: *last,
             live: records.len() as u32,
@@ -480,8 +448,11 @@ impl Log {
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         let mut header = Writer::default();
         header.u64(self.next);
-        if self.skipped > 0 {
+        if self.skipped > 0 || self.tail_saved_bytes > 0 {
             header.u64(self.skipped);
+        }
+        if self.tail_saved_bytes > 0 {
+            header.u64(self.tail_saved_bytes);
         }
         rows.put(SECTION_HEADER, 0, header.finish());
         rows.put_all(SECTION_BLOCKS, &self.blocks, |w, (first, meta)| {
@@ -513,6 +484,7 @@ impl Log {
                 let next = Some(r.u64()?).filter(|n| (1..POSITION_MAX).contains(n));
                 self.next = next.ok_or(RestoreError::Row("log"))?;
                 self.skipped = if r.is_empty() { 0 } else { r.u64()? };
+                self.tail_saved_bytes = if r.is_empty() { 0 } else { r.u64()? };
                 self.tail_first = self.next;
             }
             SECTION_BLOCKS => {

@@ -7,6 +7,7 @@
 //! Stream queues claim the shard's records without copying them; see [`queue`].
 
 pub(crate) mod queue;
+pub(crate) mod savings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +15,15 @@ use levada_types::{QueueId, Timestamp};
 
 use crate::effects::Effects;
 use crate::log::Log;
-use crate::proto::{NewRecord, PutRecordsOutcome, Record, ShardConfig, ShardQueueConfig};
+use crate::proto::{
+    BatchSlice, CompressedBatch, NewRecord, PutRecordsOutcome, Record, ShardConfig,
+    ShardQueueConfig,
+};
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::tier::{Deletions, ShardTier};
 use crate::view::ShardView;
 use queue::{ShardQueue, Side};
+use savings::Savings;
 
 /// Records that arrive within this interval expire together. A year of retention needs half a million time index
 /// entries.
@@ -48,6 +53,7 @@ pub(crate) struct Shard {
     rate_window: RateWindow,
     /// Total bytes ever written, including partition keys. The difference between two readings gives the write rate.
     bytes_written: u64,
+    pub(crate) savings: Savings,
     /// The stream queues that read this shard, by ID.
     pub(crate) queues: BTreeMap<u64, ShardQueue>,
     /// The deadline under which this shard is registered in the partition's timer index.
@@ -66,6 +72,7 @@ impl Shard {
             horizon: 1,
             rate_window: RateWindow::default(),
             bytes_written: 0,
+            savings: Savings::default(),
             due: None,
         }
     }
@@ -118,6 +125,7 @@ impl Shard {
         &mut self,
         at: Timestamp,
         records: Vec<NewRecord>,
+        batches: Vec<CompressedBatch>,
         effects: &mut Effects,
     ) -> PutRecordsOutcome {
         if self.config.closed {
@@ -129,7 +137,6 @@ impl Shard {
         self.advance_rate_window(at);
         let mut positions = Vec::with_capacity(records.len());
         let first = self.log.next_position();
-        let mut stored = 0;
         for new in records {
             let bytes = (new.data.len() + new.partition_key.len()) as u64;
             if !self.try_acquire_capacity(bytes) {
@@ -148,8 +155,11 @@ impl Shard {
                 ..Record::default()
             };
             positions.push(self.log.append(record, at, effects));
-            stored += 1;
         }
+        for batch in batches {
+            self.put_batch(at, batch, &mut positions, effects);
+        }
+        let stored = (self.log.next_position() - first) as u32;
         effects.add_wake(QueueId(self.config.log), stored);
         for queue in self.queues.values_mut() {
             queue.add_records(first, self.log.next_position(), effects);
@@ -157,6 +167,48 @@ impl Shard {
         PutRecordsOutcome {
             positions,
             closed: false,
+        }
+    }
+
+    /// Appends the records of a compressed batch that the rate limits allow, without decompressing it.
+    fn put_batch(
+        &mut self,
+        at: Timestamp,
+        batch: CompressedBatch,
+        positions: &mut Vec<u64>,
+        effects: &mut Effects,
+    ) {
+        let mut records = Vec::with_capacity(batch.records.len());
+        let (mut end, mut next) = (0_u32, self.log.next_position());
+        for new in batch.records {
+            let offset = end;
+            end = end.saturating_add(new.length);
+            let bytes = u64::from(new.length) + new.partition_key.len() as u64;
+            if !self.try_acquire_capacity(bytes) {
+                positions.push(0);
+                continue;
+            }
+            self.bytes_written += bytes;
+            positions.push(next);
+            next += 1;
+            records.push(Record {
+                sent_at: at.as_millis(),
+                message_id: new.trace,
+                group: new.partition_key,
+                compressed: Some(BatchSlice {
+                    offset,
+                    length: new.length,
+                    ..BatchSlice::default()
+                }),
+                ..Record::default()
+            });
+        }
+        if !records.is_empty() {
+            let saved = self.log.append_batch(records, &batch.data, at, effects);
+            self.savings.add(at, saved);
+            effects
+                .payloads
+                .push((self.log.queue(), next - 1, batch.data));
         }
     }
 
@@ -208,6 +260,8 @@ impl Shard {
         // A block that extends beyond `through` is retained for its unexpired records.
         self.log.expire_prefix(through, effects);
         self.horizon = self.horizon.max(through + 1);
+        self.savings
+            .expire_before(self.log.append_time_of(self.horizon));
     }
 
     /// Schedules the deletion of tiered objects whose records have all expired.
@@ -251,6 +305,7 @@ impl Shard {
         state.u64(self.rate_window.bytes);
         state.u64(self.bytes_written);
         rows.put(SECTION_SHARD_STATE, 0, state.finish());
+        self.savings.encode(rows);
         queue::encode(&self.queues, rows);
     }
 
@@ -302,7 +357,9 @@ mod tests {
             data: vec![7; bytes - 1].into(),
             trace: Default::default(),
         });
-        shard.put(millis(at_ms), records.collect(), fx).positions
+        shard
+            .put(millis(at_ms), records.collect(), Vec::new(), fx)
+            .positions
     }
 
     #[test]
@@ -317,7 +374,7 @@ mod tests {
             ..shard.config.clone()
         };
         shard.configure(millis(6), closing.clone(), &mut fx);
-        let rejected = shard.put(millis(7), vec![NewRecord::default()], &mut fx);
+        let rejected = shard.put(millis(7), vec![NewRecord::default()], Vec::new(), &mut fx);
         assert!(rejected.closed && rejected.positions.is_empty());
         let opening = ShardConfig {
             version: 3,

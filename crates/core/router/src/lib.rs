@@ -16,6 +16,7 @@ mod catalog_leader_loop;
 mod catalog_propagation;
 mod claim_guard;
 mod compaction;
+pub mod compression;
 mod configuration;
 mod disk_space;
 mod dropped;

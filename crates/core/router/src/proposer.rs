@@ -13,6 +13,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::RouteError;
+use crate::compression::Decompressor;
 use crate::leader_tracker::LeaderTracker;
 use crate::members::Members;
 use crate::method;
@@ -248,9 +249,9 @@ fn empty_receive_outcome() -> Outcome {
     }
 }
 
-/// Adds to receive outcomes the claimed records that are no longer in memory, by reading them from disk.
+/// Adds to receive outcomes the claimed records that are compressed or no longer in memory.
 async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [Outcome]) {
-    let mut bytes = 0;
+    let (mut bytes, mut decompressor) = (0, Decompressor::default());
     for outcome in outcomes {
         let Some(outcome::Kind::Receive(received)) = &mut outcome.kind else {
             continue;
@@ -265,9 +266,15 @@ async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [O
             if is_stream_record && bytes >= ATTACHED_RECORD_BYTES_MAX {
                 continue;
             }
-            let record = records
-                .next_record(group, QueueId(log), claimed.position)
-                .await;
+            let log = QueueId(log);
+            let record = match records.next_record(group, log, claimed.position).await {
+                Some(stored) => {
+                    records
+                        .decompress(group, log, stored, &mut decompressor)
+                        .await
+                }
+                None => None,
+            };
             if is_stream_record {
                 bytes += record.as_ref().map_or(0, |record| record.payload.len());
             }

@@ -11,9 +11,10 @@ use levada_engine::proto::Record;
 use levada_replica::{Blocking, BlockingTask, Group, block_id};
 use levada_rpc::{CallError, Class};
 use levada_storage::blocks::{BlockError, BlockId, BlockRecords, BlockStore};
-use levada_types::{NodeId, QueueId, boxed};
+use levada_types::{LogId, NodeId, QueueId, boxed};
 use prost::Message as _;
 
+use crate::compression::Decompressor;
 use crate::members::Members;
 use crate::tier::Tier;
 use crate::{method, proto};
@@ -43,7 +44,8 @@ pub struct BlockRead {
 }
 
 impl Records {
-    /// Reads one message's record; `None` if it was deleted or tiered, or no replica can read it now.
+    /// Reads one message's record; `None` if it was deleted or tiered, or no replica can read it now. A shard's
+    /// record may still need a [`Decompressor`].
     #[boxed]
     pub async fn record(&self, group: &Group, queue: QueueId, position: u64) -> Option<Record> {
         let location = group.read(|partition| partition.locate(queue, position))?;
@@ -66,6 +68,21 @@ impl Records {
             self.start_read(block_id(group.id(), next_block));
         }
         self.record_at(group, location, position).await
+    }
+
+    /// Restores the data of a shard's record if it is compressed; `None` if its batch cannot be read locally now.
+    pub(crate) async fn decompress(
+        &self,
+        group: &Group,
+        log: LogId,
+        record: Record,
+        decompressor: &mut Decompressor,
+    ) -> Option<Record> {
+        if let Some(position) = decompressor.position_to_load(log, &record) {
+            let last = self.record(group, log, position).await?;
+            decompressor.load(log, &last).ok()?;
+        }
+        decompressor.restore(log, record).ok()
     }
 
     async fn record_at(&self, group: &Group, location: Location, position: u64) -> Option<Record> {

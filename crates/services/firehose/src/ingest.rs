@@ -112,7 +112,7 @@ pub(crate) async fn put(
     let mut records: Vec<_> = records.collect();
     let sampler = host.tracer.sampler(caller, key.account, &|| key.arn());
     let spans = sampler.map_or_else(Vec::new, |sampler| sampler.start_records(&mut records));
-    let results = broker.put_records(&buffer, records).await?;
+    let results = broker.put_records_compressed(&buffer, records).await?;
     broker.count_sample_by_name(SampleKind::Ingested, key, count as u64);
     broker.count_sample_by_name(SampleKind::IngestedBytes, key, bytes as u64);
     let record_ids = results.into_iter().map(|result| match result {

@@ -22,6 +22,8 @@ const DELAY_MS_MAX: u64 = 500;
 /// The share of large records, per thousand. They make shards spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
+/// The share of calls whose records may be compressed, per thousand.
+const COMPRESSED_PER_MILLE: u64 = 700;
 const ATTEMPTS_MAX: u32 = 8;
 /// The share of acknowledged calls that are repeated anyway, per thousand.
 const DUPLICATE_PER_MILLE: u64 = 50;
@@ -65,6 +67,9 @@ pub(super) async fn run(shared: Arc<Shared>, mut random: Random, client_id: u64)
 fn record(number: u64, key: u64, size: Option<usize>) -> TrackedRecord {
     let mut data = number.to_be_bytes().to_vec();
     if let Some(size) = size {
+        // A third of a record is noise, so that its size after compression is realistic.
+        let mut noise = Random::new(number, "record");
+        data.extend((0..size / 24).flat_map(|_| noise.within(0..=u64::MAX).to_be_bytes()));
         data.resize(size, number as u8);
     }
     let sent = Sent {
@@ -92,9 +97,14 @@ async fn put(
     }));
     let machine = random.index(shared.access.machines());
     let call: Vec<StreamRecord> = records.iter().map(|(_, record)| record.clone()).collect();
+    let is_compressed = random.per_mille(COMPRESSED_PER_MILLE);
     let puts = shared.access.call(machine, move |broker| async move {
         let stream = find(&broker).await?;
-        broker.put_records(&stream, call).await.ok()
+        if is_compressed {
+            broker.put_records_compressed(&stream, call).await.ok()
+        } else {
+            broker.put_records(&stream, call).await.ok()
+        }
     });
     let Some(Some(puts)) = puts.await else {
         return records;

@@ -8,6 +8,7 @@ mod lifecycle;
 mod on_demand;
 mod queues;
 mod read;
+mod read_local;
 mod reconciler;
 mod reshard;
 mod subscribe;
@@ -22,7 +23,8 @@ use crate::state::State;
 
 pub use lifecycle::StreamCounts;
 pub use queues::{RecordSet, StreamQueue, StreamReceipt};
-pub use read::{ShardEnds, ShardRead};
+pub use read::ShardEnds;
+pub use read_local::ShardRead;
 pub use reconciler::run_stream_reconciler;
 pub use reshard::Resharding;
 pub use watch::StreamWatch;

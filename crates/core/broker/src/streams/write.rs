@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_engine::proto::{NewRecord, PutRecords, PutRecordsOutcome, ShardRow, command, outcome};
-use levada_router::{REQUEST_TIMEOUT, RouteError};
+use levada_engine::{COMPRESSION_FORMAT, EncodedCommand};
+use levada_router::{REQUEST_TIMEOUT, RouteError, compression};
 use levada_types::{PartitionId, SpanContext, boxed};
 use tokio::time::Instant;
 
@@ -59,6 +60,28 @@ impl Broker {
         stream: &Arc<Stream>,
         records: Vec<StreamRecord>,
     ) -> Result<Vec<RecordOutcome>, RouteError> {
+        self.put_into_stream(stream, records, false).await
+    }
+
+    /// Like [`Self::put_records`], but compresses the records together if that saves space. All of their data must come
+    /// from one request, because the compressed size would reveal how similar the data of different callers is.
+    #[boxed]
+    pub async fn put_records_compressed(
+        &self,
+        stream: &Arc<Stream>,
+        records: Vec<StreamRecord>,
+    ) -> Result<Vec<RecordOutcome>, RouteError> {
+        // A batch includes the data of its throttled records, which must not use disk space.
+        let may_compress = self.format() >= COMPRESSION_FORMAT && !stream.row.limited;
+        self.put_into_stream(stream, records, may_compress).await
+    }
+
+    async fn put_into_stream(
+        &self,
+        stream: &Arc<Stream>,
+        records: Vec<StreamRecord>,
+        may_compress: bool,
+    ) -> Result<Vec<RecordOutcome>, RouteError> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut stream = stream.clone();
         let mut results = vec![RecordOutcome::Failed; records.len()];
@@ -78,7 +101,8 @@ impl Broker {
                 async move {
                     (
                         shard,
-                        self.put_into_shard(stream, shard, &records).await,
+                        self.put_into_shard(stream, shard, &records, may_compress)
+                            .await,
                         records,
                     )
                 }
@@ -146,24 +170,13 @@ impl Broker {
         stream: &Stream,
         shard: &ShardRow,
         records: &[IndexedRecord],
+        may_compress: bool,
     ) -> Result<PutRecordsOutcome, RouteError> {
-        self.router.check_capacity(PartitionId(shard.partition))?;
+        let partition = PartitionId(shard.partition);
+        self.router.check_capacity(partition)?;
+        let command = put_command(shard, records, may_compress);
         for _ in 0..3 {
-            // Clone the records, because the caller resends them if the shard is closed.
-            let records = records.iter().map(|(_, record)| NewRecord {
-                partition_key: record.partition_key.clone(),
-                data: record.data.clone(),
-                trace: SpanContext::field(record.span),
-            });
-            let put = PutRecords {
-                log: shard.log,
-                records: records.collect(),
-            };
-            let kind = command::Kind::PutRecords(put);
-            let (outcome, _) = self
-                .router
-                .write(PartitionId(shard.partition), kind)
-                .await?;
+            let (outcome, _) = self.router.write(partition, command.clone()).await?;
             match outcome.kind {
                 Some(outcome::Kind::PutRecords(put)) => return Ok(put),
                 // The shard is new, and its leader has not seen it in the catalog yet.
@@ -176,4 +189,22 @@ impl Broker {
         }
         Err(RouteError::Unavailable)
     }
+}
+
+fn put_command(shard: &ShardRow, records: &[IndexedRecord], may_compress: bool) -> EncodedCommand {
+    // Clone the records, because the caller resends them if the shard is closed.
+    let records = records.iter().map(|(_, record)| NewRecord {
+        partition_key: record.partition_key.clone(),
+        data: record.data.clone(),
+        trace: SpanContext::field(record.span),
+    });
+    let mut put = PutRecords {
+        log: shard.log,
+        records: records.collect(),
+        batches: Vec::new(),
+    };
+    if may_compress && let Some(batches) = compression::compress(&put.records) {
+        (put.records, put.batches) = (Vec::new(), batches);
+    }
+    command::Kind::PutRecords(put).into()
 }

@@ -317,7 +317,7 @@ impl Partition {
         let Some(shard) = self.shards.get_mut(&id) else {
             return Err(self.misconfigured(c.log));
         };
-        let put = shard.put(self.at, c.records, effects);
+        let put = shard.put(self.at, c.records, c.batches, effects);
         self.reschedule(id);
         Ok(outcome::Kind::PutRecords(put))
     }

@@ -12,6 +12,7 @@ use crate::format::Format;
 use crate::log::{SECTION_BLOCKS, SECTION_HEADER, SECTION_TAIL, SECTION_TIMES};
 use crate::proto::{QueueConfig, ShardConfig, TableConfig, TopicConfig};
 use crate::shard::queue::SECTION_EXPIRED;
+use crate::shard::savings::SECTION_SAVINGS;
 use crate::shard::{SECTION_SHARD, SECTION_SHARD_STATE, Shard};
 use crate::snapshot::{
     Reader, RestoreError, Rows, Table, Writer, decode, join_continuations, key_field,
@@ -182,6 +183,7 @@ impl Partition {
         if let Some(shard) = self.shards.get_mut(&id) {
             return match section {
                 SECTION_SHARD_STATE => shard.load_state(value),
+                SECTION_SAVINGS => shard.savings.load(value),
                 SECTION_KEY..=SECTION_OBJECTS => {
                     let end = shard.log.next_position();
                     shard.tier.load((self.id, id), end, section, value)

@@ -96,14 +96,20 @@ impl Partition {
                 ..c.clone()
             };
             match shard_queue.receive((at, self.format), queue.side, &receive, effects) {
-                Some(claims) => received.claimed.extend(claims.iter().map(|claim| Claimed {
-                    position: claim.position,
-                    receive_count: claim.receive_count,
-                    first_received_at: claim.first_received_at.as_millis(),
-                    record: shard.log.record(claim.position),
-                    generation: claim.generation,
-                    log: log.0,
-                    hold: claim.hold,
+                Some(claims) => received.claimed.extend(claims.iter().map(|claim| {
+                    Claimed {
+                        position: claim.position,
+                        receive_count: claim.receive_count,
+                        first_received_at: claim.first_received_at.as_millis(),
+                        // The leader attaches a compressed record after it has decompressed it.
+                        record: shard
+                            .log
+                            .record(claim.position)
+                            .filter(|record| record.compressed.is_none()),
+                        generation: claim.generation,
+                        log: log.0,
+                        hold: claim.hold,
+                    }
                 })),
                 None => received.over_limit = true,
             }

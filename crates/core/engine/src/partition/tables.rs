@@ -117,7 +117,7 @@ impl Partition {
             table.apply(change);
             for (log, record) in records {
                 if let Some(shard) = self.shards.get_mut(&QueueId(log)) {
-                    shard.put(self.at, vec![record], effects);
+                    shard.put(self.at, vec![record], Vec::new(), effects);
                     self.reschedule(QueueId(log));
                 }
             }

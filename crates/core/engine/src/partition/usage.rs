@@ -1,6 +1,6 @@
 //! Reads from which storage usage and message rates are computed.
 
-use levada_types::QueueId;
+use levada_types::{LogId, QueueId};
 
 use super::Partition;
 use crate::log::Footprint;
@@ -14,6 +14,13 @@ impl Partition {
             .chain(self.topics.values().map(|topic| &topic.log))
             .chain(self.tables.values().map(|table| &table.blobs.log))
             .map(Footprint)
+    }
+
+    /// The bytes that compression saves on a shard's unexpired records, including tiered ones.
+    pub fn saved_bytes(&self, log: LogId) -> u64 {
+        self.shards
+            .get(&log)
+            .map_or(0, |shard| shard.savings.total())
     }
 
     /// The storage footprint of one queue.

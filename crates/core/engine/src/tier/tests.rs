@@ -63,6 +63,7 @@ impl Fixture {
             fixture.apply(Kind::PutRecords(proto::PutRecords {
                 log: LOG.0,
                 records,
+                batches: Vec::new(),
             }));
         }
         fixture

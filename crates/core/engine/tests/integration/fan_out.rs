@@ -170,6 +170,7 @@ fn encoded_stream_record_ends_with_the_payload_listed_in_effects() {
         Kind::PutRecords(proto::PutRecords {
             log: 1,
             records: records.into(),
+            batches: Vec::new(),
         }),
     );
     assert_eq!(node.effects.payloads.len(), 3);

@@ -172,6 +172,7 @@ impl World {
         let put = proto::PutRecords {
             log,
             records: records.collect(),
+            batches: Vec::new(),
         };
         let outcome::Kind::PutRecords(put) = self.apply(command::Kind::PutRecords(put)) else {
             panic!("not put");

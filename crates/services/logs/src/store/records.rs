@@ -86,7 +86,10 @@ pub(crate) async fn append(
         partition_key: key.to_owned(),
         data: data.into(),
     };
-    match broker.put_records(&group.stream, vec![record]).await?[..] {
+    match broker
+        .put_records_compressed(&group.stream, vec![record])
+        .await?[..]
+    {
         [RecordOutcome::Stored { position, .. }] => Ok(position),
         _ => Err(RouteError::Unavailable),
     }

@@ -145,7 +145,7 @@ impl MeasurementCache {
         }
     }
 
-    /// The sizes of the partition's logs and tables. A log can have two entries: one for its local blocks, and one for
+    /// The uncompressed sizes of the partition's logs and tables. A log can have two entries: one for its local blocks, and one for
     /// the rest.
     fn resource_sizes(&mut self, router: &Router, group: &Group) -> Vec<(QueueId, u64)> {
         let mut previous = std::mem::take(&mut self.blocks);
@@ -153,7 +153,8 @@ impl MeasurementCache {
         group.read(|partition| {
             for footprint in partition.footprints() {
                 let (log, count) = (footprint.log(), footprint.block_count());
-                sizes.push((log, footprint.tail_bytes() + partition.tiered_bytes(log)));
+                let bytes = footprint.tail_bytes() + partition.tiered_bytes(log);
+                sizes.push((log, bytes + partition.saved_bytes(log)));
                 if count > 0 {
                     let mut blocks = previous.remove(&log).unwrap_or_default();
                     let appended = footprint.blocks_after(blocks.newest_block());

@@ -185,8 +185,27 @@ fn shard() -> BoxedStrategy<command::Kind> {
             trace,
         }
     });
-    let put = (number(), prop::collection::vec(record, 0..4))
-        .prop_map(|(log, records)| command::Kind::PutRecords(proto::PutRecords { log, records }));
+    let batched = (text(), small(), span_context()).prop_map(|(partition_key, length, trace)| {
+        proto::BatchedRecord {
+            partition_key,
+            length,
+            trace,
+        }
+    });
+    let batch = (prop::collection::vec(batched, 0..4), bytes())
+        .prop_map(|(records, data)| proto::CompressedBatch { records, data });
+    let put = (
+        number(),
+        prop::collection::vec(record, 0..4),
+        prop::collection::vec(batch, 0..3),
+    )
+        .prop_map(|(log, records, batches)| {
+            command::Kind::PutRecords(proto::PutRecords {
+                log,
+                records,
+                batches,
+            })
+        });
     let restore =
         (number(), prop::collection::vec(receipt(), 0..4)).prop_map(|(queue, receipts)| {
             command::Kind::RestoreRecords(proto::RestoreRecords { queue, receipts })

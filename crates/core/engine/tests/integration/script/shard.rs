@@ -117,6 +117,7 @@ pub(super) fn put_records_command(log: u64, words: &ScriptArgs<'_>) -> command::
     command::Kind::PutRecords(proto::PutRecords {
         log,
         records: records.collect(),
+        batches: Vec::new(),
     })
 }
 

@@ -49,13 +49,14 @@ const CONNECTIONS: usize = 64;
 /// The message size of all measurements.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only when specified by name: five need other programs, and one takes an hour.
-const BY_NAME: [&str; 6] = [
+/// These run only when specified by name: six need other programs, and one takes an hour.
+const BY_NAME: [&str; 7] = [
     "tiering",
     "builds",
     "peers",
     "peers-queues",
     "peers-bulk",
+    "peers-sustained",
     "delivery-outage",
 ];
 
@@ -184,6 +185,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "peers-bulk",
         "three nodes: batches and streams, plain and with production security, against NATS and Kafka (scripts/bench --peers)",
+    ),
+    (
+        "peers-sustained",
+        "three nodes: a stream for five minutes, against synced Kafka (scripts/bench --peers)",
     ),
     (
         "events",
@@ -430,6 +435,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,
         "peers-queues" => peers::queues::queues(bench).await,
+        "peers-sustained" => peers::bulk::sustained(bench).await,
         "peers-bulk" => peers::bulk::bulk(bench).await,
         "receipt" => receipt::receipt(bench).await,
         "fifo" => fifo::fifo(bench).await,

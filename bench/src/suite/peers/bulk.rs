@@ -17,6 +17,8 @@ const WRITE_AMPLIFICATION_TARGETS: [(bool, f64); 2] = [(true, 0.45), (false, 1.2
 /// The long round consists of runs of this length. Each deletes its stream, so that the data fits on a small disk.
 const LONG_RUN_SECS: u64 = 20;
 const LONG_ROUND_SECS: u64 = 300;
+/// How long Kafka is loaded with each kind of payload before it is measured.
+const WARM_UP_SECS: u64 = 40;
 
 /// A cluster and the client settings to use with it.
 struct Case<'a> {
@@ -26,7 +28,16 @@ struct Case<'a> {
     in_flight: usize,
 }
 
-impl Case<'_> {
+impl<'a> Case<'a> {
+    const fn stream(cluster: &'a Cluster, protocol: &'static str) -> Self {
+        Self {
+            cluster,
+            protocol,
+            batch: 500,
+            in_flight: 6_000,
+        }
+    }
+
     fn name(&self, workload: &str) -> String {
         format!("{}, {}, {workload}", self.cluster.name, self.protocol)
     }
@@ -81,30 +92,8 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
         (&kafka, "kafka-synced"),
         (&kafka, "kafka"),
     ];
-    let cases = cases.map(|(cluster, protocol)| Case {
-        cluster,
-        protocol,
-        batch: 500,
-        in_flight: 6_000,
-    });
-    eprintln!("   warming up the JVMs");
-    for is_json in [false, true] {
-        cases[2]
-            .run(bench, is_json, bench.seconds(LONG_RUN_SECS, 10).as_secs())
-            .await?;
-    }
-    // First, so that the short rounds find the JVMs fully warm.
-    if !bench.quick {
-        let (theirs, ours) = (
-            long_round(bench, &cases[2]).await?,
-            long_round(bench, &cases[0]).await?,
-        );
-        bench.rate_ratio(
-            &ours.report(cases[0].name("five minutes")),
-            (&cases[2].name("five minutes"), theirs.messages_per_s),
-            KAFKA_TARGETS[0],
-        );
-    }
+    let cases = cases.map(|(cluster, protocol)| Case::stream(cluster, protocol));
+    warm_up(bench, &cases[2]).await?;
     for (is_json, target) in WRITE_AMPLIFICATION_TARGETS {
         let round = compare(bench, &cases, KAFKA_TARGETS, is_json).await?;
         let name = format!(
@@ -112,6 +101,37 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
             payload(is_json)
         );
         report_at_most(bench, name, round.write_amplification, target);
+    }
+    Ok(())
+}
+
+/// The `peers-sustained` scenario: five minutes of random records each for synced Kafka and Levada.
+pub(in crate::suite) async fn sustained(bench: &mut Bench) -> Result<(), String> {
+    let levada = clusters::levada(bench, "peers-sustained/levada").await?;
+    let kafka = clusters::kafka(&bench.scenario_dir("peers-sustained/kafka"))?;
+    let (ours, theirs) = (
+        Case::stream(&levada, "kinesis"),
+        Case::stream(&kafka, "kafka-synced"),
+    );
+    warm_up(bench, &theirs).await?;
+    let their_per_s = long_round(bench, &theirs).await?.messages_per_s;
+    let report = long_round(bench, &ours)
+        .await?
+        .report(ours.name("five minutes"));
+    bench.rate_ratio(
+        &report,
+        (&theirs.name("five minutes"), their_per_s),
+        KAFKA_TARGETS[0],
+    );
+    Ok(())
+}
+
+async fn warm_up(bench: &Bench, kafka: &Case<'_>) -> Result<(), String> {
+    eprintln!("   warming up the JVMs");
+    for is_json in [false, true] {
+        kafka
+            .run(bench, is_json, bench.seconds(WARM_UP_SECS, 10).as_secs())
+            .await?;
     }
     Ok(())
 }

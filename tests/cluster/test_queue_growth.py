@@ -1,6 +1,7 @@
-"""A busy queue gains a partition when a node is added."""
+"""Standard queues share one partition per node, and gain others when the cluster or its load changes."""
 
 import contextlib
+import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -15,8 +16,8 @@ def parts(node, queue):
     return json.loads(levada("queues", "show", queue, "--json", endpoint=node.endpoint).stdout)["partitions"]
 
 
-def send(node, url, batches):
-    entries = [{"Id": str(n), "MessageBody": "x"} for n in range(10)]
+def send(node, url, batches, body="x"):
+    entries = [{"Id": str(n), "MessageBody": body} for n in range(10)]
     with contextlib.closing(Client(node.endpoint, 60)) as sqs:
         return sum(len(sqs.call("SendMessageBatch", QueueUrl=url, Entries=entries)["Successful"]) for _ in range(batches))
 
@@ -60,3 +61,51 @@ def test_a_busy_queue_spreads_to_a_new_node(tmp_path):
         eventually(lambda: depth(fourth, url) == 0)
     with restored(tmp_path / "backup") as node:
         assert depth(node, url) == sum(sent)
+
+
+def test_queues_share_partitions_and_older_queues_move_to_them():
+    with small_cluster(3, {"LEVADA_PARTITIONS": "3"}) as cluster:
+        first = cluster.nodes[0]
+        sqs = client(first, "sqs")
+
+        def create(name):
+            sqs.create_queue(QueueName=name)
+            return {part["partition"] for part in parts(first, name)}
+
+        def waiting(name):
+            return {part["partition"]: part["waiting"] for part in parts(first, name)}
+
+        old, names = create("old"), (f"new-{n}" for n in itertools.count())
+        levada("cluster", "partitions", "9", endpoint=first.endpoint)
+        eventually(lambda: create(next(names)) == {7, 8, 9}, 60)
+        assert [create(name) for name in ("a", "b", "idle")] == [{7, 8, 9}] * 3
+        urls, sent = {name: sqs.get_queue_url(QueueName=name)["QueueUrl"] for name in ("old", "a")}, []
+
+        def has_moved():
+            before = waiting("old")
+            for node in cluster.nodes:
+                sent.append(send(node, urls["old"], 2, "x" * 1_000))
+                send(node, urls["a"], 2, "x" * 10_000)
+            return {partition for partition, count in waiting("old").items() if count != before.get(partition)} == {7, 8, 9}
+
+        eventually(has_moved, 120, lambda: parts(first, "old"))
+        assert (waiting("old").keys(), waiting("a").keys()) == (old | {7, 8, 9}, {7, 8, 9})
+        received = 0
+        while messages := sqs.receive_message(QueueUrl=urls["old"], MaxNumberOfMessages=10, VisibilityTimeout=3600).get("Messages"):
+            received += len(messages)
+        assert received == sum(sent)
+
+
+def test_a_receive_prefers_the_partition_that_fills_it():
+    with small_cluster(3) as cluster:
+        near, far, _ = cluster.nodes
+        sqs = client(near, "sqs")
+        url = sqs.create_queue(QueueName="q")["QueueUrl"]
+        eventually(lambda: len({part["leader"] for part in parts(near, "q")} - {None}) == 3, 60)
+        send(far, url, 50)
+        sizes = []
+        for _ in range(40):
+            sqs.send_message(QueueUrl=url, MessageBody="near")
+            sizes.append(len(sqs.receive_message(QueueUrl=url, MaxNumberOfMessages=10, VisibilityTimeout=3600)["Messages"]))
+        # For a twelfth of the time, the rotation of partitions prefers the near one.
+        assert sizes.count(10) > len(sizes) / 2, sizes

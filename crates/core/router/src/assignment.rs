@@ -137,8 +137,7 @@ impl Router {
     }
 
     /// Chooses one of `partitions` for a request: a healthy one that this node leads, else any healthy one, else the
-    /// first. Of several that this node leads, it chooses the shared partition, which has the highest number, unless that is
-    /// saturated.
+    /// first. Of several that this node leads, it chooses the one that was added last, unless that is saturated.
     pub fn nearest_partition(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = partitions {
             return Some(*only);
@@ -149,18 +148,17 @@ impl Router {
                 .filter_map(|partition| self.route(*partition));
             routes.filter(|route| route.is_healthy())
         };
-        let rank = |route: &Route| {
-            let is_saturated = route.writes.is_congested()
-                || self.loads().bytes_per_s(route.partition()) >= SATURATED_BYTES_PER_S;
-            (!is_saturated, route.partition())
+        let is_saturated = |route: &Route| {
+            route.writes.is_congested()
+                || self.loads().bytes_per_s(route.partition()) >= SATURATED_BYTES_PER_S
         };
         healthy()
             .filter(|route| route.leader() == Some(self.node()))
-            .reduce(|best, other| {
-                if rank(&other) > rank(&best) {
-                    other
+            .reduce(|earlier, later| {
+                if is_saturated(&later) && !is_saturated(&earlier) {
+                    earlier
                 } else {
-                    best
+                    later
                 }
             })
             .or_else(|| healthy().next())
@@ -204,14 +202,22 @@ impl Router {
     pub fn place_standard_queue(&self, name: &str) -> Vec<u32> {
         let count = self.queue_partition_count();
         let available = self.describe_partitions(Self::preferred_leader);
-        let shared = SharedPartitions::new(&available).candidates();
+        let shared = self.choose_shared(&available).all();
         let can_share = count > 1 && shared.len() >= count;
         choose_partitions(if can_share { &shared } else { &available }, count, name)
     }
 
     /// The current state from which additional partitions for queues and topics are chosen.
     pub fn shared_partitions(&self) -> SharedPartitions {
-        SharedPartitions::new(&self.describe_partitions(Self::default_leader))
+        self.choose_shared(&self.describe_partitions(Self::default_leader))
+    }
+
+    fn choose_shared(&self, available: &[AvailablePartition]) -> SharedPartitions {
+        let ids = available
+            .iter()
+            .map(|available| PartitionId(available.partition));
+        let sets = ids.map(|id| (id, self.replica_set(id).into_iter().collect()));
+        SharedPartitions::new(available, &sets.collect())
     }
 
     fn queue_partition_count(&self) -> usize {

@@ -119,8 +119,8 @@ pub(crate) struct World {
     pub(crate) tiering: Option<References>,
     replica_tracker: ReplicaTracker,
     invariants: Vec<Box<dyn Invariant>>,
-    /// By machine, then by partition: the entry at which the state was last hashed.
-    hashed: Vec<Vec<u64>>,
+    /// By machine and partition: the entry at which the state was last hashed.
+    hashed: BTreeMap<(usize, u32), u64>,
     /// The machines that have left since the last tick.
     left: Vec<MachineId>,
     pub(crate) events: u64,
@@ -182,7 +182,7 @@ impl World {
             replica_tracker: ReplicaTracker::default(),
             invariants: invariants::all(!has_services),
             destinations: has_services.then(|| Destinations::new(seed, trace.clone())),
-            hashed: vec![vec![0; partitions as usize + 1]; machine_count],
+            hashed: BTreeMap::new(),
             trace,
             network,
             left: Vec::new(),
@@ -330,7 +330,7 @@ impl World {
             }
             for group in groups {
                 let applied_index = group.applied_index();
-                let last_hashed = &mut self.hashed[id][group.id().0 as usize];
+                let last_hashed = self.hashed.entry((id, group.id().0)).or_default();
                 let due =
                     applied_index != *last_hashed && applied_index.is_multiple_of(hash_interval);
                 let state = due.then(|| {

@@ -1,5 +1,6 @@
-//! The scale workload: a stream whose blocks refer to the log, then a queue and a topic that gain partitions. The topic fans
-//! most messages out from a cursor. Faults hit both phases.
+//! The scale workload: a stream whose blocks refer to compressed batches in the log, then a queue and a topic that gain
+//! partitions. The queue predates the cluster's shared partitions, and moves to them. The topic fans most messages out
+//! from a cursor. Faults hit both phases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +18,7 @@ use super::client::{Client, kinesis, sns, sqs, text};
 use super::resources::{arn, queue_url};
 use super::stacks::ensure;
 use crate::nemesis::Nemesis;
+use crate::random::Random;
 use crate::trace::now_ms;
 use crate::workload::Shared;
 use crate::world::{Failure, World};
@@ -25,7 +27,10 @@ use crate::world::{Failure, World};
 pub(crate) const MEMBERS: usize = 4;
 const NAME: &str = "scale";
 const SUBSCRIBERS: usize = 7;
-const RECORD_BYTES: usize = 48 << 10;
+/// Two records form a compressed batch.
+const RECORD_BYTES: usize = 32 << 10;
+/// The size of an attribute of the queue's messages, so that its partitions have enough load to be shared.
+const PADDING_BYTES: usize = 400;
 const RUN_MS_MAX: u64 = 600_000;
 /// Longer than the lease of a worker that died while it moved held copies.
 const DELIVERY_MS_MAX: u64 = 150_000;
@@ -78,8 +83,20 @@ struct Batch {
     is_acknowledged: bool,
 }
 
+/// Data that compresses to about two thirds.
 fn payload(number: u64) -> Bytes {
-    number.to_be_bytes().repeat(RECORD_BYTES / 8).into()
+    let mut noise = Random::new(number, "record");
+    let word = |index| {
+        if index % 32 < 12 {
+            number
+        } else {
+            noise.within(0..=u64::MAX)
+        }
+    };
+    (0..RECORD_BYTES / 8)
+        .map(word)
+        .flat_map(u64::to_be_bytes)
+        .collect()
 }
 
 struct Clients {
@@ -118,6 +135,15 @@ impl Clients {
                 ))
                 .await;
         }
+        let increase = self.shared.access.operate(0, |operator| async move {
+            operator.increase_partitions(2 * MEMBERS as u32).await
+        });
+        let increased = increase.await;
+        ensure(
+            matches!(increased, Some(Ok(_))),
+            "partitions can be added",
+            increased,
+        )?;
         let ((), records) = tokio::join!(self.faults(), self.put_records());
         let ((), sent, published) = tokio::join!(self.faults(), self.send(false), self.send(true));
         self.check_stream(records).await?;
@@ -136,7 +162,7 @@ impl Clients {
         let mut client = Client::new(&self.shared, "stream");
         let (mut acknowledged, end_ms) = (BTreeSet::new(), now_ms() + self.fault_ms);
         while now_ms() < end_ms || !self.signals.retains_log_file.load(Ordering::Relaxed) {
-            let number = self.shared.take_number();
+            let numbers = [(); 2].map(|()| self.shared.take_number());
             let put =
                 self.shared
                     .access
@@ -145,17 +171,21 @@ impl Clients {
                             .find_stream(AccountId::DEFAULT, &Region::us_east_1(), NAME)
                             .await
                             .ok()??;
-                        let record = StreamRecord {
+                        let record = |number: u64| StreamRecord {
                             span: None,
                             hash: 0,
                             partition_key: number.to_string(),
                             data: payload(number),
                         };
-                        broker.put_records(&stream, vec![record]).await.ok()?.pop()
+                        broker
+                            .put_records_compressed(&stream, numbers.map(record).into())
+                            .await
+                            .ok()?
+                            .pop()
                     });
-            acknowledged.extend(
-                matches!(put.await, Some(Some(RecordOutcome::Stored { .. }))).then_some(number),
-            );
+            if matches!(put.await, Some(Some(RecordOutcome::Stored { .. }))) {
+                acknowledged.extend(numbers);
+            }
             client.sleep(10..=100).await;
         }
         acknowledged
@@ -171,7 +201,7 @@ impl Clients {
             let mut page = client
                 .call(kinesis(
                     "GetRecords",
-                    json!({"ShardIterator": iterator, "Limit": 10}),
+                    json!({"ShardIterator": iterator, "Limit": 19}),
                 ))
                 .await;
             for record in page["Records"].as_array().into_iter().flatten() {
@@ -223,9 +253,10 @@ impl Clients {
                         .collect::<Vec<_>>(),
                 )
             } else {
+                let padding = json!({"padding": {"DataType": "String", "StringValue": ".".repeat(PADDING_BYTES)}});
                 let entries: Value = bodies
                     .iter()
-                    .map(|body| json!({"Id": body, "MessageBody": body}))
+                    .map(|body| json!({"Id": body, "MessageBody": body, "MessageAttributes": padding}))
                     .collect();
                 sqs(
                     "SendMessageBatch",
@@ -241,7 +272,7 @@ impl Clients {
             since_growth += usize::from(
                 self.partition_count(is_topic, client.random.index(MEMBERS))
                     .await
-                    >= Some(MEMBERS),
+                    >= Some(if is_topic { MEMBERS } else { MEMBERS + 1 }),
             );
             client
                 .sleep(if since_growth > 0 {

@@ -86,10 +86,15 @@ pub(crate) async fn append(
         partition_key: key.to_owned(),
         data: data.into(),
     };
-    match broker
-        .put_records_compressed(&group.stream, vec![record])
-        .await?[..]
-    {
+    // A summary in the index describes the events of several callers, so it must not be compressed.
+    let outcomes = if shard.log == group.event_shard().log {
+        broker
+            .put_records_compressed(&group.stream, vec![record])
+            .await?
+    } else {
+        broker.put_records(&group.stream, vec![record]).await?
+    };
+    match outcomes[..] {
         [RecordOutcome::Stored { position, .. }] => Ok(position),
         _ => Err(RouteError::Unavailable),
     }

@@ -176,7 +176,7 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "peers",
-        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ, and then the next two scenarios (scripts/bench --peers)",
+        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ, and then peers-bulk (scripts/bench --peers)",
     ),
     (
         "peers-queues",

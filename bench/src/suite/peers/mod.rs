@@ -46,8 +46,7 @@ struct Results {
 
 pub(super) async fn peers(bench: &mut Bench) -> Result<(), String> {
     single_messages(bench).await?;
-    bulk::bulk(bench).await?;
-    queues::queues(bench).await
+    bulk::bulk(bench).await
 }
 
 async fn single_messages(bench: &mut Bench) -> Result<(), String> {

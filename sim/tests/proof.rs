@@ -52,7 +52,7 @@ fn enabling_logs_does_not_change_the_trace_hash() {
     assert_eq!(hash(&silent), hash(&loud));
 }
 
-/// Ensures that the seeds exercise a Raft group under load (ADR 46).
+/// Ensures that the seeds exercise a Raft group under load (ADR 46). These seeds start with a burst of all producers.
 #[test]
 #[ignore = "slow"]
 fn invariants_hold_while_a_follower_trails() {
@@ -63,7 +63,10 @@ fn invariants_hold_while_a_follower_trails() {
         run.log
             .contains("batching replication to a slower follower")
     };
-    assert!((1..=30).any(trails), "no seed has such a load");
+    assert!(
+        (50..=500).step_by(50).any(trails),
+        "no seed has such a load"
+    );
 }
 
 /// Runs a canary on several seeds, and reproduces the first failure with the command that it prints. Returns the output

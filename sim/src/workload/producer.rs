@@ -19,9 +19,12 @@ const DELAY_MS_MAX: u64 = 120;
 /// The share of large messages, per thousand. They make queues spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
-/// The share of messages that start a burst without delays, per thousand. In a burst, a follower trails (ADR 46).
+/// The share of messages that start a burst without delays, per thousand. In a burst, a follower may trail (ADR 46).
 const BURST_PER_MILLE: u64 = 10;
 const BURST_MESSAGES: u32 = 40;
+/// If the seed is a multiple of this, all producers start with a burst. A single burst rarely makes a follower trail,
+/// because the small entries of other clients interrupt it.
+const HEAVY_SEED_DIVISOR: u64 = 50;
 const BURST_BYTES: usize = 5 * 1024;
 /// The maximum number of attempts of a FIFO send. Retries use the same deduplication ID.
 const ATTEMPTS_MAX: u32 = 8;
@@ -36,7 +39,8 @@ pub(super) async fn run(
     mut random: Random,
     client_id: u64,
 ) {
-    let mut burst = 0;
+    let is_heavy = shared.seed.is_multiple_of(HEAVY_SEED_DIVISOR);
+    let mut burst = if is_heavy { 2 * BURST_MESSAGES } else { 0 };
     while shared.is_sending() {
         let number = shared.take_number();
         let group = plan

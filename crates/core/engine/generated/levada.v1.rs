@@ -1571,6 +1571,64 @@ impl Resolution {
         }
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutRecords {
+    #[prost(uint64, tag = "1")]
+    pub log: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<NewRecord>,
+    /// from data format 8; their records follow `records`
+    #[prost(message, repeated, tag = "3")]
+    pub batches: ::prost::alloc::vec::Vec<CompressedBatch>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewRecord {
+    #[prost(string, tag = "1")]
+    pub partition_key: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub trace: ::prost::bytes::Bytes,
+}
+/// Consecutive records of one request. `data` is the length of their concatenated data as a little-endian u32, followed by
+/// that data as an LZ4 block.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompressedBatch {
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<BatchedRecord>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchedRecord {
+    #[prost(string, tag = "1")]
+    pub partition_key: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub length: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub trace: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PutRecordsOutcome {
+    /// The position of each record, in order; 0 if the record was throttled and not stored.
+    #[prost(uint64, repeated, tag = "1")]
+    pub positions: ::prost::alloc::vec::Vec<u64>,
+    /// no record was stored, because the stream was resharded
+    #[prost(bool, tag = "2")]
+    pub closed: bool,
+}
+/// The location of a record's data in a `CompressedBatch`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchSlice {
+    /// the distance to the batch's last record
+    #[prost(uint32, tag = "1")]
+    pub records_after: u32,
+    /// in the decompressed batch
+    #[prost(uint32, tag = "2")]
+    pub offset: u32,
+    #[prost(uint32, tag = "3")]
+    pub length: u32,
+}
 /// A batch of commands from one node's proposal queue for this partition. It is applied as a unit, exactly once.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Proposal {
@@ -1856,18 +1914,6 @@ pub struct Record {
     #[prost(message, optional, tag = "12")]
     pub compressed: ::core::option::Option<BatchSlice>,
 }
-/// The location of a record's data in a `CompressedBatch`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BatchSlice {
-    /// the distance to the batch's last record
-    #[prost(uint32, tag = "1")]
-    pub records_after: u32,
-    /// in the decompressed batch
-    #[prost(uint32, tag = "2")]
-    pub offset: u32,
-    #[prost(uint32, tag = "3")]
-    pub length: u32,
-}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Delete {
     #[prost(uint64, tag = "1")]
@@ -1955,52 +2001,6 @@ pub struct ConfigureShard {
 pub struct ConfigureShardOutcome {
     #[prost(uint64, tag = "1")]
     pub next_position: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutRecords {
-    #[prost(uint64, tag = "1")]
-    pub log: u64,
-    #[prost(message, repeated, tag = "2")]
-    pub records: ::prost::alloc::vec::Vec<NewRecord>,
-    /// from data format 8; their records follow `records`
-    #[prost(message, repeated, tag = "3")]
-    pub batches: ::prost::alloc::vec::Vec<CompressedBatch>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NewRecord {
-    #[prost(string, tag = "1")]
-    pub partition_key: ::prost::alloc::string::String,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub data: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub trace: ::prost::bytes::Bytes,
-}
-/// Consecutive records of one request. `data` is the length of their concatenated data as a little-endian u32, followed by
-/// that data as an LZ4 block.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CompressedBatch {
-    #[prost(message, repeated, tag = "1")]
-    pub records: ::prost::alloc::vec::Vec<BatchedRecord>,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub data: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BatchedRecord {
-    #[prost(string, tag = "1")]
-    pub partition_key: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "2")]
-    pub length: u32,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub trace: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PutRecordsOutcome {
-    /// The position of each record, in order; 0 if the record was throttled and not stored.
-    #[prost(uint64, repeated, tag = "1")]
-    pub positions: ::prost::alloc::vec::Vec<u64>,
-    /// no record was stored, because the stream was resharded
-    #[prost(bool, tag = "2")]
-    pub closed: bool,
 }
 /// Returns dead letters to their stream queue, as if they had never been received. `queue` is the ID of the stream queue
 /// itself. Returns a DeleteOutcome.

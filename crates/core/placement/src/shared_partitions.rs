@@ -62,7 +62,7 @@ impl Leader {
     fn bytes_per_s(&self) -> u64 {
         self.partitions
             .iter()
-            .map(|led| led.bytes_per_s)
+            .map(|own| own.bytes_per_s)
             .fold(0, u64::saturating_add)
     }
 
@@ -70,7 +70,7 @@ impl Leader {
     fn among(&self, partitions: &[u32]) -> Vec<&AvailablePartition> {
         self.partitions
             .iter()
-            .filter(|led| partitions.contains(&led.partition))
+            .filter(|own| partitions.contains(&own.partition))
             .collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Appends records to a log's tail, and seals the tail when it is full.
+//! Appends records to a log's tail, which is sealed when it is full.
 
 use bytes::Bytes;
 use levada_types::Timestamp;
@@ -22,7 +22,7 @@ impl Log {
     ) -> u64 {
         record.position = self.next;
         self.push(record.encode_to_vec().into(), at);
-        self.seal_if_full(effects);
+        self.close_full_tail(effects);
         record.position
     }
 
@@ -54,7 +54,7 @@ impl Log {
         }
         let saved = uncompressed_bytes.saturating_sub((self.tail_bytes - tail_bytes) as u64);
         self.tail_saved_bytes = self.tail_saved_bytes.saturating_add(saved);
-        self.seal_if_full(effects);
+        self.close_full_tail(effects);
         saved
     }
 
@@ -83,7 +83,7 @@ impl Log {
         self.tail.push_back(Some(encoded));
     }
 
-    fn seal_if_full(&mut self, effects: &mut Effects) {
+    fn close_full_tail(&mut self, effects: &mut Effects) {
         let bytes = self.tail_saved_bytes.saturating_add(self.tail_bytes as u64);
         if bytes > TAIL_BYTES_MAX as u64 || self.tail.len() >= TAIL_SPAN_MAX {
             self.seal(effects);

@@ -1,5 +1,6 @@
 //! Checks that arbitrary commands in any order, and arbitrary snapshot rows, never cause a panic.
 
+mod shards;
 mod tables;
 mod topics;
 
@@ -10,6 +11,7 @@ use levada_types::{PartitionId, Timestamp};
 use proptest::prelude::*;
 use prost::Message;
 
+use shards::shard_op;
 use tables::table_op;
 use topics::{catalog_topic_op, topic_op};
 
@@ -152,65 +154,6 @@ fn receipt() -> BoxedStrategy<proto::ReceiptRef> {
             log,
         })
         .boxed()
-}
-
-fn shard() -> BoxedStrategy<command::Kind> {
-    let queue = (number(), number(), number(), small()).prop_map(
-        |(queue, from, visibility_timeout_ms, receive_count_max)| proto::ShardQueueConfig {
-            queue,
-            from,
-            visibility_timeout_ms,
-            receive_count_max,
-        },
-    );
-    let queues = prop::collection::vec(queue, 0..3);
-    let config = (number(), number(), number(), any::<bool>(), queues).prop_map(
-        |(log, version, retention_ms, closed, queues)| {
-            command::Kind::ConfigureShard(proto::ConfigureShard {
-                config: Some(proto::ShardConfig {
-                    log,
-                    version,
-                    retention_ms,
-                    closed,
-                    queues,
-                    ..proto::ShardConfig::default()
-                }),
-            })
-        },
-    );
-    let record = (text(), bytes(), span_context()).prop_map(|(partition_key, data, trace)| {
-        proto::NewRecord {
-            partition_key,
-            data,
-            trace,
-        }
-    });
-    let batched = (text(), small(), span_context()).prop_map(|(partition_key, length, trace)| {
-        proto::BatchedRecord {
-            partition_key,
-            length,
-            trace,
-        }
-    });
-    let batch = (prop::collection::vec(batched, 0..4), bytes())
-        .prop_map(|(records, data)| proto::CompressedBatch { records, data });
-    let put = (
-        number(),
-        prop::collection::vec(record, 0..4),
-        prop::collection::vec(batch, 0..3),
-    )
-        .prop_map(|(log, records, batches)| {
-            command::Kind::PutRecords(proto::PutRecords {
-                log,
-                records,
-                batches,
-            })
-        });
-    let restore =
-        (number(), prop::collection::vec(receipt(), 0..4)).prop_map(|(queue, receipts)| {
-            command::Kind::RestoreRecords(proto::RestoreRecords { queue, receipts })
-        });
-    prop_oneof![2 => config, 2 => put, 1 => restore].boxed()
 }
 
 fn queue_op() -> BoxedStrategy<command::Kind> {
@@ -440,7 +383,7 @@ fn command() -> BoxedStrategy<proto::Command> {
         3 => prop::option::of(config()).prop_map(|config| command::Kind::ConfigureQueue(proto::ConfigureQueue { config })),
         4 => send(),
         6 => queue_op(),
-        3 => shard(),
+        3 => shard_op(),
         3 => transfer(),
         3 => table_op(),
         4 => topic_op(),

@@ -272,6 +272,7 @@ impl Machine {
             on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
             repair: self.repair,
             scrub: self.scrub,
+            upgrade: levada_node::UpgradeOptions::default(),
         }
     }
 

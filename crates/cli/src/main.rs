@@ -1,5 +1,4 @@
-//! The `levada` binary: `serve`, `cluster`, `auth`, `iam`, `certs`, `queues`, `streams`, `topics`, `firehose`, `functions`, `video`, `outbox`,
-//! `lease`, `sql`, `doctor`, `import`, `backup`, `restore`, `agent`, `kubernetes`, `bench`, `version`.
+//! The `levada` binary: parses the command line, and runs one command.
 
 mod agent;
 mod auth;
@@ -31,6 +30,7 @@ mod stacks;
 mod tiering;
 mod tilde_expansion;
 mod trace;
+mod upgrade;
 mod video;
 mod view;
 
@@ -82,6 +82,9 @@ enum Command {
     /// Inspect and manage a cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
+    /// Show, hold or finalize an upgrade.
+    #[command(subcommand)]
+    Upgrade(upgrade::Command),
     /// Manage the authentication mode and root access keys.
     #[command(subcommand)]
     Auth(auth::Command),
@@ -198,6 +201,7 @@ fn main() -> ExitCode {
         Command::Serve(options) => return serve::run(options),
         Command::Reset(node) => run(reset::run(node)),
         Command::Cluster(command) => run(cluster::run(command)),
+        Command::Upgrade(command) => run(upgrade::run(command)),
         Command::Auth(command) => run(auth::run(command)),
         Command::Iam(command) => run(iam::run(command)),
         Command::Quotas(command) => run(quotas::run(command)),

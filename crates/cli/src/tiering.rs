@@ -71,7 +71,7 @@ fn status<'a>(tiering: &Tiering, node: &'a NodeTiering) -> &'a str {
         Some(error) => error,
         None if !node.reachable => "unreachable",
         None if node.url.is_none() => "not configured",
-        None if !tiering.supported => "waiting for the cluster upgrade to finish",
+        None if !tiering.supported => "waiting for the upgrade to be finalized",
         None => "ok",
     }
 }

@@ -10,10 +10,12 @@ use levada_router::proto::TimeZoneDatabase;
 use levada_router::{CatalogChange, DiskSpaceProbe, Hooks, Router, Watcher, method};
 use levada_types::{NodeId, PartitionId};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::{self, CutRegistry, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
+use crate::upgrade::UpgradeOptions;
 use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
 /// A callback that returns how long each account's message deliveries have waited for memory, in milliseconds.
@@ -57,6 +59,9 @@ pub struct State {
     pub(crate) space: Arc<DiskSpaceProbe>,
     /// The health of the members.
     pub(crate) health: Health,
+    pub(crate) upgrade: UpgradeOptions,
+    /// On the catalog's leader: since when all members have supported a newer format than the cluster's.
+    pub(crate) format_supported_since: watch::Sender<Option<Instant>>,
 }
 
 impl State {
@@ -65,6 +70,7 @@ impl State {
         data_dir: PathBuf,
         space: Arc<DiskSpaceProbe>,
         repair_after: Option<Duration>,
+        upgrade: UpgradeOptions,
     ) -> Self {
         Self {
             members_changed: Notify::new(),
@@ -81,6 +87,8 @@ impl State {
             data_dir,
             space,
             health: Health::new(repair_after),
+            upgrade,
+            format_supported_since: watch::Sender::new(None),
         }
     }
 

@@ -3,7 +3,8 @@
 //!
 //! During an upgrade, nodes of two versions apply the same log, so no behavior may change until every member supports
 //! the newer format. The cluster then waits for a rollback window, because an older version cannot read data in a newer
-//! format. A new cluster has nothing to roll back to, and gets the newest format when it is created (`founding.rs`).
+//! format. An operator can hold the format for longer (`upgrade.rs`). A new cluster has nothing to roll back to, and gets
+//! the newest format when it is created (`founding.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +18,8 @@ use tokio::time::Instant;
 
 use crate::Cluster;
 use crate::report::{self, ClusterReport};
+use crate::upgrade::{self, UpgradeStatus};
 
-/// How long all members must have supported a newer format before the cluster upgrades to it.
-const ROLLBACK_WINDOW: Duration = Duration::from_secs(3_600);
 /// Interval at which the members are queried for the formats that they support.
 const FORMAT_QUERY_INTERVAL: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
@@ -28,29 +28,43 @@ const FORMAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Upgrades the data format once all members support a newer one. Runs until the process ends.
 pub async fn upgrade_formats(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut supported_since, mut queried_at) = (None, None::<Instant>);
+    let mut queried_at = None::<Instant>;
     loop {
         tokio::time::sleep(FORMAT_CHECK_INTERVAL).await;
         let catalog = router.catalog().group();
         // A full catalog in an old format may reject even IAM changes. Skip the rollback window then, because revoking
         // access keys is more urgent.
         let is_frozen = catalog.read(|partition| partition.is_legacy_catalog_full());
+        let window = Duration::from_secs(cluster.state.upgrade.rollback_window_secs.into());
         if format_of(catalog) >= FORMAT || !catalog.is_leader() {
-            supported_since = None;
+            cluster.state.format_supported_since.send_replace(None);
         } else if is_frozen
-            || queried_at.is_none_or(|queried_at| queried_at.elapsed() >= FORMAT_QUERY_INTERVAL)
+            || queried_at.is_none_or(|at| at.elapsed() >= FORMAT_QUERY_INTERVAL.min(window))
         {
             queried_at = Some(Instant::now());
-            let format = common_format(&report::collect_reports(&cluster).await);
-            let newer = format.filter(|format| *format > format_of(catalog));
-            supported_since = newer.map(|_| supported_since.unwrap_or_else(Instant::now));
-            if let (Some(format), Some(since)) = (newer, supported_since)
-                && (since.elapsed() >= ROLLBACK_WINDOW || is_frozen)
-            {
-                raise_format(&router, vec![PartitionId::CATALOG], format).await;
-            }
+            upgrade_catalog_if_due(&cluster, is_frozen).await;
         }
         upgrade_to_catalog_format(&router).await;
+    }
+}
+
+async fn upgrade_catalog_if_due(cluster: &Cluster, is_frozen: bool) {
+    let router = &cluster.router;
+    let report = report::collect_reports(cluster).await;
+    let status = UpgradeStatus::new(router, &report);
+    let newer = common_format(&report).filter(|format| *format > status.format);
+    let supported_since = &cluster.state.format_supported_since;
+    supported_since.send_modify(|since| *since = newer.map(|_| since.unwrap_or_else(Instant::now)));
+    if let Some(format) = newer
+        && !status.is_held()
+        && (is_frozen || status.window_left_secs == 0)
+        && upgrade::start_automatic_switch(router, is_frozen).await
+    {
+        tracing::info!(
+            format,
+            "finalizing the upgrade, which can then no longer be rolled back"
+        );
+        raise_format(router, vec![PartitionId::CATALOG], format).await;
     }
 }
 

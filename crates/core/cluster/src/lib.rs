@@ -34,6 +34,7 @@ mod report;
 mod start_error;
 mod stored_membership;
 mod timelines;
+mod upgrade;
 
 pub use addresses::readdress;
 pub use admission::handle_join;
@@ -60,3 +61,4 @@ pub use report::{ClusterReport, NodeReport, PartitionReport};
 pub use start_error::StartError;
 pub use stored_membership::{Fenced, Membership};
 pub use timelines::{start_timeline, store_timelines, wait_for_peer_verification};
+pub use upgrade::{UpgradeOptions, UpgradeStatus};

@@ -43,7 +43,7 @@ pub enum OperationError {
     /// The members changed between the check and the write. Nothing was changed, and the operation can be retried
     /// immediately.
     #[error(
-        "another operation changed the cluster membership at the same time; check `levada cluster status` and try again"
+        "another operation changed the cluster at the same time; check `levada cluster status` and try again"
     )]
     Conflict,
     /// The operation refers to something that does not exist.
@@ -292,7 +292,7 @@ impl Operator {
     }
 
     /// Catches up with the catalog's leader, and returns the membership version.
-    async fn members_version(&self) -> OperationResult<u64> {
+    pub(crate) async fn members_version(&self) -> OperationResult<u64> {
         let mut caught_up = self.cluster.router.catch_up_catalog().await;
         for _ in 1..CATCH_UP_ATTEMPTS_MAX {
             if caught_up.is_ok() {

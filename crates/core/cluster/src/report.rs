@@ -64,6 +64,8 @@ pub struct NodeReport {
     pub memory_wait_ms: BTreeMap<u64, u64>,
     /// The node's time zone database. Versions up to 0.3.0 report none.
     pub time_zones: Option<proto::TimeZoneDatabase>,
+    /// The node's settings for finalizing upgrades.
+    pub upgrade: proto::UpgradeReport,
     /// The background tasks that panicked recently.
     pub failed_tasks: Vec<String>,
     /// Free space on the data directory's file system, in bytes.
@@ -221,6 +223,7 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
             .get()
             .map_or_else(BTreeMap::new, |read| read()),
         time_zones: state.time_zones.get().map(|read| read()),
+        upgrade: Some(crate::upgrade::local_report(cluster)),
         health: Some(state.health.gossip(router)),
         ..local_clock_report(router)
     }
@@ -386,6 +389,7 @@ fn merge_node_report(
         signing_percent: reply.signing_percent,
         memory_wait_ms: reply.memory_wait_ms,
         time_zones: reply.time_zones,
+        upgrade: reply.upgrade.unwrap_or_default(),
         clock_skewed: reply.clock_skewed,
         disk_stalled: reply.disk_stalled,
         disk_free_bytes: reply.disk_free_bytes,

@@ -18,7 +18,7 @@ mod stats;
 mod status;
 
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
-pub use levada_cluster::{MemberHealth, RepairStatus, StartError};
+pub use levada_cluster::{MemberHealth, RepairStatus, StartError, UpgradeOptions};
 pub use levada_router::DiskSpaceProbe;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};

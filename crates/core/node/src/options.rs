@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use levada_broker::ScrubOptions;
+use levada_cluster::UpgradeOptions;
 use levada_engine::proto::ValueWrite;
 
 /// A node's startup options.
@@ -32,6 +33,8 @@ pub struct NodeOptions {
     pub repair: RepairOptions,
     /// The settings of scrubbing, which verifies stored data in the background.
     pub scrub: ScrubOptions,
+    /// When an upgrade becomes final.
+    pub upgrade: UpgradeOptions,
 }
 
 /// The settings of automatic repair.
@@ -73,6 +76,7 @@ impl NodeOptions {
             on_demand_window: ON_DEMAND_WINDOW_DEFAULT,
             repair: RepairOptions::default(),
             scrub: ScrubOptions::default(),
+            upgrade: UpgradeOptions::default(),
         }
     }
 }

@@ -320,6 +320,7 @@ async fn open_node(
         options.data_dir.clone(),
         space,
         options.repair.delay(),
+        options.upgrade,
     ));
     let mut hooks = broker.hooks();
     hooks.extend(cluster.hooks());

@@ -257,6 +257,19 @@ pub struct ReportReply {
     pub memory_wait_ms: ::prost::alloc::collections::BTreeMap<u64, u64>,
     #[prost(message, optional, tag = "30")]
     pub time_zones: ::core::option::Option<TimeZoneDatabase>,
+    #[prost(message, optional, tag = "31")]
+    pub upgrade: ::core::option::Option<UpgradeReport>,
+}
+/// A member's settings for finalizing upgrades. Versions up to 0.3.0 report none.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpgradeReport {
+    #[prost(bool, tag = "1")]
+    pub hold: bool,
+    #[prost(uint32, tag = "2")]
+    pub rollback_window_secs: u32,
+    /// from the catalog's leader: how long all members have supported a newer format
+    #[prost(uint64, tag = "3")]
+    pub supported_for_secs: u64,
 }
 /// The time zone rules that a member uses.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -35,4 +35,5 @@ pub mod tiering;
 pub mod topics;
 pub mod topology;
 pub mod trace;
+pub mod upgrade;
 pub mod video;

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::upgrade::Upgrade;
+
 /// `report`. `partitions` omits those without a responding leader.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -15,6 +17,8 @@ pub struct Report {
     pub members: Vec<MemberReport>,
     pub partitions: Vec<PartitionReport>,
     pub backups: Vec<LastBackup>,
+    /// Absent if the reporting node runs version 0.3.0 or earlier.
+    pub upgrade: Option<Upgrade>,
 }
 
 /// The last complete backup of one kind. Only a continuous backup has an interval.

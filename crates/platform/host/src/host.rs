@@ -320,20 +320,20 @@ impl Host {
     /// Checks that every member supports a feature that was added with partition format 6.
     ///
     /// # Errors
-    /// The cluster was upgraded less than an hour ago.
+    /// The upgrade is not final.
     pub fn check_upgraded(&self, feature: &str) -> Result<(), AwsError> {
         if self.broker.format() >= levada_engine::TIMER_FORMAT {
             return Ok(());
         }
         Err(AwsError::validation_exception(format!(
-            "{feature} are available one hour after all nodes have been upgraded."
+            "{feature} are available after the upgrade is finalized; see `levada upgrade status`."
         )))
     }
 
     /// Checks that every member can compile an event pattern. The caller checks that it is valid.
     ///
     /// # Errors
-    /// It exceeds the limit of versions before partition format 7, and the cluster was upgraded less than an hour ago.
+    /// It exceeds the limit of versions before partition format 7, and the upgrade is not final.
     pub fn check_pattern_supported(&self, text: &str) -> Result<(), AwsError> {
         const OLD_COMBINATIONS_MAX: usize = 256;
         if self.broker.format() < levada_engine::CLAIM_RELEASE_FORMAT
@@ -341,7 +341,7 @@ impl Host {
                 .is_ok_and(|pattern| pattern.combinations() > OLD_COMBINATIONS_MAX)
         {
             return Err(AwsError::validation_exception(format!(
-                "Patterns with more than {OLD_COMBINATIONS_MAX} combinations of $or are available one hour after all nodes have been upgraded."
+                "Patterns with more than {OLD_COMBINATIONS_MAX} combinations of $or are available after the upgrade is finalized; see `levada upgrade status`."
             )));
         }
         Ok(())

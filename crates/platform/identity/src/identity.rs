@@ -391,7 +391,7 @@ impl Identity {
         if !self.broker.supports_values() {
             return Err(IdentityError::new(
                 Kind::UpgradeInProgress,
-                "The cluster is being upgraded. Users and policies cannot be changed until one hour after the last node is upgraded.",
+                "The cluster is being upgraded. Users and policies cannot be changed until the upgrade is finalized; see `levada upgrade status`.",
             ));
         }
         // Creating rows cannot revoke access.

@@ -46,7 +46,14 @@ pub(crate) const READ_PREFIXES: [&str; 7] = [
 /// A continuous backup makes hundreds of these calls a minute. Each needs the ID from an audited `backup/start`.
 const BACKUP_FETCH: &str = "backup/fetch";
 /// The node's own operations that change something or export all data.
-const OPERATIONS: &[&str] = &["auth/", "backup/", "cluster/", "console/"];
+const OPERATIONS: &[&str] = &[
+    "auth/",
+    "backup/",
+    "cluster/",
+    "console/",
+    "upgrade/finalize",
+    "upgrade/hold",
+];
 
 /// The audit log's file and stream, and the lines that have yet to be written.
 pub(crate) struct Audit {

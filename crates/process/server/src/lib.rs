@@ -25,6 +25,7 @@ mod in_process;
 mod lag;
 mod logs;
 mod operations;
+mod options;
 mod pages;
 mod peer_tls;
 mod process;
@@ -47,6 +48,7 @@ mod tls;
 mod topology;
 mod trace;
 mod transports;
+mod upgrade;
 
 pub use certs::{CertsError, create as create_certificates};
 pub use config::{Config, ConfigError, OptionOverride, PEER_NAME_DEFAULT, Peers};

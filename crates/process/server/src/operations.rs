@@ -13,7 +13,7 @@ use levada_types::PartitionId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{backups, config, status};
+use crate::{backups, config, status, upgrade};
 
 /// Attempts of an operation that races with a membership change.
 const ATTEMPTS_MAX: usize = 3;
@@ -28,6 +28,7 @@ struct Request {
     address: Option<String>,
     count: Option<u32>,
     session: Option<u32>,
+    cancel: bool,
     with_cut: bool,
     cut: Option<u64>,
     rows_from: Option<usize>,
@@ -196,6 +197,14 @@ async fn run(
                     partitions: count
                 })
             }
+            "upgrade/status" | "upgrade/hold" | "upgrade/finalize" => {
+                match name {
+                    "upgrade/hold" => operator.set_upgrade_hold(!request.cancel).await?,
+                    "upgrade/finalize" => operator.finalize_upgrade().await?,
+                    _ => {}
+                }
+                json!(upgrade::document(operator, &operator.report().await))
+            }
             "backup/open" => {
                 let partition = request.partition.ok_or_else(|| missing("a partition"))?;
                 let opened = operator
@@ -268,6 +277,7 @@ fn report(operator: &Operator, report: &ClusterReport) -> report::Report {
         members: members.collect(),
         partitions: partitions.collect(),
         backups: backups::last(operator),
+        upgrade: Some(upgrade::document(operator, report)),
     }
 }
 

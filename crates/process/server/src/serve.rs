@@ -13,10 +13,10 @@ use levada_broker::tier::TierOptions;
 use levada_cloudformation::CloudFormation;
 use levada_cluster::master::MasterKeys;
 use levada_gateway::limits::RESET_DRAIN_MAX;
-use levada_gateway::{Admin as _, Gateway, GatewayOptions, Listening, ModeSetting, RequestMetrics};
-use levada_host::{Host, Options};
+use levada_gateway::{Admin as _, Gateway, Listening, RequestMetrics};
+use levada_host::Host;
 use levada_identity::Identity;
-use levada_node::{Environment, Node, NodeOptions, StartError, StartPhase};
+use levada_node::{Environment, Node, StartError, StartPhase};
 use levada_sns::deliver::NodeSigner;
 use thiserror::Error;
 use tokio::sync::mpsc;
@@ -25,6 +25,7 @@ use tracing::{error, info, warn};
 use crate::config::Config;
 use crate::console::Console;
 use crate::dev::directory::DevDirectory;
+use crate::options::{gateway_options, node_options};
 use crate::pages::Pages;
 use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::resource_types::resource_types;
@@ -41,8 +42,6 @@ const DRAIN_MAX: Duration = Duration::from_secs(4);
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a start waits for other nodes before it logs the reason.
 const START_WAIT_LOG_DELAY: Duration = Duration::from_secs(5);
-/// How long a call waits for a node that is starting: as long as it would wait for a partition without a leader.
-const START_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long a removed node with `peers.rejoin` waits for its supervisor's signal. Exiting first would kill a pod's preStop hook.
 const REMOVED_LINGER: Duration = Duration::from_secs(15);
 /// The timeout of the shutdown after the workers have finished. The process then exits, which is as safe as being
@@ -520,67 +519,5 @@ async fn stop(listening: Listening, pages: &Pages) -> Ending {
     match tokio::time::timeout(STOP_MAX, stopped).await {
         Ok(()) => Ending::Graceful,
         Err(_) => Ending::Forced,
-    }
-}
-
-fn node_options(config: &Config) -> NodeOptions {
-    let peers = config.peers.clone();
-    NodeOptions {
-        data_dir: config.data_dir.clone(),
-        peers_listen: peers.as_ref().map(|peers| peers.listen),
-        members: peers
-            .as_ref()
-            .map(|peers| peers.members.clone())
-            .unwrap_or_default(),
-        zone: peers
-            .as_ref()
-            .map(|peers| peers.zone.clone())
-            .unwrap_or_default(),
-        repair: peers.as_ref().map(|peers| peers.repair).unwrap_or_default(),
-        peers_address: peers.map(|peers| peers.address).unwrap_or_default(),
-        http_address: config
-            .public_url
-            .clone()
-            .unwrap_or_else(|| config.http_listen.to_string()),
-        scrub: config.scrub,
-        partitions: config.partitions,
-        initial_values: mode_setting(config).initial_values(),
-        on_demand_window: Duration::from_secs(u64::from(config.on_demand_window_secs)),
-    }
-}
-
-fn mode_setting(config: &Config) -> ModeSetting {
-    ModeSetting {
-        configured: config.auth,
-        is_reachable: config.is_reachable,
-    }
-}
-
-fn gateway_options(config: &Config) -> GatewayOptions {
-    GatewayOptions {
-        shared: Options {
-            default_account: config.account,
-            default_region: config.region.clone(),
-            public_url: config.public_url.clone(),
-            deleted_name_wait_ms: u64::from(config.deleted_name_wait_secs) * 1_000,
-            store_token: config.store_token.clone(),
-            buckets: config.s3.buckets.clone(),
-            audit_stream: config.audit_stream.clone(),
-            kinesis_limits: config.kinesis_limits,
-            has_master_key: config.encryption.is_some(),
-            exposure: config.exposure(),
-            start_wait_max: START_WAIT_MAX,
-            trace_rate: config.trace.rate,
-            remotes: config.remotes.clone(),
-            time_zones: Default::default(),
-            is_dev: config.dev.is_enabled(),
-            runs_functions: config.run_functions && !config.pause_workers,
-        },
-        cors_origins: config.cors_origins.clone(),
-        auth: mode_setting(config),
-        admin_callers: config.admin_callers,
-        backup_token: config.backup_token.clone(),
-        metrics_token: config.metrics_token.clone(),
-        audit_file: config.audit_file.clone(),
     }
 }

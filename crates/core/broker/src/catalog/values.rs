@@ -61,8 +61,8 @@ impl Broker {
         }
     }
 
-    /// Whether every member supports catalog values. After an upgrade from a version without them, this takes an hour
-    /// to become true.
+    /// Whether every member supports catalog values. After an upgrade from a version without them, this is false
+    /// until the upgrade is finalized.
     pub fn supports_values(&self) -> bool {
         self.format() >= levada_engine::KEY_VALUE_FORMAT
     }

@@ -78,8 +78,8 @@ impl BlobStore {
 }
 
 impl Broker {
-    /// Whether every member supports blob stores. After an upgrade from a version without them, this takes an hour to
-    /// become true.
+    /// Whether every member supports blob stores. After an upgrade from a version without them, this is false until the
+    /// upgrade is finalized.
     pub fn supports_blob_stores(&self) -> bool {
         self.format() >= BLOB_STORE_FORMAT
     }

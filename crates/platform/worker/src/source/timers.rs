@@ -63,7 +63,7 @@ pub struct Timers<'a> {
 }
 
 impl Timers<'_> {
-    /// Whether every member supports timers. After an upgrade, this takes an hour.
+    /// Whether every member supports timers. After an upgrade, this is false until it is finalized.
     pub fn are_supported(broker: &Broker) -> bool {
         broker.format() >= levada_engine::TIMER_FORMAT
     }

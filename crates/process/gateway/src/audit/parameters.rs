@@ -96,6 +96,7 @@ const SCALARS: &[&str] = &[
     "access_key",
     "account",
     "address",
+    "cancel",
     "deletionProtectionEnabled",
     "destinationArn",
     "filterName",

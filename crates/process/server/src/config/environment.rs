@@ -148,6 +148,7 @@ pub(super) fn overlay(
     of.set("LEVADA_S3_BUCKETS", &mut s3.buckets, rules)?;
     super::tiering::overlay(&mut file.tiering, &of)?;
     super::scrub::overlay(&mut file.scrub, &of)?;
+    super::upgrade::overlay(&mut file.upgrade, &of)?;
     super::trace::overlay(&mut file.trace, &of)?;
     let flink = &mut file.flink;
     of.set("LEVADA_FLINK_REST", &mut flink.rest, values::flink_address)?;

@@ -48,6 +48,7 @@ pub(super) struct File {
     pub(super) s3: S3,
     pub(super) tiering: super::tiering::Table,
     pub(super) scrub: super::scrub::Table,
+    pub(super) upgrade: super::upgrade::Table,
     pub(super) trace: super::trace::Table,
     pub(super) flink: Flink,
     pub(super) log: Log,

@@ -23,6 +23,7 @@ mod tiering;
 mod time_zones;
 mod tls;
 mod trace;
+mod upgrade;
 mod values;
 #[cfg(test)]
 mod variable_tests;
@@ -146,6 +147,8 @@ pub struct Config {
     pub tiering: Option<Tiering>,
     /// The background verification of stored data.
     pub scrub: levada_broker::ScrubOptions,
+    /// When an upgrade becomes final.
+    pub upgrade: levada_node::UpgradeOptions,
     /// Message tracing.
     pub trace: Trace,
     /// The Flink cluster that runs stream applications.
@@ -379,6 +382,7 @@ fn complete(
         s3: s3::complete(file.s3)?,
         tiering: tiering::complete(file.tiering)?,
         scrub: scrub::complete(file.scrub),
+        upgrade: upgrade::complete(&file.upgrade),
         flink: Flink {
             rest: file.flink.rest,
             sql_gateway: file.flink.sql_gateway,

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use levada_admin_model::report::{MemberReport, Report};
 use levada_admin_model::status::{Member, Status};
+use levada_admin_model::upgrade::{State, Upgrade};
 
 use super::{Finding, UNENCRYPTED_NOTICE, check_free_space, dropped, member_health, repair};
 
@@ -36,6 +37,7 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
         );
         findings.extend(dropped::findings(report));
         findings.extend(versions(report));
+        findings.extend(report.upgrade.as_ref().and_then(upgrade));
         findings.extend(report.backups.iter().map(super::backups::check));
         findings.extend(partitions(report));
         findings.extend(super::time_zones::findings(report));
@@ -173,6 +175,15 @@ fn versions(report: &Report) -> Option<Finding> {
             versions.join(" and ")
         ))
     })
+}
+
+/// Mixed versions and members that are down have findings of their own.
+fn upgrade(upgrade: &Upgrade) -> Option<Finding> {
+    match upgrade.state {
+        State::Final => None,
+        State::Held => Some(Finding::warning(upgrade.summary())),
+        State::InProgress | State::RollbackWindow => Some(Finding::note(upgrade.summary())),
+    }
 }
 
 fn partitions(report: &Report) -> Vec<Finding> {

@@ -14,7 +14,7 @@ pub fn check_tiering(tiering: &Tiering) -> Vec<Finding> {
     }
     if !tiering.supported {
         findings.push(Finding::note(
-            "tiered storage starts one hour after all nodes have been upgraded",
+            "tiered storage starts after the upgrade is finalized; see `levada upgrade status`",
         ));
     }
     for node in tiering.nodes.iter().filter(|node| node.reachable) {

@@ -88,7 +88,7 @@ fn tracing_off(host: &Host, members: &Members<'_>) -> Option<Note> {
     if !host.tracer.is_supported() {
         return Some(note(
             "tracing_off",
-            "Tracing is off until the cluster upgrade is complete; see `levada cluster status`.",
+            "Tracing is off until the upgrade is finalized; see `levada upgrade status`.",
         ));
     }
     (!host.tracer.settings(account).is_enabled()).then(|| {

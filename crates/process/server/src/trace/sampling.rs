@@ -9,7 +9,8 @@ use levada_host::delivery::{Sender, unqualified};
 use levada_host::trace::{Rate, Settings};
 use levada_types::AccountId;
 
-const UPGRADE_INCOMPLETE: &str = "tracing can be enabled only after the cluster upgrade is complete; see `levada cluster status`";
+const UPGRADE_INCOMPLETE: &str =
+    "tracing can be enabled only after the upgrade is finalized; see `levada upgrade status`";
 
 /// The resources of one account that can have their own rate.
 const OVERRIDES_MAX: usize = 100;

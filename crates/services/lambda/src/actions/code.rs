@@ -87,7 +87,7 @@ impl Package {
                 .into());
         }
         if is_legacy && zip.len() > legacy::BYTES_MAX {
-            let message = "Packages are limited to 6 MB until an hour after all nodes of the cluster have been upgraded.";
+            let message = "Packages are limited to 6 MB until the upgrade is finalized; see `levada upgrade status`.";
             return Err(ErrorKind::RequestTooLarge.error(message).into());
         }
         let file = zip.clone();

@@ -86,7 +86,7 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     broker.catch_up_catalog().await?;
     if !broker.supports_blob_stores() {
         return Err(unavailable(
-            "Built-in buckets become available one hour after the last node of the cluster was upgraded.",
+            "Built-in buckets become available after the upgrade is finalized; see `levada upgrade status`.",
         ));
     }
     if Bucket::local(broker, name).is_none()

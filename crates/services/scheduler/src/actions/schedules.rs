@@ -81,7 +81,7 @@ async fn check_target(
         && let Some(member) = member_requiring_upgrade(&schedule.settings, &invocation.input())
     {
         return Err(invalid(format!(
-            "This form of {member} is available one hour after all nodes have been upgraded."
+            "This form of {member} is available after the upgrade is finalized; see `levada upgrade status`."
         )));
     }
     if let Some(arn) = invocation.dead_letter_arn() {

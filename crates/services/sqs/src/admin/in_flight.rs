@@ -13,7 +13,7 @@ use levada_wire::message::Uuid;
 
 use super::removal::authorize;
 
-const UPGRADE_INCOMPLETE: &str = "in-flight and delayed messages can be listed only after the cluster upgrade is complete; see `levada cluster status`";
+const UPGRADE_INCOMPLETE: &str = "in-flight and delayed messages can be listed only after the upgrade is finalized; see `levada upgrade status`";
 
 /// Parses the `state` of a request.
 pub(super) fn selection(broker: &Broker, state: Option<&str>) -> Result<Selection, ViewError> {

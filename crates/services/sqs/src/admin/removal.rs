@@ -42,7 +42,7 @@ pub(super) async fn remove(
     )?;
     if !broker.can_remove_messages() {
         return Err(invalid(
-            "individual messages can be deleted or redriven only after the cluster upgrade is complete; see `levada cluster status`",
+            "individual messages can be deleted or redriven only after the upgrade is finalized; see `levada upgrade status`",
         ));
     }
     if selectors.len() > PEEK_MESSAGES_MAX {

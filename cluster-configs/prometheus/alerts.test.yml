@@ -347,3 +347,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="LevadaConsumerLostRecords", consumer="abandoned"}', value: 1}
           - {labels: '{alertname="LevadaConsumerLagUnknown", consumer="stuck"}', value: 1}
+
+  - name: a certificate is not renewed
+    interval: 1m
+    input_series:
+      - {series: 'levada_certificate_expiring{instance="a", setting="peers.tls.ca"}', values: '1+0x6'}
+      - {series: 'levada_certificate_expiring{instance="b", setting="peers.tls.ca"}', values: '1 0+0x5'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LevadaCertificateExpiring", instance="a", setting="peers.tls.ca"}', value: 1}

@@ -228,6 +228,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not completed a scrub pass ({{ $labels.target }}) for two intervals"
           action: "Run `levada scrub status`. If the pass is only slow, raise the rate or the interval in the [scrub] settings."
+      - alert: LevadaCertificateExpiring
+        expr: levada_certificate_expiring == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate in {{ $labels.setting }} of {{ $labels.instance }} expires soon, or has expired"
+          action: "Renew it, or find out why its automatic renewal fails. `levada doctor` shows the time that remains."
       # The node that exports a consumer's series can change, so these rules remove the node's labels.
       - alert: LevadaConsumerIsBehind
         expr: max by (job, namespace, account, region, stream, type, consumer, id) (levada_consumer_lag_seconds / levada_consumer_retention_seconds) >= 0.5

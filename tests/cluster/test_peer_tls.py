@@ -1,12 +1,13 @@
 """Nodes that speak TLS to each other: who is let in, and how a cluster is switched over while it is in use."""
 
+import shutil
 import socket
 import ssl
 import subprocess
 
 import pytest
 from support.aws import eventually, receive_all, sqs_client
-from support.nodes import Cluster
+from support.nodes import Cluster, Node, free_ports
 from support.operate import levada
 
 
@@ -119,3 +120,39 @@ def test_a_cluster_is_switched_over_while_it_is_in_use(certificates):
         assert not shakes_hands(cluster.nodes[0], certificates)
         got = receive_all(sqs_client(cluster.endpoints[2]), url, sent)
         assert sorted(int(message["Body"]) for message in got) == list(range(sent))
+
+
+@pytest.mark.slow
+def test_a_node_with_a_new_ca_forms_a_majority_with_one_that_has_the_old_ca(certificates, tmp_path):
+    renewed = shutil.copytree(certificates, tmp_path / "renewed")
+    levada("certs", "create", "--out", tmp_path / "new", "n1")
+    cluster = Cluster(3, partitions=2)
+    first, second, third = cluster.nodes
+    for node in cluster.nodes:
+        speak_tls(node, renewed if node is first else certificates)
+    with cluster:
+        shutil.copytree(tmp_path / "new", renewed, dirs_exist_ok=True)
+        eventually(lambda: "the CA for nodes has changed" in first.log_text(), timeout_s=120)
+        second.kill()
+        third.kill()
+        second.launch().wait_for("/health/serving")
+        assert sqs_client(second.endpoint).create_queue(QueueName="connected")["QueueUrl"]
+        assert shakes_hands(first, tmp_path / "new", "n1")
+
+
+@pytest.mark.parametrize(("days", "expiring"), [(0, 1), (365, 0)])
+def test_a_running_node_reports_an_expiring_certificate(tmp_path, days, expiring):
+    levada("certs", "create", "--out", tmp_path / "valid", "n1")
+    shutil.copy(tmp_path / "valid/n1.key", tmp_path)
+    subprocess.run(["openssl", "x509", "-in", "valid/n1.pem", "-signkey", "n1.key", "-days", str(days), "-out", "n1.pem"], cwd=tmp_path, check=True)
+    shutil.copy(tmp_path / "n1.pem", tmp_path / "ca.pem")
+    port, peer_port, tls_port = free_ports(3)
+    node = Node(tmp_path / "n1", port, peer_port, [f"127.0.0.1:{peer_port}"])
+    speak_tls(node, tmp_path, LEVADA_HTTP_TLS_LISTEN=str(tls_port), LEVADA_HTTP_TLS_CERTIFICATE=str(tmp_path / "n1.pem"), LEVADA_HTTP_TLS_KEY=str(tmp_path / "n1.key"))
+    try:
+        findings, metrics = levada("doctor", endpoint=node.start().endpoint, check=False).stdout, node.text("/metrics")
+        for setting in ("http.tls.certificate", "peers.tls.certificate", "peers.tls.ca"):
+            assert (f"the certificate in {setting} has expired" in findings) == expiring
+            assert f'levada_certificate_expiring{{setting="{setting}"}} {expiring}' in metrics
+    finally:
+        node.kill()

@@ -57,7 +57,7 @@ impl Transport for TlsTransport {
         let greet = move |connected: io::Result<Connection>| {
             let tls = tls.clone();
             async move {
-                let accepted = tls.accept(connected.ok()?);
+                let accepted = tls.accept(connected.ok()?, &[]);
                 tokio::time::timeout(HANDSHAKE_TIMEOUT, accepted)
                     .await
                     .ok()?

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use levada_router::proto::TimeZoneDatabase;
+use levada_router::proto::{Notice, TimeZoneDatabase};
 use levada_router::{CatalogChange, DiskSpaceProbe, Hooks, Router, Watcher, method};
 use levada_types::{NodeId, PartitionId};
 use tokio::sync::{Notify, watch};
@@ -23,6 +23,9 @@ pub type MemoryWaitsCallback = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>
 
 /// A callback that describes the time zone database that the node uses.
 pub type TimeZonesCallback = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
+
+/// A callback that returns the conditions of the process that need an operator.
+pub type NoticesCallback = Box<dyn Fn() -> Vec<Notice> + Send + Sync>;
 
 /// A node's handle to its cluster; cheap to clone.
 #[derive(Clone)]
@@ -53,6 +56,7 @@ pub struct State {
     pub(crate) signing_percent: OnceLock<Box<dyn Fn() -> u32 + Send + Sync>>,
     pub(crate) memory_waits: OnceLock<MemoryWaitsCallback>,
     pub(crate) time_zones: OnceLock<TimeZonesCallback>,
+    pub(crate) notices: OnceLock<NoticesCallback>,
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
     /// Returns the free space of the data directory's file system.
@@ -84,6 +88,7 @@ impl State {
             signing_percent: OnceLock::new(),
             memory_waits: OnceLock::new(),
             time_zones: OnceLock::new(),
+            notices: OnceLock::new(),
             data_dir,
             space,
             health: Health::new(repair_after),
@@ -168,6 +173,11 @@ impl Cluster {
     /// Registers a callback that describes the time zone database, for `levada doctor`.
     pub fn report_time_zones(&self, read: TimeZonesCallback) {
         self.state.time_zones.get_or_init(|| read);
+    }
+
+    /// Registers a callback for conditions of the process, which `levada doctor` shows.
+    pub fn report_notices(&self, read: NoticesCallback) {
+        self.state.notices.get_or_init(|| read);
     }
 
     /// Records that this node's service workers are paused, for `levada doctor`.

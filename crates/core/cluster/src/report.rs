@@ -66,6 +66,8 @@ pub struct NodeReport {
     pub time_zones: Option<proto::TimeZoneDatabase>,
     /// The node's settings for finalizing upgrades.
     pub upgrade: proto::UpgradeReport,
+    /// The conditions of its process that need an operator.
+    pub notices: Vec<proto::Notice>,
     /// The background tasks that panicked recently.
     pub failed_tasks: Vec<String>,
     /// Free space on the data directory's file system, in bytes.
@@ -223,6 +225,7 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
             .get()
             .map_or_else(BTreeMap::new, |read| read()),
         time_zones: state.time_zones.get().map(|read| read()),
+        notices: state.notices.get().map_or_else(Vec::new, |read| read()),
         upgrade: Some(crate::upgrade::local_report(cluster)),
         health: Some(state.health.gossip(router)),
         ..local_clock_report(router)
@@ -389,6 +392,7 @@ fn merge_node_report(
         signing_percent: reply.signing_percent,
         memory_wait_ms: reply.memory_wait_ms,
         time_zones: reply.time_zones,
+        notices: reply.notices,
         upgrade: reply.upgrade.unwrap_or_default(),
         clock_skewed: reply.clock_skewed,
         disk_stalled: reply.disk_stalled,

@@ -82,6 +82,11 @@ impl Node {
         self.cluster.report_time_zones(read);
     }
 
+    /// Registers a callback for conditions of the process, which `levada doctor` shows.
+    pub fn report_notices(&self, read: levada_cluster::NoticesCallback) {
+        self.cluster.report_notices(read);
+    }
+
     /// Records that this node's service workers are paused, for `levada doctor`.
     pub fn report_workers_paused(&self) {
         self.cluster.report_workers_paused();

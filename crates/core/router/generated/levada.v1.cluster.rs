@@ -259,6 +259,16 @@ pub struct ReportReply {
     pub time_zones: ::core::option::Option<TimeZoneDatabase>,
     #[prost(message, optional, tag = "31")]
     pub upgrade: ::core::option::Option<UpgradeReport>,
+    #[prost(message, repeated, tag = "32")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
+}
+/// A condition of a member's process that needs an operator, such as an expiring certificate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Notice {
+    #[prost(bool, tag = "1")]
+    pub is_problem: bool,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
 }
 /// A member's settings for finalizing upgrades. Versions up to 0.3.0 report none.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -90,9 +90,19 @@ pub struct Health {
     pub reverted_peers: Vec<String>,
     #[serde(default)]
     pub diverged_data: Vec<DivergedData>,
+    #[serde(default)]
+    pub notices: Vec<Notice>,
     /// Absent if the member or the reporting node runs version 0.3.0 or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zones: Option<TimeZoneDatabase>,
+}
+
+/// A condition of a member's process that needs an operator, such as an expiring certificate.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Notice {
+    pub is_problem: bool,
+    pub text: String,
 }
 
 /// The time zone rules that a member uses.

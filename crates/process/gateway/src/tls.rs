@@ -174,6 +174,11 @@ impl Tls {
         Ok(is_other)
     }
 
+    /// The certificate in use, followed by its chain.
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.resolver.pair().certified.cert.clone()
+    }
+
     /// Checks the certificate's validity period. Host names and issuers are not checked.
     pub fn validity(&self, at: SystemTime) -> Validity {
         let pair = self.resolver.pair();

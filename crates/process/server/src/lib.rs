@@ -8,6 +8,7 @@
 
 mod auth;
 mod backups;
+mod certificate_expiry;
 mod certs;
 pub mod config;
 pub use auth::OPERATOR_TOKEN_FILE;

@@ -298,6 +298,10 @@ fn health(report: &NodeReport) -> report::Health {
         lost_partitions: data.lost.clone(),
         unverified_partitions: data.unverified.clone(),
     });
+    let notices = report.notices.iter().map(|notice| report::Notice {
+        is_problem: notice.is_problem,
+        text: notice.text.clone(),
+    });
     let waits = report.memory_wait_ms.iter();
     report::Health {
         version: report.version.clone(),
@@ -318,6 +322,7 @@ fn health(report: &NodeReport) -> report::Health {
         relayed_peers: names(&own.relayed),
         reverted_peers: names(&own.reverted),
         diverged_data: diverged.collect(),
+        notices: notices.collect(),
         time_zones: report
             .time_zones
             .clone()

@@ -13,6 +13,7 @@ use levada_node::{Node, StartPhase};
 use levada_types::AccountId;
 use serde_json::json;
 
+use crate::certificate_expiry::Certificates;
 use crate::config::Config;
 use crate::{auth, doctor, operations, prometheus, scrub, status, tiering};
 
@@ -38,6 +39,8 @@ pub(crate) struct Pages {
     /// The master keys that encrypt backups, if there are any.
     master_keys: Option<MasterKeys>,
     plaintext_peers: bool,
+    /// Set once they are loaded.
+    pub(crate) certificates: OnceLock<Certificates>,
     started: Instant,
 }
 
@@ -65,6 +68,7 @@ impl Pages {
                     && peers.tls.as_ref().is_none_or(|tls| tls.allow_plain)
             }),
             master_keys,
+            certificates: OnceLock::new(),
             started: Instant::now(),
         }
     }
@@ -267,6 +271,7 @@ impl Admin for Pages {
             stats: node.stats(),
             backups: crate::backups::last(&node.operator()),
             broker: node.broker(),
+            certificates: self.certificates.get().cloned().unwrap_or_default(),
             auth,
         });
         let up = self.started.elapsed();

@@ -1,23 +1,27 @@
 //! TLS between nodes over TCP, with the configured certificates. `levada_rpc::PeerTls` decides which certificates
 //! identify a node.
 //!
-//! The files are reloaded like those of the client listener. Open connections are not affected.
+//! The files are reloaded like those of the client listener. Open connections are not affected. Nodes do not reload
+//! at the same time, so one whose certificate and CA were replaced together retains the previous ones for a while, and
+//! uses them with peers that have not reloaded yet.
 
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use levada_gateway::{TlsError, read_authorities, read_certified};
 use levada_rpc::{Connection, Incoming, PeerTls, Transport};
-use rustls::pki_types::ServerName;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
+use crate::certificate_expiry::Lifetime;
 use crate::config::PeerTls as Settings;
 use crate::tls;
 
@@ -29,6 +33,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPTED_MAX: usize = 64;
 /// The delay after a failed accept.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long a replaced CA remains in use. Kubernetes updates a mounted Secret within about two minutes.
+const CA_OVERLAP: Duration = Duration::from_secs(3_600);
+/// The number of replaced CAs that remain in use.
+const PREVIOUS_CAS_MAX: usize = 3;
 /// The first byte of a TLS connection: the type of a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -41,6 +49,9 @@ pub enum PeerTlsError {
     /// The certificate name is invalid.
     #[error("peers.tls.name is {0:?}: expected a DNS name or an IP address")]
     Name(String),
+    /// The reloaded certificate would be rejected by nodes with the reloaded CA.
+    #[error("peers.tls.certificate is not valid now, or is not signed by a CA in peers.tls.ca")]
+    Untrusted,
     /// The TLS library rejected the configuration.
     #[error("invalid TLS configuration: {0}")]
     Library(String),
@@ -50,37 +61,73 @@ pub enum PeerTlsError {
 #[derive(Debug)]
 pub(crate) struct PeerTlsFiles {
     settings: Settings,
-    current: RwLock<Current>,
+    state: RwLock<State>,
 }
 
-/// The most recently loaded files.
-#[derive(Clone, Debug)]
-struct Current {
+#[derive(Debug)]
+struct State {
+    current: Loaded,
+    /// The configurations with replaced CAs, newest first, and when each was replaced.
+    previous: Vec<(PeerTls, Instant)>,
+}
+
+/// The contents of the files.
+#[derive(Debug)]
+struct Loaded {
     tls: PeerTls,
     digest: Vec<u8>,
+    lifetimes: Vec<Lifetime>,
 }
 
 impl PeerTlsFiles {
     /// Reads the files. Blocks on the disk.
     pub(crate) fn load(settings: &Settings) -> Result<Arc<Self>, PeerTlsError> {
         Ok(Arc::new(Self {
-            current: RwLock::new(read(settings)?),
+            state: RwLock::new(State {
+                current: read(settings)?,
+                previous: Vec::new(),
+            }),
             settings: settings.clone(),
         }))
     }
 
-    fn current(&self) -> PeerTls {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
-        current.tls.clone()
+    /// The current configuration, and the previous ones that are still in use.
+    fn configurations(&self) -> (PeerTls, Vec<PeerTls>) {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let in_use = state.previous.iter();
+        let in_use = in_use.filter(|(_, replaced_at)| replaced_at.elapsed() < CA_OVERLAP);
+        let previous = in_use.map(|(tls, _)| tls.clone()).collect();
+        (state.current.tls.clone(), previous)
+    }
+
+    /// The validity periods of the current certificate and CA.
+    pub(crate) fn lifetimes(&self) -> Vec<Lifetime> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.current.lifetimes.clone()
     }
 
     /// Reloads the files if they have changed and are consistent. Returns whether it did. Blocks on the disk.
     fn reload(&self) -> Result<bool, PeerTlsError> {
-        let new = read(&self.settings)?;
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        let is_other = new.digest != current.digest;
-        *current = new;
-        Ok(is_other)
+        let (new, now) = (read(&self.settings)?, UnixTime::now());
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        if new.digest == state.current.digest {
+            return Ok(false);
+        }
+        let old = state.current.tls.clone();
+        if old.trusts(&old, now) && !new.tls.trusts(&new.tls, now) {
+            return Err(PeerTlsError::Untrusted);
+        }
+        // If the old CA file already had the new CA, the operator is staging the change, and a removal applies at once.
+        if !old.trusts(&new.tls, now) {
+            info!(
+                overlap_secs = CA_OVERLAP.as_secs(),
+                "the CA for nodes has changed; the previous one remains in use for peers that have not reloaded yet"
+            );
+            state.previous.insert(0, (old, Instant::now()));
+            state.previous.truncate(PREVIOUS_CAS_MAX);
+        }
+        state.current = new;
+        Ok(true)
     }
 
     /// Reloads the files periodically.
@@ -89,8 +136,16 @@ impl PeerTlsFiles {
     }
 
     async fn dial(&self, address: &str) -> io::Result<Connection> {
-        let stream = plain(address).await?;
-        match self.current().connect(stream).await {
+        let (current, previous) = self.configurations();
+        let connected = current.connect(plain(address).await?).await;
+        if connected.is_err() {
+            for tls in previous {
+                if let Ok(connection) = tls.connect(plain(address).await?).await {
+                    return Ok(connection);
+                }
+            }
+        }
+        match connected {
             Ok(connection) => Ok(connection),
             // A node without TLS cannot parse the handshake, and closes the connection.
             Err(error) if self.settings.allow_plain => {
@@ -110,7 +165,8 @@ impl PeerTlsFiles {
                 return Ok(Box::new(stream));
             }
         }
-        self.current().accept(stream).await
+        let (current, previous) = self.configurations();
+        current.accept(stream, &previous).await
     }
 }
 
@@ -179,14 +235,25 @@ async fn accept(
     }
 }
 
-fn read(settings: &Settings) -> Result<Current, PeerTlsError> {
+fn read(settings: &Settings) -> Result<Loaded, PeerTlsError> {
     let (certified, mut digest) = read_certified(&settings.certificate, &settings.key)?;
-    let (authorities, of_authorities) = read_authorities(&settings.ca)?;
-    digest.extend(of_authorities);
+    let (authorities, authority_id) = read_authorities(&settings.ca)?;
+    digest.extend(&authority_id);
+    // During a staged change, the file also has the CA that is being retired.
+    let cas = CertificateDer::pem_file_iter(&settings.ca)
+        .into_iter()
+        .flatten();
+    let cas = cas.filter_map(|ca| Lifetime::of_chain("peers.tls.ca", &[ca.ok()?]));
+    let mut lifetimes = Vec::from_iter(cas.max_by_key(|lifetime| lifetime.not_after));
+    lifetimes.extend(Lifetime::of_chain("peers.tls.certificate", &certified.cert));
     let name = ServerName::try_from(settings.name.clone());
     let name = name.map_err(|_| PeerTlsError::Name(settings.name.clone()))?;
     let tls = PeerTls::new(name, certified, authorities).map_err(PeerTlsError::Library)?;
-    Ok(Current { tls, digest })
+    Ok(Loaded {
+        tls: tls.with_authority_id(authority_id),
+        digest,
+        lifetimes,
+    })
 }
 
 #[cfg(test)]
@@ -217,12 +284,17 @@ mod tests {
 
     /// Listens with `listens`, connects with `dials`, and returns whether a byte arrives.
     async fn can_connect(listens: &Settings, dials: &Settings) -> bool {
+        let load = |settings| PeerTlsFiles::load(settings).unwrap();
+        can_exchange(&load(listens), &load(dials)).await
+    }
+
+    async fn can_exchange(listens: &Arc<PeerTlsFiles>, dials: &Arc<PeerTlsFiles>) -> bool {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = port.local_addr().unwrap();
         drop(port);
-        let server = TlsTransport(PeerTlsFiles::load(listens).unwrap());
+        let server = TlsTransport(Arc::clone(listens));
         let mut incoming = server.listen(address).unwrap();
-        let client = TlsTransport(PeerTlsFiles::load(dials).unwrap());
+        let client = TlsTransport(Arc::clone(dials));
         let dialled = async {
             let mut connection = client.connect(&address.to_string()).await.ok()?;
             connection.write_all(b"x").await.ok()?;
@@ -272,6 +344,58 @@ mod tests {
             ..stranger
         };
         assert!(can_connect(&a, &moved).await);
+    }
+
+    /// Returns directories with an old and a new CA, and a node that has loaded a copy of the old files.
+    fn node_with_old_ca() -> ([tempfile::TempDir; 3], Arc<PeerTlsFiles>) {
+        let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let [old, new, own] = &dirs;
+        create_certs(old.path(), &["a"], PEER_NAME_DEFAULT);
+        create_certs(new.path(), &["a"], PEER_NAME_DEFAULT);
+        copy(old, own, &["ca.pem", "a.pem", "a.key"]);
+        let node = load(own);
+        (dirs, node)
+    }
+
+    fn load(dir: &tempfile::TempDir) -> Arc<PeerTlsFiles> {
+        PeerTlsFiles::load(&settings(dir.path(), dir.path(), "a")).unwrap()
+    }
+
+    fn copy(from: &tempfile::TempDir, to: &tempfile::TempDir, files: &[&str]) {
+        for file in files {
+            std::fs::copy(from.path().join(file), to.path().join(file)).unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn replaced_ca_connects_old_and_new_peers_until_the_overlap_ends() {
+        let ([old, new, own], node) = node_with_old_ca();
+        copy(&new, &own, &["a.pem", "a.key"]);
+        assert!(matches!(node.reload(), Err(PeerTlsError::Untrusted)));
+        copy(&new, &own, &["ca.pem"]);
+        assert!(node.reload().unwrap());
+        let (old, new) = (load(&old), load(&new));
+        for peer in [&old, &new] {
+            assert!(can_exchange(&node, peer).await && can_exchange(peer, &node).await);
+        }
+        let Some(long_ago) = Instant::now().checked_sub(CA_OVERLAP) else {
+            return;
+        };
+        node.state.write().unwrap().previous[0].1 = long_ago;
+        assert!(!can_exchange(&node, &old).await && !can_exchange(&old, &node).await);
+    }
+
+    #[tokio::test]
+    async fn staged_removal_of_a_ca_applies_at_once() {
+        let ([old, new, own], node) = node_with_old_ca();
+        let ca = |dir: &tempfile::TempDir| std::fs::read(dir.path().join("ca.pem")).unwrap();
+        std::fs::write(own.path().join("ca.pem"), [ca(&old), ca(&new)].concat()).unwrap();
+        assert!(node.reload().unwrap());
+        for files in [&["a.pem", "a.key"][..], &["ca.pem"]] {
+            copy(&new, &own, files);
+            assert!(node.reload().unwrap());
+        }
+        assert!(!can_exchange(&node, &load(&old)).await);
     }
 
     #[tokio::test]

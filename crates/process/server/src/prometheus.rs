@@ -12,6 +12,7 @@ use levada_host::Host;
 use levada_host::prometheus::Page;
 use levada_node::{ClusterStatus, MemberHealth, NodeStats};
 
+use crate::certificate_expiry::Certificates;
 use crate::process::Process;
 
 /// A snapshot of a node's metrics.
@@ -20,6 +21,7 @@ pub(crate) struct NodeMetrics {
     pub(crate) stats: NodeStats,
     pub(crate) backups: Vec<LastBackup>,
     pub(crate) broker: Broker,
+    pub(crate) certificates: Certificates,
     /// The effective auth mode.
     pub(crate) auth: AuthMode,
 }
@@ -101,6 +103,7 @@ pub(crate) fn page(
         crate::scrub::write_metrics(&mut page, &node.broker);
         write_partitions(&mut page, &node.status);
         crate::backups::write_metrics(&mut page, &node.backups);
+        node.certificates.write_metrics(&mut page);
         write_clock(&mut page, &node.stats);
         write_disk(&mut page, &node.stats);
     }

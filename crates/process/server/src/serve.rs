@@ -22,6 +22,7 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 
+use crate::certificate_expiry::Certificates;
 use crate::config::Config;
 use crate::console::Console;
 use crate::dev::directory::DevDirectory;
@@ -149,6 +150,10 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let certificate = certificate(&config)?;
     let peer_tls = config.peers.as_ref().and_then(|peers| peers.tls.as_ref());
     let peer_tls = peer_tls.map(PeerTlsFiles::load).transpose()?;
+    pages.certificates.get_or_init(|| Certificates {
+        clients: certificate.clone(),
+        peers: peer_tls.clone(),
+    });
     let tier = config
         .tiering
         .as_ref()
@@ -352,6 +357,8 @@ pub(crate) async fn run(
     host.tracer.set_first_run(node.is_first_run());
     crate::route_memory::add_to_reports(&node, &host);
     time_zones.attach(&node, &host);
+    let certificates = pages.certificates.get().cloned().unwrap_or_default();
+    node.report_notices(Box::new(move || certificates.notices().collect()));
     let may_work = if config.pause_workers {
         warn!("service workers are paused; restart without pause_workers to resume deliveries");
         node.report_workers_paused();

@@ -156,6 +156,13 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
             health.signing_percent
         )));
     }
+    for notice in &health.notices {
+        let text = format!("on {node}, {}", notice.text);
+        findings.push(match notice.is_problem {
+            true => Finding::problem(text),
+            false => Finding::warning(text),
+        });
+    }
     for task in &health.failed_tasks {
         findings.push(Finding::problem(format!("the background task {task} on {node} panicked in the last ten minutes and was restarted; search the node's log for \"panicked\", and report it as a bug")));
     }

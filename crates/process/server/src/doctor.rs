@@ -13,6 +13,7 @@ mod scrub;
 mod startup;
 mod tiering;
 mod time_zones;
+mod zones;
 
 use std::net::ToSocketAddrs as _;
 use std::os::unix::fs::PermissionsExt as _;

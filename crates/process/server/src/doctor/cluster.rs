@@ -40,6 +40,7 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
         findings.extend(report.upgrade.as_ref().and_then(upgrade));
         findings.extend(report.backups.iter().map(super::backups::check));
         findings.extend(partitions(report));
+        findings.extend(super::zones::findings(status, report));
         findings.extend(super::time_zones::findings(report));
     }
     findings.extend(repair::findings(status, report));

@@ -58,6 +58,25 @@ def test_zone_is_read_from_a_pod_label():
     assert zone_sources({"zoneLabel": "example.com/rack"}) == [{"fieldRef": {"fieldPath": "metadata.labels['example.com/rack']"}}]
 
 
+def test_production_values_hold_upgrades_and_require_zones():
+    def settings(values):
+        resource = render(values)["StatefulSet"]
+        kubernetes_validate.validate(resource, "1.27.0", strict=True)
+        pod = resource["spec"]["template"]["spec"]
+        assert pod["terminationGracePeriodSeconds"] <= 600
+        [spread] = pod["topologySpreadConstraints"]
+        variables = {v["name"]: v.get("value") for v in container(resource)["env"]}
+        return spread["whenUnsatisfiable"], spread.get("minDomains"), variables.get("LEVADA_UPGRADE_HOLD")
+
+    assert settings({}) == ("ScheduleAnyway", None, None)
+    assert settings(yaml.safe_load((CHART / "values-production.yaml").read_text())) == ("DoNotSchedule", 3, "true")
+
+
+@pytest.mark.parametrize("replicas", range(6))
+def test_every_replica_count_renders_without_access_to_the_cluster(replicas):
+    assert render({"replicas": replicas})["StatefulSet"]["spec"]["replicas"] == replicas
+
+
 def test_settings_preserve_zero_and_large_numbers():
     tiering = TIERING | {"region": "r", "secret": "keys", "localSeconds": 2_592_000, "localSize": 10**10, "cacheSize": "32Mi"}
     assert storage_variables({"repair": {"afterSeconds": 0, "mibPerSecond": 8}, "tiering": tiering}) == {
@@ -98,6 +117,7 @@ def test_values_reused_from_an_older_release_still_render(tmp_path):
     chart = shutil.copytree(CHART, tmp_path / "chart")
     values = yaml.safe_load((chart / "values.yaml").read_text())
     del values["tls"], values["functionHosts"], values["zoneLabel"], values["repair"], values["tiering"], values["backup"]["continuous"]
+    del values["upgrade"], values["zoneSpread"]
     (chart / "values.yaml").write_text(yaml.safe_dump(values))
     reused, default = render({}, chart), render({})
     assert reused.pop("Secret")["data"].keys() == default.pop("Secret")["data"].keys()

@@ -1,8 +1,11 @@
 """The documented install with default settings, and the events in the table "Scaling and failures"."""
 
+import base64
 import itertools
 import json
 import re
+import socket
+import ssl
 import urllib.error
 import urllib.request
 
@@ -11,6 +14,7 @@ from support.aws import attributes
 from support.kubernetes import machine as machines
 from support.kubernetes.commands import get, kubectl, run
 from support.kubernetes.release import Release
+from support.nodes import ROOT
 from support.operate import eventually
 
 
@@ -60,6 +64,33 @@ def test_a_configuration_change_restarts_the_pods_and_retains_the_certificate(re
     assert not release.accepts_plaintext_peers() and not failed_hooks()
 
 
+def test_an_install_with_fewer_replicas_than_founders_is_rejected(release):
+    command = ["helm", "install", "other", ROOT / "cluster-configs/kubernetes/chart", "--dry-run=server", "--set=replicas=1"]
+    assert "founders must not exceed replicas" in run(*command, check=False).stderr
+
+
+def peer_certificate(release, pod):
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with context.wrap_socket(socket.create_connection((release.pod_address(pod), 7100), 30)) as connection:
+        return connection.getpeercert(binary_form=True)
+
+
+@pytest.mark.slow
+def test_the_generated_ca_is_renewed_under_load_while_a_pod_restarts(release):
+    before, members = get("secret/levada-peer-tls")["data"], release.members()
+    with release.under_load():
+        release.upgrade({"tls": {"peers": {"revision": 1}}})
+        renewed = get("secret/levada-peer-tls")["data"]
+        assert renewed["ca.crt"] != before["ca.crt"]
+        kubectl("delete", "pod/levada-1")
+        release.wait_healthy()
+        expected = ssl.PEM_cert_to_DER_cert(base64.b64decode(renewed["tls.crt"]).decode())
+        release.wait(lambda: all(peer_certificate(release, pod) == expected for pod in members))
+        release.upgrade({})
+    assert (get("secret/levada-peer-tls")["data"], release.members()) == (renewed, members)
+
+
 @pytest.mark.parametrize("replicas", [4, pytest.param(5, marks=pytest.mark.slow)])
 def test_scaling_up_and_down(release, replicas):
     members = release.members()
@@ -72,8 +103,8 @@ def test_scaling_up_and_down(release, replicas):
 
 
 @pytest.mark.slow
-def test_a_scale_down_by_two_pods_waits_for_slow_moves(release):
-    """At 1 MiB/s, the moves take more than five minutes."""
+def test_a_scale_down_by_two_pods_outlasts_the_grace_period(release):
+    """At 1 MiB/s, the moves take several times as long as a pod may."""
     # The previous test used `kubectl scale`, which took the ownership of the field from Helm.
     release.upgrade({"replicas": 5}, "--force-conflicts")
     release.wait_healthy()
@@ -81,17 +112,25 @@ def test_a_scale_down_by_two_pods_waits_for_slow_moves(release):
     urls = [sqs.create_queue(QueueName=f"large-{n}.fifo", Attributes=fifo)["QueueUrl"] for n in range(24)]
     for url, n in itertools.product(urls, range(20)):
         sqs.send_message(QueueUrl=url, MessageBody="x" * 1_000_000, MessageGroupId="g", MessageDeduplicationId=str(n))
-    release.upgrade({"replicas": 5, "repair": {"mibPerSecond": 1}})
+    release.upgrade({"replicas": 5, "repair": {"mibPerSecond": 1}, "leaveSeconds": 120})
     release.wait_healthy()
 
-    def has_finished():
-        pods = release.pods().keys()
-        assert release.members().keys() <= pods, "a pod stopped before it had left the cluster"
-        return len(pods) == 3
+    members, deferrals = release.members(), []
 
-    kubectl("scale", "statefulset", "levada", "--replicas", 3)
-    eventually(has_finished, 1_200, release.logs, interval_s=5)
-    release.upgrade({"replicas": 3, "repair": {"mibPerSecond": 32}})
+    def has_finished():
+        status = release.status()
+        down = [member for member in status["members"] if member["state"] not in ("self", "up")]
+        assert len(down) <= 1, "two members were down at once"
+        assert {member["node"] for member in status["members"]} <= set(members.values()), "a member lost its volume"
+        deferrals.append(get("configmap/levada-scale-down").get("data"))
+        return len(status["members"]) == len(release.pods()) == 3
+
+    with release.under_load():
+        kubectl("scale", "statefulset", "levada", "--replicas", 3)
+        eventually(has_finished, 1_200, release.logs, interval_s=2)
+    assert {"target": "3", "replicas": "5"} in deferrals and not deferrals[-1]
+    assert get("statefulset/levada")["spec"]["replicas"] == 3
+    release.upgrade({"replicas": 3, "repair": {"mibPerSecond": 32}, "leaveSeconds": 540})
     release.wait_healthy()
     sqs = release.client("sqs")
     for url in urls:
@@ -112,7 +151,7 @@ def test_a_sidecar_without_api_access_keeps_only_its_new_pod_unready(release):
         release.wait(lambda: denied in str(release.pods().get("levada-2")))
         release.wait(lambda: release.ready_pods() == {"levada-0", "levada-1"})
     finally:
-        set_verbs("get")
+        set_verbs("get", "patch")
     release.wait_healthy()
     assert release.members() == members
 

@@ -53,7 +53,7 @@ def test_every_manifest_fits_the_published_schemas(version):
         kinds.add(document["kind"])
     assert kinds == {
         "StatefulSet", "Service", "PodDisruptionBudget", "NetworkPolicy", "ServiceAccount", "Role", "RoleBinding",
-        "ServiceMonitor", "CronJob", "Deployment",
+        "ServiceMonitor", "CronJob", "Deployment", "ConfigMap",
     }
 
 
@@ -115,7 +115,8 @@ def test_the_containers_may_do_nothing_else():
         assert security["capabilities"] == {"drop": ["ALL"]}
         assert {"requests", "limits"} <= each["resources"].keys()
     assert one("Role")["rules"] == [
-        {"apiGroups": ["apps"], "resources": ["statefulsets/scale"], "resourceNames": ["levada"], "verbs": ["get"]}
+        {"apiGroups": ["apps"], "resources": ["statefulsets/scale"], "resourceNames": ["levada"], "verbs": ["get", "patch"]},
+        {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["levada-scale-down"], "verbs": ["get", "patch"]},
     ]
 
 

@@ -1,5 +1,6 @@
-"""Upgrades an install of the chart and image of version 0.2.0 under load."""
+"""Upgrades installs of released charts and images under load."""
 
+import json
 import time
 
 import pytest
@@ -11,12 +12,40 @@ from support.nodes import ROOT
 pytestmark = pytest.mark.slow
 
 
-def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_path):
+def load_release(machine, commit, tag, directory):
+    """Loads a release's image, and returns its chart."""
     with machine.on_host_network():
-        old_binary = released.build(released.FORMAT_5)
-    machine.load_levada(old_binary, "0.2.0")
-    chart = tmp_path / "chart.tgz"
-    run("git", "archive", "--prefix=levada/", f"--output={chart}", f"{released.FORMAT_5}:cluster-configs/kubernetes/chart", cwd=ROOT)
+        old_binary = released.build(commit)
+    machine.load_levada(old_binary, tag)
+    chart = directory / "chart.tgz"
+    run("git", "archive", "--prefix=levada/", f"--output={chart}", f"{commit}:cluster-configs/kubernetes/chart", cwd=ROOT)
+    return chart
+
+
+def test_helm_rolls_back_a_held_upgrade(machine, tmp_path):
+    chart = load_release(machine, released.LAST, "last", tmp_path)
+    window = [{"name": "LEVADA_UPGRADE_ROLLBACK_WINDOW_SECS", "value": "1"}]
+
+    def upgrade():
+        release.upgrade({"image": {"tag": ""}, "upgrade": {"hold": True}, "extraEnv": window})
+        release.wait_healthy()
+        assert json.loads(release.levada("upgrade", "status", "--json").stdout)["state"] == "held"
+
+    with Release(machine, tmp_path) as release:
+        release.install({"image": {"tag": "last"}, "partitions": 6}, old_chart=chart)
+        members = release.members()
+        with release.under_load():
+            upgrade()
+            run("helm", "rollback", "levada", "--namespace=levada")
+            release.wait_healthy()
+            assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in release.pods().values()} == {"last"}
+            upgrade()
+            assert "is final" in release.levada("upgrade", "finalize").stdout
+        assert release.members() == members
+
+
+def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_path):
+    chart = load_release(machine, released.FORMAT_5, "0.2.0", tmp_path)
     with Release(machine, tmp_path) as release:
         release.install(old_chart=chart)
         before, members = release.status(), release.members()

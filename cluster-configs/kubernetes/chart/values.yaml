@@ -42,6 +42,11 @@ storage:
   # Whether to Retain or Delete the volumes when the StatefulSet is deleted.
   whenDeleted: Retain
 
+upgrade:
+  # Holds the data format after an upgrade, so that `helm rollback` works until you run `levada upgrade finalize`.
+  # Otherwise, an upgrade is final after one hour.
+  hold: false
+
 # Rebuilds the replicas of an unreachable pod on other pods. Requires more than 3 pods.
 repair:
   # Seconds for which a pod must be unreachable before repair starts; 0 disables repair. Defaults to 600.
@@ -90,8 +95,11 @@ service:
 publicUrl: ""
 
 # Pod anti-affinity: `required` never schedules two pods on one Kubernetes node, `preferred` avoids it if possible, and
-# `none` sets no rule. Pods are also spread across zones if the nodes have zone labels.
+# `none` sets no rule.
 antiAffinity: required
+# Spreading of pods across zones: `preferred`, or `required`, which leaves a pod pending rather than unbalancing them.
+# `required` needs nodes in at least three zones, and a storage class with volumeBindingMode WaitForFirstConsumer.
+zoneSpread: preferred
 # Pod label whose value sets peers.zone, so that each partition's replicas are spread across zones. Kubernetes 1.35 and
 # later copy topology.kubernetes.io/zone from the node to the pod. A pod without the label has no zone.
 zoneLabel: ""
@@ -103,9 +111,10 @@ podLabels: {}
 
 # Seconds for which a terminating pod keeps serving requests while it is removed from the Service endpoints.
 lingerSeconds: 5
-# Maximum seconds that a pod waits for its replicas to move on a scale-down: 30 days. Pods that stop earlier can take a
-# partition's majority with them. It sets the termination grace period; other stops take at most 40 seconds.
-leaveSeconds: 2592000
+# Maximum seconds that a pod waits for its replicas to move on a scale-down. A slower scale-down is deferred, so this
+# need not grow with the data. It sets the termination grace period, which must be shorter than that of your node
+# autoscaler; other stops take at most 40 seconds.
+leaveSeconds: 540
 # Seconds for which an updated pod must be ready before a rolling update continues with the next pod.
 minReadySeconds: 10
 
@@ -113,7 +122,7 @@ minReadySeconds: 10
 podDisruptionBudget:
   enabled: true
 
-# The pods' service account. Its only permission is to read the StatefulSet's replica count.
+# The pods' service account. It can read and change only the StatefulSet's replica count and one ConfigMap.
 serviceAccount:
   annotations: {}
 
@@ -145,6 +154,8 @@ tls:
     # Name of a Secret with a certificate for the DNS name levada-peers, valid for server and client authentication.
     # If empty, the chart generates <fullname>-peer-tls, which is valid for ten years.
     secret: ""
+    # Change this number to replace the generated certificate and its CA. The pods do not restart.
+    revision: 0
   clients:
     # Name of a Secret with the certificate for HTTPS. Setting it adds the HTTPS port to the Service.
     secret: ""

@@ -38,7 +38,7 @@ spec:
       serviceAccountName: levada
       # Kubernetes would otherwise set variables such as LEVADA_PORT, which look like settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 2592040
+      terminationGracePeriodSeconds: 580
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -141,7 +141,7 @@ spec:
                   - kubernetes
                   - pre-stop
                   - --linger-secs=5
-                  - --leave-secs=2592000
+                  - --leave-secs=540
           resources:
             limits:
               memory: 2Gi

@@ -1,6 +1,9 @@
 {{- if and (ne (include "levada.peerTlsMode" .) "disabled") (not ((.Values.tls).peers).secret) }}
 {{- $name := include "levada.peerTlsSecret" . }}
-# The certificate for TLS between nodes. It is generated once; the CA's key is discarded.
+{{- $revision := toString (int ((.Values.tls).peers).revision) }}
+{{- $live := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- $isCurrent := eq $revision (dig "metadata" "annotations" "levada/revision" "0" $live) }}
+# The certificate for TLS between nodes. It is generated once for each revision; the CA's key is discarded.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -10,9 +13,10 @@ metadata:
   annotations:
     # Pods still mount it during a rollback or a change to another Secret.
     helm.sh/resource-policy: keep
+    levada/revision: {{ quote $revision }}
 type: kubernetes.io/tls
 data:
-  {{- with (lookup "v1" "Secret" .Release.Namespace $name).data }}
+  {{- with and $isCurrent $live.data }}
   {{- toYaml . | nindent 2 }}
   {{- else }}
   {{- $days := 3650 }}

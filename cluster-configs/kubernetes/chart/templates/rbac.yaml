@@ -1,4 +1,4 @@
-# The pods need one permission: to read the StatefulSet's replica count.
+# The pods read the StatefulSet's replica count, and restore it while a scale-down is deferred.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -19,7 +19,11 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
     resourceNames: [{{ include "levada.fullname" . }}]
-    verbs: [get]
+    verbs: [get, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ include "levada.fullname" . }}-scale-down]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -35,3 +39,11 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "levada.fullname" . }}
     namespace: {{ .Release.Namespace }}
+---
+# The pods store the target of a deferred scale-down here.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "levada.fullname" . }}-scale-down
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "levada.labels" . | nindent 4 }}

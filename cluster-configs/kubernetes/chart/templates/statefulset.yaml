@@ -1,4 +1,5 @@
-{{- if and .Release.IsInstall (gt (int .Values.founders) (int .Values.replicas)) }}
+{{- /* Without access to the cluster, as under Argo CD, every run counts as an install and `lookup` returns nothing. */}}
+{{- if and .Release.IsInstall (gt (int .Values.founders) (int .Values.replicas)) (lookup "apps/v1" "StatefulSet" .Release.Namespace "") }}
 {{- fail "founders must not exceed replicas: creating the cluster requires all founder pods to be running" }}
 {{- end }}
 {{- $peerTls := include "levada.peerTlsMode" . }}
@@ -82,7 +83,13 @@ spec:
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
+          {{- if eq (toString .Values.zoneSpread) "required" }}
+          whenUnsatisfiable: DoNotSchedule
+          # Otherwise, zones that have no node yet would not count.
+          minDomains: 3
+          {{- else }}
           whenUnsatisfiable: ScheduleAnyway
+          {{- end }}
           labelSelector:
             matchLabels: {{- include "levada.selector" . | nindent 14 }}
       {{- with .Values.nodeSelector }}
@@ -144,6 +151,10 @@ spec:
               value: /tls/clients/tls.crt
             - name: LEVADA_HTTP_TLS_KEY
               value: /tls/clients/tls.key
+            {{- end }}
+            {{- if (.Values.upgrade).hold }}
+            - name: LEVADA_UPGRADE_HOLD
+              value: "true"
             {{- end }}
             {{- with .Values.publicUrl }}
             - name: LEVADA_PUBLIC_URL

@@ -1,7 +1,7 @@
-//! The one request that a pod sends to its API server: how many replicas a StatefulSet should have.
+//! A pod's requests to its API server, which read and change a StatefulSet's replica count and its deferred scale-down.
 //!
-//! It goes over TLS by rustls with ring, with the certificate authority and the token that Kubernetes gives every pod,
-//! and by HTTP/1.0, so that the response ends with the connection.
+//! They use the certificate authority and the token that Kubernetes gives every pod, and HTTP/1.0, so that the response
+//! ends with the connection.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,11 +10,13 @@ use std::time::Duration;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use super::plan::{Deferral, Names};
 use crate::error::Error;
 
 /// Where Kubernetes mounts a pod's service account.
@@ -24,6 +26,44 @@ const REQUEST_MAX: Duration = Duration::from_secs(5);
 /// Maximum size of a response. A Scale object has a few hundred bytes.
 const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
 const HEADERS_MAX: usize = 64;
+
+/// A StatefulSet's `scale` subresource.
+#[derive(Debug)]
+pub(super) struct Scale {
+    pub(super) replicas: u64,
+    /// The `resourceVersion`, which makes a change conditional.
+    version: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Object {
+    kind: String,
+    metadata: Metadata,
+    spec: ScaleSpec,
+    data: DeferralData,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    resource_version: String,
+}
+
+/// A missing count means zero.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ScaleSpec {
+    replicas: u64,
+}
+
+/// The values of a ConfigMap are strings.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DeferralData {
+    target: String,
+    replicas: String,
+}
 
 /// A client of the API server, with this pod's service account.
 pub(super) struct Api {
@@ -71,10 +111,69 @@ impl Api {
         })
     }
 
-    /// `spec.replicas` of a StatefulSet.
-    pub(super) async fn replicas(&self, namespace: &str, name: &str) -> Result<u64, Error> {
-        let path = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{name}/scale");
-        let reply = tokio::time::timeout(REQUEST_MAX, self.get(&path))
+    pub(super) async fn scale(&self, names: &Names) -> Result<Scale, Error> {
+        match self.send("GET", &scale_path(names), "").await? {
+            (200, body) => parse_scale(&body),
+            (401 | 403, _) => Err(Error::Message(format!(
+                "the Kubernetes API server denied access to StatefulSet {}; grant the pod's \
+                 service account `get` on statefulsets/scale",
+                names.set
+            ))),
+            (status, _) => Err(unexpected_status(status, &scale_path(names))),
+        }
+    }
+
+    /// Changes the replica count, unless the StatefulSet has changed since `scale` was read.
+    pub(super) async fn set_replicas(
+        &self,
+        names: &Names,
+        scale: &Scale,
+        replicas: u64,
+    ) -> Result<(), Error> {
+        let change = json!({
+            "metadata": { "resourceVersion": scale.version },
+            "spec": { "replicas": replicas },
+        });
+        self.patch(&scale_path(names), &change).await
+    }
+
+    /// The deferred scale-down. The manifests of versions up to 0.3.0 have neither its ConfigMap nor access to it.
+    pub(super) async fn deferral(&self, names: &Names) -> Result<Option<Deferral>, Error> {
+        let data = match self.send("GET", &deferral_path(names), "").await? {
+            (200, body) => parse_object(&body)?.data,
+            (403 | 404, _) => return Ok(None),
+            (status, _) => return Err(unexpected_status(status, &deferral_path(names))),
+        };
+        let counts = data.target.parse().ok().zip(data.replicas.parse().ok());
+        Ok(counts.map(|(target, replicas)| Deferral { target, replicas }))
+    }
+
+    pub(super) async fn set_deferral(
+        &self,
+        names: &Names,
+        deferral: Option<Deferral>,
+    ) -> Result<(), Error> {
+        let change = json!({ "data": {
+            "target": deferral.map(|deferral| deferral.target.to_string()),
+            "replicas": deferral.map(|deferral| deferral.replicas.to_string()),
+        }});
+        self.patch(&deferral_path(names), &change).await
+    }
+
+    async fn patch(&self, path: &str, change: &Value) -> Result<(), Error> {
+        match self.send("PATCH", path, &change.to_string()).await? {
+            (200, _) => Ok(()),
+            (status @ (401 | 403 | 404), _) => Err(Error::Message(format!(
+                "{}; apply the Role and the ConfigMap of the current chart or manifests",
+                unexpected_status(status, path)
+            ))),
+            (status, _) => Err(unexpected_status(status, path)),
+        }
+    }
+
+    /// Returns the response's status and body.
+    async fn send(&self, method: &str, path: &str, body: &str) -> Result<(u16, Vec<u8>), Error> {
+        let reply = tokio::time::timeout(REQUEST_MAX, self.exchange(method, path, body))
             .await
             .map_err(|_| {
                 Error::Message(format!(
@@ -83,21 +182,11 @@ impl Api {
                     REQUEST_MAX.as_secs()
                 ))
             })??;
-        let (status, body) = split(&reply)?;
-        match status {
-            200 => parse_replicas(body),
-            401 | 403 => Err(Error::Message(format!(
-                "the Kubernetes API server denied access to StatefulSet {name}; grant the pod's \
-                 service account `get` on statefulsets/scale"
-            ))),
-            other => Err(Error::Message(format!(
-                "the Kubernetes API server returned HTTP {other} for {path}"
-            ))),
-        }
+        split(&reply).map(|(status, body)| (status, body.to_vec()))
     }
 
     /// Returns the raw response, including its head.
-    async fn get(&self, path: &str) -> Result<Vec<u8>, Error> {
+    async fn exchange(&self, method: &str, path: &str, body: &str) -> Result<Vec<u8>, Error> {
         let server = ServerName::try_from(self.host.clone()).map_err(|e| {
             Error::Message(format!(
                 "invalid KUBERNETES_SERVICE_HOST {:?}: {e}",
@@ -107,8 +196,11 @@ impl Api {
         let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
         let mut stream = self.tls.connect(server, stream).await?;
         let request = format!(
-            "GET {path} HTTP/1.0\r\nhost: {}\r\naccept: application/json\r\nauthorization: Bearer {}\r\n\r\n",
-            self.host, self.token
+            "{method} {path} HTTP/1.0\r\nhost: {}\r\nuser-agent: levada\r\naccept: application/json\r\nauthorization: Bearer {}\r\n\
+             content-type: application/merge-patch+json\r\ncontent-length: {}\r\n\r\n{body}",
+            self.host,
+            self.token,
+            body.len()
         );
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
@@ -164,22 +256,41 @@ fn split(reply: &[u8]) -> Result<(u16, &[u8]), Error> {
     }
 }
 
-/// Parses the replica count of a Scale object. A missing count means zero.
-fn parse_replicas(body: &[u8]) -> Result<u64, Error> {
-    let document: Value = serde_json::from_slice(body).map_err(|e| {
+fn scale_path(names: &Names) -> String {
+    let (namespace, set) = (&names.namespace, &names.set);
+    format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{set}/scale")
+}
+
+fn deferral_path(names: &Names) -> String {
+    let (namespace, set) = (&names.namespace, &names.set);
+    format!("/api/v1/namespaces/{namespace}/configmaps/{set}-scale-down")
+}
+
+fn unexpected_status(status: u16, path: &str) -> Error {
+    Error::Message(format!(
+        "the Kubernetes API server returned HTTP {status} for {path}"
+    ))
+}
+
+fn parse_object(body: &[u8]) -> Result<Object, Error> {
+    serde_json::from_slice(body).map_err(|e| {
         Error::Message(format!(
-            "the Kubernetes API server's response is not valid JSON: {e}"
+            "the Kubernetes API server's response is not valid: {e}"
         ))
-    })?;
-    let is_scale = document["kind"] == "Scale";
-    let replicas = &document["spec"]["replicas"];
-    match replicas.as_u64() {
-        Some(count) if is_scale => Ok(count),
-        None if is_scale && replicas.is_null() => Ok(0),
-        _ => Err(Error::Message(
-            "the Kubernetes API server's response is not a valid Scale object".to_owned(),
-        )),
+    })
+}
+
+fn parse_scale(body: &[u8]) -> Result<Scale, Error> {
+    let object = parse_object(body)?;
+    if object.kind != "Scale" {
+        return Err(Error::Message(
+            "the Kubernetes API server's response is not a Scale object".to_owned(),
+        ));
     }
+    Ok(Scale {
+        replicas: object.spec.replicas,
+        version: object.metadata.resource_version,
+    })
 }
 
 #[cfg(test)]
@@ -190,9 +301,11 @@ mod tests {
     fn only_scale_objects_are_parsed() {
         let whole = b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n{\"kind\":\"Scale\",\"spec\":{\"replicas\":5}}";
         let (status, body) = split(whole).unwrap();
-        assert_eq!((status, parse_replicas(body).unwrap()), (200, 5));
+        assert_eq!((status, parse_scale(body).unwrap().replicas), (200, 5));
         assert_eq!(
-            parse_replicas(b"{\"kind\":\"Scale\",\"spec\":{}}").unwrap(),
+            parse_scale(b"{\"kind\":\"Scale\",\"spec\":{}}")
+                .unwrap()
+                .replicas,
             0
         );
         for other in [
@@ -200,7 +313,7 @@ mod tests {
             b"{\"kind\":\"Scale\",\"spec\":{\"replicas\":\"5\"}}",
             b"",
         ] {
-            assert!(parse_replicas(other).is_err());
+            assert!(parse_scale(other).is_err());
         }
         assert!(split(b"HTTP/1.0 200 OK\r\ncontent-").is_err());
         assert!(split(b"SSH-2.0\r\n").is_err());

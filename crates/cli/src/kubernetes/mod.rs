@@ -3,17 +3,17 @@
 //! The StatefulSet's `replicas` is the desired member count, but Kubernetes does not notify pods of it, so each pod has
 //! a sidecar that polls it (`members`). The sidecar of the lowest live member adds running pods that are not members,
 //! and removes members whose pods were scaled away. It uses the same operations and checks as an operator. `pre-stop`
-//! is the node's `preStop` hook.
+//! is the node's `preStop` hook. If a member would lose its pod before it has left, either of them defers the scale-down
+//! (ADR 20).
 
 mod api;
 mod plan;
+mod pre_stop;
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use levada_admin_model::cluster::StepDown;
-use levada_admin_model::status::Status;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,22 +21,19 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::connection::NodeArgs;
 use crate::document::parse;
 use crate::error::Error;
-use api::Api;
-use plan::{Names, Step};
+use api::{Api, Scale};
+use plan::{Deferral, Names, Resize, Step};
 
 /// How often the StatefulSet and the members are compared.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a stopping pod checks whether its node has been removed.
-const LEAVE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The delay between two attempts to reach the API server.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long a pod may take to accept a connection before it counts as not running yet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts of a starting or stopping pod to reach the API server.
 const REQUESTS_MAX: u32 = 3;
 /// How often an unchanged error or wait is logged again.
 const REPEAT_LOG_INTERVAL: Duration = Duration::from_secs(60);
-
-/// After a cancelled scale-down, the terminating pods restart this far apart.
-const RESTART_SPACING: Duration = Duration::from_secs(60);
 
 /// Where the pod is.
 #[derive(Args)]
@@ -81,7 +78,8 @@ pub(crate) enum Command {
     },
     /// Prepare a node for shutdown; use this command as the pod's preStop hook.
     ///
-    /// On a scale-down, it waits until the node has been removed from the cluster. Otherwise it
+    /// On a scale-down, it waits until the node has been removed from the cluster. If that takes too
+    /// long, it restores the StatefulSet's replica count until the removal has finished. Otherwise it
     /// transfers the node's partition leadership to other nodes.
     PreStop {
         #[command(flatten)]
@@ -92,7 +90,7 @@ pub(crate) enum Command {
         linger_secs: u64,
         /// Maximum number of seconds to wait for the node's removal from the cluster on a
         /// scale-down.
-        #[arg(long, value_name = "SECONDS", default_value_t = 2_592_000)]
+        #[arg(long, value_name = "SECONDS", default_value_t = 540)]
         leave_secs: u64,
     },
 }
@@ -116,7 +114,7 @@ pub(crate) async fn run(mut command: Command) -> Result<(), Error> {
             pod,
             linger_secs,
             leave_secs,
-        } => pre_stop(&pod, linger_secs, Duration::from_secs(leave_secs)).await,
+        } => pre_stop::run(&pod, linger_secs, Duration::from_secs(leave_secs)).await,
     }
 }
 
@@ -138,10 +136,9 @@ impl Pod {
         })
     }
 
-    /// The desired number of pods.
-    async fn replicas(&self, names: &Names) -> Result<u64, Error> {
+    async fn scale(&self, names: &Names) -> Result<Scale, Error> {
         Api::in_cluster()?
-            .replicas(&self.namespace, &names.set)
+            .scale(names)
             .await
             .map_err(|error| {
                 Error::Message(format!(
@@ -152,12 +149,12 @@ impl Pod {
 
     async fn replicas_with_retries(&self, names: &Names) -> Result<u64, Error> {
         for _ in 1..REQUESTS_MAX {
-            if let Ok(replicas) = self.replicas(names).await {
-                return Ok(replicas);
+            if let Ok(scale) = self.scale(names).await {
+                return Ok(scale.replicas);
             }
-            tokio::time::sleep(LEAVE_POLL_INTERVAL).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
-        self.replicas(names).await
+        Ok(self.scale(names).await?.replicas)
     }
 }
 
@@ -194,7 +191,27 @@ async fn reconcile(pod: &Pod, names: &Names) -> Result<String, Error> {
     if !plan::is_coordinator(&status, names) {
         return Ok(String::new());
     }
-    let desired = pod.replicas(names).await?;
+    // A deferral is stored before the replica count is restored, so it must be read after that count.
+    let (scale, api) = (pod.scale(names).await?, Api::in_cluster()?);
+    let deferral = api.deferral(names).await?;
+    let desired = plan::desired_members(scale.replicas, deferral);
+    match plan::resize(&status, scale.replicas, deferral, names) {
+        None => {}
+        // The removal must continue even if the deferral fails.
+        Some(Resize::Defer(deferral)) => print_progress(
+            &defer(names, &scale, deferral)
+                .await
+                .unwrap_or_else(|error| error.to_string()),
+        )?,
+        Some(Resize::Finish(target)) => {
+            api.set_replicas(names, &scale, target).await?;
+            api.set_deferral(names, None).await?;
+            return Ok(format!(
+                "finished the deferred scale-down to {target} replicas"
+            ));
+        }
+        Some(Resize::ClearDeferral) => api.set_deferral(names, None).await?,
+    }
     let operate = async |name: &str, body: Value| {
         pod.node
             .admin::<Value>(&format!("cluster/{name}"), &body)
@@ -230,62 +247,21 @@ async fn is_listening(address: &str) -> bool {
         .is_ok_and(|connected| connected.is_ok())
 }
 
-async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<(), Error> {
-    let names = pod.names()?;
-    let Some(target) = scale_down_target(pod, &names).await else {
-        tokio::time::sleep(Duration::from_secs(linger_secs)).await;
-        let client = pod.node.client().await?;
-        let done = client
-            .admin::<Value>("cluster/step-down", &json!({}))
-            .await?;
-        return print_progress(&format!(
-            "transferred leadership of {} partitions",
-            parse::<StepDown>(&done)?.handed_over
-        ));
+/// Restores the replica count, so that Kubernetes recreates the departing pods with their volumes.
+async fn defer(names: &Names, scale: &Scale, deferral: Deferral) -> Result<String, Error> {
+    let (api, Deferral { target, replicas }) = (Api::in_cluster()?, deferral);
+    let deferred = async {
+        api.set_deferral(names, Some(deferral)).await?;
+        api.set_replicas(names, scale, replicas).await
     };
-    print_progress(&format!(
-        "the StatefulSet was scaled down; waiting for {} to be removed from the cluster",
-        pod.pod
-    ))?;
-    let started = Instant::now();
-    // A removed node closes its ports. The status of a node that never was a member names no node.
-    while started.elapsed() < leave_max {
-        match pod.node.status::<Value>().await {
-            Ok(document) if parse::<Status>(&document)?.node.is_some() => {
-                let status = parse::<Status>(&document)?;
-                match pod.replicas(&names).await {
-                    Ok(desired) if names.own < desired && status.change.is_none() => {
-                        tokio::time::sleep(RESTART_SPACING.mul_f64((names.own - target) as f64))
-                            .await;
-                        return print_progress("the scale-down was cancelled");
-                    }
-                    Ok(0) | Err(_) if !plan::has_live_member_below(&status, target, &names) => {
-                        return print_progress("the cluster was stopped or deleted");
-                    }
-                    _ => {}
-                }
-            }
-            Err(_) if is_listening(&format!("127.0.0.1:{}", pod.peers_port)).await => {}
-            _ => return print_progress("the node was removed from the cluster"),
-        }
-        tokio::time::sleep(LEAVE_POLL_INTERVAL).await;
-    }
-    print_progress(
-        "timed out waiting for the node's removal; the cluster will finish it in the background",
-    )
-}
-
-/// The number of pods that remain, if this pod is not among them. If that can't be found out, the pod is assumed to stay.
-async fn scale_down_target(pod: &Pod, names: &Names) -> Option<u64> {
-    match pod.replicas_with_retries(names).await {
-        // With 0 replicas the whole cluster is stopped, and later starts again with its volumes.
-        Ok(desired) => (1..=names.own).contains(&desired).then_some(desired),
-        Err(error) => {
-            // If the standard error is closed, the message is lost.
-            let _ = print_progress(&error.to_string());
-            None
-        }
-    }
+    deferred.await.map_err(|error| {
+        Error::Message(format!(
+            "failed to defer the scale-down, so partitions may become unavailable; if they do, scale to {replicas} replicas again: {error}"
+        ))
+    })?;
+    Ok(format!(
+        "deferred the scale-down to {target} replicas: {replicas} pods run until their data has moved"
+    ))
 }
 
 fn print_progress(line: &str) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use levada_admin_model::status::{Member, Status};
 pub(super) struct Names {
     /// The StatefulSet.
     pub(super) set: String,
+    pub(super) namespace: String,
     /// This pod's ordinal.
     pub(super) own: u64,
     /// What follows the pod's name in its peer address.
@@ -24,6 +25,23 @@ pub(super) enum Step {
     Cancel(String),
 }
 
+/// A scale-down whose pods could not leave within their grace period. The StatefulSet is restored to `replicas` pods,
+/// and is scaled to `target` once the others are no longer members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Deferral {
+    pub(super) target: u64,
+    pub(super) replicas: u64,
+}
+
+/// A change of the StatefulSet or of its deferral.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Resize {
+    Defer(Deferral),
+    /// Scale to the deferral's target.
+    Finish(u64),
+    ClearDeferral,
+}
+
 impl Names {
     /// None if `pod` does not end in an ordinal.
     pub(super) fn new(
@@ -36,6 +54,7 @@ impl Names {
         let (set, ordinal) = pod.rsplit_once('-')?;
         Some(Self {
             set: set.to_owned(),
+            namespace: namespace.to_owned(),
             own: ordinal.parse().ok()?,
             rest: format!(".{service}.{namespace}.svc.{domain}:{port}"),
         })
@@ -75,6 +94,48 @@ pub(super) fn is_coordinator(status: &Status, names: &Names) -> bool {
 /// Whether one of the first `count` pods is a member that is up.
 pub(super) fn has_live_member_below(status: &Status, count: u64, names: &Names) -> bool {
     ordinals(status, names, Member::is_up).any(|ordinal| ordinal < count)
+}
+
+/// The desired number of members. A deferral applies only until the replica count is changed again.
+pub(super) fn desired_members(replicas: u64, deferral: Option<Deferral>) -> u64 {
+    let deferral = deferral.filter(|deferral| deferral.replicas == replicas);
+    deferral.map_or(replicas, |deferral| deferral.target)
+}
+
+/// The deferral that gives every member a pod; `None` if they all have one, or the cluster is being stopped.
+pub(super) fn deferral(status: &Status, replicas: u64, names: &Names) -> Option<Deferral> {
+    let needed = ordinals(status, names, |_| true).max()? + 1;
+    (1..needed).contains(&replicas).then_some(Deferral {
+        target: replicas,
+        replicas: needed,
+    })
+}
+
+/// The coordinator's next change of the StatefulSet.
+pub(super) fn resize(
+    status: &Status,
+    replicas: u64,
+    stored: Option<Deferral>,
+    names: &Names,
+) -> Option<Resize> {
+    let desired = desired_members(replicas, stored);
+    let departing = |which: fn(&Member) -> bool| {
+        let ordinals = ordinals(status, names, which);
+        ordinals.filter(|ordinal| *ordinal >= desired).count()
+    };
+    let (count, down) = (departing(|_| true), departing(|member| !member.is_up()));
+    // The other replicas can finish the removal of one member that has lost its pod, but not that of two.
+    let is_at_risk = down > 0 && (count > 1 || status.members.len() == 2);
+    if is_at_risk && let Some(deferral) = deferral(status, replicas, names) {
+        return Some(Resize::Defer(deferral));
+    }
+    let stored = stored?;
+    if desired != replicas {
+        let is_done = count == 0 && status.change.is_none();
+        return is_done.then_some(Resize::Finish(stored.target));
+    }
+    // A deferral is stored just before the replica count is restored.
+    (count == 0 || replicas != stored.target).then_some(Resize::ClearDeferral)
 }
 
 /// The next step towards `desired` members; None if there is nothing to do, or a change is under way.
@@ -175,6 +236,44 @@ mod tests {
         assert_eq!(now(&expected, 3), Some(Step::Cancel(names(0).address(3))));
         assert_eq!(now(&change("add", 3, json!("n9")), 3), None);
         assert_eq!(now(&change("remove", 2, json!("n9")), 1), None);
+    }
+
+    const DEFERRED: Deferral = Deferral {
+        target: 3,
+        replicas: 5,
+    };
+
+    fn resize_of(states: &[&str], replicas: u64, stored: Option<Deferral>) -> Option<Resize> {
+        let members: Vec<_> = (0..).zip(states.iter().copied()).collect();
+        resize(&status(&members, Value::Null), replicas, stored, &names(0))
+    }
+
+    #[test]
+    fn scale_down_is_deferred_if_a_second_member_could_stop() {
+        let one_down = ["self", "up", "up", "up", "refused"];
+        assert_eq!(resize_of(&["up"; 5], 3, None), None);
+        for stored in [None, Some(DEFERRED)] {
+            assert_eq!(
+                resize_of(&one_down, 3, stored),
+                Some(Resize::Defer(DEFERRED))
+            );
+        }
+        assert_eq!(resize_of(&one_down, 5, Some(DEFERRED)), None);
+        assert_eq!(resize_of(&one_down, 4, None), None);
+        assert_eq!(resize_of(&one_down, 0, None), None);
+        assert!(resize_of(&["self", "refused"], 1, None).is_some());
+    }
+
+    #[test]
+    fn deferral_ends_when_members_have_left_or_the_replica_count_changes() {
+        let at = |members, replicas| resize_of(&["up"; 5][..members], replicas, Some(DEFERRED));
+        assert_eq!((at(4, 5), at(5, 3)), (None, None));
+        assert_eq!(at(3, 5), Some(Resize::Finish(3)));
+        for (members, replicas) in [(3, 3), (5, 4), (5, 0)] {
+            assert_eq!(at(members, replicas), Some(Resize::ClearDeferral));
+        }
+        assert_eq!(desired_members(5, Some(DEFERRED)), 3);
+        assert_eq!(desired_members(4, Some(DEFERRED)), 4);
     }
 
     #[test]

@@ -45,7 +45,9 @@ pub(super) fn remotes() -> Vec<Remote> {
             access_key: name.clone(),
             secret_key: name.clone(),
             session_token: None,
-        },
+        }
+        .into(),
+        sts_url: None,
         accounts: vec![AccountId::DEFAULT],
         name,
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_client::Credentials;
+use levada_client::CredentialSource;
 use levada_outbound::{BadUrl, Endpoint};
 use levada_types::{AccountId, Region};
 
@@ -89,7 +89,9 @@ pub struct Remote {
     /// Its URL, which can contain `{service}` and `{region}`.
     pub url: String,
     /// The credentials that sign all requests.
-    pub credentials: Credentials,
+    pub credentials: CredentialSource,
+    /// The URL at which roles are assumed, if it is not that of the service `sts` at `url`.
+    pub sts_url: Option<String>,
     /// The local accounts that may use it.
     pub accounts: Vec<AccountId>,
 }

@@ -1,4 +1,4 @@
-//! Obtains a profile's credentials: static keys or a credential process, followed by the roles to assume.
+//! Obtains a profile's credentials: static keys, a credential process or a web identity token, followed by the roles to assume.
 
 use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -10,18 +10,19 @@ use tokio::io::AsyncReadExt as _;
 use crate::error::Error;
 use crate::limits::{FILE_BYTES_MAX, PROCESS_TIMEOUT, ROLES_MAX};
 use crate::message::{QueryService, Request};
-use crate::profile::{Profile, Section, Sections};
+use crate::profile::{Profile, Section, Sections, read_text};
 use crate::sign::Credentials;
 use crate::transport::Transport;
 
 /// Keys that select a kind of credentials that is not supported.
-const UNSUPPORTED: [&str; 5] = [
+const UNSUPPORTED: [&str; 4] = [
     "sso_session",
     "sso_start_url",
     "login_session",
     "credential_source",
-    "web_identity_token_file",
 ];
+/// The key for the file with an OpenID Connect token.
+pub(crate) const TOKEN_FILE: &str = "web_identity_token_file";
 /// The parameters of `AssumeRole`, and the profile's keys for them.
 const ROLE_PARAMETERS: [(&str, &str); 4] = [
     ("RoleArn", "role_arn"),
@@ -37,6 +38,7 @@ pub(crate) type Expiring = (Credentials, Option<SystemTime>);
 pub(crate) enum Chain {
     Keys(Credentials),
     Process(String),
+    WebIdentity(Section),
     Role { source: Box<Self>, role: Section },
 }
 
@@ -55,7 +57,7 @@ impl Chain {
         let invalid = |cause: &str| Error::Invalid(format!("profile {name:?}: {cause}"));
         let unsupported = |key: &str| {
             invalid(&format!(
-                "{key} is not supported; use access keys, credential_process, or role_arn with source_profile"
+                "{key} is not supported; use access keys, credential_process, or role_arn with source_profile or {TOKEN_FILE}"
             ))
         };
         let section = profile.section(sections, name)?;
@@ -85,8 +87,20 @@ impl Chain {
         if let Some(key) = UNSUPPORTED.iter().find(|key| section.contains_key(**key)) {
             return Err(unsupported(key));
         }
-        if !is_role {
-            return Ok(None);
+        let mut role = section.clone();
+        role.entry("role_session_name".to_owned())
+            .or_insert_with(|| "levada".to_owned());
+        match (section.contains_key(TOKEN_FILE), is_role) {
+            // The default profile's token may be meant for AWS, and anyone who receives it can use it there.
+            (true, _) if !profile.is_selected => {
+                return Err(invalid(&format!(
+                    "{TOKEN_FILE} is used only if the profile is selected"
+                )));
+            }
+            (true, true) => return Ok(Some(Self::WebIdentity(role))),
+            (true, false) => return Err(invalid(&format!("{TOKEN_FILE} requires role_arn"))),
+            (false, false) => return Ok(None),
+            (false, true) => {}
         }
         if section.contains_key("mfa_serial") {
             return Err(unsupported("mfa_serial"));
@@ -100,9 +114,6 @@ impl Chain {
             get("source_profile").ok_or_else(|| invalid("role_arn requires source_profile"))?;
         let source = Self::follow(profile, sections, &source, depth + 1)?
             .ok_or_else(|| invalid("the profile specified by source_profile has no credentials"))?;
-        let mut role = section.clone();
-        role.entry("role_session_name".to_owned())
-            .or_insert_with(|| "levada".to_owned());
         Ok(Some(Self::Role {
             source: Box::new(source),
             role,
@@ -118,24 +129,48 @@ impl Chain {
                 .await
                 .unwrap_or_else(|_| Err("timed out".into()))
                 .map_err(|cause| Error::Invalid(format!("credential_process failed: {cause}"))),
+            Self::WebIdentity(role) => {
+                // The platform replaces the file before its token expires.
+                let path = role.get(TOKEN_FILE).cloned().unwrap_or_default();
+                let failed = format!("failed to read the web identity token {path}");
+                let token = tokio::task::spawn_blocking(move || read_text(path.as_ref())).await;
+                let token = token.unwrap_or_else(|error| Err(error.into()));
+                let token = token.map_err(|error| Error::Invalid(format!("{failed}: {error}")))?;
+                assume_role(transport, Proof::Token(token.trim()), &role).await
+            }
             Self::Role { source, role } => {
-                assume_role(transport, &source.fetch(transport).await?.0, &role).await
+                let (source, _) = source.fetch(transport).await?;
+                assume_role(transport, Proof::Credentials(&source), &role).await
             }
         }
     }
 }
 
-async fn assume_role(
+/// What authenticates a request to assume a role.
+pub(crate) enum Proof<'a> {
+    Credentials(&'a Credentials),
+    Token(&'a str),
+}
+
+pub(crate) async fn assume_role(
     transport: &Transport,
-    source: &Credentials,
+    proof: Proof<'_>,
     role: &Section,
 ) -> Result<Expiring, Error> {
-    let parameters: Vec<_> = ROLE_PARAMETERS
+    let mut parameters: Vec<_> = ROLE_PARAMETERS
         .iter()
-        .filter_map(|(name, key)| Some((*name, role.get(*key)?)))
+        .filter_map(|(name, key)| Some((*name, role.get(*key)?.as_str())))
         .collect();
-    let request = Request::query(QueryService::Sts, "AssumeRole", &parameters);
-    let response = transport.send(&request, Some(source)).await?;
+    let (action, signer) = match proof {
+        Proof::Credentials(source) => ("AssumeRole", Some(source)),
+        Proof::Token(token) => {
+            parameters.retain(|(name, _)| *name != "ExternalId");
+            parameters.push(("WebIdentityToken", token));
+            ("AssumeRoleWithWebIdentity", None)
+        }
+    };
+    let request = Request::query(QueryService::Sts, action, &parameters);
+    let response = transport.send(&request, signer).await?;
     let document = response.xml()?;
     let member = |name| document.text(name).ok_or_else(|| response.unexpected());
     let credentials = Credentials {

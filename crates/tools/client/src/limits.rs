@@ -24,6 +24,8 @@ pub(crate) const ROLES_MAX: usize = 8;
 pub(crate) const PROCESS_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long before their expiry credentials are refreshed, to allow for clock skew and a short outage.
 pub(crate) const REFRESH_MARGIN: Duration = Duration::from_secs(300);
+/// The wait for a response of STS or an identity provider, while other requests wait for the credentials.
+pub(crate) const STS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How soon a failed refresh or a rejected request may cause another call to STS or a credential process.
 pub(crate) const RELOAD_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Retries of a request that reached the wrong node. A random choice among 20 nodes fails this often once in 10^11 requests.

@@ -108,10 +108,12 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 }
 
 /// A profile's name, and the files that may define it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Profile {
     pub(crate) name: String,
     pub(crate) files: Vec<(PathBuf, FileKind)>,
+    /// Values that are given directly instead of in a file.
+    pub(crate) values: Section,
     /// Whether the user selected it. Otherwise it may be meant for AWS itself, and must not make a command fail.
     pub(crate) is_selected: bool,
 }
@@ -133,6 +135,9 @@ impl Profile {
                     if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
                 Err(error) => return Err(failed(error.to_string())),
             }
+        }
+        if !self.values.is_empty() {
+            sections.insert(format!("profile {}", self.name), self.values.clone());
         }
         if !self.is_selected {
             sections.entry(format!("profile {DEFAULT}")).or_default();

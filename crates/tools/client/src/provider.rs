@@ -66,7 +66,9 @@ impl Provider {
             (Err(error), Some(cached)) => {
                 tracing::warn!("failed to reload credentials: {error}");
                 Loaded {
-                    refresh_at: cached.expires_at.map(|expiry| expiry.min(retry_at)),
+                    refresh_at: cached
+                        .refresh_at
+                        .map(|_| cached.expires_at.unwrap_or(retry_at).min(retry_at)),
                     reload_after: cached.reload_after.and(Some(retry_at)),
                     ..cached
                 }
@@ -115,6 +117,9 @@ async fn load(profile: &Profile, transport: &Transport) -> Result<Loaded, Error>
         let lifetime = expiry.duration_since(now).unwrap_or_default();
         expiry - REFRESH_MARGIN.min(lifetime / 2)
     });
+    // A file does not say when its session token expires, so it is polled.
+    let is_polled = is_static && credentials.session_token.is_some();
+    let refresh_at = refresh_at.or(is_polled.then(|| now + RELOAD_INTERVAL_MIN));
     Ok(Loaded {
         credentials: Some(credentials),
         skipped: None,

@@ -136,7 +136,7 @@ impl Settings {
     }
 }
 
-fn select_profile(options: &Options, variable: Variables<'_>) -> Profile {
+pub(crate) fn select_profile(options: &Options, variable: Variables<'_>) -> Profile {
     let name = options
         .profile
         .clone()
@@ -153,6 +153,7 @@ fn select_profile(options: &Options, variable: Variables<'_>) -> Profile {
     ];
     Profile {
         is_selected: name.is_some(),
+        values: Section::new(),
         name: name.unwrap_or_else(|| profile::DEFAULT.to_owned()),
         files: files
             .into_iter()
@@ -176,6 +177,7 @@ fn select_provider(options: &Options, mut profile: Profile, variable: Variables<
                 .unwrap_or(profile::DEFAULT)
                 .to_owned(),
             files: vec![(path.clone(), FileKind::Credentials)],
+            values: Section::new(),
             is_selected: true,
         };
     } else if options.profile.is_none() && keys != [None, None] {

@@ -11,7 +11,7 @@ use levada_wire::protocol::tree;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Resource;
+use super::{Credentials, Resource};
 use crate::delivery::{DeliveryError, ErrorKind};
 
 /// Ten messages of 1 MiB, with escapes.
@@ -104,6 +104,22 @@ impl Resource<'_> {
         tree::from_slice(&response).map_err(|_| self.unexpected_response())
     }
 
+    async fn credentials(&self, were_rejected: bool) -> Result<Credentials, DeliveryError> {
+        let (remote, region) = (self.remote, self.arn.region.as_str());
+        let sts_url = remote.sts_url.as_ref().unwrap_or(&remote.url);
+        let sts_url = sts_url
+            .replace("{service}", "sts")
+            .replace("{region}", region);
+        let credentials = remote.credentials.get(&sts_url, region, were_rejected);
+        credentials.await.map_err(|error| {
+            let message = format!(
+                "Failed to obtain credentials for the remote endpoint {}: {error}",
+                remote.name
+            );
+            ErrorKind::Unavailable.error(message).at_remote()
+        })
+    }
+
     pub(super) async fn post(
         &self,
         traffic: Traffic,
@@ -118,6 +134,7 @@ impl Resource<'_> {
                 ))
                 .at_remote()
         };
+        let credentials = self.credentials(false).await?;
         let client = &self.host.outbound.client;
         let _socket = if traffic == Traffic::Receive {
             None
@@ -141,7 +158,7 @@ impl Resource<'_> {
             &request,
             self.arn.region.as_str(),
             self.arn.service,
-            &self.remote.credentials,
+            &credentials,
         )
         .map_err(|error| failed(&error))?;
         let mut headers = HeaderMap::new();
@@ -197,6 +214,10 @@ impl Resource<'_> {
             &code.unwrap_or_else(|| response.status.to_string()),
             &message.unwrap_or_default(),
         );
+        if error.kind == ErrorKind::Denied {
+            // The retry uses the reloaded credentials.
+            self.credentials(true).await?;
+        }
         Err(error.with_report(response.report().with_wait(response.retry_after())))
     }
 }

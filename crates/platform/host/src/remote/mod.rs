@@ -10,7 +10,7 @@ mod send;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-pub use levada_client::Credentials;
+pub use levada_client::{CredentialSource, Credentials};
 use levada_outbound::{Endpoint, EndpointHealth};
 use levada_types::AccountId;
 

@@ -336,9 +336,9 @@ fn complete(
         .chain(tls.as_ref().map(|tls| tls.listen))
         .chain(peers.as_ref().map(|peers| peers.listen))
         .any(|address| !address.ip().is_loopback());
+    let delivery = delivery::complete(file.sns, file.delivery, is_reachable)?;
     Ok(Config {
         trace: trace::complete(file.trace, peers.is_none() && !is_reachable)?,
-        delivery: delivery::complete(file.sns, file.delivery, is_reachable)?,
         is_reachable,
         tls,
         data_dir,
@@ -391,7 +391,8 @@ fn complete(
             filter: file.log.filter.unwrap_or_else(|| "info".to_owned()),
             format: file.log.format.unwrap_or_default(),
         },
-        remotes: remotes::complete(file.remotes, variable)?,
+        remotes: remotes::complete(file.remotes, delivery.trust.as_deref(), variable)?,
+        delivery,
     })
 }
 

@@ -53,6 +53,9 @@ OPERATOR_ROUTES = [
     "scrub/start",
     "scrub/status",
     "tiering/status",
+    "upgrade/finalize",
+    "upgrade/hold",
+    "upgrade/status",
 ]
 LIST_ROUTES = [
     "alarms/list",

@@ -49,6 +49,7 @@ COMMANDS = {
     "cluster transfer --partition 1 --to nope": "unknown cluster member",
     "cluster undrain nope": "unknown cluster member",
     "cluster wait": "no membership change",
+    "credentials": "not signed in",
     "doctor": "  ok  ",
     "firehose flush nope": "delivery stream nope does not exist",
     "firehose list": "delivery stream",
@@ -68,6 +69,8 @@ COMMANDS = {
     "kubernetes pre-stop --pod a-0 --namespace a --service a --linger-secs 0": "transferred leadership",
     "lease list": f"no applications with a lease table in {REGION}",
     "lease show nope": f"application nope does not exist in {REGION}",
+    "login": "single sign-on is not configured",
+    "logout": "not signed in",
     "outbox list --json": '"entries"',
     "outbox show nope": "nope",
     "queues list": "orders",
@@ -116,6 +119,9 @@ COMMANDS = {
     "trace nope": "no steps found",
     "trace reset": "100 %",
     "trace status": "000000000000",
+    "upgrade finalize": "is final",
+    "upgrade hold --cancel": "automatically",
+    "upgrade status": "newest format",
     "video list": "video stream",
 }
 # Each of these has a test named after it.

@@ -85,6 +85,20 @@ def test_a_renewed_certificate_is_served_without_a_restart(release):
     release.wait(lambda: "renewed" in certificate_names(release))
 
 
+@pytest.mark.slow
+def test_a_new_ca_in_the_supplied_secret_does_not_disconnect_the_pods(release):
+    def reloaded_pods():
+        return [pod for pod in release.pods() if "the CA for nodes has changed" in kubectl("logs", pod, "--container=levada").stdout]
+
+    apply(secret("levada-peer-certificate", issue_certificate(release.directory / "new-ca", "DNS:levada-peers")))
+    release.wait(reloaded_pods)
+    # The new pod has only the new CA, while another may still have only the old one.
+    kubectl("delete", "pod/levada-2")
+    release.wait_healthy()
+    release.wait(lambda: {"levada-0", "levada-1"} <= set(reloaded_pods()))
+    release.wait(lambda: release.levada("doctor", check=False).returncode == 0)
+
+
 def test_a_function_runs_in_its_own_pod(release):
     iam, functions = release.client("iam"), release.client("lambda")
     user, key = new_user(iam)
@@ -105,7 +119,7 @@ def test_a_function_runs_in_its_own_pod(release):
 
 
 def test_a_projected_service_account_token_assumes_a_role(release, monkeypatch, tmp_path):
-    release.shell(documented("/openid/v1/jwks"))
+    release.shell(documented("iam issuer"))
     iam = release.client("iam")
     trust = policy({
         "Effect": "Allow",

@@ -18,3 +18,4 @@ mod sns;
 mod sqs;
 mod table_streams;
 mod traces;
+mod web_identity;

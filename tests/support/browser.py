@@ -18,7 +18,12 @@ DESKTOP, PHONE = (1280, 800), (400, 800)
 
 
 def npm_script(package, path):
-    """The text of a file of a package, fetched once by npm into the environment of the tests."""
+    """The text of a file of a package."""
+    return npm_file(package, path).read_text()
+
+
+def npm_file(package, path):
+    """A file of a package, fetched once by npm into the environment of the tests."""
     place = Path(sys.prefix) / package.split("@")[0]
     script = place / "node_modules" / package.split("@")[0] / path
     place.mkdir(exist_ok=True)
@@ -28,7 +33,7 @@ def npm_script(package, path):
         if not script.exists():
             with online():
                 subprocess.run(["npm", "install", "--silent", "--no-fund", "--prefix", str(place), package], check=True, timeout=120)
-    return script.read_text()
+    return script
 
 
 def axe():

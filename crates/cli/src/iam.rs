@@ -22,14 +22,13 @@ Examples:
   levada iam explain role/reader kinesis:GetRecords arn:aws:kinesis:us-east-1:000000000000:stream/clicks
   levada iam explain arn:aws:iam::111122223333:root sqs:ReceiveMessage arn:aws:sqs:us-east-1:000000000000:orders")]
     Explain(Explain),
-    /// Register an OpenID Connect identity provider, so that workloads such as Kubernetes pods can
-    /// assume roles without access keys.
+    /// Register an OpenID Connect identity provider, so that people and workloads such as
+    /// Kubernetes pods can assume roles without access keys.
     #[command(after_help = "\
 Examples:
-  kubectl get --raw /openid/v1/jwks > jwks.json
-  levada iam issuer https://kubernetes.default.svc.cluster.local --keys jwks.json
-
-Run the command again whenever the provider rotates its signing keys.")]
+  levada iam issuer https://kubernetes.default.svc.cluster.local
+  levada iam issuer https://id.example.com --audience levada
+  levada iam issuer https://offline.example.com --keys jwks.json")]
     Issuer(Issuer),
 }
 
@@ -38,9 +37,10 @@ Run the command again whenever the provider rotates its signing keys.")]
 pub(crate) struct Issuer {
     /// Issuer URL of the identity provider, as in the `iss` claim of its tokens.
     url: String,
-    /// JSON Web Key Set (JWKS) file with the provider's public keys.
+    /// JSON Web Key Set (JWKS) file with the provider's public keys. Run the command again when they
+    /// change. Without this option, nodes download and refresh the keys.
     #[arg(long, value_name = "FILE")]
-    keys: PathBuf,
+    keys: Option<PathBuf>,
     /// Accepted token audience (`aud` claim). Can be repeated.
     #[arg(long, value_name = "NAME", default_value = "sts.amazonaws.com")]
     audience: Vec<String>,
@@ -72,8 +72,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 }
 
 async fn trust(issuer: Issuer) -> Result<(), Error> {
-    let keys = std::fs::read_to_string(&issuer.keys);
-    let keys = keys.map_err(|e| Error::Message(format!("{}: {e}", issuer.keys.display())))?;
+    let keys = issuer.keys.as_ref().map(|path| {
+        let failed = |e: &dyn std::fmt::Display| Error::Message(format!("{}: {e}", path.display()));
+        levada_types::text_of(std::fs::read(path).map_err(|e| failed(&e))?).map_err(|e| failed(&e))
+    });
+    let keys = keys.transpose()?;
     let client = issuer.common.node.client().await?;
     let input = json!({ "url": issuer.url, "keys": keys, "audiences": issuer.audience });
     let response = client.admin::<Value>("auth/issuer", &input).await?;

@@ -17,6 +17,7 @@ mod iam;
 mod import;
 mod kubernetes;
 mod lease;
+mod login;
 mod manual;
 mod master_keys;
 mod quotas;
@@ -88,6 +89,14 @@ enum Command {
     /// Manage the authentication mode and root access keys.
     #[command(subcommand)]
     Auth(auth::Command),
+    /// Sign in with your organization's identity provider, and print the AWS profiles that use the
+    /// sign-in.
+    #[command(after_help = "Example:\n  levada login --endpoint https://levada.example.com:4443")]
+    Login(login::RoleArgs),
+    /// Print temporary credentials after `levada login`, for a profile's credential_process.
+    Credentials(login::RoleArgs),
+    /// Delete the tokens and credentials that `levada login` has stored.
+    Logout(login::ClusterArgs),
     /// Troubleshoot the permissions of IAM users and roles.
     #[command(subcommand)]
     Iam(iam::Command),
@@ -203,6 +212,9 @@ fn main() -> ExitCode {
         Command::Cluster(command) => run(cluster::run(command)),
         Command::Upgrade(command) => run(upgrade::run(command)),
         Command::Auth(command) => run(auth::run(command)),
+        Command::Login(args) => run(login::login(args)),
+        Command::Credentials(args) => run(login::credentials(args)),
+        Command::Logout(args) => login::logout(&args),
         Command::Iam(command) => run(iam::run(command)),
         Command::Quotas(command) => run(quotas::run(command)),
         Command::Certs(command) => run(certs::run(command)),

@@ -149,7 +149,9 @@ pub fn signatures(data: &[u8]) -> bool {
         web_tokens::verify(&token, keys, NOW_MS).is_err(),
         "an unsigned token was accepted"
     );
-    web_tokens::has_keys(keys) & web_tokens::read(&token).is_ok()
+    let _ = levada_client::oidc::Metadata::parse("https://a", keys.as_bytes());
+    let values = web_tokens::read(&token).map(|claims| claims.values().count());
+    web_tokens::has_keys(keys) & values.is_ok()
 }
 
 fn verify(request: &Request<Bytes>) -> Option<()> {

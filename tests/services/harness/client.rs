@@ -125,6 +125,10 @@ impl Client {
         self.query("sns", "2010-03-31", action, &input)
     }
 
+    pub(crate) fn sts(&self, action: &str, input: Value) -> Response<'_> {
+        self.query("sts", "2011-06-15", action, &input)
+    }
+
     /// Calls a service of the REST-JSON protocol. `route` is a method and a path, such as `GET /schedules`.
     pub(crate) fn rest(&self, service: &'static str, route: &str, input: Value) -> Response<'_> {
         let body = Some(input).filter(|input| !input.is_null());

@@ -15,6 +15,7 @@ use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
 use crate::delivery::{RouteMemory, Status, WriteWindow};
+use crate::discovery::Discovery;
 use crate::encryption::{Encryption, KeyAccessError, KeyProblem, KeyUse};
 use crate::expressions::Expressions;
 use crate::failure::Failure;
@@ -105,6 +106,8 @@ pub struct Host {
     pub writes: WriteWindow,
     /// The flow control of requests to remote endpoints.
     pub(crate) links: Links,
+    /// The signing keys of identity providers.
+    pub discovery: Discovery,
     /// The history of traced messages.
     pub tracer: Tracer,
     /// Memory budgets and the shutdown signal.
@@ -139,6 +142,7 @@ impl Host {
             .collect();
         let host = Arc::new_cyclic(|handle| Self {
             tracer: Tracer::new(&broker, options.trace_rate),
+            discovery: Discovery::new(outbound.client.clone(), &options),
             options,
             access: Access::new(broker.clock(), condition_keys),
             quotas: Quotas::new(&broker),

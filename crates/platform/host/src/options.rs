@@ -44,6 +44,10 @@ pub struct Options {
     pub runs_functions: bool,
     /// The endpoints that pipes can forward to.
     pub remotes: Vec<Remote>,
+    /// Single sign-on, if it is configured.
+    pub sso: Option<Sso>,
+    /// The URL of the Kubernetes API server, if the node runs in a pod.
+    pub kubernetes_api: Option<String>,
     /// The time zone rules, which can change while the node runs.
     pub time_zones: TimeZones,
 }
@@ -66,6 +70,8 @@ impl Default for Options {
             is_dev: false,
             runs_functions: false,
             remotes: Vec::new(),
+            sso: None,
+            kubernetes_api: None,
             time_zones: TimeZones::default(),
         }
     }
@@ -78,6 +84,30 @@ pub struct Token(pub String);
 impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("(secret)")
+    }
+}
+
+/// The settings of single sign-on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sso {
+    /// The provider's URL.
+    pub issuer: String,
+    /// The console's client.
+    pub client_id: String,
+    /// Its secret, if it is a confidential client.
+    pub client_secret: Option<Token>,
+    /// The public client of `levada login`.
+    pub cli_client_id: String,
+    /// The scopes to request, including `openid`.
+    pub scopes: Vec<String>,
+    /// The accounts whose roles are offered.
+    pub accounts: Vec<AccountId>,
+}
+
+impl Sso {
+    /// Whether a URL names the provider.
+    pub fn is_issuer(&self, url: &str) -> bool {
+        self.issuer.trim_end_matches('/') == url.trim_end_matches('/')
     }
 }
 

@@ -34,6 +34,7 @@ mod sessions;
 mod tags;
 mod transaction;
 mod users;
+mod web_identity;
 mod web_tokens;
 
 pub use attachments::Holder;
@@ -44,7 +45,7 @@ pub use mode::{AuthMode, ModeSetting};
 pub use policies::{PolicyRef, PolicyScope};
 pub use principal::{Actor, Principal};
 pub use principals::{HeldPolicy, PrincipalPolicies};
-pub use providers::{WebSession, provider_arn};
+pub use providers::provider_arn;
 pub use resolved_roles::ResolvedRole;
 pub use roles::NewRole;
 pub use rows::{
@@ -58,3 +59,4 @@ pub use sessions::{
     Session, SessionRequest, SessionToken, assume_role_unauthenticated, unverified_token,
 };
 pub use transaction::{Page, Paging, Transaction, Values};
+pub use web_identity::{WebIdentity, WebToken, WebUser, account_of_role, is_key_set};

@@ -10,6 +10,7 @@ use levada_wire::sigv4::{Signature, SigningKey};
 use ring::hmac;
 
 use crate::limits::{CACHED_ALLOWS_MAX, CACHED_SIGNING_KEYS_MAX};
+use crate::web_identity::WebUser;
 
 /// Prefixes the input of [`Principal::mac`], so that the result cannot be used as a request signature.
 const MAC_PREFIX: &[u8] = b"marked by levada\n";
@@ -88,6 +89,8 @@ pub struct Principal {
     pub(crate) transitive: Vec<String>,
     /// Condition keys that were fixed when the session started, such as `aws:SourceIdentity`.
     pub session_keys: BTreeMap<String, String>,
+    /// Whom an identity provider authenticated for the session.
+    pub web_user: Option<WebUser>,
     /// When a temporary key was issued, in milliseconds since the epoch.
     pub issued_ms: Option<u64>,
     /// When a temporary key expires.
@@ -124,6 +127,7 @@ impl Principal {
             tags: Vec::new(),
             transitive: Vec::new(),
             session_keys: BTreeMap::new(),
+            web_user: None,
             issued_ms: None,
             expires_ms: None,
             token: None,

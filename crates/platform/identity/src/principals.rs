@@ -193,6 +193,7 @@ impl Transaction<'_> {
         }
         principal.transitive.clone_from(&token.transitive);
         principal.session_keys.clone_from(&token.keys);
+        principal.web_user.clone_from(&token.web_user);
         principal.issued_ms = Some(token.issued_ms);
         principal.expires_ms = Some(token.expires_ms);
         if !token.policies.is_empty() {

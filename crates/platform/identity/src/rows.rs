@@ -222,9 +222,9 @@ pub struct Provider {
     pub has_trailing_slash: bool,
     /// The client IDs, of which a token's `aud` claim must contain one.
     pub audiences: BTreeSet<String>,
-    /// Certificate thumbprints. They are stored but unused, because Levada never connects to the provider.
+    /// Certificate thumbprints. They are stored but unused: its certificate must be signed by a trusted CA.
     pub thumbprints: Vec<String>,
-    /// Its signing keys, as a JWKS document.
+    /// Its signing keys, as a JWKS document. Empty if they come from discovery.
     pub keys: String,
     /// Milliseconds since the epoch.
     pub created_ms: u64,

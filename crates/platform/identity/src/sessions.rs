@@ -17,6 +17,7 @@ use crate::principal::{Actor, Principal};
 use crate::rows::Role;
 use crate::secrets::ClusterSecret;
 use crate::transaction::Transaction;
+use crate::web_identity::WebUser;
 
 /// The associated data of a token's encryption, so that no other ciphertext is accepted as a session token.
 const PURPOSE: &[u8] = b"levada session token 1";
@@ -64,6 +65,8 @@ pub struct SessionToken {
     /// Condition keys of every request in the session.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) keys: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) web_user: Option<WebUser>,
 }
 
 /// Temporary credentials, as they are returned to the caller.
@@ -153,6 +156,8 @@ pub struct SessionRequest<'a> {
     pub transitive: &'a [String],
     /// The person or program behind the session. Chained sessions inherit it.
     pub source_identity: Option<&'a str>,
+    /// Whom an identity provider authenticated for this session, or for the one that it is chained to.
+    pub web_user: Option<&'a WebUser>,
 }
 
 impl Transaction<'_> {
@@ -249,6 +254,7 @@ impl Transaction<'_> {
         let request = SessionRequest {
             tags: &tags,
             transitive: &transitive,
+            web_user: caller.web_user.as_ref(),
             ..request
         };
         let keys = source_identity.map(|name| (SOURCE_IDENTITY.to_owned(), name.to_owned()));
@@ -286,6 +292,7 @@ impl Transaction<'_> {
             tags: request.tags.iter().cloned().collect(),
             transitive: request.transitive.to_vec(),
             keys,
+            web_user: request.web_user.cloned(),
             ..SessionToken::default()
         };
         Ok(self.create_session(token, secs))

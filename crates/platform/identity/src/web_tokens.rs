@@ -1,5 +1,7 @@
 //! Verifies OpenID Connect tokens (JWT, RFC 7519) against a provider's published keys (JWKS, RFC 7517).
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use p521::ecdsa::signature::Verifier as _;
@@ -9,6 +11,7 @@ use ring::signature::{
     UnparsedPublicKey,
 };
 use serde::Deserialize;
+use serde_json::Value;
 
 /// The maximum number of a provider's keys. It normally has two during a rotation.
 const KEYS_MAX: usize = 32;
@@ -28,6 +31,33 @@ pub(crate) struct Claims {
     exp: u64,
     #[serde(default)]
     nbf: u64,
+    /// Their names are the provider's choice.
+    #[serde(flatten)]
+    others: BTreeMap<String, Value>,
+}
+
+impl Claims {
+    /// The other claims that are scalars or lists of scalars, as texts. An email address that the provider marks as
+    /// unverified is omitted, because the user may have chosen it.
+    pub(crate) fn values(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
+        let text = |value: &Value| match value {
+            Value::String(text) => Some(text.clone()),
+            Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+            Value::Null | Value::Array(_) | Value::Object(_) => None,
+        };
+        let verified = self.others.get("email_verified");
+        let is_verified = verified.is_none_or(|value| text(value).as_deref() == Some("true"));
+        let claims = self.others.iter();
+        let claims =
+            claims.filter(move |(name, _)| is_verified || !name.eq_ignore_ascii_case("email"));
+        claims.filter_map(move |(name, value)| {
+            let values = match value {
+                Value::Array(items) => items.iter().map(text).collect::<Option<_>>()?,
+                scalar => vec![text(scalar)?],
+            };
+            Some((name.as_str(), values))
+        })
+    }
 }
 
 /// The `aud` claim: one client ID, or several.

@@ -100,9 +100,10 @@ impl Pending {
         &mut self,
         caller: Result<Caller, AwsError>,
     ) -> Result<Caller, AwsError> {
-        let caller = caller?;
+        let mut caller = caller?;
         if self.call.as_ref().is_some_and(|call| call.is_change) {
             self.audit.check().await?;
+            caller = caller.recording_web_user();
         }
         self.caller = Some(caller.clone());
         Ok(caller)

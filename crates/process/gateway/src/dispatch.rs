@@ -14,7 +14,7 @@ use levada_wire::{BODY_BYTES_MAX, s3};
 use crate::api_call::{self, Client};
 use crate::connection::Connection;
 use crate::front::Gateway;
-use crate::{admin_access, affinity, browsers, console, endpoints, reset, streams};
+use crate::{admin_access, affinity, browsers, console, endpoints, login, reset, streams};
 
 /// Handles one request.
 pub(crate) async fn handle(
@@ -99,6 +99,9 @@ async fn dispatch(
     if head.method == Method::POST
         && let Some(name) = admin_access::operation_name(head.uri.path())
     {
+        if login::is_operation(name) {
+            return Box::pin(login::handle(gateway, client, name, &head, body)).await;
+        }
         let callers = admin_access::allowed_callers(&gateway.options, name, &head.headers);
         return match admin_access::check_access(callers, peer, &head.headers) {
             Some(rejection) => response::closing(rejection),

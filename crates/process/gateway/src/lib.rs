@@ -21,6 +21,7 @@ mod endpoints;
 mod front;
 pub mod limits;
 mod listener;
+mod login;
 mod metrics;
 mod options;
 mod pages;

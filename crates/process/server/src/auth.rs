@@ -3,11 +3,12 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use levada_admin_model::auth::{Issuer, Mode, RootKey};
-use levada_broker::Broker;
+use levada_cluster::Notice;
 use levada_gateway::{AdminResponse, AuthMode, Gateway, ModeSetting, Operation};
 use levada_host::Host;
 use levada_identity::{Identity, IdentityError, Transaction, provider_arn};
@@ -119,6 +120,17 @@ fn write_private(file: &Path, text: &str) -> io::Result<()> {
     files::create(file, text, 0o600)
 }
 
+/// Reports that the provider for single sign-on is unavailable.
+pub(crate) fn sso_notice(host: &Host) -> Option<Notice> {
+    let error = host.discovery.sso_error()?;
+    Some(Notice {
+        is_problem: false,
+        text: format!(
+            "single sign-on is unavailable: {error}; check sso.issuer, and set delivery.trust for a private CA. Access keys and existing sessions still work"
+        ),
+    })
+}
+
 /// Whether this module handles the operation.
 pub(crate) fn is_operation(name: &str) -> bool {
     name.starts_with(PREFIX)
@@ -137,19 +149,18 @@ struct Request {
 
 /// Executes an `auth/` operation.
 pub(crate) fn operate(
-    broker: Option<Broker>,
+    host: Option<Arc<Host>>,
     account: AccountId,
     name: &str,
     body: Bytes,
 ) -> Operation {
     let name = name.to_owned();
     Box::pin(async move {
-        let Some(broker) = broker else {
+        let Some(host) = host else {
             return AdminResponse::no_cluster_yet();
         };
-        let now_ms = broker.now_ms();
-        let identity = Identity::new(broker, ModeSetting::default(), None, account);
-        match run(&identity, account, &name, &body, now_ms).await {
+        let identity = Identity::new(host.broker().clone(), ModeSetting::default(), None, account);
+        match run(&host, &identity, account, &name, &body).await {
             Ok(document) => AdminResponse::json(200, &document),
             Err(why) => AdminResponse::failed(400, &why),
         }
@@ -157,12 +168,13 @@ pub(crate) fn operate(
 }
 
 async fn run(
+    host: &Host,
     identity: &Identity,
     default: AccountId,
     name: &str,
     body: &Bytes,
-    now_ms: u64,
 ) -> Result<Value, String> {
+    let now_ms = host.now_ms();
     let request: Request = serde_json::from_slice(body)
         .map_err(|e| format!("invalid request body for {name}: {e}"))?;
     match name {
@@ -199,7 +211,12 @@ async fn run(
         "auth/issuer" => {
             let missing = |what: &str| format!("operation {name} requires {what}");
             let url = request.url.as_deref().ok_or_else(|| missing("a url"))?;
-            let keys = request.keys.as_deref().ok_or_else(|| missing("keys"))?;
+            let keys = request.keys.as_deref();
+            if keys.is_none() {
+                host.discovery.get(url, &|_| false).await.map_err(|error| {
+                    format!("failed to discover the signing keys of {url}: {error}; for a private CA set delivery.trust, or supply the keys with --keys")
+                })?;
+            }
             let trust = |tx: &mut Transaction<'_>| {
                 let provider = tx.trust_provider(url, keys, request.audiences.clone())?;
                 Ok::<_, IdentityError>(provider_arn("aws", default, &provider.url()))

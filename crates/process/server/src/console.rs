@@ -42,6 +42,7 @@ impl levada_gateway::Console for Console {
                     region: visit.region,
                 },
                 endpoint: visit.endpoint,
+                sso_roles: visit.sso_roles,
             };
             let response = self.0.handle(&request, &ConsoleBackend(api)).await;
             ConsoleResponse {

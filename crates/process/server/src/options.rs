@@ -61,6 +61,8 @@ pub(crate) fn gateway_options(config: &Config) -> GatewayOptions {
             start_wait_max: START_WAIT_MAX,
             trace_rate: config.trace.rate,
             remotes: config.remotes.clone(),
+            sso: config.sso.clone(),
+            kubernetes_api: config.kubernetes_api.clone(),
             time_zones: Default::default(),
             is_dev: config.dev.is_enabled(),
             runs_functions: config.run_functions && !config.pause_workers,

@@ -234,7 +234,8 @@ impl Admin for Pages {
             return Box::pin(tiering::status(self.with_node(Node::broker)));
         }
         if auth::is_operation(name) {
-            return auth::operate(self.with_node(Node::broker), self.account, name, body);
+            let host = self.with_node(|_| self.host().cloned()).flatten();
+            return auth::operate(host, self.account, name, body);
         }
         let operator = self.with_node(|node| (node.operator(), node.status()));
         operations::operate(operator, self.master_keys.clone(), name, body)

@@ -358,7 +358,12 @@ pub(crate) async fn run(
     crate::route_memory::add_to_reports(&node, &host);
     time_zones.attach(&node, &host);
     let certificates = pages.certificates.get().cloned().unwrap_or_default();
-    node.report_notices(Box::new(move || certificates.notices().collect()));
+    // A strong reference would form a cycle through the host's broker.
+    let handle = host.handle();
+    node.report_notices(Box::new(move || {
+        let sso = handle.upgrade().and_then(|host| auth::sso_notice(&host));
+        certificates.notices().chain(sso).collect()
+    }));
     let may_work = if config.pause_workers {
         warn!("service workers are paused; restart without pause_workers to resume deliveries");
         node.report_workers_paused();
@@ -399,6 +404,7 @@ pub(crate) async fn run(
             supervisor.run("quotas", &host, |host| host.quotas.run()),
             supervisor.run("delivery-status", &host, |host| host.deliveries.run()),
             supervisor.run("time-zones", &host, |host| time_zones.follow(host)),
+            supervisor.run("sso", &host, |host| host.discovery.refresh_sso_keys()),
             join_all(workers),
             OptionFuture::from(export),
             transports.follow(|| pages.peer_addresses()),

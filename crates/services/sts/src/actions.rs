@@ -1,9 +1,9 @@
 //! The STS actions. Any caller may request its own identity and session; a role is guarded by its trust policy.
 
-use levada_host::{Context, Failure, tags};
+use levada_host::{Context, Failure, oidc, tags};
 use levada_identity::{
-    Actor, Role, Session, SessionRequest, Transaction, assume_role_unauthenticated,
-    unverified_token,
+    Actor, Role, Session, SessionRequest, Transaction, WebToken, account_of_role,
+    assume_role_unauthenticated, unverified_token,
 };
 use levada_policy::iam;
 use levada_types::{AccountId, Timestamp};
@@ -124,6 +124,7 @@ async fn assume_role(
         tags: &record_session_tags(cx, input.tags),
         transitive: &input.transitive_tag_keys.unwrap_or_default(),
         source_identity: input.source_identity.as_deref(),
+        web_user: None,
     };
     let (role, account, mut session) = if let Some(principal) = caller.principal() {
         let context = trust_context(cx, request, input.external_id.as_deref());
@@ -191,22 +192,23 @@ async fn assume_role_with_web_identity(
         policy_arns: &policy_arns(input.policy_arns),
         ..SessionRequest::default()
     };
-    let (partition, token) = (caller.region.partition(), &input.web_identity_token);
-    let web = transact(cx, |tx| {
-        let mut context = host.access.with_request_keys(iam::Context::new(), caller);
-        context.insert("sts:RoleSessionName", request.session);
-        Ok(tx.assume_role_by_token(partition, context, token, request)?)
-    })
+    let token = WebToken::parse(&input.web_identity_token)?;
+    let identity = oidc::verify(host, caller, account_of_role(request.role_arn)?, &token).await?;
+    let context = oidc::trust_context(host, caller, request.session);
+    let (role, session) = transact(
+        cx,
+        |tx| Ok(tx.assume_role_as(&identity, &context, request)?),
+    )
     .await?;
     caller.mark_policy_evaluated();
-    let actor = role_session(web.role, request.session);
+    let actor = role_session(role, request.session);
     Ok(shapes::AssumeRoleWithWebIdentityResponse {
-        credentials: Some(credentials(web.session)),
-        subject_from_web_identity_token: Some(web.subject),
-        assumed_role_user: Some(assumed_role_user(cx, web.account, &actor)),
+        credentials: Some(credentials(session)),
+        subject_from_web_identity_token: Some(identity.subject().to_owned()),
+        assumed_role_user: Some(assumed_role_user(cx, identity.account, &actor)),
         packed_policy_size: packed_policy_size(request),
-        provider: Some(web.provider),
-        audience: Some(web.audience),
+        provider: Some(identity.user.provider),
+        audience: Some(identity.audience),
     })
 }
 

@@ -1,7 +1,7 @@
 //! The client: adds credentials and retries to the transport, and has one method for each protocol.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
@@ -10,10 +10,13 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::chain::{Proof, assume_role};
 use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::limits::{MISDIRECTED_RETRIES_MAX, RETRIES_MAX, RETRY_DELAY};
 use crate::message::{ADMIN, JsonService, QueryService, Request, Response, header_value};
+use crate::oidc;
+use crate::profile::Section;
 use crate::provider::Provider;
 use crate::settings::Settings;
 use crate::sign::Credentials;
@@ -219,6 +222,34 @@ impl Client {
         }
     }
 
+    /// Calls an operation that needs no credentials, and so never runs a `credential_process`.
+    pub async fn admin_unsigned<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        input: &impl Serialize,
+    ) -> Result<T, Error> {
+        let body = serde_json::to_vec(input).map_err(|error| Error::Invalid(error.to_string()))?;
+        let request = Request::rest(ADMIN, &format!("/_levada/{name}"), body);
+        self.transport.send(&request, None).await?.json()
+    }
+
+    /// Calls `AssumeRoleWithWebIdentity`. Returns the credentials, and when they expire.
+    #[boxed]
+    pub async fn assume_role_with_web_identity(
+        &self,
+        token: &str,
+        role_arn: &str,
+        session_name: &str,
+        secs: u32,
+    ) -> Result<(Credentials, Option<SystemTime>), Error> {
+        let role = Section::from([
+            ("role_arn".to_owned(), role_arn.to_owned()),
+            ("role_session_name".to_owned(), session_name.to_owned()),
+            ("duration_seconds".to_owned(), secs.to_string()),
+        ]);
+        assume_role(&self.transport, Proof::Token(token), &role).await
+    }
+
     /// Sends a request. Any status but 2xx is an error.
     #[boxed]
     pub async fn send(&self, request: &Request) -> Result<Response, Error> {
@@ -273,6 +304,12 @@ impl Client {
         let mut credentials = credentials.unwrap_or_default();
         credentials.access_key = self.access_key.clone().unwrap_or(credentials.access_key);
         Some(credentials)
+    }
+}
+
+impl oidc::Http for Client {
+    fn exchange(&self, request: oidc::HttpRequest) -> oidc::Pending<'_> {
+        Box::pin(self.transport.exchange(request))
     }
 }
 

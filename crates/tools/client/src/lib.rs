@@ -4,6 +4,7 @@
 //! - `settings` decides endpoint, region and credentials from flags, variables and the files that `profile` parses.
 //! - `chain` obtains a profile's credentials, and `provider` caches and refreshes them.
 //! - `transport` signs and sends one request; `client` adds credentials and retries.
+//! - `oidc` runs the flows of single sign-on.
 //!
 //! It follows no redirect, contacts no metadata service, and puts no secret into an error.
 
@@ -13,6 +14,7 @@ mod endpoint;
 mod error;
 mod limits;
 mod message;
+pub mod oidc;
 pub mod profile;
 mod provider;
 mod settings;

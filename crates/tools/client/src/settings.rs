@@ -57,7 +57,8 @@ pub struct Settings {
     pub identity: Option<String>,
     /// Why AWS's files were ignored, for the user.
     pub warning: Option<String>,
-    pub(crate) ca_bundle: Option<PathBuf>,
+    /// The file with additional CA certificates.
+    pub ca_bundle: Option<PathBuf>,
     pub(crate) provider: Arc<Provider>,
 }
 

@@ -12,6 +12,7 @@ use crate::endpoint::Endpoint;
 use crate::error::{Error, root_cause};
 use crate::limits::{CONNECT_TIMEOUT, READ_TIMEOUT, RESPONSE_BYTES_MAX};
 use crate::message::{Request, Response, header_value};
+use crate::oidc::{HttpRequest, HttpResponse};
 use crate::profile::read_text;
 use crate::sign::{self, Credentials, Signable};
 
@@ -89,6 +90,23 @@ impl Transport {
             return Ok(response);
         }
         Err(self.read(response).await?.error(request))
+    }
+
+    /// Sends a request to any URL, with this transport's certificates and timeouts. Every status is returned.
+    pub(crate) async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Error> {
+        let (head, body) = request.into_parts();
+        let (scheme, authority) = (head.uri.scheme_str(), head.uri.authority());
+        let authority = authority.map_or("", |authority| authority.as_str());
+        let transport = Self {
+            endpoint: Endpoint::parse(&format!("{}://{authority}", scheme.unwrap_or_default()))?,
+            ..self.clone()
+        };
+        let builder = transport.pool()?.request(head.method, head.uri.to_string());
+        let response = transport.timed(builder.headers(head.headers).body(body).send());
+        let received = transport.read(response.await?).await?;
+        let mut response = HttpResponse::new(received.body.into());
+        (*response.status_mut(), *response.headers_mut()) = (received.status, received.headers);
+        Ok(response)
     }
 
     async fn read(&self, mut response: reqwest::Response) -> Result<Response, Error> {

@@ -5,7 +5,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::assets::{FORMS, ICON, SCRIPT, STYLE};
 use crate::notice::Notice;
-use crate::request::{PageResponse, Viewer};
+use crate::request::{PageResponse, Viewer, in_path};
 use crate::view::View;
 use crate::{navigation, words};
 
@@ -178,6 +178,16 @@ pub(crate) fn sign_in(view: &View<'_>) -> PageResponse {
         path if view.request.query.is_empty() => format!("/console{path}"),
         path => format!("/console{path}?{}", view.request.query),
     };
+    let sso_roles = view.request.sso_roles.as_deref();
+    // The script requests the page again, which must not repeat the callback that listed the roles.
+    let may_reload = why.is_none() && sso_roles.is_none_or(<[String]>::is_empty);
+    let sso_link = |role: &str| {
+        format!(
+            "/console/sso?role={}&back={}",
+            in_path(role),
+            in_path(&back)
+        )
+    };
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -190,20 +200,28 @@ pub(crate) fn sign_in(view: &View<'_>) -> PageResponse {
                 link rel="stylesheet" href=(STYLE.address());
                 script src=(SCRIPT.address()) defer {}
             }
-            body.door data-door[why.is_none()] {
+            body.door data-door[may_reload] {
                 main id="main" {
                     h1 { img src=(ICON.address()) alt="" width="30" height="30"; "Levada" }
-                    p { "Sign in with the access key of a user who has admin permissions on this cluster." }
                     @if let Some(why) = why { p.refused role="alert" { (why) } }
+                    @match sso_roles {
+                        None => p { "Sign in with the access key of a user who has admin permissions on this cluster." },
+                        Some([]) => p { a.button.main href=(sso_link("")) { "Use single sign-on" } },
+                        Some(roles) => {
+                            h2 { "Choose a role" }
+                            ul { @for role in roles { li { a href=(sso_link(role)) { (role) } } } }
+                        }
+                    }
+                    @if sso_roles.is_some() { p.soft { "Or sign in with an access key:" } }
                     form method="post" action="/console/sign-in" {
                         input type="hidden" name="back" value=(back);
                         label for="access_key" { "Access key ID" }
-                        input id="access_key" name="access_key" autocomplete="username" spellcheck="false" required autofocus;
+                        input id="access_key" name="access_key" autocomplete="username" spellcheck="false" required autofocus[sso_roles.is_none()];
                         label for="secret_key" { "Secret access key" }
                         input id="secret_key" name="secret_key" type="password" autocomplete="current-password" required;
                         label for="session_token" { "Session token (temporary credentials only)" }
                         input id="session_token" name="session_token" type="password" autocomplete="off";
-                        button.main { "Sign in" }
+                        button.main[sso_roles.is_none()] { "Sign in" }
                     }
                     p.soft { "The user needs a policy that allows " code { "levada:*" } ", or narrower actions such as " code { "levada:queues/*" } " for individual pages." }
                 }

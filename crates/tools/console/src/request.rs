@@ -37,6 +37,8 @@ pub struct Request {
     pub scope: Scope,
     /// This node's URL, as the viewer reaches it.
     pub endpoint: String,
+    /// If single sign-on is configured: the ARNs of the roles that a person must choose from, usually none.
+    pub sso_roles: Option<Vec<String>>,
 }
 
 /// The identity of a viewer.

@@ -94,6 +94,7 @@ impl Documents for FixedDocuments {
 fn request(address: &str, form: Option<&'static str>) -> Request {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     Request {
+        sso_roles: None,
         now_ms: 1_766_572_384_000,
         path: path.to_owned(),
         query: query.to_owned(),

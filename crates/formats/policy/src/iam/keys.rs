@@ -47,11 +47,12 @@ pub(super) fn is_unsupported(declared: &[ConditionKey], key: &str, action: &str)
     let Some((service, name)) = action.split_once(':') else {
         return false;
     };
-    // The keys of a token's claims begin with its issuer's host name. Only two claims are read.
-    if service_of(key).contains('.') {
-        return name.eq_ignore_ascii_case("AssumeRoleWithWebIdentity")
-            && !key.ends_with(":sub")
-            && !key.ends_with(":aud");
+    // The keys of a token's claims begin with its issuer's host name. A provider may omit a claim that a Deny relies on,
+    // as Microsoft Entra ID does with long lists of groups.
+    if name.eq_ignore_ascii_case("AssumeRoleWithWebIdentity")
+        && !["aws", "iam", "sts"].contains(&service_of(key))
+    {
+        return !key.ends_with(":sub") && !key.ends_with(":aud");
     }
     if !service_of(key).eq_ignore_ascii_case(service) {
         return false;

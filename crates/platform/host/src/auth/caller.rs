@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
-use levada_identity::Principal;
+use levada_identity::{Principal, WebUser};
 use levada_types::{AccountId, QueueArn, QueueName, Region, SpanContext};
 use levada_wire::message::StoredMessage;
 use levada_wire::sigv4::Signature;
@@ -53,6 +53,8 @@ pub struct Caller {
     referer: Option<HeaderValue>,
     /// Overrides [`Self::base_url`] and [`Self::link_url`], in that order.
     urls: Option<Arc<(String, String)>>,
+    /// In an audited request: whom the web identity token in the request identifies, once it is verified.
+    web_user: Option<Arc<OnceLock<WebUser>>>,
 }
 
 /// A tag that a request sets or, if it has no value, removes.
@@ -115,6 +117,7 @@ impl Caller {
             user_agent: headers.get(header::USER_AGENT).cloned(),
             referer: headers.get(header::REFERER).cloned(),
             urls: None,
+            web_user: None,
         }
     }
 
@@ -136,7 +139,26 @@ impl Caller {
             user_agent: None,
             referer: None,
             urls: None,
+            web_user: None,
         }
+    }
+
+    /// Makes this caller and its clones record the user of a web identity token.
+    #[must_use]
+    pub fn recording_web_user(self) -> Self {
+        let web_user = Some(Arc::default());
+        Self { web_user, ..self }
+    }
+
+    pub(crate) fn set_web_user(&self, user: &WebUser) {
+        if let Some(recorded) = &self.web_user {
+            recorded.get_or_init(|| user.clone());
+        }
+    }
+
+    /// The recorded user of the request's web identity token.
+    pub fn web_user(&self) -> Option<&WebUser> {
+        self.web_user.as_ref()?.get()
     }
 
     /// Sets the client's IP address.

@@ -26,6 +26,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::TrySendError;
 use levada_types::clock::Clock;
 use levada_types::{OpaqueArc, boxed};
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use tokio::net::TcpStream;
@@ -250,17 +251,25 @@ impl Client {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) -> Result<Self, TlsSettingsError> {
-        Ok(Self(
-            OpaqueArc::new(Inner {
-                connector: self.0.connector.with_identity(chain, key)?,
-                clock: self.0.clock.clone(),
-                pool: Pool::default(),
-                guard: Arc::clone(&self.0.guard),
-                sockets: self.0.sockets.clone(),
-                attempt_time: self.0.attempt_time,
-            }),
-            self.1.clone(),
-        ))
+        Ok(self.with_connector(self.0.connector.with_identity(chain, key)?))
+    }
+
+    /// Returns a client that trusts only the certificates in `pem`. It shares this client's limits, but not its connections.
+    pub fn with_authorities(&self, pem: &[u8]) -> Result<Self, TlsSettingsError> {
+        let roots = Roots::Only(CertificateDer::pem_slice_iter(pem).flatten().collect());
+        Ok(self.with_connector(Connector::new(&roots)?))
+    }
+
+    fn with_connector(&self, connector: Connector) -> Self {
+        let inner = Inner {
+            connector,
+            clock: self.0.clock.clone(),
+            pool: Pool::default(),
+            guard: Arc::clone(&self.0.guard),
+            sockets: self.0.sockets.clone(),
+            attempt_time: self.0.attempt_time,
+        };
+        Self(OpaqueArc::new(inner), self.1.clone())
     }
 
     /// Switches this client and its clones from the wall clock to cluster time, which exists only once the node runs.

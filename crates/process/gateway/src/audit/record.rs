@@ -156,6 +156,14 @@ fn identity(caller: Option<&Caller>, access_key: Option<String>) -> Value {
     let Some(caller) = caller else {
         return json!({ "type": "Unknown", "accessKeyId": access_key });
     };
+    if let Some(user) = caller.web_user() {
+        return json!({
+            "type": "WebIdentityUser",
+            "principalId": format!("{}:{}", user.provider, user.subject),
+            "userName": user.name,
+            "identityProvider": user.provider,
+        });
+    }
     let mut identity = json!({
         "type": "Unknown",
         "principalId": caller.user_id(),
@@ -170,6 +178,13 @@ fn identity(caller: Option<&Caller>, access_key: Option<String>) -> Value {
     identity["type"] = kind.into();
     if let Some((member, value)) = more {
         identity[member] = value;
+    }
+    if let Some(user) = &principal.web_user {
+        identity["userName"] = user.name.as_str().into();
+        identity["sessionContext"]["webIdFederationData"] = json!({
+            "federatedProvider": user.provider,
+            "attributes": { "sub": user.subject },
+        });
     }
     identity
 }

@@ -1,11 +1,13 @@
 //! Access control and sessions for `/console`. The server renders the pages ([`Console`]).
 //!
 //! Unless authentication is enforced, the console is open to the same callers as admin operations: those on this
-//! machine, or as `admin.callers` specifies. Otherwise, users sign in with an access key, and pages have the
-//! permissions of that user. To prevent CSRF, a form must come from the console's origin and carry the session's token.
+//! machine, or as `admin.callers` specifies. Otherwise, users sign in with an access key or an identity
+//! provider, and pages have the permissions of that user.
+//! To prevent CSRF, a form must come from the console's origin and carry the session's token.
 
 mod api;
 mod session;
+mod sso;
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -78,6 +80,8 @@ pub struct PageRequest {
     pub region: Region,
     /// This node's URL, as the visitor reaches it.
     pub endpoint: String,
+    /// If single sign-on is configured: the ARNs of the roles that a person must choose from, usually none.
+    pub sso_roles: Option<Vec<String>>,
 }
 
 /// The identity of a console visitor.
@@ -175,22 +179,32 @@ pub(crate) async fn handle(
         None
     };
     let secure = is_tls || browsers::is_forwarded_https(head);
-    if let (SIGN_IN, AuthMode::Enforce, Some(form)) = (path, mode, &form) {
-        return match sign_in(gateway, head, peer, form, secure).await {
-            Ok(entered) => entered,
-            Err(why) => {
-                let back = return_path(form);
-                let (path, query) = back.split_once('?').unwrap_or((&back, ""));
-                let path = console_path(path).unwrap_or_default();
-                let stranger = Visitor::Stranger(Some(why));
-                let visit = PageRequest {
-                    query: query.to_owned(),
-                    ..page_request(gateway, head, is_tls, path, stranger)
-                };
-                let api = ConsoleApi::closed(gateway, connection, head, peer);
-                with_security_headers(to_http_response(console.handle(visit, api).await))
-            }
-        };
+    let signed_in = match (mode, &form) {
+        (AuthMode::Enforce, Some(form)) if path == SIGN_IN => {
+            let signed_in = sign_in(gateway, head, peer, form, secure).await;
+            Some(signed_in.map_err(|error| sso::Unfinished {
+                error: Some(error),
+                roles: Vec::new(),
+                back: return_path(form),
+            }))
+        }
+        (AuthMode::Enforce, None) if sso::is_for(path) => {
+            Some(Box::pin(sso::handle(gateway, (peer, is_tls), head, path)).await)
+        }
+        _ => None,
+    };
+    match signed_in {
+        None => {}
+        Some(Ok(response)) => return response,
+        Some(Err(sso::Unfinished { error, roles, back })) => {
+            let (path, query) = back.split_once('?').unwrap_or((&back, ""));
+            let path = console_path(path).unwrap_or_default();
+            let mut visit = page_request(gateway, head, is_tls, path, Visitor::Stranger(error));
+            visit.query = query.to_owned();
+            visit.sso_roles = visit.sso_roles.and(Some(roles));
+            let api = ConsoleApi::closed(gateway, connection, head, peer);
+            return with_security_headers(to_http_response(console.handle(visit, api).await));
+        }
     }
     let (session, principal) = match found {
         Ok(found) => found,
@@ -268,6 +282,7 @@ fn page_request(
         visitor,
         token: String::new(),
         endpoint: caller.base_url(&options.shared),
+        sso_roles: options.shared.sso.as_ref().map(|_| Vec::new()),
         account,
         region,
     }
@@ -395,7 +410,9 @@ fn form_field(form: &[u8], field_name: &str) -> String {
 /// The console page to return to after signing in. It is never on another site.
 fn return_path(form: &[u8]) -> String {
     let back = form_field(form, "back");
-    let is_ours = is_for(back.split(['?', '#']).next().unwrap_or_default());
+    let path = console_path(back.split(['?', '#']).next().unwrap_or_default());
+    // Returning to the start of a single sign-on would repeat it forever.
+    let is_ours = path.is_some_and(|path| !sso::is_for(path));
     if is_ours { back } else { PATH.to_owned() }
 }
 
@@ -441,7 +458,7 @@ fn with_security_headers(mut response: HttpResponse) -> HttpResponse {
 
 fn with_cookie(mut response: HttpResponse, cookie: &str) -> HttpResponse {
     if let Ok(cookie) = HeaderValue::from_str(cookie) {
-        response.headers_mut().insert(header::SET_COOKIE, cookie);
+        response.headers_mut().append(header::SET_COOKIE, cookie);
     }
     response
 }

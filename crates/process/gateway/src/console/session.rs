@@ -39,11 +39,7 @@ pub(super) struct Session {
 impl Session {
     /// Reads the session from a request's cookies, if it has one.
     pub(super) fn from_request(head: &Parts) -> Option<Self> {
-        let cookies = head.headers.get_all(header::COOKIE).into_iter();
-        let mut pairs = cookies
-            .filter_map(|line| line.to_str().ok())
-            .flat_map(|line| line.split(';'));
-        let value = pairs.find_map(|pair| pair.trim().strip_prefix(NAME)?.strip_prefix('='))?;
+        let value = cookie_value(head, NAME)?;
         let is_ours = |c: u8| c.is_ascii_alphanumeric() || c == b'.' || c == b'_' || c == b'-';
         (!value.is_empty() && value.len() <= BYTES_MAX && value.bytes().all(is_ours)).then(|| {
             Self {
@@ -124,6 +120,15 @@ impl Session {
     pub(super) fn new_cookie(&self, secure: bool) -> Option<String> {
         self.is_new.then(|| self.cookie(secure))
     }
+}
+
+/// The value of a request's cookie.
+pub(super) fn cookie_value<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
+    let lines = head.headers.get_all(header::COOKIE).into_iter();
+    let mut pairs = lines
+        .filter_map(|line| line.to_str().ok())
+        .flat_map(|line| line.split(';'));
+    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
 /// The value of the `Set-Cookie` header that deletes the cookie.

@@ -95,6 +95,7 @@ pub(super) fn overlay(
     let root = &mut file.root;
     of.set("LEVADA_ROOT_ACCESS_KEY", &mut root.access_key, values::text)?;
     of.set("LEVADA_ROOT_SECRET_KEY", &mut root.secret_key, values::text)?;
+    super::sso::overlay(&mut file.sso, &of)?;
     let callers = &mut file.admin.callers;
     of.set("LEVADA_ADMIN_CALLERS", callers, values::admin_callers)?;
     let token = &mut file.admin.backup_token;

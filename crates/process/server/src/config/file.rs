@@ -35,6 +35,7 @@ pub(super) struct File {
     pub(super) function_sandbox: Option<String>,
     pub(super) dev: super::dev::Table,
     pub(super) root: Root,
+    pub(super) sso: super::sso::Table,
     pub(super) http: Http,
     pub(super) peers: Peers,
     pub(super) sqs: Sqs,

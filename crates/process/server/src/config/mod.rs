@@ -17,6 +17,7 @@ mod reference_tests;
 mod remotes;
 mod s3;
 mod scrub;
+mod sso;
 #[cfg(test)]
 mod tests;
 mod tiering;
@@ -111,6 +112,10 @@ pub struct Config {
     pub auth: Option<AuthMode>,
     /// An access key for the root of the node's account.
     pub root_key: Option<RootKey>,
+    /// Single sign-on, if it is configured.
+    pub sso: Option<levada_host::Sso>,
+    /// The URL of the Kubernetes API server, if the node runs in a pod.
+    pub kubernetes_api: Option<String>,
     /// Which clients may call the admin API.
     pub admin_callers: AdminCallers,
     /// The token that lets remote clients create backups.
@@ -361,6 +366,8 @@ fn complete(
             .unwrap_or(ON_DEMAND_WINDOW_SECS_DEFAULT),
         auth: file.auth,
         root_key: root_key(file.root)?,
+        sso: sso::complete(file.sso, account)?,
+        kubernetes_api: sso::kubernetes_api(variable),
         admin_callers: file.admin.callers.unwrap_or_default(),
         backup_token: token("admin.backup_token", file.admin.backup_token)?,
         metrics_token: token("admin.metrics_token", file.admin.metrics_token)?,

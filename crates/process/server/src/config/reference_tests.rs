@@ -126,6 +126,7 @@ fn settings_without_a_documented_default_are_unset() {
         peers: None,
         auth: None,
         root_key: None,
+        sso: None,
         backup_token: None,
         metrics_token: None,
         store_token: None,

@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backup::{self, CutRegistry, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
-use crate::upgrade::UpgradeOptions;
 use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
 /// A callback that returns how long each account's message deliveries have waited for memory, in milliseconds.
@@ -26,6 +25,24 @@ pub type TimeZonesCallback = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
 
 /// A callback that returns the conditions of the process that need an operator.
 pub type NoticesCallback = Box<dyn Fn() -> Vec<Notice> + Send + Sync>;
+
+/// A node's settings for finalizing upgrades.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UpgradeOptions {
+    /// Whether only an operator may finalize an upgrade.
+    pub hold: bool,
+    /// Without a hold, how long all members must have supported a newer format before the cluster switches to it.
+    pub rollback_window_secs: u32,
+}
+
+impl Default for UpgradeOptions {
+    fn default() -> Self {
+        Self {
+            hold: false,
+            rollback_window_secs: 3_600,
+        }
+    }
+}
 
 /// A node's handle to its cluster; cheap to clone.
 #[derive(Clone)]

@@ -40,7 +40,9 @@ pub use addresses::readdress;
 pub use admission::handle_join;
 pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
-pub use cluster::{Cluster, MemoryWaitsCallback, NoticesCallback, State, TimeZonesCallback};
+pub use cluster::{
+    Cluster, MemoryWaitsCallback, NoticesCallback, State, TimeZonesCallback, UpgradeOptions,
+};
 pub use disk_watch::watch_disk;
 pub use formats::upgrade_formats;
 pub use founding::{NodeInfo, register_node};
@@ -61,4 +63,4 @@ pub use report::{ClusterReport, NodeReport, PartitionReport};
 pub use start_error::StartError;
 pub use stored_membership::{Fenced, Membership};
 pub use timelines::{start_timeline, store_timelines, wait_for_peer_verification};
-pub use upgrade::{UpgradeOptions, UpgradeStatus};
+pub use upgrade::UpgradeStatus;

@@ -226,9 +226,18 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
             .map_or_else(BTreeMap::new, |read| read()),
         time_zones: state.time_zones.get().map(|read| read()),
         notices: state.notices.get().map_or_else(Vec::new, |read| read()),
-        upgrade: Some(crate::upgrade::local_report(cluster)),
+        upgrade: Some(local_upgrade_report(cluster)),
         health: Some(state.health.gossip(router)),
         ..local_clock_report(router)
+    }
+}
+
+fn local_upgrade_report(cluster: &Cluster) -> proto::UpgradeReport {
+    let since = *cluster.state.format_supported_since.borrow();
+    proto::UpgradeReport {
+        hold: cluster.state.upgrade.hold,
+        rollback_window_secs: cluster.state.upgrade.rollback_window_secs,
+        supported_for_secs: since.map_or(0, |since| since.elapsed().as_secs()),
     }
 }
 

@@ -11,30 +11,12 @@ use levada_types::{NodeId, PartitionId, boxed};
 use serde::{Deserialize, Serialize};
 
 use crate::report::ClusterReport;
-use crate::{Cluster, OperationError, Operator};
+use crate::{OperationError, Operator};
 
 const VALUE_KIND: &str = "upgrade";
 const VALUE_NAME: &str = "hold";
 /// How long the mark of an automatic switch rejects holds. Its command has timed out long before that.
 const SWITCH_MS_MAX: u64 = 60_000;
-
-/// A node's settings for finalizing upgrades.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UpgradeOptions {
-    /// Whether only an operator may finalize an upgrade.
-    pub hold: bool,
-    /// Without a hold, how long all members must have supported a newer format before the cluster switches to it.
-    pub rollback_window_secs: u32,
-}
-
-impl Default for UpgradeOptions {
-    fn default() -> Self {
-        Self {
-            hold: false,
-            rollback_window_secs: 3_600,
-        }
-    }
-}
 
 /// What decides when the cluster's data format changes.
 #[derive(Clone, Debug)]
@@ -140,15 +122,6 @@ pub(crate) async fn start_automatic_switch(router: &Router, is_catalog_full: boo
                 stored.write(router, version).await,
                 Ok(()) | Err(OperationError::Rejected(_))
             ))
-}
-
-pub(crate) fn local_report(cluster: &Cluster) -> proto::UpgradeReport {
-    let since = *cluster.state.format_supported_since.borrow();
-    proto::UpgradeReport {
-        hold: cluster.state.upgrade.hold,
-        rollback_window_secs: cluster.state.upgrade.rollback_window_secs,
-        supported_for_secs: since.map_or(0, |since| since.elapsed().as_secs()),
-    }
 }
 
 impl Operator {

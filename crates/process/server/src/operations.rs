@@ -150,6 +150,7 @@ async fn run(
             node: node.to_string()
         })
     };
+    let upgrade_status = async || json!(upgrade::document(operator, &operator.report().await));
     let result = async {
         Ok(Some(match name {
             "cluster/transfer" => {
@@ -197,13 +198,14 @@ async fn run(
                     partitions: count
                 })
             }
-            "upgrade/status" | "upgrade/hold" | "upgrade/finalize" => {
-                match name {
-                    "upgrade/hold" => operator.set_upgrade_hold(!request.cancel).await?,
-                    "upgrade/finalize" => operator.finalize_upgrade().await?,
-                    _ => {}
-                }
-                json!(upgrade::document(operator, &operator.report().await))
+            "upgrade/status" => upgrade_status().await,
+            "upgrade/hold" => {
+                operator.set_upgrade_hold(!request.cancel).await?;
+                upgrade_status().await
+            }
+            "upgrade/finalize" => {
+                operator.finalize_upgrade().await?;
+                upgrade_status().await
             }
             "backup/open" => {
                 let partition = request.partition.ok_or_else(|| missing("a partition"))?;

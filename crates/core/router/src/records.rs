@@ -78,11 +78,14 @@ impl Records {
         record: Record,
         decompressor: &mut Decompressor,
     ) -> Option<Record> {
+        let mut loaded = Ok(());
         if let Some(position) = decompressor.position_to_load(log, &record) {
             let last = self.record(group, log, position).await?;
-            decompressor.load(log, &last).ok()?;
+            loaded = decompressor.load(log, &last);
         }
-        decompressor.restore(log, record).ok()
+        let restored = loaded.and_then(|()| decompressor.restore(log, record));
+        let log_error = |error: &_| tracing::error!(partition = %group.id(), ?log, %error, "failed to decompress a stream record");
+        restored.inspect_err(log_error).ok()
     }
 
     async fn record_at(&self, group: &Group, location: Location, position: u64) -> Option<Record> {

@@ -218,6 +218,9 @@ async fn reconcile(pod: &Pod, names: &Names) -> Result<String, Error> {
             .await
     };
     match plan::step(&status, desired, names) {
+        None if desired != scale.replicas => Ok(format!(
+            "the scale-down to {desired} replicas is deferred until the data of the other pods has moved"
+        )),
         None => Ok(String::new()),
         Some(Step::Remove(address)) => {
             operate("remove", json!({ "node": address })).await?;

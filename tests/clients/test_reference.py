@@ -14,7 +14,7 @@ from support.functions import wanted
 from support.kinesis import wait_active
 from support.models.service import load_service
 from support.models.transport import Transport
-from support.nodes import ROOT, Cluster, binary
+from support.nodes import ROOT, Cluster, binary, free_ports
 from support.operate import levada
 
 # The generic transport cannot send rest-xml. test_s3_access.py calls every S3 action.
@@ -120,6 +120,7 @@ def test_samples_have_the_documented_labels(tmp_path):
     cluster = Cluster(3)
     for node in cluster.nodes:
         node.environment["LEVADA_PARTITIONS"] = "3"
+    cluster.nodes[0].environment |= {"LEVADA_HTTP_TLS_SELF_SIGNED": "true", "LEVADA_HTTP_TLS_LISTEN": str(free_ports(1)[0])}
     with cluster, contextlib.ExitStack() as cleanup:
         produce_samples(cluster.endpoints[0])
         command = [binary(), "backup", tmp_path / "backup", "--continuous", "--endpoint", cluster.endpoints[0]]

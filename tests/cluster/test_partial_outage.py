@@ -19,16 +19,20 @@ def test_a_partition_without_a_majority_is_avoided_and_reported(survivor):
         eventually(lambda: all(node.status(CHART_PROBE) == 200 for node in cluster.nodes))
         with contextlib.closing(Client(cluster.endpoints[0])) as client:
             urls = [client.call("CreateQueue", QueueName=f"q{n}")["QueueUrl"] for n in range(10)]
-        partition = cluster.nodes[0].document("/_levada/status")["partitions"][1]
+        partitions = cluster.nodes[0].document("/_levada/status")["partitions"]
+        partition = partitions[1]
         replicas = sorted(partition["set"], key=lambda node: node == partition["leader"])
         for node in replicas[:2] if survivor == "leader" else replicas[1:]:
             nodes.pop(node).kill()
 
+        # Until a node knows that a partition is unavailable, it can send to it, and such a send is not retried elsewhere.
+        lost = [p["partition"] for p in partitions if len(set(p["set"]) & nodes.keys()) < 2]
+        assert 1 in lost
         for node in nodes.values():
             eventually(
-                lambda node=node: 'levada_partition_has_leader{partition="1"} 0' in node.text("/metrics"),
+                lambda node=node: all(f'levada_partition_has_leader{{partition="{p}"}} 0' in node.text("/metrics") for p in lost),
                 30,
-                lambda node=node: (name(node), partition, node.document("/_levada/status")["partitions"][1]),
+                lambda node=node: (name(node), lost, node.document("/_levada/status")["partitions"]),
             )
         for node in nodes.values():
             eventually(lambda node=node: node.status("/health/serving") == node.status(CHART_PROBE) == 200)

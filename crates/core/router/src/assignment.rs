@@ -136,8 +136,9 @@ impl Router {
         ineligible
     }
 
-    /// Chooses one of `partitions` for a request: a healthy one that this node leads, else any healthy one, else the
-    /// first. Of several that this node leads, it chooses the one that was added last, unless that is saturated.
+    /// Chooses one of `partitions` for a request: a healthy one that this node leads, else any healthy one, else one
+    /// that can elect a leader, else the first. Of several that this node leads, it chooses the one that was added last,
+    /// unless that is saturated.
     pub fn nearest_partition(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = partitions {
             return Some(*only);
@@ -163,6 +164,10 @@ impl Router {
             })
             .or_else(|| healthy().next())
             .map(|route| route.partition())
+            .or_else(|| {
+                let can_elect = |id: &&PartitionId| self.has_majority(&self.voters_of(**id));
+                partitions.iter().find(can_elect).copied()
+            })
             .or(partitions.first().copied())
     }
 

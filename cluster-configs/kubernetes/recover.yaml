@@ -45,7 +45,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: recover
-          image: "registry.example.com/levada:0.3.0"
+          image: "registry.example.com/levada:0.4.0"
           args:
             - recover
             - /survivor/node

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
 ---
 # The pods store the target of a deferred scale-down here.
@@ -21,7 +21,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -32,7 +32,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
 rules:
   - apiGroups: [apps]
@@ -52,7 +52,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
 roleRef:
   apiGroup: rbac.authorization.k8s.io

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/component: clients
 spec:
@@ -31,7 +31,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/component: peers
 spec:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   serviceName: levada-peers
@@ -32,7 +32,7 @@ spec:
       labels:
         app.kubernetes.io/name: levada
         app.kubernetes.io/instance: levada
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: kubectl
     spec:
       serviceAccountName: levada
@@ -65,7 +65,7 @@ spec:
               app.kubernetes.io/instance: levada
       containers:
         - name: levada
-          image: "registry.example.com/levada:0.3.0"
+          image: "registry.example.com/levada:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [serve]
           # The root access key and other secrets, such as LEVADA_ENCRYPTION_KEY. Without this Secret, a node generates
@@ -157,7 +157,7 @@ spec:
             - name: data
               mountPath: /data
         - name: members
-          image: "registry.example.com/levada:0.3.0"
+          image: "registry.example.com/levada:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [kubernetes, members]
           terminationMessagePolicy: FallbackToLogsOnError

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   schedule: "17 3 * * *"
@@ -40,7 +40,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: "registry.example.com/levada:0.3.0"
+              image: "registry.example.com/levada:0.4.0"
               imagePullPolicy: IfNotPresent
               args:
                 - backup

@@ -9,8 +9,8 @@ from ..config import ConfigError
 from ..markdown import page
 from .sources import ROOT
 
-# {FILE:CONSTANT UNIT}. FILE omits `crates/LAYER/`, `src/` and `.rs`; a crate alone means its limits.rs. The unit is optional.
-PLACEHOLDER = re.compile(r"\{([\w/-]+):(\w+)(?: (\w+))?\}")
+# {FILE:CONSTANT}. FILE omits `crates/LAYER/`, `src/` and `.rs`; a crate alone means its limits.rs.
+PLACEHOLDER = re.compile(r"\{([\w/-]+):(\w+)\}")
 OPERATORS = {
     ast.Add: operator.add,
     ast.Sub: operator.sub,
@@ -21,14 +21,30 @@ OPERATORS = {
 BYTES = {"GiB": 1 << 30, "MiB": 1 << 20, "MB": 10**6, "KiB": 1 << 10, "bytes": 1}
 MILLISECONDS = {"days": 86_400_000, "hours": 3_600_000, "minutes": 60_000, "seconds": 1_000, "ms": 1}
 DURATION_UNITS = {"millis": "ms", "secs": "seconds", "mins": "minutes", "hours": "hours"}
+# The unit of an integer constant is a word of its name, as in MESSAGE_BYTES_MAX.
+NAME_UNITS = {unit.upper(): unit for unit in BYTES | MILLISECONDS} | {"SECS": "seconds", "MINS": "minutes"}
+# A table row that describes a size or a duration. The group is its value.
+MEASURED_ROW = re.compile(
+    r"^\|[^|]*[ [](?:size|memory|space|length|duration|time|timeout|delay|interval|period|retention)\b[^|]*\|([^|]*)\|",
+    re.IGNORECASE | re.MULTILINE,
+)
+BARE_NUMBER = re.compile(r"\d(?:\s*$|[,;.]\s| (?:and|or|to|per|for|with)\b)")
 
 
 def render() -> str:
     template = Path(__file__).with_name("limits.template").read_text("utf-8")
-    text = PLACEHOLDER.sub(lambda match: _value(_source_file(match[1]), match[2], match[3]), template)
+    text = PLACEHOLDER.sub(lambda match: _value(_source_file(match[1]), match[2]), template)
     if malformed := re.search(r"\{.*", text):
         raise ConfigError(f"malformed placeholder in limits.template: {malformed[0]}")
+    _check_units(text)
     return page("scripts/reference from codegen/reference/limits.template", "Limits", [text.strip()])
+
+
+def _check_units(text: str) -> None:
+    """Catches a size or duration whose constant has no unit in its name."""
+    for row in MEASURED_ROW.finditer(text):
+        if BARE_NUMBER.search(row[1]):
+            raise ConfigError(f"missing unit in {row[0]}; add a word such as BYTES or SECS to the constant's name")
 
 
 def _source_file(name: str) -> Path:
@@ -37,8 +53,9 @@ def _source_file(name: str) -> Path:
     return directory / f"src/{module or 'limits'}.rs"
 
 
-def _value(path: Path, name: str, unit: str | None) -> str:
+def _value(path: Path, name: str) -> str:
     expression = _definition(path, name)
+    unit = next((NAME_UNITS[word] for word in name.split("_") if word in NAME_UNITS), None)
     if duration := re.fullmatch(r"Duration::from_(\w+)\((.*)\)", expression):
         unit, expression = DURATION_UNITS[duration[1]], duration[2]
     number = _evaluate(path, expression)

@@ -215,7 +215,7 @@ def test_the_examples_of_a_service_page_print_their_result(page, output, tmp_pat
 
 
 def test_the_tracing_example_prints_its_steps(tmp_path):
-    (example,) = blocks(ROOT / "docs/guides/tracing.md", "sh")
+    (example,) = blocks(ROOT / "docs/guides/troubleshooting-messages.md", "sh")
     assert "accepted: topic shipments" in run_example(SHELL_SETUP + example, "sh", tmp_path)
 
 

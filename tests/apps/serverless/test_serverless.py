@@ -6,14 +6,14 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from support.deployment_tools import OFFLINE, hosting_node
+from support.deployment_tools import GUIDE, OFFLINE, hosting_node
 from support.hosted import log_messages
 from support.keys import client
-from support.nodes import ROOT
 from support.programs import eventually
 
 HERE = Path(__file__).parent
-SETUP, DEPLOY, REMOVE = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/guides/serverless.md").read_text(), re.M | re.S)
+_, SECTION = GUIDE.read_text().split("\n## Serverless Framework\n")
+SETUP, DEPLOY, REMOVE = re.findall(r"^```sh\n(.*?)^```$", SECTION, re.M | re.S)
 
 
 def test_deploy_update_and_remove(tmp_path):

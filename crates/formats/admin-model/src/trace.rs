@@ -252,7 +252,7 @@ pub fn duration(ms: u64) -> String {
     }
 }
 
-/// A reason why steps are or may be missing. The codes are listed in `docs/guides/tracing.md`.
+/// A reason why steps are or may be missing. The codes are listed in `docs/guides/troubleshooting-messages.md`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Note {

@@ -73,9 +73,11 @@ USERS = {
     "scripts/offline": r"test_test_scripts",
     "scripts/package": r"package|test_dev_image|test_default_install",
     "scripts/setup": r"test_setup",
+    "scripts/soak": r"test_soak",
     "scripts/test": r"test_test_|test_setup",
     "tests/chaos/": r"test_chaos",
     "tests/runner/": r"test_test_|test_setup",
+    "tests/soak/": r"test_soak",
 }
 BUILD_SETTINGS = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo/config.toml")
 RUST_TEST_FILE = re.compile(r"/tests/|[/_]tests\.rs$")

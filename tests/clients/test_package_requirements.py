@@ -1,14 +1,17 @@
-"""Packages declare the requirements of their binary. Small C programs provide binaries with known requirements."""
+"""Packages declare the requirements, licenses and components of their binary. Small C programs provide binaries with known requirements."""
 
 import json
 import platform
 import subprocess
 import sys
 import tarfile
+import zipfile
 from pathlib import Path
 
 import pytest
+from packages.notices import Component, linked_crates
 from packages.requirements import RequirementsError, read_requirements
+from support.network import online
 
 PACKAGE = Path(__file__).resolve().parents[2] / "scripts/package"
 CPU = platform.machine()
@@ -45,9 +48,15 @@ def binary_requiring(directory, name, version):
     return compile_c(source, directory / "binary", "-nostdlib", library(directory, name, version))
 
 
+def package(binary, to, *formats):
+    # Cargo may have to download the sources, whose licenses the packages contain.
+    with online():
+        subprocess.run([PACKAGE, "--program", binary, "--to", to, *formats], check=True)
+
+
 def build_packages(binary, to):
     """Returns the wheel's path, the Debian dependencies, the npm manifest and the archive's requirements."""
-    subprocess.run([PACKAGE, "--program", binary, "--to", to, "wheel", "debian", "npm", "archive"], check=True)
+    package(binary, to, "wheel", "debian", "npm", "archive")
     depends = subprocess.check_output(["dpkg-deb", "--field", *to.glob("*.deb"), "Depends"], text=True)
     with tarfile.open(*to.glob("*.tgz")) as npm, tarfile.open(*to.glob(f"*{CPU}.tar.gz")) as archive:
         (note,) = (archive.extractfile(file).read().decode() for file in archive if file.name.endswith("/REQUIREMENTS"))
@@ -100,3 +109,44 @@ def test_packages_of_a_static_binary_require_no_libc(tmp_path):
     assert depends == "adduser"
     assert "libc" not in npm and "glibc" not in npm["engines"]
     assert "no shared libraries" in note
+
+
+def test_packages_have_checksums_and_third_party_notices(tmp_path):
+    binary, to = compile_c(PROGRAM + EXTRA, tmp_path / "binary"), tmp_path / "packages"
+    package(binary, to, "wheel", "debian")
+    package(binary, to, "npm", "archive")
+    verified = subprocess.check_output(["sha256sum", "--check", "--strict", "SHA256SUMS"], cwd=to, text=True)
+    assert verified.splitlines() == [f"{file.name}: OK" for file in sorted(to.glob("levada*"))]
+
+    root = tmp_path / "unpacked"
+    subprocess.run(["dpkg-deb", "--extract", *to.glob("*.deb"), root], check=True)
+    with tarfile.open(*to.glob("*.tgz")) as npm, tarfile.open(*to.glob(f"*{CPU}.tar.gz")) as archive, zipfile.ZipFile(*to.glob("*.whl")) as wheel:
+        npm.extractall(root, filter="data")
+        archive.extractall(root, filter="data")
+        wheel.extractall(root)
+    notices, *copies = (file.read_text() for file in root.rglob("THIRD-PARTY-NOTICES"))
+    assert copies == [notices] * 3
+    # A crate, one without a license file, a bundled C library, and the console's chart library.
+    for text in ("\ntokio v1.", "\nopenraft v0.", "Jason Evans", "Leon Sorokin"):
+        assert text in notices
+    # A dependency of tests, and the license of lz4's command-line program, which is not compiled.
+    for text in ("\nproptest v", "GNU General Public License v2.0 or later"):
+        assert text not in notices
+
+
+def test_a_component_without_a_known_license_text_is_rejected():
+    with pytest.raises(RequirementsError, match="add the text of 'MIT AND Zlib'"):
+        Component("example", "MIT AND Zlib", "").standard_text()
+
+
+@pytest.mark.slow
+def test_the_sbom_lists_the_linked_crates(tmp_path):
+    package(compile_c(PROGRAM + EXTRA, tmp_path / "binary"), tmp_path, "sbom")
+    [file] = tmp_path.glob("*.cdx.json")
+    sbom = json.loads(file.read_text())
+    assert (sbom["bomFormat"], sbom["metadata"]["component"]["name"]) == ("CycloneDX", "levada")
+    listed = {f"{component['name']} v{component['version']}" for component in sbom["components"]}
+    assert {crate.name for crate in linked_crates(f"{CPU}-unknown-linux-gnu")} <= listed
+    assert not any(name.startswith("proptest ") for name in listed)
+    assert "levada-package-" not in file.read_text()
+    assert file.name in (tmp_path / "SHA256SUMS").read_text()

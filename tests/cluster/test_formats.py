@@ -8,11 +8,12 @@ import json
 import tarfile
 
 import pytest
-from support import format_3_fixture, format_5_fixture, format_6_fixture
+from support import format_3_fixture, format_5_fixture, format_6_fixture, format_8_fixture
 from support.nodes import ROOT, Node, free_ports
 from support.sqs import Client
 
 FIXTURES = sorted((ROOT / "tests" / "fixtures").glob("format-*"))
+PARTITION_FIXTURES = {3: format_3_fixture, 5: format_5_fixture, 6: format_6_fixture, 8: format_8_fixture}
 # The format that this version writes has a fixture: who raises it makes one, before the release.
 WRITTEN = int(
     next(
@@ -48,14 +49,14 @@ def test_what_a_released_version_wrote_is_found(found):
     use_up(Client(node.endpoint, timeout_s=30), expected)
 
 
-@pytest.mark.parametrize(("number", "fixture"), [(3, format_3_fixture), (5, format_5_fixture), (6, format_6_fixture)], ids=["3", "5", "6"])
-def test_stored_data_of_a_partition_format_is_readable(number, fixture, store, tmp_path):
+@pytest.mark.parametrize("number", PARTITION_FIXTURES)
+def test_stored_data_of_a_partition_format_is_readable(number, store, tmp_path):
     # Format 3 has no built-in buckets.
     node = Node(tmp_path / "n1", free_ports(1)[0], environment=store.environment if number == 3 else None)
     with tarfile.open(ROOT / f"tests/fixtures/partition-format-{number}/data.tar.xz") as archive:
         archive.extractall(node.directory, filter="data")
     try:
-        fixture.check(node.start())
+        PARTITION_FIXTURES[number].check(node.start())
     finally:
         node.kill()
 

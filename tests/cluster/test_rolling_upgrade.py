@@ -10,25 +10,29 @@ from botocore.exceptions import ClientError
 from chaos import functions
 from support import released, resources, writers
 from support.aws import client
+from support.keys import allow
 from support.nodes import Cluster, Patience, binary
 from support.operate import address, check, eventually, levada, refused, spare_node
+from support.sqs import ACCESS_KEY, ENFORCED, SECRET_KEY
 from support.store import Store
 from support.workload import Load
 
 TIMEOUT_S = 120
+# The oldest release covers the open mode.
+RELEASES = [(released.FORMAT_3, "open"), (released.FORMAT_5, "enforce"), (released.LAST, "enforce")]
 
 
-def cluster_of(binaries, store):
+def cluster_of(binaries, store, mode="open"):
     cluster = Cluster(len(binaries))
     for node, path in zip(cluster.nodes, binaries, strict=True):
         node.binary = path
-        node.environment |= store.environment
+        node.environment |= store.environment | (ENFORCED if mode == "enforce" else {})
     return cluster
 
 
-def connector(node):
+def connector(node, access_key=ACCESS_KEY, secret_key=SECRET_KEY):
     """Clients by service. They retry, as applications do."""
-    return functools.cache(lambda service: client(service, node.endpoint, retries={"total_max_attempts": 5}))
+    return functools.cache(lambda service: client(service, node.endpoint, access_key, secret_key, retries={"total_max_attempts": 5}))
 
 
 def assert_reads(resource, connectors, value):
@@ -55,17 +59,35 @@ def wait_for_progress(load, sources):
     eventually(lambda: all(count >= before[name] + 6 for name, count in counts().items()), TIMEOUT_S, lambda: (before, counts()))
 
 
+def create_reader(connect):
+    """Returns the access key of a user who may only list queues."""
+    connect("iam").create_user(UserName="reader")
+    connect("iam").put_user_policy(UserName="reader", PolicyName="list", PolicyDocument=allow("sqs:ListQueues"))
+    key = connect("iam").create_access_key(UserName="reader")["AccessKey"]
+    return key["AccessKeyId"], key["SecretAccessKey"]
+
+
+def assert_enforces(node, reader_key):
+    reader, impostor = connector(node, *reader_key)("sqs"), connector(node, reader_key[0], "wrong")("sqs")
+    assert reader.list_queues()["QueueUrls"]
+    with pytest.raises(ClientError, match="AccessDenied"):
+        reader.create_queue(QueueName="forbidden")
+    with pytest.raises(ClientError, match="Signature"):
+        impostor.list_queues()
+
+
 def assert_nothing_missing(writer):
     eventually(lambda: not writer.missing(), TIMEOUT_S, lambda: f"{type(writer).__name__} lost {sorted(writer.missing())}")
 
 
-@pytest.mark.parametrize("released_binary", [released.FORMAT_3, released.FORMAT_5, released.LAST], indirect=True)
-def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, tmp_path, monkeypatch):
+@pytest.mark.parametrize(("released_binary", "mode"), RELEASES, indirect=["released_binary"])
+def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, mode, tmp_path, monkeypatch):
     # The release can drop a failed event while its dead-letter queue has no leader.
     monkeypatch.setattr(functions, "SOURCES", ("queue", "stream", "event"))
-    with Store() as store, cluster_of([released_binary] * 3, store) as cluster, ExitStack() as stack:
+    with Store() as store, cluster_of([released_binary] * 3, store, mode) as cluster, ExitStack() as stack:
         endpoints, connectors = cluster.endpoints, [connector(node) for node in cluster.nodes]
         stored = [kind(connectors[0], kind.__name__) for kind in resources.KINDS]
+        reader_key = create_reader(connectors[0])
         numbered = [kind(endpoints) for kind in (writers.Items, writers.Ciphertexts, writers.Users, writers.Datapoints)]
         numbered.append(writers.DeliveredRecords(endpoints, store))
         with ExitStack() as writing:
@@ -80,6 +102,9 @@ def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, tmp_path, m
                 node.upgrade(path)
                 cluster.wait_whole()
                 wait_for_progress(load, [function, *numbered])
+                if mode == "enforce":
+                    for member in cluster.nodes:
+                        assert_enforces(member, reader_key)
 
         check(load, cluster)
         violations, _ = function.count()
@@ -90,11 +115,12 @@ def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, tmp_path, m
             assert_nothing_missing(writer)
 
 
+@pytest.mark.parametrize(("released_binary", "mode"), RELEASES, indirect=["released_binary"], scope="class")
 class TestMixedVersions:
     @pytest.fixture(scope="class")
     @staticmethod
-    def versions(released_binary, store):
-        with cluster_of([released_binary, binary(), released_binary], store) as cluster:
+    def versions(released_binary, mode, store):
+        with cluster_of([released_binary, binary(), released_binary], store, mode) as cluster:
             yield {"old": connector(cluster.nodes[0]), "new": connector(cluster.nodes[1])}
 
     @pytest.mark.parametrize(("creator", "other"), [("old", "new"), ("new", "old")])

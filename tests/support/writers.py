@@ -10,6 +10,7 @@ from botocore.exceptions import ClientError, ConnectionError, HTTPClientError
 from support.aws import client
 from support.dynamodb import everything, lease_table
 from support.functions import ROLE
+from support.sqs import ACCESS_KEY, SECRET_KEY
 from support.store import BUCKET
 
 NAME = "load"
@@ -20,7 +21,7 @@ class Writer:
     """Writes through each node in turn. Subclasses define `service`, `write(api, number)` and `found(api)`. Use as a context."""
 
     def __init__(self, endpoints):
-        self.clients = [client(self.service, endpoint) for endpoint in endpoints]
+        self.clients = [client(self.service, endpoint, ACCESS_KEY, SECRET_KEY) for endpoint in endpoints]
         self.acknowledged = set()
         self.stopping, self.pool = threading.Event(), ThreadPoolExecutor(1)
 

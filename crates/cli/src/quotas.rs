@@ -81,7 +81,7 @@ pub(crate) struct NewLimits {
     /// Maximum number of open connections.
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     connections: Option<String>,
-    /// Maximum memory that the account's resource definitions take on each node. Unless you set it, the limit is 256MiB.
+    /// Maximum memory that the account's resource definitions take on each node. Unless you set it, the limit is 384MiB.
     #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     metadata_bytes: Option<String>,
 }

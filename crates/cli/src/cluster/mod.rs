@@ -141,7 +141,7 @@ Example:
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Increase the number of partitions. Only queues created afterwards use the new partitions.
+    /// Increase the number of partitions. New resources use them, and busy standard queues and topics can gain them.
     #[command(after_help = "Example:
   levada cluster partitions 48
 

@@ -1,4 +1,4 @@
-//! Distinguishes a shard's records from those that a restore or recovery has lost (ADR 16).
+//! Distinguishes a shard's records from those that a restore or recovery has lost (ADR 63).
 //!
 //! A shard's positions stay contiguous. Each restore starts an epoch, identified by its time in milliseconds, and every
 //! external reference to a position also carries an epoch. The first epoch is 0.

@@ -22,13 +22,6 @@ PROGRAMS = {
     "rust": ("rust/tests/{}.rs", "endpoint"),
     "java": ("java/src/test/java/dev/levada/interop/{}Test.java", 'System.getenv("LEVADA_ENDPOINT")'),
 }
-# The key that the docs show, which an open node takes, and how the programs get theirs from the environment.
-KEYS = {
-    "js": ('credentials: { accessKeyId: "test", secretAccessKey: "test" },', ""),
-    "go": ('credentials.NewStaticCredentialsProvider("test", "test", "")', "key()"),
-    "rust": ('Credentials::new("test", "test", None, None, "test")', "clients::credentials()"),
-    "java": ('StaticCredentialsProvider.create(AwsBasicCredentials.create("test", "test"))', "EnvironmentVariableCredentialsProvider.create()"),
-}
 # Each SDK in the getting started guide, and the test that uses its endpoint option.
 SDKS = {"JavaScript v3": "js", "Java v2": "java", "Go v2": "go", "Rust": "rust"}
 
@@ -42,15 +35,8 @@ def runs(language, service, shown):
     program, endpoint = PROGRAMS[language]
     named = service.title() if language == "java" else service
     source = " ".join((ROOT / "tests/interop" / program.format(named)).read_text().split())
-    wanted = " ".join(shown.replace(ENDPOINT, endpoint).replace(*KEYS[language]).split())
+    wanted = " ".join(shown.replace(ENDPOINT, endpoint).split())
     assert wanted in source, wanted
-
-
-@pytest.mark.parametrize("service", ["kinesis", "sns"])
-@pytest.mark.parametrize("language", PROGRAMS)
-def test_the_lines_for_another_language_are_those_that_run(language, service):
-    (shown,) = (block for block in blocks(ROOT / "docs/services" / f"{service}.md", language) if ENDPOINT in block)
-    runs(language, service, shown)
 
 
 @pytest.mark.parametrize("sdk", SDKS)

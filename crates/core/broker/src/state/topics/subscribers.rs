@@ -108,35 +108,57 @@ impl Subscribers {
 /// The latest known subscribers of each topic.
 #[derive(Default)]
 pub(crate) struct SubscriberCache {
-    by_topic: RwLock<HashMap<u64, Arc<Subscribers>>>,
+    entries: RwLock<Entries>,
 }
 
-impl SubscriberCache {
-    fn get(&self, topic: u64) -> Option<Arc<Subscribers>> {
-        let by_topic = self.by_topic.read().unwrap_or_else(|e| e.into_inner());
-        by_topic.get(&topic).cloned()
+#[derive(Default)]
+struct Entries {
+    by_topic: HashMap<u64, Arc<Subscribers>>,
+    /// The total weight after all deleted topics were last evicted.
+    live_weight: usize,
+}
+
+impl Entries {
+    fn weight(&self) -> usize {
+        self.by_topic.values().map(|cached| cached.weight()).sum()
     }
 
-    fn put(&self, subscribers: Arc<Subscribers>, version_of: impl Fn(u64) -> Option<u64>) {
-        let mut by_topic = self.by_topic.write().unwrap_or_else(|e| e.into_inner());
-        // A topic at the maximum weight can use far more memory than it counts for, so evict it once it is deleted or
-        // its large attributes are outdated.
-        by_topic.retain(|topic, cached| {
-            cached.weight() < TOPIC_WEIGHT_MAX
+    /// Evicts deleted topics. Most are looked up only when the cache has doubled, which amortizes the lookups.
+    ///
+    /// A topic at the maximum weight can use far more memory than it counts for, so it is always looked up, and is also
+    /// evicted if its large attributes are outdated.
+    fn evict_stale(&mut self, version_of: impl Fn(u64) -> Option<u64>) {
+        let has_doubled = self.weight() >= 2 * self.live_weight;
+        self.by_topic.retain(|topic, cached| {
+            (!has_doubled && cached.weight() < TOPIC_WEIGHT_MAX)
                 || version_of(*topic).is_some_and(|version| {
                     cached.attribute_weight < TOPIC_WEIGHT_MAX
                         || version == cached.topic.row.version
                 })
         });
-        let others = by_topic.values().map(|cached| cached.weight());
-        if others.sum::<usize>() + subscribers.weight() > CACHED_SUBSCRIPTIONS_MAX {
-            by_topic.clear();
+        if has_doubled {
+            self.live_weight = self.weight();
+        }
+    }
+}
+
+impl SubscriberCache {
+    fn get(&self, topic: u64) -> Option<Arc<Subscribers>> {
+        let entries = self.entries.read().unwrap_or_else(|e| e.into_inner());
+        entries.by_topic.get(&topic).cloned()
+    }
+
+    fn put(&self, subscribers: Arc<Subscribers>, version_of: impl Fn(u64) -> Option<u64>) {
+        let mut entries = self.entries.write().unwrap_or_else(|e| e.into_inner());
+        entries.evict_stale(version_of);
+        if entries.weight() + subscribers.weight() > CACHED_SUBSCRIPTIONS_MAX {
+            *entries = Entries::default();
         }
         let topic = subscribers.topic.row.topic;
         let is_older =
             |other: &Arc<Subscribers>| other.topic.row.version > subscribers.topic.row.version;
-        if !by_topic.get(&topic).is_some_and(is_older) {
-            by_topic.insert(topic, subscribers);
+        if !entries.by_topic.get(&topic).is_some_and(is_older) {
+            entries.by_topic.insert(topic, subscribers);
         }
     }
 
@@ -223,4 +245,32 @@ fn wrap_rows(before: Option<&Subscribers>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subsc
         }
     };
     rows.into_iter().map(renew).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn subscribers_of(topic: u64) -> Arc<Subscribers> {
+        let row = TopicRow {
+            topic,
+            account: "000000000000".to_owned(),
+            region: "us-east-1".to_owned(),
+            ..TopicRow::default()
+        };
+        let topic = Arc::new(Topic::from_row(row).unwrap());
+        Arc::new(Subscribers::uncached(topic, Vec::new()))
+    }
+
+    #[test]
+    fn deleted_topics_do_not_accumulate() {
+        const LIVE: u64 = 10;
+        let cache = SubscriberCache::default();
+        for topic in 0..1_000 {
+            cache.put(subscribers_of(topic), |id| (id < LIVE).then_some(0));
+        }
+        let cached: Vec<u64> = (0..1_000).filter(|id| cache.get(*id).is_some()).collect();
+        assert!((0..LIVE).all(|id| cached.contains(&id)), "{cached:?}");
+        assert!(cached.len() as u64 <= 2 * LIVE, "{cached:?}");
+    }
 }

@@ -69,6 +69,10 @@ def test_a_document_that_no_test_reads_invalidates_no_result(jobs, path):
     assert [job.name for job in jobs if job.kind is not Kind.CHECK and impact(job, path) < Impact.NONE] == []
 
 
+def test_new_benchmark_results_invalidate_no_cluster_test(jobs):
+    assert [job.name for job in jobs if job.suite == "cluster" and impact(job, "bench/peers/results.json") < Impact.NONE] == []
+
+
 def test_a_source_change_invalidates_every_result_of_the_binary(jobs):
     users = [job for job in jobs if job.kind in (Kind.PYTEST, Kind.PROGRAM)]
     assert all(impact(job, "crates/services/glue/src/lib.rs") < Impact.NONE for job in users)

@@ -81,7 +81,8 @@ USERS = {
 }
 BUILD_SETTINGS = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo/config.toml")
 RUST_TEST_FILE = re.compile(r"/tests/|[/_]tests\.rs$")
-DOCUMENTATION = re.compile(r"^docs/|\.md$")
+# Includes the stored data of the README's plot.
+DOCUMENTATION = re.compile(r"^docs/|\.md$|^bench/peers/results\.json$")
 
 
 def strongest(job: Job, paths: Iterable[str]) -> Impact:

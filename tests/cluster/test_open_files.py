@@ -1,6 +1,7 @@
 """A low limit on open files rejects connections, and never stops a node or harms its data."""
 
 import contextlib
+import random
 import resource
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -10,7 +11,8 @@ from support.aws import client
 from support.backups import Dataset, small_cluster
 from support.operate import eventually
 
-RECORD = b"x" * 1_000_000
+# Random, because a stream compresses its records.
+RECORD = random.Random(1).randbytes(1_000_000)
 # More than one log file, and than the blocks that stay in memory.
 RECORDS = 40
 

@@ -1,5 +1,5 @@
 /*
- * Replaces the system's randomness and wall clock in this process.
+ * Replaces the system's randomness and clocks in this process.
  *
  * Libraries draw random numbers for election timeouts, the polling order of select!, hash table keys and TLS nonces.
  * All of them come from getrandom, through the C library's function or the raw system call, so the seed is applied here.
@@ -10,6 +10,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -91,6 +92,35 @@ long syscall(long number, ...)
 	return own_syscall(number, argument[0], argument[1], argument[2], argument[3], argument[4], argument[5]);
 }
 
+static int read_clock(clockid_t clock, struct timespec *now)
+{
+	if (own == NULL)
+		return (int)syscall(SYS_clock_gettime, clock, now);
+	return own(clock, now);
+}
+
+/*
+ * Stops the monotonic clock of the simulation's thread, which is the first thread after the main thread to read it.
+ * Otherwise, timeouts that bypass tokio's clock, such as h2's expiry of reset streams, would depend on the machine's speed.
+ * Other threads keep the real clock, because the kernel compares their deadlines with it.
+ */
+static int read_monotonic_clock(struct timespec *now)
+{
+	static atomic_flag claimed = ATOMIC_FLAG_INIT;
+	static __thread enum { UNKNOWN, RUNNING, STOPPED } state;
+	static __thread struct timespec stopped_at;
+	uint64_t seed;
+
+	if (state == UNKNOWN) {
+		int simulates = seeded(&seed) && syscall(SYS_gettid) != getpid() && !atomic_flag_test_and_set(&claimed);
+		state = simulates && read_clock(CLOCK_MONOTONIC, &stopped_at) == 0 ? STOPPED : RUNNING;
+	}
+	if (state == RUNNING)
+		return read_clock(CLOCK_MONOTONIC, now);
+	*now = stopped_at;
+	return 0;
+}
+
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
 	uint64_t seed;
@@ -100,7 +130,5 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 		now->tv_nsec = 0;
 		return 0;
 	}
-	if (own == NULL)
-		return (int)syscall(SYS_clock_gettime, clock, now);
-	return own(clock, now);
+	return clock == CLOCK_MONOTONIC ? read_monotonic_clock(now) : read_clock(clock, now);
 }

@@ -39,6 +39,7 @@ mod world;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Instant;
 
 use clap::Parser;
 
@@ -148,9 +149,16 @@ fn one(args: &Args, seed: u64) -> ExitCode {
         canary: args.canary,
         faults: &args.only,
     };
+    let simulate = || {
+        // This read makes `determinism.c` stop the monotonic clock of the current thread.
+        let stopped_at = Instant::now();
+        let result = run::run(options, dir);
+        assert_eq!(Instant::now(), stopped_at, "the real clock is visible");
+        result
+    };
     // Run on a new thread: each thread has its own random sequence, so numbers that were drawn for argument parsing and
     // logging do not affect the simulation.
-    let result = std::thread::scope(|scope| scope.spawn(|| run::run(options, dir)).join());
+    let result = std::thread::scope(|scope| scope.spawn(simulate).join());
     let result = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     match result {
         Ok(report) => {

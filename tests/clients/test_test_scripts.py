@@ -13,7 +13,7 @@ import pytest
 from support.nodes import ROOT
 
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("LEVADA_", "CARGO_"))}
-SUCCEEDS = "scripts/setup scripts/lint scripts/build-released target/quick/levada-sim"
+SUCCEEDS = "scripts/setup scripts/lint scripts/build-released target/quick/levada-sim target/release/levada-sim"
 # Logs its name and seed, then runs the command that the test chose.
 APPLICATION = 'echo "{name} $LEVADA_TEST_SEED" >>target/runs; eval "${name}"; echo "1 passed, 0 failed"'
 CARGO = """[ "$1" != metadata ] || echo '{"packages": []}'"""

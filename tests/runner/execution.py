@@ -208,7 +208,8 @@ class Execution:
             self.run_job(job, [*(cargo.test_command([job.package]) if job.package else job.command), "--no-fail-fast", *name_filter])
 
     def run_simulations(self) -> None:
-        build = ["cargo", "build", *cargo.QUICK, "--package=levada-sim", "--bin=levada-sim"]
+        options = cargo.CHECKED_RELEASE if self.options.is_full else cargo.QUICK
+        build = ["cargo", "build", *options, "--package=levada-sim", "--bin=levada-sim"]
         if not self.of(Kind.SIMULATION) or not self.step("build of the simulator", build, IDLE_PRIORITY):
             return
         for job in self.of(Kind.SIMULATION):
@@ -217,7 +218,8 @@ class Execution:
     def simulator_command(self, job: Job) -> list[str]:
         seeds, workload = SIMULATIONS[job.name.removeprefix("sim/")]
         seeds *= FULL_SEEDS_FACTOR if self.options.is_full and job.tier is not Tier.BASIC else 1
-        return [str(TARGET / "quick/levada-sim"), f"--first={self.options.seed}", f"--seeds={seeds}", "--fault-secs=15", "--keep-going", *workload]
+        binary = TARGET / ("release" if self.options.is_full else "quick") / "levada-sim"
+        return [str(binary), f"--first={self.options.seed}", f"--seeds={seeds}", "--fault-secs=15", "--keep-going", *workload]
 
     def run_pytest(self, jobs: list[Job], workers: int) -> None:
         if not jobs:

@@ -9,8 +9,8 @@ from pathlib import Path
 
 MIB = 1 << 20
 PERIODS = 4
-# The fields of a sample that the summary and the chart show.
-MEASURES = {"memory_mib": "resident memory, MiB", "open_files": "open files", "disk_mib": "disk use, MiB"}
+# The fields of a sample that the summary and the chart show. Resident memory alone can hide growth, because the kernel evicts code.
+MEASURES = {"memory_mib": "resident memory, MiB", "anonymous_mib": "without code, MiB", "open_files": "open files", "disk_mib": "disk use, MiB"}
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ def draw(samples, restart_minutes, path):
     """Charts one node's samples. Requires Matplotlib."""
     from matplotlib.figure import Figure
 
-    figure = Figure(figsize=(8, 5.5), layout="constrained")
+    figure = Figure(figsize=(8, 7), layout="constrained")
     plots = figure.subplots(len(MEASURES), sharex=True)
     for axes, (name, label) in zip(plots, MEASURES.items(), strict=True):
         values = [getattr(sample, name) for sample in samples]

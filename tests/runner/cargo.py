@@ -13,7 +13,7 @@ from runner.paths import ROOT
 
 # Equal to the options of the `quick` alias. Cargo unifies features among the selected packages, so `levada` is always selected.
 QUICK = ("--locked", "--profile", "quick", "--package", "levada", "--no-default-features", "--features", "levada/test-features")
-# The release profile, with assertions and overflow checks in the workspace's crates. Dependencies are shared with the release build.
+# The release profile, with assertions and overflow checks in the workspace's crates only, so that many dependencies need no rebuild.
 CHECKED_RELEASE = (
     *("--locked", "--release", "--package", "levada"),
     *(f"--config=profile.release.{check}=true" for check in ("debug-assertions", "overflow-checks")),

@@ -73,6 +73,11 @@ def test_new_benchmark_results_invalidate_no_cluster_test(jobs):
     assert [job.name for job in jobs if job.suite == "cluster" and impact(job, "bench/peers/results.json") < Impact.NONE] == []
 
 
+def test_a_change_to_the_soak_test_invalidates_only_its_own_result(jobs):
+    affected = [job.name for job in jobs if job.kind is not Kind.CHECK and impact(job, "tests/soak/samples.py") < Impact.NONE]
+    assert set(affected) - {"clients/test_test_selection.py"} == {"cluster/test_soak.py"}
+
+
 def test_a_source_change_invalidates_every_result_of_the_binary(jobs):
     users = [job for job in jobs if job.kind in (Kind.PYTEST, Kind.PROGRAM)]
     assert all(impact(job, "crates/services/glue/src/lib.rs") < Impact.NONE for job in users)

@@ -124,8 +124,8 @@ def impact_of_other_file(job: Job, path: str) -> Impact:
         # A name without a directory, such as package.json, is ambiguous.
         return Impact.DIRECT if path in sources.imported_text or not path.startswith("tests/apps/") else Impact.POSSIBLE
     # The imports of a pytest file are known, but a program can run nested scripts.
-    is_unused = path.startswith(("tests/apps/", "tests/interop/")) or job.kind is Kind.PYTEST and re.match(r"tests/support/.*\.py", path)
-    return Impact.NONE if is_unused else Impact.POSSIBLE
+    is_unused_helper = job.kind is Kind.PYTEST and re.match(r"tests/support/.*\.py", path)
+    return Impact.NONE if is_unused_helper or path.startswith(("tests/apps/", "tests/interop/", "tests/soak/")) else Impact.POSSIBLE
 
 
 @cache

@@ -135,6 +135,11 @@ def test_a_crashed_worker_fails_the_run_and_its_file_is_not_recorded(repository)
     assert "test_crashes" not in (repository.path / "tests/costs.json").read_text()
 
 
+def test_a_skip_is_counted_although_the_summary_of_its_program_omits_it(repository):
+    result = repository.run("all", a="echo 'SKIPPED [1] test_consumer.py:1: requires a JVM'")
+    assert " passed, 0 failed, 1 skipped\n" in result.stdout, result.stdout
+
+
 def test_the_report_ends_with_the_tools_to_install(repository):
     repository.write("scripts/setup", "#!/bin/sh\necho 'setup: install the following:'; echo '  cmake'; exit 1\n")
     result = repository.run("all")

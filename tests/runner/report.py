@@ -50,6 +50,8 @@ def parse_output(output: str, status: int, seconds: float) -> Result:
         self_skipped = sum(line.startswith("SKIPPED test ") for line in result.skips)
         result.passed -= self_skipped
         result.skipped += self_skipped
+    # A script that sums the results of nested runs may omit their skips.
+    result.skipped = max(result.skipped, len(result.skips))
     if status != 0 or result.failed:
         result.failed = max(result.failed, 1)
         result.failures = "\n".join(CAUSE.findall(output)).splitlines() or output.splitlines()[-EXCERPT_LINES_MAX:]

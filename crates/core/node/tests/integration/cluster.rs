@@ -1,7 +1,9 @@
 //! Starts nodes in this process, with real sockets and disks.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use levada_node::{Node, NodeOptions};
@@ -9,14 +11,26 @@ use levada_node::{Node, NodeOptions};
 /// How long a test waits for the cluster to reach a state. It is generous, to allow for a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Below the ephemeral range, so that the kernel cannot assign a stopped node's port to another socket. The benchmarks
+/// and the Python tests use other ranges.
+const PORTS: Range<u16> = 6_000..8_000;
+
+/// Returns addresses that are free, and that no other test of this process uses.
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let listeners: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"))
+    static TRIED: AtomicUsize = AtomicUsize::new(0);
+    // Concurrent processes start at different ports.
+    let first = std::process::id() as usize * 101;
+    let addresses: Vec<SocketAddr> = PORTS
+        .filter_map(|_| {
+            let index = first + TRIED.fetch_add(1, Ordering::Relaxed);
+            PORTS.clone().nth(index % PORTS.len())
+        })
+        .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
+        .filter(|address| TcpListener::bind(address).is_ok())
+        .take(count)
         .collect();
-    listeners
-        .iter()
-        .map(|listener| listener.local_addr().expect("an address"))
-        .collect()
+    assert_eq!(addresses.len(), count, "too few free ports in {PORTS:?}");
+    addresses
 }
 
 /// Returns the options of the member at `addresses[index]`, whose data is in a subdirectory of `dir`.

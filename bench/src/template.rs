@@ -3,6 +3,8 @@
 //! A message's fields are, in order: the timestamp at the start of its body, and for FIFO queues its group and
 //! deduplication ID. A record's fields are the timestamp at the start of its base64 data, and its partition key.
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use levada_client::sign::Credentials;
 
 use crate::http::{self, Api};
@@ -97,7 +99,10 @@ impl Template {
 
     /// PutRecords of `count` such records.
     pub(crate) fn put_batch(host: &str, stream: &str, bytes: usize, count: usize) -> Self {
-        let records = vec![format!("{{{}}}", record(bytes)); count].join(",");
+        let records: Vec<String> = (0..count)
+            .map(|_| format!("{{{}}}", record(bytes)))
+            .collect();
+        let records = records.join(",");
         let body = format!("{{\"StreamName\":\"{stream}\",\"Records\":[{records}]}}");
         Self::new(host, Api::Kinesis, "PutRecords", &body)
     }
@@ -176,22 +181,20 @@ fn message(bytes: usize, fifo: bool) -> String {
 const FIELD_DECODED_BYTES: usize = FIELD_DIGITS / 4 * 3;
 
 fn record(bytes: usize) -> String {
-    let filler = bytes.saturating_sub(FIELD_DECODED_BYTES);
-    // The base64 of the filler: groups of "xxx", and the remainder.
-    let end = match filler % 3 {
-        0 => "",
-        1 => "eA==",
-        _ => "eHg=",
-    };
-    let data = format!("{BLANK}{}{end}", "eHh4".repeat(filler / 3));
-    format!("\"Data\":\"{data}\",\"PartitionKey\":\"{BLANK}\"")
+    let filler = random_base64(bytes.saturating_sub(FIELD_DECODED_BYTES));
+    format!("\"Data\":\"{BLANK}{filler}\",\"PartitionKey\":\"{BLANK}\"")
+}
+
+/// The base64 of `bytes` random bytes. Levada compresses the records of a request, so repeated data would bypass most
+/// of its storage costs.
+pub(crate) fn random_base64(bytes: usize) -> String {
+    let mut data = vec![0_u8; bytes];
+    rand::fill(&mut data[..]);
+    BASE64_STANDARD.encode(data)
 }
 
 #[cfg(test)]
 mod tests {
-    use base64::Engine as _;
-    use base64::prelude::BASE64_STANDARD;
-
     use super::*;
 
     #[test]
@@ -235,7 +238,7 @@ mod tests {
             let record = &body["Records"][1];
             assert_eq!(record["PartitionKey"], u64::MAX.to_string());
             let data = record["Data"].as_str().unwrap();
-            assert!(data.starts_with("00000000000000000009eHh4"));
+            assert!(data.starts_with("00000000000000000009"));
             let decoded = BASE64_STANDARD.decode(data).unwrap();
             assert_eq!(decoded.len(), bytes);
             assert_eq!(
@@ -245,5 +248,12 @@ mod tests {
             );
         }
         assert_eq!(Template::put("h:1", "s", 1_024).fields.len(), 2);
+    }
+
+    #[test]
+    fn a_batch_of_records_is_incompressible() {
+        let template = Template::put_batch("h:1", "s", 1_024, 10);
+        let compressed = lz4_flex::block::compress(template.bytes());
+        assert!(compressed.len() > template.bytes().len() * 7 / 8);
     }
 }

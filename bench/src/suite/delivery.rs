@@ -20,6 +20,7 @@ use super::table::Measurement;
 use super::{Bench, MESSAGE_BYTES};
 use crate::http::Connection;
 use crate::reference::STREAM_SHARDS;
+use crate::template::random_base64;
 use crate::usage;
 
 pub(super) const FIREHOSE: &str = "Firehose_20150804";
@@ -205,16 +206,15 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     let settings = settings_of(&address);
     let node = bench.node_with("delivery/node", &settings).await?;
     let time = bench.seconds(10, 3);
-    // Repeated `x` characters in base64.
-    let data = "eHh4".repeat(MESSAGE_BYTES / 3) + "eA==";
+    let data = || random_base64(MESSAGE_BYTES);
     create(&node.http, "bench", STREAM_SHARDS).await?;
     let records: Vec<Value> = (0..BATCH)
-        .map(|number| json!({ "Data": data, "PartitionKey": number.to_string() }))
+        .map(|number| json!({ "Data": data(), "PartitionKey": number.to_string() }))
         .collect();
     let body = json!({ "StreamName": "bench", "Records": records });
     let (_, taken_mb_s) = put(&node.http, &format!("{KINESIS}.PutRecords"), &body, time).await?;
     create_streams(&node, ["bench".to_owned()].into_iter()).await?;
-    let records = vec![json!({ "Data": data }); BATCH];
+    let records: Vec<Value> = (0..BATCH).map(|_| json!({ "Data": data() })).collect();
     let body = json!({ "DeliveryStreamName": "bench", "Records": records });
     let before_mib = usage::resident_mib(node.pid());
     let started = Instant::now();

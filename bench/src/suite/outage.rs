@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -27,7 +29,6 @@ const MINUTES_DEFAULT: u32 = 60;
 const MB_S_DEFAULT: u32 = 3;
 /// The length of the number at the start of a record.
 const NUMBER_LEN: usize = 15;
-const FILLER: [u8; MESSAGE_BYTES - NUMBER_LEN] = [b'x'; MESSAGE_BYTES - NUMBER_LEN];
 /// The time limit for catching up. The node retries the store at least every two minutes, and then uploads its backlog.
 const CAUGHT_UP_MAX: Duration = Duration::from_secs(600);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
@@ -44,9 +45,12 @@ impl Objects {
         let (records, []) = body.as_chunks::<MESSAGE_BYTES>() else {
             return Err(format!("{key} ends with a truncated record"));
         };
-        let number = |record: &[u8; MESSAGE_BYTES]| {
-            let (number, filler) = record.split_at(NUMBER_LEN);
-            (filler == FILLER).then(|| std::str::from_utf8(number).ok()?.parse().ok())?
+        let number = |data: &[u8; MESSAGE_BYTES]| {
+            let number: u32 = std::str::from_utf8(&data[..NUMBER_LEN])
+                .ok()?
+                .parse()
+                .ok()?;
+            (*data == record(number as usize)).then_some(number)
         };
         let numbers: Option<Vec<u32>> = records.iter().map(number).collect();
         let numbers = numbers.ok_or_else(|| format!("{key} has a record that was never put"))?;
@@ -75,11 +79,17 @@ impl Objects {
     }
 }
 
+/// A record: its number, followed by incompressible bytes that depend only on the number.
+fn record(number: usize) -> [u8; MESSAGE_BYTES] {
+    let mut data: [u8; MESSAGE_BYTES] = StdRng::seed_from_u64(number as u64).random();
+    data[..NUMBER_LEN].copy_from_slice(format!("{number:0NUMBER_LEN$}").as_bytes());
+    data
+}
+
 /// Puts the next batch, and returns the next record number.
 async fn put(connection: &mut Connection, host: &str, first: usize) -> Result<usize, String> {
-    let filler = "x".repeat(FILLER.len());
-    let record = |number: usize| json!({ "Data": STANDARD.encode(format!("{number:0NUMBER_LEN$}{filler}")) });
-    let records: Vec<_> = (first..first + BATCH).map(record).collect();
+    let entry = |number: usize| json!({ "Data": STANDARD.encode(record(number)) });
+    let records: Vec<_> = (first..first + BATCH).map(entry).collect();
     let body = json!({ "DeliveryStreamName": "outage", "Records": records });
     let request = request(host, &format!("{FIREHOSE}.PutRecordBatch"), &body);
     let response = connection.call(&request).await;
@@ -238,12 +248,8 @@ mod tests {
     #[test]
     fn missing_and_duplicated_records_are_counted() {
         let objects = Objects::default();
-        let body = |numbers: &[usize]| {
-            let records = numbers
-                .iter()
-                .map(|number| format!("{number:0NUMBER_LEN$}") + &"x".repeat(FILLER.len()));
-            records.collect::<String>().into_bytes()
-        };
+        let body =
+            |numbers: &[usize]| -> Vec<u8> { numbers.iter().copied().flat_map(record).collect() };
         objects.take("a".into(), &body(&[0, 1])).unwrap();
         objects.take("b".into(), &body(&[2])).unwrap();
         // The same object again, as after a lost response.

@@ -17,8 +17,10 @@ const WRITE_AMPLIFICATION_TARGETS: [(bool, f64); 2] = [(true, 0.45), (false, 1.2
 /// The long round consists of runs of this length. Each deletes its stream, so that the data fits on a small disk.
 const LONG_RUN_SECS: u64 = 20;
 const LONG_ROUND_SECS: u64 = 300;
-/// How long Kafka is loaded with each kind of payload before it is measured.
-const WARM_UP_SECS: u64 = 40;
+/// The records that Kafka processes before it is measured. The JVM compiles code by its number of calls, so a fixed
+/// duration would leave Kafka colder on a slower machine.
+const WARM_UP_RECORDS: u64 = 10_000_000;
+const WARM_UP_ROUNDS_MAX: usize = 20;
 
 /// A cluster and the client settings to use with it.
 struct Case<'a> {
@@ -126,14 +128,22 @@ pub(in crate::suite) async fn sustained(bench: &mut Bench) -> Result<(), String>
     Ok(())
 }
 
+/// Loads Kafka with both kinds of payload until it has processed [`WARM_UP_RECORDS`]. With `--quick`, each runs once.
 async fn warm_up(bench: &Bench, kafka: &Case<'_>) -> Result<(), String> {
     eprintln!("   warming up the JVMs");
-    for is_json in [false, true] {
-        kafka
-            .run(bench, is_json, bench.seconds(WARM_UP_SECS, 10).as_secs())
-            .await?;
+    let mut records = 0;
+    for _ in 0..WARM_UP_ROUNDS_MAX {
+        for is_json in [false, true] {
+            let seconds = bench.seconds(LONG_RUN_SECS, 10).as_secs();
+            records += kafka.run(bench, is_json, seconds).await?.messages;
+        }
+        if bench.quick || records >= WARM_UP_RECORDS {
+            return Ok(());
+        }
     }
-    Ok(())
+    Err(format!(
+        "Kafka processed only {records} of {WARM_UP_RECORDS} warm-up records; use a faster or idle machine"
+    ))
 }
 
 fn report_at_most(bench: &mut Bench, name: String, value: f64, target: f64) {

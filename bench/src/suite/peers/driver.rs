@@ -36,7 +36,7 @@ impl Load {
 #[derive(Clone, Copy, Deserialize, Serialize)]
 pub(super) struct Round {
     /// Includes the warm-up.
-    messages: u64,
+    pub(super) messages: u64,
     duplicates: u64,
     pub(super) messages_per_s: f64,
     pub(super) latency: Latency,

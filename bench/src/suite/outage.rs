@@ -81,7 +81,8 @@ impl Objects {
 
 /// A record: its number, followed by incompressible bytes that depend only on the number.
 fn record(number: usize) -> [u8; MESSAGE_BYTES] {
-    let mut data: [u8; MESSAGE_BYTES] = StdRng::seed_from_u64(number as u64).random();
+    let mut data = [0; MESSAGE_BYTES];
+    StdRng::seed_from_u64(number as u64).fill(&mut data[..]);
     data[..NUMBER_LEN].copy_from_slice(format!("{number:0NUMBER_LEN$}").as_bytes());
     data
 }

@@ -164,7 +164,9 @@ class StreamReader(Follower):
                 self.failed("records", "stream", began, error)
                 if is_final(error):
                     iterators.pop(shard, None)  # it is too old
-            time.sleep(self.load.think_s * SLOWER * self.random.random() * 2)
+            delay_s = self.load.think_s * SLOWER * self.random.random() * 2
+            # A drain has a timeout, and resharding can leave dozens of unread shards.
+            time.sleep(delay_s if self.load.producing.is_set() else min(delay_s, POLL_S))
 
     def iterator(self, shard, kind, **more):
         parameters = {"StreamName": self.load.stream.name, "ShardId": id_of(shard), "ShardIteratorType": kind}

@@ -13,7 +13,7 @@ from support.tools import require
 
 NAMES = ("chromium", "chromium-browser", "google-chrome")
 # Finds what people cannot use who do not see, or not well.
-AXE = "axe-core@4.14.1"
+AXE = "axe-core@4.14.2"
 DESKTOP, PHONE = (1280, 800), (400, 800)
 
 

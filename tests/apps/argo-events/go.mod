@@ -1,10 +1,10 @@
 module levada.test/apps/argo-events
 
-go 1.26.0
+go 1.27
 
 require (
 	github.com/argoproj/argo-events v1.9.12
-	github.com/aws/aws-sdk-go v1.47.11
+	github.com/aws/aws-sdk-go v1.55.8
 	sigs.k8s.io/yaml v1.6.0
 )
 

@@ -1,13 +1,13 @@
 module levada.test/apps/gocloud
 
-go 1.26.0
+go 1.27
 
 require (
 	github.com/aws/aws-sdk-go-v2 v1.47.3
 	github.com/aws/aws-sdk-go-v2/config v1.33.9
 	github.com/aws/aws-sdk-go-v2/service/sns v1.47.5
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.52.4
-	gocloud.dev v0.50.0
+	gocloud.dev v0.51.0
 )
 
 require (

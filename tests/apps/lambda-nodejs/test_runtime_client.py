@@ -13,21 +13,15 @@ Promise.reject("text")
 Promise.reject({ code: 1 })
 Promise.reject(Object.assign(new Error("x"), { name: "Custom", code: 1 }))
 null.member
-"an ignored result"
-callback(null, 1), callback(null, 2)
-callback("text")
-callback(new Error("x"), 1)
-setTimeout(() => callback(null, "late"), 10)
-context.succeed(1)
-context.fail("text")
-context.done(null, [context.functionVersion, context.memoryLimitInMB, context.callbackWaitsForEmptyEventLoop])
-callback(null, process.env._X_AMZN_TRACE_ID.startsWith("Root=1-"))
+"a result that is not a promise"
+[context.functionVersion, context.memoryLimitInMB]
+process.env._X_AMZN_TRACE_ID.startsWith("Root=1-")
 """
 
 
 def test_outcomes_are_equal(tmp_path):
-    files = {"app.js": "exports.handler = (event, context, callback) => eval(event)"}
-    with both_clients(tmp_path, files, "nodejs22.x", [Path(__file__).parent / "node_modules/.bin/aws-lambda-ric"]) as outcomes:
+    files = {"app.js": "exports.handler = (event, context) => eval(event)"}
+    with both_clients(tmp_path, files, "nodejs26.x", [Path(__file__).parent / "node_modules/.bin/aws-lambda-ric"]) as outcomes:
         assert outcomes("Promise.resolve(1)") == (1, 1)
         results = {expression: outcomes(expression) for expression in EXPRESSIONS.strip().splitlines()}
         assert {expression: pair for expression, pair in results.items() if pair[0] != pair[1]} == {}

@@ -10,7 +10,7 @@
   <artifactId>spring-cloud-stream</artifactId>
   <version>1</version>
   <properties>
-    <java.version>17</java.version>
+    <java.version>25</java.version>
     <levada.build>target</levada.build>
   </properties>
   <dependencyManagement>

@@ -6,9 +6,9 @@
   <artifactId>interop-kinesis</artifactId>
   <version>1</version>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <kcl.version>3.5.1</kcl.version>
+    <kcl.version>3.5.4</kcl.version>
     <levada.build>target</levada.build>
   </properties>
   <profiles>
@@ -33,7 +33,7 @@
           <!-- The producer library wants a newer one than the client library names. -->
           <groupId>com.google.protobuf</groupId>
           <artifactId>protobuf-java</artifactId>
-          <version>4.29.3</version>
+          <version>4.37.1</version>
         </dependency>
       </dependencies>
       <build>
@@ -41,7 +41,7 @@
           <plugin>
             <groupId>org.codehaus.mojo</groupId>
             <artifactId>build-helper-maven-plugin</artifactId>
-            <version>3.6.0</version>
+            <version>3.9.1</version>
             <executions>
               <execution>
                 <goals>
@@ -68,7 +68,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.17</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
   <build>
@@ -77,13 +77,13 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <!-- The workers are processes of their own, which are killed: they are started without Maven. -->
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>compile</phase>

@@ -54,6 +54,8 @@ def test_a_layer_is_kept_by_its_versions(functions, other_functions, publish):
     pages = functions.get_paginator("list_layers").paginate(PaginationConfig={"PageSize": 1})
     latest = {one["LayerName"]: one["LatestMatchingVersion"]["Version"] for page in pages for one in page["Layers"]}
     assert latest[layer] == 2
+    assert functions.list_layers(States=["Active", "None"])["Layers"]
+    assert functions.list_layers(States=["Active"])["Layers"] == []
 
     functions.delete_layer_version(LayerName=layer, VersionNumber=2)
     with refused(MISSING, "The resource you requested does not exist.", 404):

@@ -2562,7 +2562,7 @@ mod schema {
     static shape_existingTagKeyType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(128)], kind: Kind::String };
     static shape_existingUserNameType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_instanceProfileNameType), C::MinLength(1), C::MaxLength(128)], kind: Kind::String };
     static shape_groupNameType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_instanceProfileNameType), C::MinLength(1), C::MaxLength(128)], kind: Kind::String };
-    static shape_identityCenterInstanceArnType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(1224)], kind: Kind::String };
+    static shape_identityCenterInstanceArnType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(10), C::MaxLength(1224)], kind: Kind::String };
     static shape_instanceProfileNameType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_instanceProfileNameType), C::MinLength(1), C::MaxLength(128)], kind: Kind::String };
     static shape_keyDefinitionListType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(10)], kind: Kind::List(&shape_ContextProviderKeyDefinition) };
     static shape_markerType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(320)], kind: Kind::String };

@@ -1168,6 +1168,8 @@ pub struct LayerSettings {
 structure!(LayerSettings { compatible_architectures "CompatibleArchitectures" compatible_runtimes "CompatibleRuntimes" description "Description" license_info "LicenseInfo" });
 impl Eq for LayerSettings {}
 
+enumeration!(LayerStateFilter { None "None" Active "Active" Deleting "Deleting" Failed "Failed" Pending "Pending" });
+
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct LayerVersionContentInput {
     pub s3_bucket: Option<String>,
@@ -1351,8 +1353,9 @@ pub(crate) struct ListLayersRequest {
     pub(crate) compatible_runtime: Option<String>,
     pub(crate) marker: Option<String>,
     pub(crate) max_items: Option<u32>,
+    pub(crate) states: Option<Vec<LayerStateFilter>>,
 }
-input!(ListLayersRequest { compatible_architecture "CompatibleArchitecture" compatible_runtime "CompatibleRuntime" marker "Marker" max_items "MaxItems" });
+input!(ListLayersRequest { compatible_architecture "CompatibleArchitecture" compatible_runtime "CompatibleRuntime" marker "Marker" max_items "MaxItems" states "States" });
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct ListLayersResponse {
@@ -2440,6 +2443,8 @@ mod schema {
     static shape_LayerNameOrArn: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LayerNameOrArn), C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_LayerPermissionAllowedAction: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LayerPermissionAllowedAction), C::MinLength(0), C::MaxLength(22)], kind: Kind::String };
     static shape_LayerPermissionAllowedPrincipal: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LayerPermissionAllowedPrincipal), C::MinLength(0), C::MaxLength(10000)], kind: Kind::String };
+    static shape_LayerStateFilter: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["None", "Active", "Deleting", "Failed", "Pending"], &["None", "Active", "Deleting", "Failed", "Pending"])], kind: Kind::String };
+    static shape_LayerStateFilters: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(5)], kind: Kind::List(&shape_LayerStateFilter) };
     static shape_LayerVersionArn: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Pattern(&pattern_LayerVersionArn), C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_LayerVersionContentInput: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "S3Bucket", shape: &shape_S3Bucket, presence: Optional, location: Body },
@@ -2503,6 +2508,7 @@ mod schema {
         Member { name: "CompatibleRuntime", shape: &shape_Runtime, presence: Optional, location: Query("CompatibleRuntime") },
         Member { name: "Marker", shape: &shape_String, presence: Optional, location: Query("Marker") },
         Member { name: "MaxItems", shape: &shape_MaxLayerListItems, presence: Optional, location: Query("MaxItems") },
+        Member { name: "States", shape: &shape_LayerStateFilters, presence: Optional, location: Query("States") },
     ]) };
     static shape_ListProvisionedConcurrencyConfigsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "FunctionName", shape: &shape_FunctionName, presence: Required, location: Label("{FunctionName}") },

@@ -85,6 +85,7 @@ errors! {
     ResourceNotFound "ResourceNotFoundException" "ResourceNotFoundException" 400,
     Serialization "com.amazon.coral.service#SerializationException" "MalformedInput" 400,
     ServiceUnavailable "ServiceUnavailableException" "ServiceUnavailableException" 500,
+    Throttling "ThrottlingException" "ThrottlingException" 400,
     TooManyTags "TooManyTagsException" "TooManyTagsException" 400,
     UnrecognizedClient "UnrecognizedClientException" "UnrecognizedClientException" 400,
     Validation "com.amazon.coral.validate#ValidationException" "ValidationException" 400,
@@ -814,6 +815,7 @@ mod schema {
         Member { name: "applyOnTransformedLogs", shape: &shape_ApplyOnTransformedLogs, presence: Optional, location: Body },
         Member { name: "fieldSelectionCriteria", shape: &shape_any_string, presence: Rejected { reason: "Logs are not centralized across accounts.", allow_empty: true }, location: Body },
         Member { name: "emitSystemFields", shape: &shape_any_list, presence: Rejected { reason: "Logs are not centralized across accounts.", allow_empty: true }, location: Body },
+        Member { name: "otlpDestination", shape: &shape_any_map, presence: Rejected { reason: "Specify a stream, a delivery stream or a function in destinationArn.", allow_empty: false }, location: Body },
     ]) };
     static shape_RoleArn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_SequenceToken: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1)], kind: Kind::String };
@@ -843,8 +845,10 @@ mod schema {
         Member { name: "tagKeys", shape: &shape_TagKeyList, presence: Required, location: Body },
     ]) };
     static shape_any_list: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::List(&shape_document) };
+    static shape_any_map: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Map(&shape_string, &shape_document) };
     static shape_any_string: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::String };
     static shape_document: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Document };
+    static shape_string: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::String };
     static style: Style = Style { wording: Wording::Quoted, custom: |_| None, error: |message| super::ErrorKind::InvalidParameter.error(message), missing_error: |message| super::ErrorKind::InvalidParameter.error(message), malformed_error: |message| super::ErrorKind::Serialization.error(message), rejected_error: |message| super::ErrorKind::InvalidParameter.error(message) };
 
     #[test]

@@ -23,7 +23,7 @@ use crate::shapes::{
     AddLayerVersionPermissionRequest, AddLayerVersionPermissionResponse, Architecture,
     CodeDownload, DeleteLayerVersionRequest, ErrorKind, FunctionSettings,
     GetLayerVersionByArnRequest, GetLayerVersionPolicyRequest, GetLayerVersionPolicyResponse,
-    GetLayerVersionRequest, GetLayerVersionResponse, LayerVersionContentOutput,
+    GetLayerVersionRequest, GetLayerVersionResponse, LayerStateFilter, LayerVersionContentOutput,
     LayerVersionsListItem, LayersListItem, ListLayerVersionsRequest, ListLayerVersionsResponse,
     ListLayersRequest, ListLayersResponse, PublishLayerVersionRequest,
     RemoveLayerVersionPermissionRequest,
@@ -238,6 +238,13 @@ pub(super) async fn list(
         input.compatible_runtime,
         input.compatible_architecture,
     );
+    // Only a layer that `CreateLayer` created has a state, and Levada does not implement that action.
+    if input
+        .states
+        .is_some_and(|states| !states.contains(&LayerStateFilter::None))
+    {
+        versions.clear();
+    }
     let latest: BTreeMap<_, _> = versions
         .iter()
         .map(|version| (&version.name, version))

@@ -30,7 +30,7 @@ with zipfile.ZipFile(code, "w") as archive:
 log_group = f"/aws/lambda/{name}"
 logs.create_log_group(logGroupName=log_group)
 function = functions.create_function(
-    FunctionName=name, Role=ROLE, Runtime="python3.11", Handler="app.handler", Code={"ZipFile": code.getvalue()}, Timeout=30
+    FunctionName=name, Role=ROLE, Runtime="python3.15", Handler="app.handler", Code={"ZipFile": code.getvalue()}, Timeout=30
 )
 sns.subscribe(TopicArn=topic, Protocol="lambda", Endpoint=function["FunctionArn"])
 

@@ -12,7 +12,7 @@ from packages.requirements import RequirementsError
 
 ROOT = Path(__file__).resolve().parents[1]
 DEBIAN = "base-files bash bubblewrap ca-certificates coreutils curl dash findutils grep gzip jq libc-bin mawk netbase sed tar tini unzip zip"
-CONDA = "python=3.13 pip nodejs=22"
+CONDA = "python=3.15 pip nodejs=26"
 NODE_SDK = "usr/local/lib/aws-sdk"
 UNUSED = "usr/share/info usr/share/locale usr/share/man usr/local/conda-meta usr/local/include usr/local/share/man"
 SECOND_NS = 10**9
@@ -60,7 +60,7 @@ def add_runtimes(root: Path) -> None:
     # Their first lines refer to the build directory.
     for script in set(programs.iterdir()) - own_programs:
         script.unlink()
-    run(python, "-m", "compileall", "-qf", "-j0", "-s", root, "-p", "/", prefix / "lib/python3.13")
+    run(python, "-m", "compileall", "-qf", "-j0", "-s", root, "-p", "/", prefix / "lib/python3.15")
     packages = (ROOT / "crates/tools/runner/runtimes/node_sdk.txt").read_text().split()
     run(*"npm install --ignore-scripts --no-audit --no-fund --no-save --prefix".split(), sdk, *packages, search=programs)
     (sdk / "node_modules/.package-lock.json").unlink(missing_ok=True)

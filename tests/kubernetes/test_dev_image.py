@@ -32,7 +32,7 @@ export const handler = ({ Records }) => new SQS().sendMessage({ QueueUrl: "resul
 EOF
 zip app.zip app.py app.mjs
 aws sqs create-queue --queue-name results | jq -r .QueueUrl | awk 1 | sed 1q | grep results
-for pair in python:python3.13 node:nodejs22.x; do
+for pair in python:python3.15 node:nodejs26.x; do
   name=${pair%:*}
   awslocal sqs create-queue --queue-name $name
   awslocal lambda create-function --function-name $name --runtime ${pair#*:} --handler app.handler --timeout 30 \\

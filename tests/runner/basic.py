@@ -1,6 +1,6 @@
 """The basic tier, which plain `scripts/test` runs. It is also the fixed part of CI, so its cost has a budget.
 
-Its tests must run on Python 3.10. They must not need root, a tool from scripts/setup, or a package that is missing from tests/requirements.txt.
+Its tests must not need root, a tool from scripts/setup, or a package that is missing from tests/requirements.txt.
 """
 
 # The boto3 tests of each crate in crates/services, as tests/clients/test_NAME.py.

@@ -16,12 +16,11 @@ def name():
 
 
 @pytest.fixture
-def connect(endpoint):
+def connect(node):
     """Makes a connection of boto 2's."""
-    pytest.importorskip("boto.connection", reason="boto 2 does not run on this Python", exc_type=ImportError)
     from boto.regioninfo import RegionInfo
 
-    host, port = endpoint.removeprefix("http://").split(":")
+    host, port = node.endpoint.removeprefix("http://").split(":")
 
     def connect(kind):
         connection = kind(
@@ -86,14 +85,15 @@ def test_boto_2_topics(connect, name):
     subscribed = sns.subscribe_sqs_queue(topic, queue)["SubscribeResponse"]["SubscribeResult"]["SubscriptionArn"]
     told = sns.get_all_subscriptions_by_topic(topic)["ListSubscriptionsByTopicResponse"]
     (one,) = told["ListSubscriptionsByTopicResult"]["Subscriptions"]
+    assert told["ListSubscriptionsByTopicResult"]["NextToken"] is None
     assert (one["SubscriptionArn"], one["Endpoint"]) == (subscribed, queue.arn)
     sns.set_topic_attributes(topic, "DisplayName", "News")
     told = sns.get_topic_attributes(topic)["GetTopicAttributesResponse"]["GetTopicAttributesResult"]["Attributes"]
     assert (told["DisplayName"], told["SubscriptionsConfirmed"]) == ("News", "1")
-    published = sns.publish(topic, "hello", subject="greeting")["PublishResponse"]["PublishResult"]["MessageId"]
+    published = sns.publish(topic, '"quoted" & <b>', subject="greeting")["PublishResponse"]["PublishResult"]["MessageId"]
     (message,) = queue.get_messages(wait_time_seconds=10)
     notification = json.loads(message.get_body())
-    assert (notification["MessageId"], notification["Message"]) == (published, "hello")
+    assert (notification["MessageId"], notification["Message"]) == (published, '"quoted" & <b>')
     assert "UnsubscribeResponse" in sns.unsubscribe(subscribed)
     assert "DeleteTopicResponse" in sns.delete_topic(topic)
     with pytest.raises(BotoServerError) as refused:

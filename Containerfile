@@ -6,7 +6,7 @@
 # Without LEVADA_AUTH, clients need an access key; create one with `podman exec CONTAINER /levada auth root-key`.
 # For a cluster, also set LEVADA_PEERS_LISTEN=0.0.0.0:7100 and LEVADA_PEERS_MEMBERS.
 
-FROM docker.io/library/rust:1.95-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-bookworm AS build
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates musl-tools make cmake g++ \
     && rm -rf /var/lib/apt/lists/*

@@ -40,6 +40,12 @@ def crc32(data):
     return base64.b64encode(zlib.crc32(data).to_bytes(4, "big")).decode()
 
 
+def test_stored_headers_may_contain_utf8(s3, bucket):
+    disposition = 'attachment; filename="Köln.txt"'
+    s3.put_object(Bucket=bucket, Key="k", ContentDisposition=disposition)
+    assert s3.head_object(Bucket=bucket, Key="k")["ContentDisposition"].encode("latin-1").decode() == disposition
+
+
 def test_objects_of_any_size_keep_their_data_and_headers(s3, bucket):
     headers = {"ContentType": "text/csv", "ContentEncoding": "gzip", "CacheControl": "no-store", "Metadata": {"a": "b  c"}}
     for size in (0, 1, MIB, 2 * MIB + 1):

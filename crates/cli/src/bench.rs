@@ -143,7 +143,7 @@ async fn send(
             .or(if left > 0 { Some(0) } else { None })
     };
     while left
-        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+        .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
         .is_ok()
     {
         let started = Instant::now();

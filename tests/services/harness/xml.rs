@@ -17,7 +17,7 @@ fn read_content(reader: &mut Reader<&[u8]>) -> Value {
     loop {
         match reader.read_event().unwrap() {
             Event::Start(element) => {
-                let name = String::from_utf8_lossy(element.name().as_ref()).into_owned();
+                let name = element.name().as_ref().to_owned();
                 let content = read_content(reader);
                 match name.as_str() {
                     "member" | "entry" => items.push(content),
@@ -28,9 +28,9 @@ fn read_content(reader: &mut Reader<&[u8]>) -> Value {
                     _ => drop(fields.insert(name, content)),
                 }
             }
-            Event::Text(part) => text += &part.decode().unwrap(),
+            Event::Text(part) => text += &part,
             Event::GeneralRef(entity) => {
-                text += &unescape(&format!("&{};", entity.decode().unwrap())).unwrap();
+                text += &unescape(&format!("&{};", &*entity)).unwrap();
             }
             Event::End(_) | Event::Eof => break,
             _ => {}

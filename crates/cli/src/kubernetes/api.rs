@@ -230,6 +230,7 @@ fn connector(authority: &[u8]) -> Result<TlsConnector, Error> {
         let certificate = certificate.map_err(|e| unusable(&e))?;
         roots.add(certificate).map_err(|e| unusable(&e))?;
     }
+    #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -114,6 +114,9 @@ pub struct VoteRequest {
     pub leadership_transfer: bool,
     #[prost(uint64, tag = "4")]
     pub to: u64,
+    /// With `leadership_transfer`: the vote of the leader that started the transfer. Absent before 0.4.0.
+    #[prost(message, optional, tag = "5")]
+    pub transfer_from: ::core::option::Option<Vote>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteReply {

@@ -85,8 +85,7 @@ impl Default for ReplicaOptions {
     }
 }
 
-/// Timeout of a heartbeat request, in milliseconds. openraft also uses 13/64 of it as its timer interval, so a group
-/// that has received no heartbeat checks its election timeout every 81 ms (`Group::update_election_timer`).
+/// Timeout of a heartbeat request, in milliseconds.
 const HEARTBEAT_TIMEOUT_MS: u64 = 400;
 
 impl ReplicaOptions {
@@ -96,6 +95,7 @@ impl ReplicaOptions {
             // `Replicas::run_heartbeats` sends the heartbeats of all groups together. openraft would send each group's
             // separately, at the cost of a packet and a wake-up each.
             enable_heartbeat: false,
+            enable_tick: false,
             heartbeat_interval: HEARTBEAT_TIMEOUT_MS,
             election_timeout_min: self.election_timeout_min_ms,
             election_timeout_max: self.election_timeout_max_ms,
@@ -112,7 +112,7 @@ impl ReplicaOptions {
             enable_leader_restore: Some(false),
             // Calls to an unreachable peer fail immediately, so frequent retries are cheap. With exponential backoff, a
             // recovered peer would receive nothing for up to a second.
-            backoff: "100ms 100ms 100ms".into(),
+            backoff: Some("100ms 100ms 100ms".into()),
             ..Default::default()
         }
     }

@@ -53,7 +53,7 @@ impl GroupDetail {
             applied_index: metrics.last_applied.map(|id| id.index),
             purged_index: metrics.purged.map(|id| id.index),
             voters: members.get_joint_config().iter().map(nodes).collect(),
-            learners: members.learner_ids().map(NodeId).collect(),
+            learners: members.non_write_voter_ids().map(NodeId).collect(),
             members_index: metrics.membership_config.log_id().map(|id| id.index),
             members_committed_index: metrics
                 .committed_membership_config

@@ -15,7 +15,7 @@ use levada_storage::{BlockOptions, BlockStore, CheckpointStore, DataDir, LogOpti
 use levada_types::{NodeId, PartitionId};
 use openraft::Vote;
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use prost::Message as _;
 use tokio::task::JoinSet;
 
@@ -25,6 +25,7 @@ use crate::log_store::GroupLog;
 use crate::network::{decode_append_reply, encode_append, method};
 use crate::{Group, Host, ReplicaOptions, Replicas, proto};
 
+mod leases;
 mod lost_entries;
 mod watchdog;
 
@@ -121,24 +122,16 @@ struct Follower {
 
 impl Follower {
     async fn start(path: &Path) -> Self {
-        Self::start_with_timeout(path, LONG_ELECTION_TIMEOUT_MS).await
+        Self::start_with_roster(path, Roster::unchecked).await
     }
 
-    async fn start_with_timeout(path: &Path, election_timeout_ms: u64) -> Self {
-        Self::start_with_roster(path, election_timeout_ms, Roster::unchecked).await
-    }
-
-    async fn start_with_roster(
-        path: &Path,
-        election_timeout_ms: u64,
-        roster: impl FnOnce(Identity) -> Roster,
-    ) -> Self {
+    async fn start_with_roster(path: &Path, roster: impl FnOnce(Identity) -> Roster) -> Self {
         let stores = Arc::new(Stores::open(path));
         let has_aborted = Arc::new(AtomicBool::new(false));
         let ends = has_aborted.clone();
         let options = ReplicaOptions {
-            election_timeout_min_ms: election_timeout_ms,
-            election_timeout_max_ms: election_timeout_ms + 1,
+            election_timeout_min_ms: LONG_ELECTION_TIMEOUT_MS,
+            election_timeout_max_ms: LONG_ELECTION_TIMEOUT_MS + 1,
             host: Host {
                 end_process: Arc::new(move || ends.store(true, Ordering::SeqCst)),
                 ..Host::default()
@@ -187,7 +180,7 @@ impl Follower {
         prev: Option<LogId>,
         log: &[LogId],
         commit: LogId,
-    ) -> StreamAppendResult<TypeConfig> {
+    ) -> AppendResult<TypeConfig> {
         let request = AppendEntriesRequest {
             vote: Vote::new_committed(term, LEADER),
             prev_log_id: prev,
@@ -360,51 +353,6 @@ async fn idle_replica_restarts_after_purging_its_whole_log() {
         .await;
     assert_eq!(response, Ok(Some(id(1, 41))));
     follower.wait_applied(41).await;
-    follower.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
-    const TIMEOUT_MS: u64 = 450;
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let follower = Follower::start_with_timeout(&dir.path().join("data"), TIMEOUT_MS).await;
-    // Stop the election timer first. On a slow machine, it could otherwise expire before the first tick.
-    follower.group.record_heartbeat();
-    follower.group.update_election_timer();
-    let voters = tokio::net::TcpListener::bind("127.0.0.1:0")
-        .await
-        .expect("a port");
-    let address = voters.local_addr().expect("an address").to_string();
-    let mut members = membership();
-    members
-        .addresses
-        .values_mut()
-        .for_each(|at| at.clone_from(&address));
-    let first = proto::Entry {
-        log_id: Some(codec::log_id_to_proto(&id(1, 0))),
-        payload: Some(proto::entry::Payload::Membership(members)),
-    };
-    let request = AppendEntriesRequest {
-        vote: Vote::new_committed(2, LEADER),
-        prev_log_id: None,
-        entries: vec![codec::entry_from_proto(first).expect("an entry")],
-        leader_commit: Some(id(1, 0)),
-    };
-    let response = follower.call(method::HEARTBEAT, encode_append(request, FOLLOWER));
-    response.await.expect("the replica is running");
-    follower.group.update_election_timer();
-    // The lease and the election timeout together last twice `TIMEOUT_MS`.
-    let vote_request = tokio::time::timeout(Duration::from_millis(3 * TIMEOUT_MS), voters.accept());
-    assert!(
-        vote_request.await.is_err(),
-        "the election timer must be stopped"
-    );
-    // A request from a stale leader does not postpone the election.
-    let stale = follower.append(1, Some(id(1, 0)), &[], id(1, 0)).await;
-    assert!(stale.is_err());
-    follower.group.update_election_timer();
-    let vote_request = tokio::time::timeout(TIMEOUT, voters.accept()).await;
-    vote_request.expect("a vote request").expect("a connection");
     follower.stop().await;
 }
 

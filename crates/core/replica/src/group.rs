@@ -134,8 +134,6 @@ pub struct Group {
     installs: Semaphore,
     commits: AtomicU64,
     commit_us_sum: AtomicU64,
-    /// Whether a leader's heartbeat was accepted since this node's last heartbeat tick.
-    received_heartbeat: AtomicBool,
     /// A term in which this node is known to have been deposed as leader; 0 for none.
     deposed_term: AtomicU64,
     deposed: Notify,
@@ -166,7 +164,6 @@ impl Group {
             installs: Semaphore::new(1),
             commits: AtomicU64::new(0),
             commit_us_sum: AtomicU64::new(0),
-            received_heartbeat: AtomicBool::new(false),
             deposed_term: AtomicU64::new(0),
             deposed: Notify::new(),
             stopping: AtomicBool::new(false),
@@ -459,19 +456,6 @@ impl Group {
         }
     }
 
-    /// Records that Raft has accepted a heartbeat, which postpones the next election.
-    pub(crate) fn record_heartbeat(&self) {
-        self.received_heartbeat.store(true, Ordering::Relaxed);
-    }
-
-    /// Enables openraft's election timer only while heartbeats are missing, because the timer wakes the node twelve
-    /// times a second per group. Called on every heartbeat tick, so the timer starts two ticks after the last
-    /// heartbeat, before the minimum election timeout.
-    pub(crate) fn update_election_timer(&self) {
-        let has_leader = self.received_heartbeat.swap(false, Ordering::Relaxed) || self.is_leader();
-        self.raft.runtime_config().tick(!has_leader);
-    }
-
     /// Cancels the backoff that follows a failure to send to a member.
     pub(crate) async fn reset_backoff(&self, node: NodeId) {
         if let Err(error) = self.raft.trigger().reset_backoff([node.0]).await {
@@ -517,7 +501,7 @@ impl Group {
             settled: membership.get_joint_config().len() == 1
                 && m.membership_config.log_id().map(|id| id.index)
                     <= m.last_applied.map(|id| id.index),
-            learners: membership.learner_ids().map(NodeId).collect(),
+            learners: membership.non_write_voter_ids().map(NodeId).collect(),
             matched: m
                 .replication
                 .iter()

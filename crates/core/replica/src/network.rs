@@ -18,8 +18,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, Snapshot};
 use prost::Message as _;
@@ -201,7 +201,7 @@ impl Connection {
         &self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: &RPCOption,
-    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let body = encode_append(rpc, self.target);
         let reply = self
             .call(Class::Raft, method::HEARTBEAT, body, option.hard_ttl())
@@ -215,7 +215,7 @@ impl Connection {
 fn failed_session<'s, S>(
     mut requests: S,
     error: RpcError,
-) -> BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>
+) -> BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>
 where
     S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 's,
 {
@@ -233,18 +233,15 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        Ok(self.heartbeat(rpc, &option).await?.into())
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        self.heartbeat(rpc, &option).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<
-        's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>,
-    >
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
         S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>
             + OptionalSend
@@ -475,7 +472,11 @@ fn vote_request_to_proto(rpc: &VoteRequest<TypeConfig>, to: u64) -> proto::VoteR
     proto::VoteRequest {
         vote: Some(codec::vote_to_proto(&rpc.vote)),
         last: rpc.last_log_id.as_ref().map(codec::log_id_to_proto),
-        leadership_transfer: rpc.leadership_transfer,
+        leadership_transfer: rpc.leadership_transfer_from.is_some(),
+        transfer_from: rpc
+            .leadership_transfer_from
+            .as_ref()
+            .map(codec::vote_to_proto),
         to,
     }
 }
@@ -507,21 +508,23 @@ pub(crate) fn decode_append(body: Bytes) -> io::Result<(AppendEntriesRequest<Typ
     Ok((rpc, request.to))
 }
 
-pub(crate) fn encode_append_reply(result: StreamAppendResult<TypeConfig>) -> Bytes {
+pub(crate) fn encode_append_reply(result: AppendResult<TypeConfig>) -> Bytes {
     use proto::append_reply::Kind;
     let kind = match result {
         Ok(matched) => Kind::Matched(proto::Matched {
             log_id: matched.as_ref().map(codec::log_id_to_proto),
         }),
-        Err(StreamAppendError::Conflict(at)) => Kind::Conflict(codec::log_id_to_proto(&at)),
-        Err(StreamAppendError::HigherVote(vote)) => Kind::HigherVote(codec::vote_to_proto(&vote)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => {
+            Kind::Conflict(codec::log_id_to_proto(&log_id))
+        }
+        Err(AppendError::HigherVote(vote)) => Kind::HigherVote(codec::vote_to_proto(&vote)),
     };
     proto::AppendReply { kind: Some(kind) }
         .encode_to_vec()
         .into()
 }
 
-pub(crate) fn decode_append_reply(body: Bytes) -> io::Result<StreamAppendResult<TypeConfig>> {
+pub(crate) fn decode_append_reply(body: Bytes) -> io::Result<AppendResult<TypeConfig>> {
     use proto::append_reply::Kind;
     let reply: proto::AppendReply = codec::decode(body, "append reply")?;
     Ok(
@@ -530,10 +533,11 @@ pub(crate) fn decode_append_reply(body: Bytes) -> io::Result<StreamAppendResult<
             .ok_or_else(|| codec::malformed("append reply: empty"))?
         {
             Kind::Matched(m) => Ok(m.log_id.as_ref().map(codec::log_id_from_proto)),
-            Kind::Conflict(at) => Err(StreamAppendError::Conflict(codec::log_id_from_proto(&at))),
-            Kind::HigherVote(vote) => {
-                Err(StreamAppendError::HigherVote(codec::vote_from_proto(&vote)))
-            }
+            Kind::Conflict(at) => Err(AppendError::Conflict {
+                log_id: codec::log_id_from_proto(&at),
+                hint: None,
+            }),
+            Kind::HigherVote(vote) => Err(AppendError::HigherVote(codec::vote_from_proto(&vote))),
         },
     )
 }

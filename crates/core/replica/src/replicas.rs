@@ -372,7 +372,7 @@ impl Replicas {
 
     /// Sends heartbeats for every group that this node leads, until the future is dropped. All groups send together, so
     /// that heartbeats to one peer share a packet: an idle node with 24 groups wakes a few times per second instead of
-    /// hundreds. Each tick also updates the election timers and evicts replicated entries from memory.
+    /// hundreds. Each tick also evicts replicated entries from memory.
     #[boxed]
     pub async fn run_heartbeats(&self) {
         let mut ticks = tokio::time::interval(Duration::from_millis(self.options.heartbeat_ms));
@@ -380,7 +380,6 @@ impl Replicas {
         loop {
             ticks.tick().await;
             for group in self.groups().iter() {
-                group.update_election_timer();
                 if group.is_leader() {
                     group.send_heartbeat().await;
                 }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use levada_rpc::{StreamReceiver, StreamSender};
 use openraft::OptionalSend;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub(crate) use self::flow_control::BatchingSlot;
@@ -143,7 +143,7 @@ impl Session {
     /// The responses, up to and including the first that is not `Matched`.
     pub(crate) fn responses(
         self,
-    ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, RpcError>> {
+    ) -> BoxStream<'static, Result<AppendResult<TypeConfig>, RpcError>> {
         futures::stream::unfold(Some(self), |session| async move {
             let mut session = session?;
             loop {

@@ -40,7 +40,7 @@ impl ConnectionManager {
     /// Runs until its task is aborted.
     pub(crate) async fn run(self) {
         let (mut backoff, mut direct_retry) = (Duration::ZERO, DIRECT_DIAL_DELAY_MIN);
-        for attempt in 0.. {
+        for attempt in 0..=usize::MAX {
             // Redial immediately after a stable connection breaks, because "connection refused" proves that the process
             // has exited.
             if !backoff.is_zero() {

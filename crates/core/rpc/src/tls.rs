@@ -49,6 +49,7 @@ impl PeerTls {
         authorities: RootCertStore,
     ) -> Result<Self, String> {
         let library = |error: &dyn std::fmt::Display| error.to_string();
+        #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let resolver = Arc::new(SingleCertAndKey::from(Arc::clone(&presented)));
         let authorities = Arc::new(authorities);

@@ -95,7 +95,8 @@ pub fn decode_header(
     let entries = entries.ok_or(ObjectError::Corrupt("header checksum mismatch"))?;
     let (mut offset, mut position) = (HEADER_BYTES, positions.start);
     let mut chunks = Vec::new();
-    for mut entry in entries.chunks_exact(HEADER_ENTRY_BYTES) {
+    for entry in entries.as_chunks::<HEADER_ENTRY_BYTES>().0 {
+        let mut entry = entry.as_slice();
         let chunk = Chunk {
             first: entry.get_u64_le(),
             records: entry.get_u32_le(),

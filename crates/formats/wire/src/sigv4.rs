@@ -179,7 +179,10 @@ mod tests {
 
     fn from_header(value: &str) -> Result<Option<Signature>, AwsError> {
         let mut headers = HeaderMap::new();
-        headers.insert(header::AUTHORIZATION, HeaderValue::from_str(value).unwrap());
+        headers.insert(
+            header::AUTHORIZATION,
+            HeaderValue::from_bytes(value.as_bytes()).unwrap(),
+        );
         parse(&Uri::from_static("/"), &headers)
     }
 

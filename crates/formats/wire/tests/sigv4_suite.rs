@@ -36,7 +36,7 @@ fn check(request: &str, context: &Value) -> Result<(), String> {
     let uri = uri.map_err(|error| error.to_string())?;
     let header = |line: &str| {
         let (name, value) = line.split_once(':').unwrap();
-        let value = HeaderValue::from_str(value.trim()).unwrap();
+        let value = HeaderValue::from_bytes(value.trim().as_bytes()).unwrap();
         (name.parse::<HeaderName>().unwrap(), value)
     };
     let headers: HeaderMap = lines.map(header).collect();

@@ -254,12 +254,15 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) fn new() -> Self {
-        let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+        // The key also serves as an Apple signing key, which must use P-256.
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+        let certificate = params.self_signed(&key).unwrap();
         Self {
-            certificate: generated.cert.der().clone(),
-            certificate_pem: generated.cert.pem(),
-            key_pem: generated.signing_key.serialize_pem(),
-            key: generated.signing_key.serialize_der(),
+            certificate: certificate.der().clone(),
+            certificate_pem: certificate.pem(),
+            key_pem: key.serialize_pem(),
+            key: key.serialize_der(),
         }
     }
 
@@ -268,6 +271,7 @@ impl Identity {
         version: HttpVersion,
         client_root: Option<&CertificateDer<'static>>,
     ) -> TlsAcceptor {
+        #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()

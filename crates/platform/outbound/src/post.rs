@@ -58,7 +58,8 @@ impl HttpPost {
         ) else {
             return Ok(response);
         };
-        let mut credentials = HeaderValue::from_str(&credentials).map_err(http::Error::from)?;
+        let mut credentials =
+            HeaderValue::from_bytes(credentials.as_bytes()).map_err(http::Error::from)?;
         credentials.set_sensitive(true);
         call.headers.insert(header::AUTHORIZATION, credentials);
         client.call(call).await

@@ -58,6 +58,7 @@ pub(crate) struct Authorized {
 ///
 /// # Errors
 /// Returns the error response if authentication is enforced and the caller is not permitted.
+#[expect(clippy::result_large_err, reason = "the error is the response")]
 pub(crate) async fn operator(
     gateway: &Gateway,
     (peer, is_tls): Source,

@@ -14,6 +14,7 @@ use levada_wire::{BODY_BYTES_MAX, s3};
 use crate::api_call::{self, Client};
 use crate::connection::Connection;
 use crate::front::Gateway;
+use crate::limits::HEAD_BYTES_MAX;
 use crate::{admin_access, affinity, browsers, console, endpoints, login, reset, streams};
 
 /// Handles one request.
@@ -26,6 +27,11 @@ pub(crate) async fn handle(
     let is_h2 = request.version() == http::Version::HTTP_2;
     let in_flight = connection.start_request(is_h2);
     let (head, body) = request.into_parts();
+    if head_bytes(&head) > HEAD_BYTES_MAX {
+        let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
+        let response = response::closing(response::page(status, "text/plain", ""));
+        return response::with_request_guard(response, in_flight);
+    }
     let is_head = head.method == Method::HEAD;
     let info = connection.info();
     let is_s3 = s3::is_request(&head);
@@ -54,6 +60,19 @@ pub(crate) async fn handle(
         response = response::chunked_for_h2(response, streams::record_progress);
     }
     response::with_request_guard(response, in_flight)
+}
+
+/// The size of the request target and the headers. hyper limits only its read buffer, which can grow to twice the limit.
+fn head_bytes(head: &Parts) -> usize {
+    let target = head
+        .uri
+        .path_and_query()
+        .map_or(0, |target| target.as_str().len());
+    let headers = head
+        .headers
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len());
+    target + headers.sum::<usize>()
 }
 
 /// Rare handlers are boxed: otherwise every request's future would be as large as the largest.

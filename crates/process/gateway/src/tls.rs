@@ -201,6 +201,7 @@ impl Tls {
     }
 }
 
+#[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -17,6 +17,8 @@ const CA: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 /// Certificates are backdated by this much, for peers whose clock is behind.
 pub(crate) const BACKDATE: Duration = Duration::from_secs(86_400);
+/// Handshakes are several times faster than with rcgen's default, P-384.
+pub(crate) static KEY_ALGORITHM: &rcgen::SignatureAlgorithm = &rcgen::PKCS_ECDSA_P256_SHA256;
 
 /// Why certificates could not be created.
 #[derive(Debug, Error)]
@@ -62,7 +64,7 @@ pub fn create(
         })?;
         KeyPair::from_pem(&pem)?
     } else {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(KEY_ALGORITHM)?;
         let certificate = authority_params(validity)?.self_signed(&key)?;
         write(&ca_key, &key.serialize_pem(), 0o600)?;
         write(&ca, &certificate.pem(), 0o644)?;
@@ -76,7 +78,7 @@ pub fn create(
             directory.join(format!("{node}.pem")),
             directory.join(format!("{node}.key")),
         );
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(KEY_ALGORITHM)?;
         let signed = node_params(node, name, validity)?.signed_by(&key, &authority)?;
         write(&private, &key.serialize_pem(), 0o600)?;
         write(&certificate, &signed.pem(), 0o644)?;

@@ -181,7 +181,7 @@ fn names(listen: SocketAddr, public_url: Option<&str>) -> Vec<String> {
 
 /// Generates a self-signed certificate that is not a certificate authority, and its key, both in PEM format.
 fn self_signed(names: Vec<String>) -> Result<(String, String), rcgen::Error> {
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(crate::certs::KEY_ALGORITHM)?;
     let mut params = CertificateParams::new(names)?;
     certs::set_validity(&mut params, VALIDITY);
     params

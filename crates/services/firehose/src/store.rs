@@ -103,6 +103,7 @@ pub fn open_bucket_with(
         }
     }
     // The client uses the process's TLS provider. An error means that one is installed already.
+    #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let is_plain = endpoint
         .as_deref()

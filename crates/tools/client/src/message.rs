@@ -125,7 +125,7 @@ impl Request {
 
 /// Validates a header's value, and keeps it out of errors and debug output.
 pub(crate) fn header_value(name: &str, value: &str) -> Result<HeaderValue, Error> {
-    let mut value = HeaderValue::from_str(value).map_err(|_| {
+    let mut value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| {
         Error::Invalid(format!(
             "{name} cannot be sent: it contains a control character"
         ))

@@ -144,6 +144,7 @@ impl Transport {
         let is_proxied = self.allows_proxy && !self.endpoint.is_loopback();
         let pool = self.pools[usize::from(is_tls)][usize::from(is_proxied)].get_or_init(|| {
             // An error means that a provider is installed already.
+            #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
             let _ = rustls::crypto::ring::default_provider().install_default();
             let failed =
                 |error| Error::Invalid(format!("failed to set up TLS: {}", root_cause(&error)));

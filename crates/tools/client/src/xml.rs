@@ -26,25 +26,25 @@ impl Element {
         loop {
             match reader.read_event().ok()? {
                 Event::Start(start) if open.len() < DEPTH_MAX => open.push(Self {
-                    name: String::from_utf8_lossy(start.local_name().as_ref()).into_owned(),
+                    name: start.local_name().as_ref().to_owned(),
                     ..Self::default()
                 }),
                 Event::Start(_) => return None,
                 Event::Empty(start) => open.last_mut()?.children.push(Self {
-                    name: String::from_utf8_lossy(start.local_name().as_ref()).into_owned(),
+                    name: start.local_name().as_ref().to_owned(),
                     ..Self::default()
                 }),
                 Event::End(_) => {
                     let closed = open.pop()?;
                     open.last_mut()?.children.push(closed);
                 }
-                Event::Text(text) => open.last_mut()?.text.push_str(&text.decode().ok()?),
-                Event::CData(text) => open.last_mut()?.text.push_str(&text.decode().ok()?),
+                Event::Text(text) => open.last_mut()?.text.push_str(&text),
+                Event::CData(text) => open.last_mut()?.text.push_str(&text),
                 Event::GeneralRef(name) => {
                     let open = &mut open.last_mut()?.text;
                     match name.resolve_char_ref().ok()? {
                         Some(c) => open.push(c),
-                        None => open.push_str(resolve_predefined_entity(&name.decode().ok()?)?),
+                        None => open.push_str(resolve_predefined_entity(&name)?),
                     }
                 }
                 Event::Eof => break,

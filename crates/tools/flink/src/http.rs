@@ -34,6 +34,7 @@ pub(crate) enum Body {
 impl Http {
     pub(crate) fn new(address: Address, expected: &'static str) -> Result<Self, FlinkError> {
         // The client uses the process's TLS provider. An error means that one is installed already.
+        #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = reqwest::Client::builder()
             .http1_only()

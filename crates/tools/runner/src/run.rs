@@ -131,7 +131,10 @@ fn served(text: &str) -> Result<ServedFunction, RunError> {
     if !is_name(name) || !version.is_none_or(|version| version.chars().all(is_of_name)) {
         return Err(RunError::Name(text.to_owned()));
     }
-    let version = version.map(HeaderValue::from_str).transpose();
+    let version = version
+        .map(str::as_bytes)
+        .map(HeaderValue::from_bytes)
+        .transpose();
     Ok(ServedFunction {
         name: name.to_owned(),
         is_hosted: false,
@@ -162,8 +165,9 @@ pub(crate) async fn supervise(
     );
     let supervisor = hex(&rand::random::<[u8; 16]>());
     // Digits are always a valid header value.
-    let header =
-        |text: String| HeaderValue::try_from(text).unwrap_or(HeaderValue::from_static("-"));
+    let header = |text: String| {
+        HeaderValue::try_from(text.into_bytes()).unwrap_or(HeaderValue::from_static("-"))
+    };
     let exchange = Exchange::new(exchanges);
     let _exchanging = exchanges.then(|| {
         let call = requests::exchange(&served, &header(supervisor.clone()));

@@ -255,9 +255,9 @@ fn plan_resharding(row: &StreamRow, day: u64, rates: &HashMap<u64, ShardLoad>) -
         return Vec::new();
     }
     open.sort_by_key(|shard| decode_hash_key(&shard.first_hash));
-    let pairs = open.chunks_exact(2).take(open.len() - desired);
+    let pairs = open.as_chunks().0.iter().take(open.len() - desired);
     pairs
-        .map(|pair| Resharding::Merge(pair[0].number, pair[1].number))
+        .map(|[lower, upper]| Resharding::Merge(lower.number, upper.number))
         .collect()
 }
 

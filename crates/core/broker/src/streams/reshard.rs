@@ -137,8 +137,8 @@ pub(super) fn next_splits_or_merges(row: &StreamRow, desired: u32) -> Vec<Reshar
         starts.partition_point(|start| *start <= first)
     };
     open.chunk_by(|a, b| share_of(a) == share_of(b))
-        .flat_map(|share| share.chunks_exact(2))
-        .map(|pair| Resharding::Merge(pair[0].number, pair[1].number))
+        .flat_map(|share| share.as_chunks().0)
+        .map(|[lower, upper]| Resharding::Merge(lower.number, upper.number))
         .collect()
 }
 

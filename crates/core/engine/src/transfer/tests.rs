@@ -92,7 +92,7 @@ fn shipment_includes_a_shared_record_once() {
             payload: "hello".into(),
             ..Record::default()
         };
-        let record = Some(record).filter(|_| !shipment.has_record(&item));
+        let record = (!shipment.has_record(&item)).then_some(record);
         shipment.add(item, record);
     }
     assert_eq!(

@@ -6,7 +6,7 @@ use super::*;
 
 async fn follower_with_ten_entries(path: &Path) -> Follower {
     let roster = |me| Roster::start(me, Bytes::new(), 1, Arc::default()).expect("a roster");
-    let follower = Follower::start_with_roster(path, LONG_ELECTION_TIMEOUT_MS, roster).await;
+    let follower = Follower::start_with_roster(path, roster).await;
     let appended = follower.append(1, None, &ids(1, 0..=9), id(1, 9)).await;
     assert!(appended.is_ok());
     follower.wait_applied(9).await;

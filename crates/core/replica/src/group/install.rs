@@ -4,7 +4,7 @@
 //! issue 2170). It also purges the entries that a snapshot covers on receipt, although they may still have to be
 //! applied while the previous snapshot is being installed (openraft issue 2116). See ADR 13.
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 
 use super::Group;
 use crate::codec::Vote;
@@ -31,11 +31,9 @@ impl Group {
         }
         let response = self.raft.append_entries(append).await;
         match response.map_err(|e| e.to_string())? {
-            AppendEntriesResponse::Conflict => {}
-            AppendEntriesResponse::HigherVote(higher) => return Ok(higher),
-            AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-                return Ok(vote);
-            }
+            Err(AppendError::Conflict { .. }) => {}
+            Err(AppendError::HigherVote(higher)) => return Ok(higher),
+            Ok(_) => return Ok(vote),
         }
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         installed.map(|reply| reply.vote).map_err(|e| e.to_string())

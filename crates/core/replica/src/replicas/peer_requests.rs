@@ -9,10 +9,12 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_rpc::{Fence, RemoteError, StreamReceiver, StreamSender};
 use levada_types::{NodeId, PartitionId, boxed};
-use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::{AppendError, TransferLeaderRequest, VoteRequest};
 use prost::Message as _;
 
 use super::Replicas;
+use crate::codec::Vote;
 use crate::config::TypeConfig;
 use crate::group::{Group, ProposeError};
 use crate::log_store::GroupLog;
@@ -123,33 +125,24 @@ impl Replicas {
                 "the leader lacks entries that this replica has committed",
             ));
         }
-        let (prev, last) = (
-            rpc.prev_log_id,
-            rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
-        );
         let reply = group
             .raft()
             .append_entries(rpc)
             .await
             .map_err(stopped_error)?;
-        match reply {
-            AppendEntriesResponse::HigherVote(_) => {}
-            // A heartbeat refers to the last entry that this replica has acknowledged, so a conflict means that the log
-            // has lost entries. This check also works with older leaders, which exchange no timelines. It is skipped if
-            // a replica was removed from this node, because a delayed heartbeat may be meant for that replica.
-            AppendEntriesResponse::Conflict
-                if self.peers.roster().has_timeline() && !self.was_removed(group.id()) =>
-            {
-                self.peers.roster().fence(Fence::Reverted(from));
-                return Err(stopped_error(
-                    "this replica has lost entries that it had confirmed",
-                ));
-            }
-            _ => group.record_heartbeat(),
+        // A heartbeat refers to the last entry that this replica has acknowledged, so a conflict means that the log has
+        // lost entries. This check also works with older leaders, which exchange no timelines. It is skipped if a
+        // replica was removed from this node, because a delayed heartbeat may be meant for that replica.
+        if matches!(reply, Err(AppendError::Conflict { .. }))
+            && self.peers.roster().has_timeline()
+            && !self.was_removed(group.id())
+        {
+            self.peers.roster().fence(Fence::Reverted(from));
+            return Err(stopped_error(
+                "this replica has lost entries that it had confirmed",
+            ));
         }
-        Ok(network::encode_append_reply(
-            reply.into_stream_result(prev, last),
-        ))
+        Ok(network::encode_append_reply(reply))
     }
 
     async fn read_index(&self, group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
@@ -191,20 +184,8 @@ impl Replicas {
             codec::required_vote(request.vote).map_err(malformed)?,
             request.last.as_ref().map(codec::log_id_from_proto),
         );
-        // A dead leader's lease can be ignored. This node does not take the candidate's word that the leader is dead:
-        // it must itself have seen the connection break, followed by "connection refused".
-        let leader_is_dead = match group.leader() {
-            Some(leader)
-                if leader != self.node
-                    && method == method::VOTE
-                    && !request.leadership_transfer =>
-            {
-                self.is_dead(leader).await
-            }
-            _ => false,
-        };
-        rpc.leadership_transfer = request.leadership_transfer || leader_is_dead;
         let reply = if method == method::VOTE {
+            rpc.leadership_transfer_from = self.waived_lease(group, &request).await;
             group.raft().vote(rpc).await.map_err(stopped_error)?
         } else {
             group.raft().pre_vote(rpc).await.map_err(stopped_error)?
@@ -215,6 +196,22 @@ impl Replicas {
             last: reply.last_log_id.as_ref().map(codec::log_id_to_proto),
         };
         Ok(reply.encode_to_vec().into())
+    }
+
+    /// The vote of the leader whose lease does not prevent granting `request`, if any.
+    async fn waived_lease(&self, group: &Group, request: &proto::VoteRequest) -> Option<Vote> {
+        if let Some(leader) = &request.transfer_from {
+            return Some(codec::vote_from_proto(leader));
+        }
+        let vote = group.raft().server_metrics().borrow_watched().vote;
+        // Levada 0.3.0 and earlier do not say which leader started the transfer.
+        if request.leadership_transfer {
+            return Some(vote);
+        }
+        // A dead leader's lease can be ignored. This node does not take the candidate's word that the leader is dead:
+        // it must itself have seen the connection break, followed by "connection refused".
+        let leader = NodeId(vote.leader_id.node_id);
+        (vote.committed && leader != self.node && self.is_dead(leader).await).then_some(vote)
     }
 
     /// Handles a peer's stream of AppendEntries requests in order, until either side closes it.

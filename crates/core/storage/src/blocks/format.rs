@@ -230,7 +230,7 @@ pub(super) fn decode_payload(
         .filter(|&t| t <= payload.len())
         .ok_or_else(mismatch)?;
     let mut records = Vec::with_capacity(count);
-    for row in payload[..at].chunks_exact(TABLE_ROW_LEN) {
+    for row in payload[..at].as_chunks::<TABLE_ROW_LEN>().0 {
         let (position, len) = row.split_at(8);
         let position = u64::from_le_bytes(position.try_into().map_err(|_| mismatch())?);
         let len = u32::from_le_bytes(len.try_into().map_err(|_| mismatch())?) as usize;

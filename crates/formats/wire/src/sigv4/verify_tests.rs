@@ -21,7 +21,7 @@ impl Request {
         let pair = |(name, value): &(&'static str, &str)| {
             (
                 HeaderName::from_static(name),
-                HeaderValue::from_str(value).unwrap(),
+                HeaderValue::from_bytes(value.as_bytes()).unwrap(),
             )
         };
         let mut map = HeaderMap::new();
@@ -41,8 +41,10 @@ impl Request {
         let value = format!(
             "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/{service}/aws4_request, SignedHeaders={names}, Signature={signature}"
         );
-        self.headers
-            .insert("authorization", HeaderValue::from_str(&value).unwrap());
+        self.headers.insert(
+            "authorization",
+            HeaderValue::from_bytes(value.as_bytes()).unwrap(),
+        );
         self
     }
 

@@ -99,7 +99,7 @@ impl Caller {
         // HTTP/2 carries the host in the URI.
         let authority = || {
             uri.authority()
-                .and_then(|a| HeaderValue::from_str(a.as_str()).ok())
+                .and_then(|a| HeaderValue::from_bytes(a.as_str().as_bytes()).ok())
         };
         Self {
             account: account.unwrap_or(options.default_account),
@@ -287,7 +287,7 @@ impl Caller {
     /// The same caller, continuing the trace of an earlier request.
     pub fn with_trace(self, trace: &str) -> Self {
         Self {
-            trace: HeaderValue::from_str(trace).ok(),
+            trace: HeaderValue::from_bytes(trace.as_bytes()).ok(),
             ..self
         }
     }

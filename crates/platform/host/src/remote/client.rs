@@ -169,7 +169,7 @@ impl Resource<'_> {
         {
             headers.insert(
                 name,
-                HeaderValue::from_str(value).map_err(|error| failed(&error))?,
+                HeaderValue::from_bytes(value.as_bytes()).map_err(|error| failed(&error))?,
             );
         }
         let call = Call {

@@ -209,7 +209,7 @@ pub fn stream(frames: Frames, content_type: &'static str, request_id: &UuidText)
     let mut response = Response::new(ResponseBody::Stream(frames));
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    if let Ok(id) = HeaderValue::from_str(request_id.as_str()) {
+    if let Ok(id) = HeaderValue::from_bytes(request_id.as_str().as_bytes()) {
         headers.insert(REQUEST_ID, id);
     }
     response
@@ -292,11 +292,11 @@ pub fn encoded(encoded: Encoded, request_id: &UuidText) -> HttpResponse {
     if encoded.content_type == Protocol::RpcCbor.content_type() {
         headers.insert(SMITHY_PROTOCOL, HeaderValue::from_static("rpc-v2-cbor"));
     }
-    if let Ok(id) = HeaderValue::from_str(request_id.as_str()) {
+    if let Ok(id) = HeaderValue::from_bytes(request_id.as_str().as_bytes()) {
         headers.insert(REQUEST_ID, id);
     }
     for (name, value) in encoded.headers {
-        if let Ok(value) = HeaderValue::try_from(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             headers.insert(HeaderName::from_static(name), value);
         }
     }

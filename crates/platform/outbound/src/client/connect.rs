@@ -134,6 +134,7 @@ impl Connector {
         roots: Arc<RootCertStore>,
         identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
     ) -> Result<Self, TlsSettingsError> {
+        #[expect(deprecated, reason = "see ADR 1 for why TLS uses ring")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -483,6 +483,10 @@ fn timed_out(call: &Call<'_>, limit: Duration) -> CallError {
 type Unsent = TrySendError<Request<Full<Bytes>>>;
 
 /// Sends a request, and marks the delivery as in doubt unless the request was never written.
+#[expect(
+    clippy::result_large_err,
+    reason = "hyper's error returns the unsent request"
+)]
 async fn send_tracked(
     sending: impl Future<Output = Result<Response<Incoming>, Unsent>>,
 ) -> Result<Response<Incoming>, Unsent> {

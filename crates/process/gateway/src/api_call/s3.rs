@@ -103,7 +103,7 @@ pub(crate) async fn handle(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),
     );
-    if let Ok(id) = HeaderValue::from_str(call.id.as_str()) {
+    if let Ok(id) = HeaderValue::from_bytes(call.id.as_str().as_bytes()) {
         headers.insert("x-amz-request-id", id);
     }
     if must_close || client.connection.is_over_quota() {

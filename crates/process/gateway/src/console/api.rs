@@ -231,7 +231,7 @@ impl<'a> ConsoleApi<'a> {
         if let Some(headers) = inner.headers_mut() {
             let json = HeaderValue::from_static("application/x-amz-json-1.0");
             headers.insert(header::CONTENT_TYPE, json);
-            if let Ok(target) = HeaderValue::from_str(target)
+            if let Ok(target) = HeaderValue::from_bytes(target.as_bytes())
                 && path.is_none()
             {
                 headers.insert("x-amz-target", target);

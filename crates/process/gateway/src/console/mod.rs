@@ -430,7 +430,11 @@ fn to_http_response(page: ConsoleResponse) -> HttpResponse {
     let status = StatusCode::from_u16(page.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = response::page(status, page.content_type, page.body);
     let headers = response.headers_mut();
-    if let Some(Ok(location)) = page.location.map(HeaderValue::try_from) {
+    if let Some(Ok(location)) = page
+        .location
+        .map(String::into_bytes)
+        .map(HeaderValue::try_from)
+    {
         headers.insert(header::LOCATION, location);
     }
     if page.is_constant {
@@ -457,7 +461,7 @@ fn with_security_headers(mut response: HttpResponse) -> HttpResponse {
 }
 
 fn with_cookie(mut response: HttpResponse, cookie: &str) -> HttpResponse {
-    if let Ok(cookie) = HeaderValue::from_str(cookie) {
+    if let Ok(cookie) = HeaderValue::from_bytes(cookie.as_bytes()) {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
     response

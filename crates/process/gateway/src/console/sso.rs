@@ -205,7 +205,7 @@ impl Flow<'_> {
         self.audit(Ok(Some(&caller))).await;
         // A redirect would continue the provider's cross-site navigation, in which browsers omit the session cookie.
         let mut page = with_security_headers(response::page(StatusCode::OK, TEXT, "Signed in.\n"));
-        if let Ok(refresh) = HeaderValue::try_from(format!("0; url={back}")) {
+        if let Ok(refresh) = HeaderValue::try_from(format!("0; url={back}").into_bytes()) {
             page.headers_mut().insert(header::REFRESH, refresh);
         }
         let page = with_cookie(page, &session.cookie(self.is_secure));

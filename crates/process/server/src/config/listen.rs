@@ -65,7 +65,7 @@ fn split(text: &str) -> Option<(&str, Option<u16>)> {
     match text.rsplit_once(':') {
         Some(("", port)) => Some(("*", Some(port.parse().ok()?))),
         Some((host, port)) => Some((host, Some(port.parse().ok()?))),
-        None => Some((text, None)).filter(|_| !text.is_empty()),
+        None => (!text.is_empty()).then_some((text, None)),
     }
 }
 

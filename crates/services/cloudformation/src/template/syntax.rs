@@ -325,6 +325,12 @@ mod tests {
         }
     }
 
+    /// A stack's workers parse its stored template again, so the parser must accept whatever it once did.
+    #[test]
+    fn invalid_yaml_that_releases_accepted_is_parsed() {
+        assert_eq!(parse("['a\u{9d}', >5]"), Ok(json!(["a\u{9d}", ">5"])));
+    }
+
     #[test]
     fn aliases_cannot_exceed_the_limits() {
         for (copies, expected) in [(9, "too large"), (1, "levels deep")] {

@@ -32,12 +32,12 @@ pub(crate) async fn run(host: &Host, metrics: &Metrics) -> Infallible {
         metrics,
         evaluated: Notify::new(),
     };
-    futures::join!(
-        workers.run_every_minute(),
-        workers.run_high_resolution_alarms(),
-        workers.run_composite()
-    )
-    .0
+    tokio::select! {
+        biased;
+        never = workers.run_every_minute() => never,
+        never = workers.run_high_resolution_alarms() => never,
+        never = workers.run_composite() => never,
+    }
 }
 
 impl Workers<'_> {

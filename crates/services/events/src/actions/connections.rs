@@ -41,7 +41,7 @@ fn validate(settings: &mut CreateConnectionRequest) -> Result<(), AwsError> {
         .as_ref()
         .is_some_and(|key| {
             !HeaderName::try_from(key.api_key_name.trim()).is_ok_and(|name| !is_reserved(&name))
-                || HeaderValue::try_from(&key.api_key_value).is_err()
+                || HeaderValue::from_bytes(key.api_key_value.as_bytes()).is_err()
         })
     {
         return Err(ErrorKind::Validation.error(

@@ -125,7 +125,7 @@ impl Request {
     pub(super) fn set_header(&mut self, name: &str, value: &str) -> Result<(), DeliveryError> {
         let (name, mut value) = HeaderName::try_from(name)
             .ok()
-            .zip(HeaderValue::try_from(value).ok())
+            .zip(HeaderValue::from_bytes(value.as_bytes()).ok())
             .ok_or_else(|| {
                 ErrorKind::Invalid
                     .error(format!("The header {name:?} has an invalid name or value."))

@@ -267,7 +267,7 @@ impl HttpSink {
 fn headers<const N: usize>(pairs: [(&'static str, &str); N]) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in pairs.into_iter().filter(|(_, value)| !value.is_empty()) {
-        let value = HeaderValue::from_str(value);
+        let value = HeaderValue::from_bytes(value.as_bytes());
         let value =
             value.map_err(|_| format!("the value of {name} is not valid in an HTTP header"))?;
         headers.insert(HeaderName::from_static(name), value);

@@ -76,14 +76,19 @@ fn structured_response(payload: &Value) -> Option<HttpResponse> {
     };
     let mut response = page(status, JSON, body);
     for (name, value) in payload["headers"].as_object().into_iter().flatten() {
-        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), text(value).try_into())
-            && is_allowed(&name, &value)
+        if let (Ok(name), Ok(value)) = (
+            HeaderName::try_from(name),
+            text(value).into_bytes().try_into(),
+        ) && is_allowed(&name, &value)
         {
             response.headers_mut().insert(name, value);
         }
     }
     for cookie in payload["cookies"].as_array().into_iter().flatten() {
-        if let Some(Ok(cookie)) = cookie.as_str().map(HeaderValue::from_str)
+        if let Some(Ok(cookie)) = cookie
+            .as_str()
+            .map(str::as_bytes)
+            .map(HeaderValue::from_bytes)
             && is_allowed(&SET_COOKIE, &cookie)
         {
             response.headers_mut().append(SET_COOKIE, cookie);
@@ -112,12 +117,13 @@ mod tests {
         assert_eq!(plain.status(), 200);
         assert_eq!(plain.headers()[CONTENT_TYPE], JSON);
         let whole = json!({
-            "statusCode": 201, "body": "hi", "cookies": ["a=1", "b=2"],
-            "headers": { "Content-Type": "text/plain", "content-length": "9", "bad name": "x" },
+            "statusCode": 201, "body": "hi", "cookies": ["a=1", "b=é"],
+            "headers": { "Content-Type": "text/plain", "content-length": "9", "bad name": "x", "x-city": "Köln" },
         });
         let whole = from_payload(&whole.to_string().into());
         assert_eq!(whole.status(), 201);
         assert_eq!(whole.headers()[CONTENT_TYPE], "text/plain");
+        assert_eq!(whole.headers()["x-city"], "Köln");
         assert_eq!(whole.headers().get_all(SET_COOKIE).iter().count(), 2);
         assert!(
             whole

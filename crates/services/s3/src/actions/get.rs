@@ -107,7 +107,7 @@ fn status_and_range(request: &Request, object: &Object) -> Result<(StatusCode, R
             };
             range::parse(header, size).filter(|_| request.header("if-range").is_none_or(is_current))
         }
-        (None, Some(number)) => Some(part_range(object, number)?).filter(|_| size > 0),
+        (None, Some(number)) => (size > 0).then_some(part_range(object, number)?),
         (None, None) => None,
     };
     match partial {

@@ -212,7 +212,9 @@ impl Request {
                 .error("Your metadata headers exceed the maximum allowed metadata size"));
         }
         for (name, value) in &stored {
-            if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+            if HeaderName::try_from(name).is_err()
+                || HeaderValue::from_bytes(value.as_bytes()).is_err()
+            {
                 return Err(
                     Code::InvalidArgument.error(format!("{name:?} is not a valid HTTP header"))
                 );

@@ -29,7 +29,7 @@ pub(crate) fn check(text: &str, root: &str) -> Result<()> {
     while depth <= DEPTH_MAX && elements <= ELEMENTS_MAX {
         match reader.read_event().map_err(malformed)? {
             Event::Start(tag)
-                if depth > 0 || (elements == 0 && tag.local_name().as_ref() == root.as_bytes()) =>
+                if depth > 0 || (elements == 0 && tag.local_name().as_ref() == root) =>
             {
                 (depth, elements) = (depth + 1, elements + 1);
             }

@@ -4,7 +4,6 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ring::signature::{
     RSA_PKCS1_1024_8192_SHA1_FOR_LEGACY_USE_ONLY, RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey,

@@ -169,13 +169,13 @@ impl SmsGateway {
         let mut headers = HeaderMap::new();
         for (name, value) in &settings.headers {
             let bad = || SmsSettingsError::Header(name.clone());
-            let value = HeaderValue::from_str(value).map_err(|_| bad())?;
+            let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| bad())?;
             headers.append(HeaderName::try_from(name).map_err(|_| bad())?, value);
         }
         if let Some((name, password)) = endpoint.user() {
             use base64::Engine as _;
             let pair = base64::prelude::BASE64_STANDARD.encode(format!("{name}:{password}"));
-            let value = HeaderValue::from_str(&format!("Basic {pair}"));
+            let value = HeaderValue::from_bytes(format!("Basic {pair}").as_bytes());
             headers.insert(
                 header::AUTHORIZATION,
                 value.map_err(|_| SmsSettingsError::Url)?,

@@ -55,7 +55,7 @@ pub(super) async fn upload(form: &mut Form<'_>, bucket: &str) -> FormResult {
         .ok_or_else(|| form.reject("file", "Failed to read the file. Choose it again."))?;
     let key = format!("{folder}{name}");
     let request = api::s3_object(Method::PUT, bucket, &key)
-        .header(CONTENT_TYPE, content_type)
+        .header(CONTENT_TYPE, content_type.as_bytes())
         .header(CONTENT_LENGTH, content.len());
     api::send(view, request, content.into()).await?;
     form.redirect_with(

@@ -81,8 +81,9 @@ impl Worker {
         );
         let id = hex(&rand::random::<[u8; 16]>());
         // Hexadecimal digits are always valid.
-        let header =
-            |text: &str| HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static("-"));
+        let header = |text: &str| {
+            HeaderValue::from_bytes(text.as_bytes()).unwrap_or(HeaderValue::from_static("-"))
+        };
         let exchange = Exchange::new(true);
         let connecting =
             Arc::clone(&exchange).run(Arc::clone(nodes), requests::exchange(served, &header(&id)));
@@ -239,7 +240,7 @@ impl Worker {
             self.error_log.push(line.as_bytes(), false);
             line.bytes()
                 .take(LOG_TAIL_BYTES - 1)
-                .chain([b'\n'])
+                .chain(*b"\n")
                 .collect()
         });
         Done {

@@ -277,7 +277,7 @@ impl Event {
             function_arn: HeaderValue::try_from(given.function_arn).ok()?,
             client_context: context.and_then(self::context),
             config_tag: given.config_tag,
-            trace: HeaderValue::try_from(given.trace)
+            trace: HeaderValue::try_from(given.trace.into_bytes())
                 .ok()
                 .filter(|trace| !trace.is_empty()),
             body: given.event,

@@ -8,7 +8,7 @@ use super::diagnostic::Diagnostic;
 use crate::limits::{COLUMNS_MAX, REFERENCE_CELLS_MAX, REFERENCE_ROWS_MAX, SAMPLE_RECORDS};
 
 /// In ascending order of preference.
-const DELIMITERS: [u8; 4] = [b'|', b';', b',', b'\t'];
+const DELIMITERS: [u8; 4] = *b"|;,\t";
 
 pub(super) struct Row {
     pub(super) line: usize,

@@ -117,9 +117,10 @@ fn hash(window: &[u8; WINDOW_BYTES]) -> usize {
 
 fn common_prefix_length(a: &[u8], b: &[u8]) -> usize {
     const STRIDE_BYTES: usize = 128;
-    let strides = a
-        .chunks_exact(STRIDE_BYTES)
-        .zip(b.chunks_exact(STRIDE_BYTES));
+    let strides = std::iter::zip(
+        a.as_chunks::<STRIDE_BYTES>().0,
+        b.as_chunks::<STRIDE_BYTES>().0,
+    );
     let equal = strides.take_while(|(a, b)| a == b).count() * STRIDE_BYTES;
     equal
         + a[equal..]

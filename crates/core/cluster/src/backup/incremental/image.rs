@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 use crate::backup::payloads::PayloadId;
 
 /// The average size of a content-defined chunk. At this size, the chunk IDs add 1 % to the size of an image.
-const CHUNK_BYTES_AVERAGE: u32 = 2048;
+const CHUNK_BYTES_AVERAGE: usize = 2048;
 
 /// A chunk's length (4 bytes, little endian) and the first 16 bytes of its SHA-256.
 pub(super) type ChunkId = [u8; 20];

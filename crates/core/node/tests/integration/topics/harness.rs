@@ -116,7 +116,7 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
         let message = Outgoing {
             message_id,
             group: group.into(),
-            deduplication: Some(message_id).filter(|_| topic.is_fifo()),
+            deduplication: topic.is_fifo().then_some(message_id),
             variants: vec![format!("message {number}").into()],
             destinations: destinations(broker, &subscribers).await,
             span: None,

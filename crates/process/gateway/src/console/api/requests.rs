@@ -48,7 +48,7 @@ impl<'a> ConsoleApi<'a> {
             .head
             .uri
             .authority()
-            .map(|authority| HeaderValue::from_str(authority.as_str()))
+            .map(|authority| HeaderValue::from_bytes(authority.as_str().as_bytes()))
         {
             head.headers.insert(header::HOST, host);
         }

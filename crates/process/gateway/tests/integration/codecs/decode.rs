@@ -11,7 +11,10 @@ use crate::codecs::support::{Call, Incoming, decode};
 
 fn json(target: &str, body: impl Into<Bytes>) -> Incoming {
     let mut headers = HeaderMap::new();
-    headers.insert("x-amz-target", HeaderValue::from_str(target).unwrap());
+    headers.insert(
+        "x-amz-target",
+        HeaderValue::from_bytes(target.as_bytes()).unwrap(),
+    );
     headers.insert(
         "content-type",
         HeaderValue::from_static("application/x-amz-json-1.0"),

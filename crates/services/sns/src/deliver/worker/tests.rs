@@ -51,7 +51,7 @@ impl MemoryInbox {
     fn inject_failure(&self) -> Result<(), InboxError> {
         let failed = self
             .fails
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
         match failed {
             Ok(_) => Err(InboxError("no leader".to_owned())),
             Err(_) => Ok(()),

@@ -66,7 +66,7 @@ impl Post {
     fn headers(&self) -> Result<HeaderMap, http::Error> {
         let mut headers = HeaderMap::new();
         let mut set = |name: &'static str, value: &str| {
-            let value = HeaderValue::from_str(value)?;
+            let value = HeaderValue::from_bytes(value.as_bytes())?;
             headers.insert(HeaderName::from_static(name), value);
             Ok::<(), http::Error>(())
         };

@@ -137,7 +137,7 @@ fn encode_form(form: Vec<(&'static str, String)>) -> Bytes {
 fn token(body: &[u8]) -> Option<Token> {
     let body: Value = serde_json::from_slice(body).ok()?;
     let text = format!("Bearer {}", body.get("access_token")?.as_str()?);
-    let mut bearer = HeaderValue::from_str(&text).ok()?;
+    let mut bearer = HeaderValue::from_bytes(text.as_bytes()).ok()?;
     bearer.set_sensitive(true);
     let age = body
         .get("expires_in")

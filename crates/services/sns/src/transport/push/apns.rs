@@ -135,7 +135,7 @@ fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, 
         let token = key
             .sign(&credentials.principal, &claims)
             .map_err(|_| bad("failed to sign the APNs token with the signing key"))?;
-        let mut bearer = HeaderValue::from_str(&format!("bearer {token}"))
+        let mut bearer = HeaderValue::from_bytes(format!("bearer {token}").as_bytes())
             .map_err(|_| bad("failed to sign the APNs token with the signing key"))?;
         bearer.set_sensitive(true);
         return Ok(Identity::Token {
@@ -194,7 +194,7 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
         let Some(value) = value else {
             return Ok::<(), Report>(());
         };
-        let value = HeaderValue::from_str(value).map_err(|_| {
+        let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| {
             Report::permanent_failure(
                 None,
                 format_args!("invalid value for the APNs header {name}"),

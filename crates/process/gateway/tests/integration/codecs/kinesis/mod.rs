@@ -23,7 +23,10 @@ const STREAM: &str = "arn:aws:kinesis:us-east-1:000000000001:stream/orders";
 fn incoming(action: &str, content_type: &'static str, body: impl Into<Bytes>) -> Incoming {
     let target = format!("Kinesis_20131202.{action}");
     let mut headers = HeaderMap::new();
-    headers.insert("x-amz-target", HeaderValue::from_str(&target).unwrap());
+    headers.insert(
+        "x-amz-target",
+        HeaderValue::from_bytes(target.as_bytes()).unwrap(),
+    );
     headers.insert("content-type", HeaderValue::from_static(content_type));
     decode(
         &Method::POST,

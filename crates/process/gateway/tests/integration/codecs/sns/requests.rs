@@ -101,7 +101,7 @@ fn signature(service: &str) -> HeaderMap {
     let value = format!(
         "AWS4-HMAC-SHA256 Credential=k/20260101/us-east-1/{service}/aws4_request, SignedHeaders=host, Signature=00"
     );
-    let value = HeaderValue::from_str(&value).unwrap();
+    let value = HeaderValue::from_bytes(value.as_bytes()).unwrap();
     HeaderMap::from_iter([(header::AUTHORIZATION, value)])
 }
 

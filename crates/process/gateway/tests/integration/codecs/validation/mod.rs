@@ -27,7 +27,7 @@ fn request(action: &str, body: &Value) -> Request {
     let mut headers = HeaderMap::new();
     headers.insert(
         "x-amz-target",
-        HeaderValue::from_str(&format!("AmazonSQS.{action}")).unwrap(),
+        HeaderValue::from_bytes(format!("AmazonSQS.{action}").as_bytes()).unwrap(),
     );
     let body = Bytes::from(body.to_string());
     match decode(&Method::POST, &Uri::from_static("/"), &headers, &body).call {

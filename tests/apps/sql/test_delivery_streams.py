@@ -18,7 +18,9 @@ SELECT lat, f.* FROM (%s) AS a JOIN fleet AS f ON a.truck = f.truck;
 """
 
 
-def test_a_query_and_the_destination_both_receive_every_record(sql, node, environment, tmp_path):
+def test_a_query_and_the_destination_both_receive_every_record(sql, node, environment, flink, tmp_path):
+    # Flink's S3 plugin does not run on a current Java. scripts/setup downloads this one.
+    environment["JAVA_HOME"] = str(flink.parents[2] / "tools/java17/env/lib/jvm")
     environment["AWS_EC2_METADATA_DISABLED"] = "true"
     firehose, s3 = client("firehose", node.endpoint), client("s3", node.endpoint)
     s3.create_bucket(Bucket="fleet")

@@ -58,6 +58,10 @@ impl Problem {
             Some((_, words)) => Some(words.clone()),
         };
         let mut message = message.unwrap_or_default();
+        // Flink's S3 plugin contains Hadoop 3.3, which calls a method that Java 23 disabled.
+        if message.starts_with("getSubject is ") {
+            message.push_str(". Flink's S3 plugin does not run on this version of Java. Set JAVA_HOME to Java 17");
+        }
         if let Some((line, column)) = position {
             message = message.replacen(&format!(" at line {line}, column {column}"), "", 1);
         }
@@ -199,5 +203,15 @@ mod tests {
         let bare =
             Problem::from_stack_trace("java.lang.NullPointerException\n\tat a.B.c(D.java:1)");
         assert_eq!(bare.to_string(), "java.lang.NullPointerException");
+    }
+
+    #[test]
+    fn s3_plugin_failure_names_a_supported_java() {
+        let trace = "java.lang.UnsupportedOperationException: getSubject is not supported";
+        assert!(
+            Problem::from_stack_trace(trace)
+                .message
+                .ends_with("Set JAVA_HOME to Java 17")
+        );
     }
 }

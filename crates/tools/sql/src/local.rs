@@ -62,7 +62,7 @@ pub enum LocalError {
     /// JARs are missing.
     #[error(
         "Apache Flink is required to run queries, but {missing} was not found in {}. Install \
-         Java 11 or 17 and Maven (Debian and Ubuntu: `apt install maven`), then download \
+         Java 11 or later and Maven (Debian and Ubuntu: `apt install maven`), then download \
          Flink:\n  levada sql --pom > flink.xml\n  mvn -f flink.xml package\nAlternatively, use \
          an existing Flink cluster with --cluster URL", .directory.display()
     )]
@@ -74,7 +74,7 @@ pub enum LocalError {
     },
     /// There is no Java.
     #[error(
-        "Apache Flink needs Java 11 or 17, but {} failed to start: {error}. Install Java (Debian \
+        "Apache Flink needs Java 11 or later, but {} failed to start: {error}. Install Java (Debian \
          and Ubuntu: `apt install default-jre-headless`), or set JAVA_HOME", .java.display()
     )]
     Java {
@@ -430,7 +430,7 @@ mod tests {
             fs::write(directory.path().join(folder).join(jar), "").unwrap();
         }
         assert!(
-            log_tail().contains("needs Java 11 or 17, but /nowhere/java failed to start"),
+            log_tail().contains("needs Java 11 or later, but /nowhere/java failed to start"),
             "{}",
             log_tail()
         );

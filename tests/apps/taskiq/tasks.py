@@ -4,12 +4,16 @@ The queue is made before: `aws sqs create-queue --queue-name invoices`.
 """
 
 import asyncio
+import logging
 import os
 import sys
 from pathlib import Path
 
 from taskiq import SimpleRetryMiddleware
 from taskiq_aio_sqs import SQSBroker
+
+# Taskiq does not configure logging in workers that a fork server starts, which is the default since Python 3.14.
+logging.basicConfig(level=logging.INFO)
 
 broker = SQSBroker(
     "invoices",

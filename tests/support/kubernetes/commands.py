@@ -33,7 +33,7 @@ def issue_certificate(directory, *alternative_names):
     directory.mkdir(exist_ok=True)
     request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "30"]
     if not (directory / "ca.crt").exists():
-        run(*request, "-subj", "/CN=test-ca", "-keyout", "ca.key", "-out", "ca.crt", cwd=directory)
+        run(*request, "-subj", "/CN=test-ca", "-addext", "keyUsage=critical,keyCertSign", "-keyout", "ca.key", "-out", "ca.crt", cwd=directory)
     request += ["-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName={','.join(alternative_names)}"]
     run(*request, "-subj", "/CN=test", "-CA", "ca.crt", "-CAkey", "ca.key", "-keyout", "tls.key", "-out", "tls.crt", cwd=directory)
     return {name: (directory / name).read_text() for name in ("ca.crt", "tls.crt", "tls.key")}

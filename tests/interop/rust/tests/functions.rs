@@ -40,9 +40,8 @@ fn function_built_with_lambda_runtime_can_be_invoked() {
         eprintln!("skipped: LEVADA_BIN names no program to run functions by");
         return;
     };
-    // The `run` script builds the function into the parent of the test binaries' directory.
-    let tests = std::env::current_exe().unwrap();
-    let function = tests.ancestors().nth(2).unwrap().join("greeting");
+    // The `run` script builds the function.
+    let function = concat!(env!("CARGO_TARGET_TMPDIR"), "/../debug/greeting");
     let name = format!("rust-{}", std::process::id());
     let running = Command::new(levada)
         .args(["functions", "run", &name, "--endpoint", &endpoint])

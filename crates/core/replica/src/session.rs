@@ -30,12 +30,6 @@ use crate::network::{
     RpcError, connection_lost, decode_append_reply, encode_append, invalid_response,
 };
 
-/// The request age from which a response counts as late, and may be hidden from openraft. openraft attributes a
-/// response to the newest request that ends at the same entry, and starts the leader's lease from that request. A
-/// response delayed on a broken link could therefore let a deposed leader serve stale reads. The election timeout is
-/// many times longer than this value.
-const LATE_RESPONSE_AGE: Duration = Duration::from_millis(20);
-
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
 type BoxStream<'a, T> = futures::stream::BoxStream<'a, T>;
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -59,7 +53,6 @@ struct InFlight {
 }
 
 struct PendingRequest {
-    queued_at: Instant,
     /// The last log ID that the follower has once it has accepted the request.
     end: Option<LogId>,
     /// False if the request was superseded by the next one.
@@ -73,7 +66,6 @@ impl InFlight {
         let last = request.entries.last().map(|entry| entry.log_id);
         self.committed = request.leader_commit;
         self.pending.push_back(PendingRequest {
-            queued_at: Instant::now(),
             end: last.or(request.prev_log_id),
             is_sent: false,
             awaits_quorum: last > self.committed,
@@ -88,18 +80,13 @@ impl InFlight {
         self.flow.record_sent(request, Instant::now())
     }
 
-    /// Completes the oldest sent request. Returns true if the response must be hidden from openraft, which would
-    /// mistake it for the response to a later request.
-    fn on_response(&mut self, matched: Option<&LogId>) -> bool {
+    /// Completes the oldest sent request.
+    fn on_response(&mut self) {
         let completed =
             std::iter::from_fn(|| self.pending.pop_front()).find(|pending| pending.is_sent);
-        if let Some(pending) = completed.as_ref().filter(|pending| pending.awaits_quorum) {
+        if let Some(pending) = completed.filter(|pending| pending.awaits_quorum) {
             self.flow.record_response(pending.end <= self.committed);
         }
-        let is_late =
-            completed.is_some_and(|pending| pending.queued_at.elapsed() >= LATE_RESPONSE_AGE);
-        let is_mistaken_for = |later: &PendingRequest| later.end.as_ref() <= matched;
-        is_late && self.pending.front().is_some_and(is_mistaken_for)
     }
 }
 
@@ -146,21 +133,17 @@ impl Session {
     ) -> BoxStream<'static, Result<AppendResult<TypeConfig>, RpcError>> {
         futures::stream::unfold(Some(self), |session| async move {
             let mut session = session?;
-            loop {
-                return match session.next_event().await {
-                    Event::Complete => None,
-                    Event::Lost => Some((Err(connection_lost()), None)),
-                    Event::Reply(reply) => match decode_append_reply(reply) {
-                        Ok(Ok(matched)) => {
-                            if lock(&session.in_flight).on_response(matched.as_ref()) {
-                                continue;
-                            }
-                            Some((Ok(Ok(matched)), Some(session)))
-                        }
-                        Ok(Err(rejection)) => Some((Ok(Err(rejection)), None)),
-                        Err(error) => Some((Err(invalid_response(error)), None)),
-                    },
-                };
+            match session.next_event().await {
+                Event::Complete => None,
+                Event::Lost => Some((Err(connection_lost()), None)),
+                Event::Reply(reply) => match decode_append_reply(reply) {
+                    Ok(Ok(matched)) => {
+                        lock(&session.in_flight).on_response();
+                        Some((Ok(Ok(matched)), Some(session)))
+                    }
+                    Ok(Err(rejection)) => Some((Ok(Err(rejection)), None)),
+                    Err(error) => Some((Err(invalid_response(error)), None)),
+                },
             }
         })
         .boxed()
@@ -278,38 +261,6 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn late_response_is_not_attributed_to_a_later_request() {
-        let end = |entries: &Request| entries.entries.last().map(|entry| entry.log_id);
-        let first = request(1, 1);
-        let commit_only = Request {
-            entries: Vec::new(),
-            prev_log_id: end(&first),
-            ..request(2, 0)
-        };
-        for (waits, is_held_back) in [(Duration::ZERO, false), (LATE_RESPONSE_AGE, true)] {
-            let mut in_flight = InFlight::default();
-            in_flight.push(&first);
-            in_flight.send(&first);
-            tokio::time::advance(waits).await;
-            in_flight.push(&commit_only);
-            in_flight.send(&commit_only);
-            assert_eq!(in_flight.on_response(end(&first).as_ref()), is_held_back);
-            assert!(
-                !in_flight.on_response(end(&first).as_ref()),
-                "the later request's own response"
-            );
-        }
-        // A late response is passed on if the next request ends at a later entry, because the two cannot be confused.
-        let mut in_flight = InFlight::default();
-        in_flight.push(&first);
-        in_flight.send(&first);
-        tokio::time::advance(LATE_RESPONSE_AGE).await;
-        in_flight.push(&request(2, 1));
-        in_flight.send(&request(2, 1));
-        assert!(!in_flight.on_response(end(&first).as_ref()));
-    }
-
-    #[tokio::test(start_paused = true)]
     async fn commit_only_request_is_superseded_by_next_request_in_busy_group() {
         let follow = futures::stream::iter([request(1, 0), request(2, 1), request(3, 0)]);
         let mut requests = follow.chain(futures::stream::pending()).boxed();
@@ -359,7 +310,7 @@ mod tests {
                 if is_slower {
                     in_flight.push(&request(index, 0));
                 }
-                in_flight.on_response(Some(&id(index)));
+                in_flight.on_response();
             }
             assert_eq!(paused, is_slower);
         }

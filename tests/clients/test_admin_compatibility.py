@@ -60,7 +60,7 @@ def without_additions(new, old):
         new = {key: child for key, child in new.items() if key in old or key not in ADDED_KEYS}
         return {key: without_additions(child, old.get(key)) for key, child in new.items() if key in old or child not in (None, [])}
     if isinstance(new, list) and isinstance(old, list) and len(new) == len(old):
-        return list(map(without_additions, new, old))
+        return list(map(without_additions, new, old, strict=True))
     return new
 
 

@@ -21,7 +21,7 @@ def both_clients(directory, files, runtime, aws_command):
         api, theirs = client("lambda", cluster.endpoints[0]), fresh()
         ours = deploy(api, files, Runtime=runtime, MemorySize=512)
         command = [binary(), "functions", "run", theirs, "--endpoint", cluster.endpoints[0], "--timeout=30", "--memory=512"]
-        environment = {"PATH": os.environ["PATH"], "AWS_EXECUTION_ENV": f"AWS_Lambda_{runtime}"}
+        environment = {"PATH": os.environ["PATH"], "AWS_EXECUTION_ENV": f"AWS_Lambda_{runtime}", "_HANDLER": "app.handler"}
         supervisor = Program([*command, "--", *aws_command, "app.handler"], directory / "aws.log", cwd=directory, env=environment)
 
         def outcome(name, event):

@@ -15,8 +15,8 @@ let queue, supervisor, lines;
 
 before(async () => {
   queue = (await sqs.send(new CreateQueueCommand({ QueueName: "weighed" }))).QueueUrl;
-  const command = ["functions", "run", "weigh", "--endpoint", endpoint, "--on", arn, "--", "npx", "aws-lambda-ric", "index.handler"];
-  supervisor = spawn(process.env.LEVADA_BIN, command, { stdio: ["ignore", "pipe", "inherit"] });
+  const command = ["functions", "run", "weigh", "--endpoint", endpoint, "--on", arn, "--", "node_modules/.bin/aws-lambda-ric"];
+  supervisor = spawn(process.env.LEVADA_BIN, command, { env: { ...process.env, _HANDLER: "index.handler" }, stdio: ["ignore", "pipe", "inherit"] });
   lines = createInterface(supervisor.stdout)[Symbol.asyncIterator]();
   // Its first line says that the broker knows the function.
   await lines.next();

@@ -89,8 +89,11 @@ def test_boto_2_topics(connect, name):
     assert (one["SubscriptionArn"], one["Endpoint"]) == (subscribed, queue.arn)
     sns.set_topic_attributes(topic, "DisplayName", "News")
     told = sns.get_topic_attributes(topic)["GetTopicAttributesResponse"]["GetTopicAttributesResult"]["Attributes"]
+    assert told["TopicArn"] == topic
     assert (told["DisplayName"], told["SubscriptionsConfirmed"]) == ("News", "1")
-    published = sns.publish(topic, '"quoted" & <b>', subject="greeting")["PublishResponse"]["PublishResult"]["MessageId"]
+    response = sns.publish(topic, '"quoted" & <b>', subject="greeting")["PublishResponse"]
+    published = response["PublishResult"]["MessageId"]
+    assert published and response["ResponseMetadata"]["RequestId"]
     (message,) = queue.get_messages(wait_time_seconds=10)
     notification = json.loads(message.get_body())
     assert (notification["MessageId"], notification["Message"]) == (published, '"quoted" & <b>')

@@ -98,6 +98,13 @@ def test_a_change_repeats_only_the_jobs_that_it_can_affect(repository):
     assert ran == "abc" and new_seed != seed
 
 
+def test_all_skips_the_jobs_that_passed_alone_in_their_full_form(repository):
+    for arguments in (["apps/a"], ["--full", "apps/b", "apps/c"]):
+        assert repository.run(*arguments).returncode == 0
+    assert repository.run("--full", "apps/c", c="exit 1").returncode == 1
+    assert repository.run_all()[:2] == (True, "ac")
+
+
 def test_a_result_is_not_recorded_if_its_input_changed_during_the_run(repository):
     repository.write("tests/apps/b/app.py", "original")
     repository.run_all(b="echo edited >tests/apps/b/app.py")

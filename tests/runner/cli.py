@@ -170,10 +170,11 @@ def run(arguments: argparse.Namespace, plan: Plan, jobs: list[Job], costs: Costs
             raise RunnerError(f"{variable} is {binary}, which is not an executable file; correct or unset it")
     if arguments.restart:
         records.clear()
-    resumes = {"all", "affected"} & set(arguments.suites) and not arguments.name_filter and not arguments.record
-    if resumes:
+    resumes = not {"all", "affected"}.isdisjoint(arguments.suites)
+    stored = None
+    if (resumes or arguments.full) and not arguments.name_filter and not arguments.record:
         print("test: hashing the inputs of each job", flush=True)
-    stored = records.Records(list(plan.reasons), arguments.full) if resumes else None
+        stored = records.Records(list(plan.reasons), arguments.full)
     seed = os.environ.get("LEVADA_TEST_SEED") or str(records.retained_seed() if arguments.full else 1)
     if not seed.isdecimal():
         raise RunnerError(f"LEVADA_TEST_SEED must be a number, but is '{seed}'")
@@ -182,7 +183,7 @@ def run(arguments: argparse.Namespace, plan: Plan, jobs: list[Job], costs: Costs
     pending = []
     # The costliest files start first, so that pytest's workers finish together.
     for job in sorted(plan.reasons, key=lambda job: -sum(costs.recorded(job).values())):
-        if stored and (earlier := stored.load(job)):
+        if resumes and stored and (earlier := stored.load(job)):
             report.add_job(job.name, earlier, is_recorded=True)
         elif job.name == "apps/arm" and plan.reasons[job] != job.name and lacks_arm_target():
             report.add_job(job.name, Result(skipped=1, skips=[f"requires `rustup target add {ARM_TARGET}`"]))

@@ -59,8 +59,13 @@ class Records:
         return Result(**json.loads(file.read_text())) if file and file.exists() else None
 
     def store(self, job: Job, result: Result) -> None:
+        """Stores a passed result. A failure replaces an earlier success."""
+        if job not in self.files:
+            return
+        if result.failed:
+            self.files[job].unlink(missing_ok=True)
         # A result does not describe inputs that were edited during the run.
-        if job in self.files and not result.failed and all(modified_at(path) == self.modified_at[path] for path in self.inputs[job]):
+        elif all(modified_at(path) == self.modified_at[path] for path in self.inputs[job]):
             DIRECTORY.mkdir(parents=True, exist_ok=True)
             temporary = self.files[job].with_suffix(".tmp")
             temporary.write_text(json.dumps(asdict(result)))

@@ -149,19 +149,25 @@ def test_node_handler_styles(api):
           promise: async (context, callback, data) => data,
           callback: (context, callback, data) => { setTimeout(() => callback(null, data), 1) },
           succeed: (context, callback, data) => context.succeed(data),
+          done: (context, callback, data) => context.done(null, data),
+          twice: (context, callback, data) => { callback(null, data); callback(null, "second") },
+          callbackFirst: async (context, callback, data) => { callback(null, data); return "returned" },
           timer: (context, callback, data) => {
             context.callbackWaitsForEmptyEventLoop = false; setInterval(() => {}, 1000); callback(null, data)
           },
           silent: () => {},
           error: (context, callback) => callback(new RangeError()),
+          doneError: (context) => context.done(new RangeError()),
+          fail: (context) => context.fail(new RangeError()),
           uncaught: () => { setTimeout(() => null.x, 1) },
         };
         exports.nested = { handler: ([style, data], context, callback) => styles[style](context, callback, data) };"""
     name = deploy(api, {"src/app.js": source}, Handler="src/app.nested.handler", **NODE)
     assert invoke(api, name, ["silent"]) is None
-    assert invoke(api, name, ["error"], fails=True)["errorType"] == "RangeError"
+    for style in ["error", "doneError", "fail"]:
+        assert invoke(api, name, [style], fails=True)["errorType"] == "RangeError"
     assert invoke(api, name, ["uncaught"], fails=True)["errorType"] == "TypeError"
-    for style in ["promise", "callback", "succeed", "timer"]:
+    for style in ["promise", "callback", "succeed", "done", "twice", "callbackFirst", "timer"]:
         assert invoke(api, name, [style, "é" * 50_000]) == "é" * 50_000
 
 

@@ -1,4 +1,7 @@
-"""A browser, and a node whose queues, topics and functions have what goes wrong at three in the morning."""
+"""A browser, and nodes with failing queues, topics and functions.
+
+Each test file gets its own nodes, because the overview and the lists show the resources of every test that has used a node.
+"""
 
 import pytest
 from support.browser import Visitor, launched
@@ -17,7 +20,7 @@ def browser():
         yield browser
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(tmp_path_factory):
     """A node on which people may change something."""
     (port,) = free_ports(1)
@@ -26,7 +29,7 @@ def node(tmp_path_factory):
     node.stop()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def troubled(node):
     """The same with what goes wrong."""
     cause(node.endpoint)
@@ -47,7 +50,7 @@ def visit(browser):
         visitor.leave()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shop():
     """A node that enforces authentication, with an application that fails at several stages."""
     cluster = guarded_cluster(LEVADA_CONSOLE_CHANGES="true")

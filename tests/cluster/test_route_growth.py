@@ -7,6 +7,7 @@ import ctypes
 import functools
 import itertools
 import time
+from statistics import median
 
 import pytest
 from support.aws import arn_of
@@ -116,22 +117,25 @@ def cpu_s(node):
     return time.clock_gettime(clock.value)
 
 
+def sample(node, call):
+    """The CPU seconds and the elapsed seconds of a call and the pause after it."""
+    cpu_before, wall_before = cpu_s(node), time.monotonic()
+    call()
+    # Without a pause, one scan of the routes could serve many changes.
+    time.sleep(0.1)
+    return cpu_s(node) - cpu_before, time.monotonic() - wall_before
+
+
 def measure(node, *calls):
-    """The CPU milliseconds of each call, and the idle CPU percentage. Idle workers check their sources once a minute, which is subtracted."""
-    cpu, wall = [0.0] * (len(calls) + 1), [0.0] * (len(calls) + 1)
-    for _ in range(SAMPLES):
-        for index, call in enumerate([*calls, lambda: None]):
-            cpu_before, wall_before = cpu_s(node), time.monotonic()
-            call()
-            # Without a pause, one scan of the routes could serve many changes.
-            time.sleep(0.1)
-            cpu[index] += cpu_s(node) - cpu_before
-            wall[index] += time.monotonic() - wall_before
-    idle = cpu.pop() / wall.pop()
-    return *(
-        round((used - idle * elapsed) * 1_000 / SAMPLES, 2)
-        for used, elapsed in zip(cpu, wall, strict=True)
-    ), round(idle * 100, 1)
+    """The median CPU milliseconds of each call above the idle load, and the median idle CPU percentage.
+
+    Periodic work on all routes takes as long as a hundred calls and falls into arbitrary samples, so it would dominate a mean.
+    """
+    rounds = [[sample(node, call) for call in (*calls, lambda: None)] for _ in range(SAMPLES)]
+    *busy_samples, idle_samples = zip(*rounds, strict=True)
+    idle = median(cpu / wall for cpu, wall in idle_samples)
+    costs = [median(cpu - idle * wall for cpu, wall in samples) for samples in busy_samples]
+    return *(round(cost * 1_000, 2) for cost in costs), round(idle * 100, 1)
 
 
 @pytest.mark.slow

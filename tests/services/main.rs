@@ -5,6 +5,7 @@ mod resources;
 
 mod access;
 mod cloudwatch;
+mod disk_space;
 mod events;
 mod firehose;
 mod kinesis;

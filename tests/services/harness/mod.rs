@@ -10,6 +10,7 @@ mod xml;
 
 use std::cell::Cell;
 use std::ops::Deref;
+use std::path::PathBuf;
 use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
 use std::{panic, thread};
@@ -54,6 +55,7 @@ pub(crate) struct Node {
     root: Client,
     /// Receives the node's outbound HTTP requests.
     pub(crate) destinations: Destinations,
+    pub(crate) data_dir: PathBuf,
 }
 
 impl Deref for Node {
@@ -112,14 +114,14 @@ fn run_boxed(settings: &[(&str, &str)], test: Test) {
     let config = config.expect("the settings are invalid");
     let thread = thread::Builder::new()
         .stack_size(STACK_BYTES)
-        .spawn(move || run_on_this_thread(config, test))
+        .spawn(move || run_on_this_thread(config, data_dir.into(), test))
         .expect("failed to start the test's thread");
     if let Err(payload) = thread.join() {
         panic::resume_unwind(payload);
     }
 }
 
-fn run_on_this_thread(config: Config, test: Test) {
+fn run_on_this_thread(config: Config, data_dir: PathBuf, test: Test) {
     track_panics();
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
     let logs = tracing_subscriber::fmt().with_env_filter(filter);
@@ -149,7 +151,12 @@ fn run_on_this_thread(config: Config, test: Test) {
         let root = Client::root(gateway, clock);
         let testing = async {
             eventually(async || Ok(root.get("/health/ready").await.is_ok())).await?;
-            test(Node { root, destinations }).await
+            let node = Node {
+                root,
+                destinations,
+                data_dir,
+            };
+            test(node).await
         };
         tokio::select! {
             error = running => panic!("the node stopped: {error}"),

@@ -1,4 +1,4 @@
-//! Shrinks the Raft log and the checkpoints while disk space is low.
+//! Shrinks the Raft log while disk space is low, and the checkpoints at regular intervals.
 //!
 //! The log normally retains hundreds of MiB of applied entries. Their files also hold stream payloads, so deleting a stream
 //! frees nothing until the log has deleted them.
@@ -17,9 +17,12 @@ use crate::Router;
 const PRESSURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between purges of the Raft log, each of which writes checkpoints of all partitions.
 const PURGE_INTERVAL: Duration = Duration::from_secs(4);
-/// The interval at which the checkpoints' unused space is reclaimed. A node with a full disk first writes new
-/// checkpoints, which omit the deleted rows.
+/// The interval at which the checkpoints' unused space is reclaimed while disk space is low. A node with a full disk
+/// first writes new checkpoints, which omit the deleted rows.
 const CHECKPOINT_RECLAIM_INTERVAL: Duration = Duration::from_secs(20);
+/// The same interval with enough free space. sled's file grows even if its rows do not (ADR 3). The interval is long
+/// because checking a large store reads many of its rows.
+const CHECKPOINT_RECLAIM_INTERVAL_MAX: Duration = Duration::from_hours(1);
 /// How long to wait for Raft to purge its log, which it does in the background after a checkpoint.
 const PURGE_DELAY: Duration = Duration::from_millis(200);
 /// The free space needed to shrink the log, which copies the entries since the last two checkpoints out of old files.
@@ -27,9 +30,10 @@ const LOG_SHRINK_SPACE_BYTES: u64 = 128 << 20;
 /// A replica with more unapplied entries than this is still replaying its log.
 const UNAPPLIED_ENTRIES_MAX: u64 = 32;
 
-/// Shrinks the Raft log and the checkpoints whenever disk space is low, until the node stops.
+/// Shrinks the Raft log and the checkpoints, until the node stops.
 pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
     let (mut next_purge, mut next_reclaim) = (Instant::now(), Instant::now());
+    let mut reclaim_deadline = Instant::now() + CHECKPOINT_RECLAIM_INTERVAL_MAX;
     loop {
         sleep(PRESSURE_CHECK_INTERVAL).await;
         let (pressure, now) = (router.space_pressure(), Instant::now());
@@ -54,9 +58,10 @@ pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
                 next_purge = Instant::now() + PURGE_INTERVAL;
             }
         }
-        if is_reclaim_due {
+        if is_reclaim_due || now >= reclaim_deadline {
             run_blocking(&router, |router| router.replicas().reclaim_checkpoints()).await;
             next_reclaim = Instant::now() + CHECKPOINT_RECLAIM_INTERVAL;
+            reclaim_deadline = Instant::now() + CHECKPOINT_RECLAIM_INTERVAL_MAX;
         }
     }
 }

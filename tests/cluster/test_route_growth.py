@@ -13,7 +13,7 @@ import pytest
 from support.aws import arn_of
 from support.functions import wanted
 from support.guarded import ACCOUNT, ROLE, fresh
-from support.limited import RELEASE_FREED_MEMORY
+from support.limited import RELEASE_FREED_MEMORY, status_bytes
 from support.nodes import Cluster
 from support.pipes import create_pipe, streamed_table
 from support.quotas import Tenant
@@ -170,7 +170,8 @@ def test_a_change_costs_the_same_with_many_routes(kind):
             results.append(
                 (
                     *costs,
-                    node.resident_bytes(),
+                    # VmRSS would include pages of the executable, which the kernel can evict at any time.
+                    status_bytes(node, "RssAnon"),
                     tenant.status("metadata_bytes")["usage"],
                 )
             )

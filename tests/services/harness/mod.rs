@@ -114,14 +114,14 @@ fn run_boxed(settings: &[(&str, &str)], test: Test) {
     let config = config.expect("the settings are invalid");
     let thread = thread::Builder::new()
         .stack_size(STACK_BYTES)
-        .spawn(move || run_on_this_thread(config, data_dir.into(), test))
+        .spawn(move || run_on_this_thread(config, test))
         .expect("failed to start the test's thread");
     if let Err(payload) = thread.join() {
         panic::resume_unwind(payload);
     }
 }
 
-fn run_on_this_thread(config: Config, data_dir: PathBuf, test: Test) {
+fn run_on_this_thread(config: Config, test: Test) {
     track_panics();
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
     let logs = tracing_subscriber::fmt().with_env_filter(filter);
@@ -146,6 +146,7 @@ fn run_on_this_thread(config: Config, data_dir: PathBuf, test: Test) {
             ..disk.environment()
         };
         let destinations = Destinations::new(clock);
+        let data_dir = config.data_dir.clone();
         let (gateway, running) =
             serve_in_process(config, environment, Arc::new(destinations.clone()));
         let root = Client::root(gateway, clock);

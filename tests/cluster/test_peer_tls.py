@@ -1,14 +1,20 @@
 """Nodes that speak TLS to each other: who is let in, and how a cluster is switched over while it is in use."""
 
+import json
+import re
 import shutil
 import socket
 import ssl
 import subprocess
+from contextlib import closing, suppress
 
 import pytest
-from support.aws import eventually, receive_all, sqs_client
+from support import released
+from support.aws import receive_all, sqs_client
 from support.nodes import Cluster, Node, free_ports
-from support.operate import levada
+from support.operate import address, check, eventually, levada, refused, wait_for_sends
+from support.sqs import ENFORCED
+from support.workload import Load
 
 
 @pytest.fixture(scope="module")
@@ -103,23 +109,115 @@ def test_certificates_of_openssl_are_taken_and_renewed_without_a_restart(tmp_pat
         receive_all(sqs_client(second.endpoint), url, 1)
 
 
-def test_a_cluster_is_switched_over_while_it_is_in_use(certificates):
-    """Two rounds of restarts, one node at a time: TLS where it is spoken, then nothing else."""
-    with Cluster(3, partitions=6) as cluster:
-        url = sqs_client(cluster.endpoints[0]).create_queue(QueueName="orders")["QueueUrl"]
-        sent = 0
-        for allow in ("true", "false"):
+def accepts_plaintext(node):
+    with socket.create_connection(("127.0.0.1", node.peer_port), timeout=30) as plain, suppress(ConnectionError):
+        plain.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+        # An HTTP/2 SETTINGS frame starts with a zero byte, and a TLS alert does not.
+        return plain.recv(1) == b"\0"
+    return False
+
+
+def reachable_cluster(**environment):
+    cluster = Cluster(3, partitions=2)
+    for node in cluster.nodes:
+        node.environment |= ENFORCED | {"LEVADA_PEERS_LISTEN": f"0.0.0.0:{node.peer_port}", "LEVADA_PEERS_ADDRESS": address(node)} | environment
+    return cluster
+
+
+def assert_rejects_a_stranger(cluster, binary=None, **environment):
+    """Puts a node with an empty directory at the third member's address."""
+    first, _, third = cluster.nodes
+    members = first.document("/_levada/status")["members"]
+    third.kill()
+    third.wipe()
+    third.binary, third.environment, logged = binary, environment, len(third.log_text())
+    third.launch()
+    eventually(lambda: "waiting for the other nodes" in third.log_text()[logged:], said=cluster.logs)
+    assert "rejected a connection to peers.listen" in cluster.logs(1_000)
+    assert third.status("/health/ready") == 503 and json.loads((third.data_dir / "node.json").read_text())["cluster_id"] is None
+    assert [member["node"] for member in first.document("/_levada/status")["members"]] == [member["node"] for member in members]
+
+
+def test_a_reachable_cluster_starts_only_with_the_secret_that_it_asks_for(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with closing(reachable_cluster()) as cluster:
+        first, _, third = cluster.nodes
+        assert first.launch().ends_within(60) and first.process.returncode == 1 and not first.data_dir.exists()
+        levada(*re.search(r"^  levada (.*)", first.log_text(), re.MULTILINE)[1].split())
+        secret = tmp_path / "peer.secret"
+        assert secret.stat().st_mode & 0o077 == 0 and "already exists" in refused("certs", "secret")
+        for node in cluster.nodes:
+            node.environment["LEVADA_PEERS_SECRET_FILE"] = str(secret)
+        first.launch().wait_for("/health/live")
+        eventually(lambda: "waiting for the other nodes" in first.log_text())
+        assert not accepts_plaintext(first), "while the cluster is being created"
+        cluster.start()
+        settings = third.environment
+        assert_rejects_a_stranger(cluster, LEVADA_PEERS_SECRET="x" * 32)
+        assert "same peer secret" in third.log_text() and secret.read_text().strip() not in cluster.logs(1_000)
+        third.kill()
+        third.environment = settings
+        cluster.start()
+
+
+@pytest.mark.parametrize("credential", ["secret", pytest.param("certificates", marks=pytest.mark.slow)])
+def test_a_running_cluster_requires_tls_after_one_round_of_restarts(certificates, credential):
+    with Cluster(3, partitions=2) as cluster:
+        first, _, last = cluster.nodes
+        url = sqs_client(first.endpoint).create_queue(QueueName="orders")["QueueUrl"]
+        for node in cluster.nodes:
+            if node is last:
+                eventually(lambda: f"or remove them: {address(last)}\n" in levada("doctor", endpoint=last.endpoint, check=False).stdout)
+                assert accepts_plaintext(first)
+            node.stop()
+            sqs_client(cluster.nodes[node.number % 3].endpoint).send_message(QueueUrl=url, MessageBody=f"{node.number}")
+            if credential == "secret":
+                node.environment["LEVADA_PEERS_SECRET"] = "s" * 32
+            else:
+                speak_tls(node, certificates, LEVADA_PEERS_TLS_ALLOW_PLAIN="true")
+            cluster.start()
+        eventually(lambda: not any(map(accepts_plaintext, cluster.nodes)), said=cluster.logs)
+        assert sorted(message["Body"] for message in receive_all(sqs_client(last.endpoint), url, 3)) == ["1", "2", "3"]
+        # Without its peers, a node cannot check them again.
+        eventually(lambda: (first.data_dir / "tls/peers-authenticated").exists())
+        for node in cluster.nodes:
+            node.kill()
+        logged = len(first.log_text())
+        first.launch()
+        eventually(lambda: "cannot reach a peer" in first.log_text()[logged:], said=cluster.logs)
+        assert not accepts_plaintext(first)
+
+
+@pytest.mark.parametrize("released_binary", [released.FORMAT_8], indirect=True)
+def test_a_released_cluster_is_closed_by_an_upgrade_under_load_and_can_roll_back(released_binary, certificates):
+    cluster = reachable_cluster()
+    for node in cluster.nodes:
+        node.binary = released_binary
+
+    def restart(node, binary=None):
+        node.upgrade(binary)
+        cluster.wait_whole()
+        wait_for_sends(load)
+
+    with cluster:
+        with Load(cluster.endpoints, "closing", think_s=0.1, workers=2, stream=True) as load:
+            first, second, third = cluster.nodes
             for node in cluster.nodes:
-                other = cluster.nodes[node.number % 3]
-                node.stop()
-                sqs_client(other.endpoint).send_message(QueueUrl=url, MessageBody=f"{sent}")
-                speak_tls(node, certificates, LEVADA_PEERS_TLS_ALLOW_PLAIN=allow)
-                node.start()
-                cluster.wait_whole()
-                sent += 1
-        assert not shakes_hands(cluster.nodes[0], certificates)
-        got = receive_all(sqs_client(cluster.endpoints[2]), url, sent)
-        assert sorted(int(message["Body"]) for message in got) == list(range(sent))
+                node.environment["LEVADA_PEERS_SECRET"] = "s" * 32
+            # Every node has run the new version after the fourth step, but not at the same time.
+            for node, binary in ((first, None), (second, None), (first, released_binary), (third, None)):
+                restart(node, binary)
+            assert all(map(accepts_plaintext, cluster.nodes))
+            restart(first)
+            eventually(lambda: not any(map(accepts_plaintext, cluster.nodes)), said=cluster.logs)
+            wait_for_sends(load)
+
+            for node in cluster.nodes:
+                speak_tls(node, certificates)
+                restart(node)
+            restart(first, released_binary)
+            check(load, cluster)
+        assert_rejects_a_stranger(cluster, released_binary)
 
 
 @pytest.mark.slow

@@ -28,7 +28,7 @@ PYTEST_WORKERS = 4
 # The slow tests of these suites put their nodes under load.
 FULL_PYTEST_WORKERS = {"clients": 4, "cluster": 2, "console": 2, "kubernetes": 1}
 PYTEST_NO_TESTS = 5
-RELEASED_COMMITS = ("644335f6", "08eb3476", "17fd6d00")
+RELEASED_COMMITS = ("644335f6", "08eb3476", "17fd6d00", "d6176aeb")
 FULL_SEEDS_FACTOR = 10
 # The release build uses the defaults: 24 partitions and 256 cases.
 SHORT_FORM_VARIABLES = {"LEVADA_TEST_PARTITIONS": "6", "PROPTEST_CASES": "48"}

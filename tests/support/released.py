@@ -10,8 +10,10 @@ from support.network import online
 from support.nodes import ROOT, Cluster
 
 EXIT_NO_COMMIT = 3
-# The last release, and the last ones with partition formats 5 and 3, whose rows need migrations.
+# The last release with an older partition format, and the last ones with partition formats 5 and 3, whose rows need migrations.
 LAST, FORMAT_5, FORMAT_3 = "17fd6d00", "08eb3476", "644335f6"
+# 0.4.0, which has the current partition format.
+FORMAT_8 = "d6176aeb"
 
 
 def build(commit):

@@ -25,7 +25,7 @@ class SeparateHosts(Cluster):
         self.hosts = hosts
         super().__init__(3, extra_config='[admin]\ncallers = "all"\n')
         for node in self.nodes:
-            node.environment["LEVADA_AUTH"] = "open"
+            node.environment |= {"LEVADA_AUTH": "open", "LEVADA_PEERS_SECRET": "s" * 32}
 
     def _nodes(self, count, extra_config):
         host, numbers = self.hosts.host, range(1, count + 1)

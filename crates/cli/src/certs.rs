@@ -1,4 +1,4 @@
-//! `levada certs`: certificates for nodes.
+//! `levada certs`: credentials for TLS between nodes.
 
 use std::path::PathBuf;
 
@@ -10,6 +10,17 @@ use crate::error::Error;
 /// What can be done with certificates.
 #[derive(Subcommand)]
 pub(crate) enum Command {
+    /// Create the shared secret with which the nodes of a cluster authenticate each other.
+    #[command(after_help = "Example:
+  levada certs secret --out peer.secret
+
+Copy the file to every node, and set peers.secret_file to its path. Anyone who has the secret can join the
+cluster and read all its data.")]
+    Secret {
+        /// File to create.
+        #[arg(long, value_name = "FILE", default_value = "peer.secret")]
+        out: PathBuf,
+    },
     /// Create node certificates for mutual TLS. Also creates a certificate authority (CA) if the
     /// output directory has none.
     #[command(after_help = "Example:
@@ -49,13 +60,15 @@ fn name(text: &str) -> Result<String, String> {
 
 /// Runs the command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
-    let Command::Create {
-        nodes,
-        out,
-        name,
-        days,
-    } = command;
-    let made = levada_server::create_certificates(&out, &nodes, &name, days);
+    let made = match command {
+        Command::Secret { out } => levada_server::create_peer_secret(&out).map(|()| vec![out]),
+        Command::Create {
+            nodes,
+            out,
+            name,
+            days,
+        } => levada_server::create_certificates(&out, &nodes, &name, days),
+    };
     let made = made.map_err(|error| Error::Message(error.to_string()))?;
     let lines: String = made
         .iter()

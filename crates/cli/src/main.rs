@@ -103,7 +103,7 @@ enum Command {
     /// Limit the storage, request rate, bandwidth and connections of accounts.
     #[command(subcommand)]
     Quotas(quotas::Command),
-    /// Create certificates for mutual TLS between nodes.
+    /// Create a shared secret or certificates for mutual TLS between nodes.
     #[command(subcommand)]
     Certs(certs::Command),
     /// List recent traces, or show what happened to a message across services and nodes.

@@ -238,8 +238,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 &format!(
                     "the cluster is waiting for a new node at {address}. Start the node with an \
                      empty data directory,\n  LEVADA_PEERS_MEMBERS={members} \
-                     LEVADA_PEERS_ADDRESS={address}\nand its own http.listen, peers.listen and \
-                     data_dir; then run `levada cluster wait`"
+                     LEVADA_PEERS_ADDRESS={address}\nthe cluster's peer secret or a certificate, and its \
+                     own http.listen, peers.listen and data_dir; then run `levada cluster wait`"
                 ),
             )
         }

@@ -1,6 +1,7 @@
 //! The cluster membership that is stored in `node.json`.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use levada_storage::{DataDir, NodeFile};
 use levada_types::NodeId;
@@ -63,6 +64,13 @@ impl Membership {
         let parse = |cluster| Ok((cluster, serde_json::from_str(&file.members)?));
         let parsed = file.cluster_id.map(parse).transpose();
         parsed.map_err(|e: serde_json::Error| format!("invalid member list in node.json: {e}"))
+    }
+
+    /// Reads the membership of a data directory without locking it; `None` if the node has not joined a cluster.
+    pub fn peek(data_dir: &Path) -> Result<Option<Self>, String> {
+        let file = DataDir::peek(data_dir).map_err(|e| e.to_string())?;
+        let stored = file.as_ref().map(Self::from_node_file).transpose()?;
+        Ok(stored.flatten().map(|(_, membership)| membership))
     }
 
     /// Stores the membership durably.

@@ -9,7 +9,7 @@ use rustls::pki_types::CertificateDer;
 use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
 
-use crate::peer_tls::PeerTlsFiles;
+use crate::peer_tls::TlsTransport;
 
 /// The longest time before its expiry at which a certificate is reported.
 const WARNING_PERIOD_MAX: Duration = Duration::from_secs(30 * 86_400);
@@ -67,7 +67,7 @@ impl Lifetime {
 #[derive(Clone, Default)]
 pub(crate) struct Certificates {
     pub(crate) clients: Option<Arc<levada_gateway::Tls>>,
-    pub(crate) peers: Option<Arc<PeerTlsFiles>>,
+    pub(crate) peers: Option<TlsTransport>,
 }
 
 impl Certificates {
@@ -75,12 +75,13 @@ impl Certificates {
         let clients = self.clients.iter();
         let clients =
             clients.filter_map(|tls| Lifetime::of_chain("http.tls.certificate", &tls.chain()));
-        clients.chain(self.peers.iter().flat_map(|tls| tls.lifetimes()))
+        clients.chain(self.peers.iter().flat_map(TlsTransport::lifetimes))
     }
 
     pub(crate) fn notices(&self) -> impl Iterator<Item = Notice> {
         self.lifetimes()
             .filter_map(|lifetime| lifetime.notice(now()))
+            .chain(self.peers.as_ref().and_then(TlsTransport::notice))
     }
 
     pub(crate) fn write_metrics(&self, page: &mut Page) {

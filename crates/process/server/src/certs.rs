@@ -1,4 +1,4 @@
-//! `levada certs create`: node certificates for a cluster that has no certificate authority of its own.
+//! `levada certs`: writes the files with which nodes authenticate each other.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ pub enum CertsError {
     #[error("failed to create a certificate: {0}")]
     Generation(#[from] rcgen::Error),
     /// The file exists, and is never overwritten.
-    #[error("{0} already exists; remove the file to create a new certificate")]
+    #[error("{0} already exists; remove the file to create a new one")]
     Exists(PathBuf),
 }
 
@@ -65,26 +65,39 @@ pub fn create(
         KeyPair::from_pem(&pem)?
     } else {
         let key = KeyPair::generate_for(KEY_ALGORITHM)?;
-        let certificate = authority_params(validity)?.self_signed(&key)?;
+        let mut params = authority_params()?;
+        set_validity(&mut params, validity);
+        let certificate = params.self_signed(&key)?;
         write(&ca_key, &key.serialize_pem(), 0o600)?;
         write(&ca, &certificate.pem(), 0o644)?;
         created.extend([ca, ca_key]);
         key
     };
     // Signing needs only the authority's name and key, which are the same as when it was created.
-    let authority = Issuer::new(authority_params(validity)?, key);
+    let authority = Issuer::new(authority_params()?, key);
     for node in nodes {
         let (certificate, private) = (
             directory.join(format!("{node}.pem")),
             directory.join(format!("{node}.key")),
         );
         let key = KeyPair::generate_for(KEY_ALGORITHM)?;
-        let signed = node_params(node, name, validity)?.signed_by(&key, &authority)?;
+        let mut params = node_params(node, name)?;
+        set_validity(&mut params, validity);
+        let signed = params.signed_by(&key, &authority)?;
         write(&private, &key.serialize_pem(), 0o600)?;
         write(&certificate, &signed.pem(), 0o644)?;
         created.extend([certificate, private]);
     }
     Ok(created)
+}
+
+/// Creates a private file with a new shared secret for the nodes of a cluster.
+///
+/// # Errors
+/// The file exists, or cannot be written.
+pub fn create_secret(path: &Path) -> Result<(), CertsError> {
+    let secret = levada_types::hex(&rand::random::<[u8; 32]>());
+    write(path, &format!("{secret}\n"), 0o600)
 }
 
 /// Makes a certificate valid for `validity` from now.
@@ -96,9 +109,8 @@ pub(crate) fn set_validity(params: &mut CertificateParams, validity: Duration) {
     params.not_after = now + validity;
 }
 
-fn authority_params(validity: Duration) -> Result<CertificateParams, rcgen::Error> {
+pub(crate) fn authority_params() -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
-    set_validity(&mut params, validity);
     let name = "Levada, authority of a cluster's nodes";
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -107,13 +119,8 @@ fn authority_params(validity: Duration) -> Result<CertificateParams, rcgen::Erro
 }
 
 /// A node both opens and accepts connections, so its certificate is valid for clients and servers.
-fn node_params(
-    node: &str,
-    name: &str,
-    validity: Duration,
-) -> Result<CertificateParams, rcgen::Error> {
+pub(crate) fn node_params(node: &str, name: &str) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(vec![name.to_owned()])?;
-    set_validity(&mut params, validity);
     params.distinguished_name.push(DnType::CommonName, node);
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -176,13 +176,15 @@ fn check_peers(peers: &Peers) -> Vec<Finding> {
             count - 1
         )));
     }
-    match &peers.tls {
-        Some(tls) => findings.extend(check_certificate(&tls.certificate, &tls.key, "nodes")),
-        None if !peers.listen.ip().is_loopback() => findings.push(Finding::warning(format!(
-            "peers.listen is {} and traffic between nodes is not encrypted; restrict network access to this address, or set peers.tls (see `levada certs create`)",
-            peers.listen
-        ))),
-        None => {}
+    if let Some(tls) = &peers.tls {
+        findings.extend(check_certificate(&tls.certificate, &tls.key, "nodes"));
+    }
+    if let Some(Err(error)) = peers
+        .secret
+        .as_ref()
+        .map(crate::peer_tls::secret_identities)
+    {
+        findings.push(Finding::problem(error.to_string()));
     }
     findings
 }

@@ -51,7 +51,7 @@ mod trace;
 mod transports;
 mod upgrade;
 
-pub use certs::{CertsError, create as create_certificates};
+pub use certs::{CertsError, create as create_certificates, create_secret as create_peer_secret};
 pub use config::{Config, ConfigError, OptionOverride, PEER_NAME_DEFAULT, Peers};
 pub use in_process::serve_in_process;
 pub use logs::{start_logs, warn_of_unknown_variables};

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::certificate_expiry::Certificates;
 use crate::config::Config;
+use crate::peer_tls::TlsTransport;
 use crate::{auth, doctor, operations, prometheus, scrub, status, tiering};
 
 /// The state behind the admin endpoints.
@@ -38,7 +39,6 @@ pub(crate) struct Pages {
     account: AccountId,
     /// The master keys that encrypt backups, if there are any.
     master_keys: Option<MasterKeys>,
-    plaintext_peers: bool,
     /// Set once they are loaded.
     pub(crate) certificates: OnceLock<Certificates>,
     started: Instant,
@@ -63,10 +63,6 @@ impl Pages {
             was_ready: AtomicBool::new(false),
             requests,
             account: config.account,
-            plaintext_peers: config.peers.as_ref().is_some_and(|peers| {
-                !peers.listen.ip().is_loopback()
-                    && peers.tls.as_ref().is_none_or(|tls| tls.allow_plain)
-            }),
             master_keys,
             certificates: OnceLock::new(),
             started: Instant::now(),
@@ -96,6 +92,16 @@ impl Pages {
         let members = self.with_node(|node| node.status().members);
         let members = members.into_iter().flatten();
         members.map(|member| member.peer_address).collect()
+    }
+
+    /// The peer addresses of the other members. `None` until the node has joined its cluster.
+    pub(crate) fn other_peer_addresses(&self) -> Option<Vec<String>> {
+        let status = self.with_node(Node::status)?;
+        let others = status
+            .members
+            .into_iter()
+            .filter(|member| member.node != status.node);
+        Some(others.map(|member| member.peer_address).collect())
     }
 
     /// Records that the auth mode is confirmed, so that callers can be admitted.
@@ -178,12 +184,13 @@ impl Pages {
     /// None until the node has joined its cluster.
     fn cluster_status(&self) -> Option<Status> {
         let cluster = self.with_node(Node::status)?;
+        let peer_tls = self.certificates.get().and_then(|all| all.peers.as_ref());
         Some(status::document(
             cluster,
             self.readiness(),
             self.mode(),
             self.master_keys.is_some(),
-            self.plaintext_peers,
+            peer_tls.is_some_and(TlsTransport::allows_plaintext),
         ))
     }
 

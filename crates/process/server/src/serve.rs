@@ -28,7 +28,7 @@ use crate::console::Console;
 use crate::dev::directory::DevDirectory;
 use crate::options::{gateway_options, node_options};
 use crate::pages::Pages;
-use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
+use crate::peer_tls::{PeerTlsError, TlsTransport};
 use crate::resource_types::resource_types;
 use crate::signals::Signals;
 use crate::time_zones::Loader;
@@ -61,7 +61,7 @@ pub enum ServeError {
     /// The certificate cannot be used.
     #[error("failed to set up TLS for clients: {0}")]
     Tls(#[from] TlsStartError),
-    /// The certificate for the other nodes cannot be used.
+    /// The credential for the other nodes cannot be used.
     #[error("failed to set up TLS between nodes: {0}")]
     PeerTls(#[from] PeerTlsError),
     /// The outbound transports cannot be set up.
@@ -148,8 +148,10 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let _directory = DevDirectory::prepare(&config).map_err(ServeError::Startup)?;
     let (pages, gateway, audit_records) = create_gateway(&config, master_keys.clone());
     let certificate = certificate(&config)?;
-    let peer_tls = config.peers.as_ref().and_then(|peers| peers.tls.as_ref());
-    let peer_tls = peer_tls.map(PeerTlsFiles::load).transpose()?;
+    let peer_tls = match &config.peers {
+        Some(peers) => TlsTransport::load(peers, &config.data_dir)?,
+        None => None,
+    };
     pages.certificates.get_or_init(|| Certificates {
         clients: certificate.clone(),
         peers: peer_tls.clone(),
@@ -177,7 +179,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     ));
     let name = tokio::select! {
         never = following => match never {},
-        never = follow_peers(peer_tls.clone()) => match never {},
+        never = maintain_peer_tls(peer_tls.as_ref(), &pages) => match never {},
         failed = &mut running => {
             if let ServeError::Fenced(reason) = &failed {
                 error!("{reason}; restarting to replace this node's data");
@@ -444,13 +446,13 @@ async fn log_if_slow<T>(config: &Config, pages: &Pages, start: impl Future<Outpu
 /// configured.
 fn environment(
     config: &Config,
-    peer_tls: Option<Arc<PeerTlsFiles>>,
+    peer_tls: Option<TlsTransport>,
     master_keys: Option<MasterKeys>,
     tier: Option<TierOptions>,
     pages: Arc<Pages>,
 ) -> Environment {
     Environment {
-        transport: peer_tls.map(|tls| Arc::new(TlsTransport(tls)) as _),
+        transport: peer_tls.map(|tls| Arc::new(tls) as _),
         master_keys,
         tier,
         on_start_phase: Arc::new(move |phase| pages.set_start_phase(phase)),
@@ -462,10 +464,9 @@ fn environment(
     }
 }
 
-/// Reloads the peer certificate when its files change.
-async fn follow_peers(peer_tls: Option<Arc<PeerTlsFiles>>) -> Infallible {
+async fn maintain_peer_tls(peer_tls: Option<&TlsTransport>, pages: &Pages) -> Infallible {
     match peer_tls {
-        Some(tls) => tls.follow().await,
+        Some(tls) => tls.maintain(|| pages.other_peer_addresses()).await,
         None => std::future::pending().await,
     }
 }

@@ -67,6 +67,9 @@ pub(super) fn overlay(
     of.set("LEVADA_PEERS_REPAIR_AFTER_SECS", delay, secs)?;
     let (rate, mib) = (&mut peers.repair_mib_per_sec, values::within(1, u32::MAX));
     of.set("LEVADA_PEERS_REPAIR_MIB_PER_SEC", rate, mib)?;
+    let secret_file = &mut peers.secret_file;
+    of.set("LEVADA_PEERS_SECRET_FILE", secret_file, values::path)?;
+    of.set("LEVADA_PEERS_SECRET", &mut peers.secret, values::text)?;
     let tls = &mut peers.tls;
     let certificate = &mut tls.certificate;
     of.set("LEVADA_PEERS_TLS_CERTIFICATE", certificate, values::path)?;

@@ -100,6 +100,9 @@ pub(super) struct Peers {
     pub(super) repair_after_secs: Option<u32>,
     #[serde(deserialize_with = "fields::repair_mib_per_sec")]
     pub(super) repair_mib_per_sec: Option<u32>,
+    #[serde(deserialize_with = "fields::path")]
+    pub(super) secret_file: Option<PathBuf>,
+    pub(super) secret: Option<String>,
     pub(super) tls: PeerTls,
 }
 

@@ -10,6 +10,7 @@ mod exposure;
 mod fields;
 mod file;
 mod listen;
+mod peers;
 mod queues;
 mod read;
 #[cfg(test)]
@@ -35,7 +36,6 @@ use std::path::{Path, PathBuf};
 
 use levada_gateway::{AdminCallers, AuthMode, Origin, RootKey};
 use levada_host::Token;
-use levada_node::RepairOptions;
 use levada_types::{AccountId, Region};
 use thiserror::Error;
 
@@ -45,20 +45,17 @@ pub(crate) use dev::TEMPORARY_PREFIX;
 pub use encryption::{Encryption, MasterKeySource};
 pub use environment::{OptionOverride, unknown_variables, variables};
 use listen::Listen;
+pub use peers::{PEER_NAME_DEFAULT, PeerSecret, PeerTls, Peers};
 pub use s3::S3;
 pub use tiering::Tiering;
 pub use time_zones::TimeZoneSource;
-pub use tls::{PEER_NAME_DEFAULT, PeerTls, Tls};
+pub use tls::Tls;
 pub use trace::{Collector, Trace};
 pub use values::member as member_address;
 
 /// Where clients are served by default: the port that local AWS tools expect.
 const HTTP_LISTEN_DEFAULT: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 4566);
-/// The default host and port of the peer listener: all interfaces, and the port that the Kubernetes manifests and the
-/// examples use.
-const PEERS_LISTEN_DEFAULT: SocketAddr =
-    SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7100);
 const DATA_DIR_DEFAULT: &str = "./levada-data";
 /// The default number of partitions in a new cluster.
 const PARTITIONS_DEFAULT: u32 = 24;
@@ -164,26 +161,6 @@ pub struct Config {
     pub queues: levada_sqs::DeclaredQueues,
     /// The endpoints that pipes can forward to.
     pub remotes: Vec<levada_host::remote::Remote>,
-}
-
-/// The peer settings, and the initial members of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peers {
-    /// Where this node listens for the others.
-    pub listen: SocketAddr,
-    /// Where the others reach this node.
-    pub address: String,
-    /// The peer addresses of the initial members. A node that is not among them does not create a cluster, but requests
-    /// to join theirs.
-    pub members: Vec<String>,
-    /// Whether a node that was removed from the cluster clears its data directory and requests to join again.
-    pub rejoin: bool,
-    /// The node's failure domain, such as a rack or a site. Empty if it is not set.
-    pub zone: String,
-    /// Automatic repair.
-    pub repair: RepairOptions,
-    /// TLS between nodes, if it is enabled.
-    pub tls: Option<PeerTls>,
 }
 
 /// The Flink cluster that runs stream applications.
@@ -332,7 +309,7 @@ fn complete(
     let data_dir = file.data_dir.unwrap_or_else(|| DATA_DIR_DEFAULT.into());
     let http_listen = listen_at(file.http.listen.as_ref(), HTTP_LISTEN_DEFAULT);
     let tls = tls::complete(file.http.tls, http_listen, &data_dir)?;
-    let peers = peers(file.peers, variable)?;
+    let peers = peers::complete(file.peers, variable)?;
     let account = file.account.unwrap_or(AccountId::DEFAULT);
     let region = file.region.unwrap_or_else(Region::us_east_1);
     // A single node applies a queue's deletion immediately. In a cluster, other nodes may lag.
@@ -452,81 +429,4 @@ fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
 /// The configured address, with a default for an omitted host or port.
 fn listen_at(written: Option<&Listen>, default: SocketAddr) -> SocketAddr {
     written.map_or(default, |listen| listen.or(default))
-}
-
-fn peers(
-    file: file::Peers,
-    variable: &impl Fn(&str) -> Option<String>,
-) -> Result<Option<Peers>, ConfigError> {
-    let inconsistent = |text: String| Err(ConfigError::Inconsistent(text));
-    match (&file.listen, file.members.is_empty()) {
-        (None, true) if file.address.is_none() && file.zone.is_none() => return Ok(None),
-        (None, _) => return inconsistent("peers.listen is not set, but other peers settings are; set it to the address on which this node listens for other nodes, such as 0.0.0.0:7100".into()),
-        (Some(_), true) => return inconsistent("peers.listen is set but peers.members is not; list every node of the cluster, including this one, or omit both settings to run a single node".into()),
-        (Some(_), false) => {}
-    }
-    let Some(listen) = file.listen else {
-        return Ok(None);
-    };
-    if let Some(twice) = file
-        .members
-        .iter()
-        .enumerate()
-        .find(|(n, member)| file.members[..*n].contains(member))
-    {
-        return inconsistent(format!("peers.members lists {} twice", twice.1));
-    }
-    let own = match file.address {
-        Some(address) => Some(address),
-        None => own_address(&file.members, &listen, variable("HOSTNAME").as_deref()),
-    };
-    match own {
-        Some(address) => Ok(Some(Peers {
-            listen: listen.or(PEERS_LISTEN_DEFAULT),
-            address,
-            members: file.members,
-            rejoin: file.rejoin.unwrap_or(false),
-            zone: file.zone.unwrap_or_default(),
-            repair: RepairOptions {
-                after_secs: file
-                    .repair_after_secs
-                    .unwrap_or(RepairOptions::default().after_secs),
-                mib_per_sec: file
-                    .repair_mib_per_sec
-                    .unwrap_or(RepairOptions::default().mib_per_sec),
-            },
-            tls: tls::complete_peers(file.tls)?,
-        })),
-        None => inconsistent(format!(
-            "cannot determine which of peers.members ({}) is this node. Set peers.address or LEVADA_PEERS_ADDRESS to this node's entry, or to an unlisted address if the node is joining an existing cluster",
-            file.members.join(", ")
-        )),
-    }
-}
-
-/// Finds this node among the members: the one with its listen address, or else the only one whose host is or starts
-/// with this machine's name, as for the pods of a StatefulSet.
-fn own_address(members: &[String], listen: &Listen, hostname: Option<&str>) -> Option<String> {
-    let address = listen.or(PEERS_LISTEN_DEFAULT).to_string();
-    let is_listener = |member: &&String| {
-        let is_localhost = member
-            .strip_prefix("localhost:")
-            .map(|port| format!("127.0.0.1:{port}"));
-        **member == listen.written || **member == address || is_localhost.as_ref() == Some(&address)
-    };
-    if let Some(exact) = members.iter().find(is_listener) {
-        return Some(exact.clone());
-    }
-    let hostname = hostname.filter(|name| !name.is_empty())?;
-    let is_this = |member: &&String| {
-        let host = member
-            .rsplit_once(':')
-            .map_or(member.as_str(), |(host, _)| host);
-        host == hostname
-            || host
-                .strip_prefix(hostname)
-                .is_some_and(|rest| rest.starts_with('.'))
-    };
-    let mut named = members.iter().filter(is_this);
-    named.next().filter(|_| named.next().is_none()).cloned()
 }

@@ -155,6 +155,7 @@ fn settings_without_a_documented_default_are_unset() {
     let config = load(text, &[]).unwrap();
     let (peers, sms) = (config.peers.unwrap(), config.delivery.sms.unwrap());
     assert!(peers.zone.is_empty() && peers.tls.is_none(), "{FIX}");
+    assert_eq!(peers.secret, None, "{FIX}");
     assert!(sms.headers.is_empty() && sms.success.is_none(), "{FIX}");
     let tiering = config.tiering.unwrap();
     assert_eq!(tiering.store, S3::default(), "{FIX}");

@@ -72,6 +72,7 @@ fn environment_overrides_file() {
             ("LEVADA_PEERS_LISTEN", "0.0.0.0:7100"),
             ("LEVADA_PEERS_MEMBERS", members),
             ("LEVADA_PEERS_ADDRESS", "10.0.0.2:7100"),
+            ("LEVADA_PEERS_SECRET_FILE", "peer.secret"),
             ("LEVADA_PUBLIC_URL", "https://q.example/"),
             ("LEVADA_LOG", "debug"),
         ],
@@ -357,6 +358,25 @@ fn inconsistent_peer_settings_are_rejected() {
 }
 
 #[test]
+fn reachable_peer_port_needs_a_credential() {
+    let certificate = "tls = { certificate = 'c', key = 'k', ca = 'a' }";
+    for listen in ["0.0.0.0:1", "1", "[::]:1", "192.0.2.1:1"] {
+        let text = format!("[peers]\nlisten = '{listen}'\nmembers = ['a:1']\naddress = 'a:1'\n");
+        for setting in ["", "tls.allow_plain = true"] {
+            let error = load_error(&format!("{text}{setting}"));
+            assert!(error.contains("\n  levada certs secret --out"), "{error}");
+        }
+        let allows_plain = |settings: &str| {
+            let config = load(&format!("{text}{settings}"), &[]).unwrap();
+            config.peers.unwrap().allow_plain
+        };
+        assert!(allows_plain("secret_file = 's'") && !allows_plain(certificate));
+        assert!(!allows_plain(&format!("secret_file = 's'\n{certificate}")));
+        assert!(load_error(&format!("{text}secret = 's'\nsecret_file = 's'")).contains("only one"));
+    }
+}
+
+#[test]
 fn node_finds_itself_among_members_by_listen_address() {
     for listen in ["localhost:7101", "127.0.0.1:7101"] {
         for own in ["localhost:7101", "127.0.0.1:7101"] {
@@ -370,14 +390,15 @@ fn node_finds_itself_among_members_by_listen_address() {
 
 #[test]
 fn pod_finds_itself_among_members_by_hostname() {
-    let text = "[peers]\nlisten = \"0.0.0.0:7100\"\nmembers = [\"levada-0.levada:7100\", \"levada-1.levada:7100\", \"levada-10.levada:7100\"]";
+    let text = "[peers]\nsecret = \"s\"\nlisten = \"0.0.0.0:7100\"\nmembers = [\"levada-0.levada:7100\", \"levada-1.levada:7100\", \"levada-10.levada:7100\"]";
     let config = load(text, &[("HOSTNAME", "levada-1")]).unwrap();
     assert_eq!(config.peers.unwrap().address, "levada-1.levada:7100");
 }
 
 #[test]
 fn node_outside_the_member_list_requests_to_join() {
-    let text = "[peers]\nlisten = \"0.0.0.0:7100\"\nmembers = [\"levada-0.levada:7100\"]";
+    let text =
+        "[peers]\nsecret = \"s\"\nlisten = \"0.0.0.0:7100\"\nmembers = [\"levada-0.levada:7100\"]";
     let variables = [
         ("LEVADA_PEERS_ADDRESS", "levada-3.levada:7100"),
         ("LEVADA_PEERS_REJOIN", "true"),

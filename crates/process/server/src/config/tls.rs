@@ -1,4 +1,4 @@
-//! `[http.tls]`: the TLS listener for clients. `[peers.tls]`: TLS between nodes.
+//! `[http.tls]`: the TLS listener for clients.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -19,41 +19,6 @@ pub struct Tls {
     pub key: PathBuf,
     /// Whether to generate a self-signed certificate and key if they do not exist.
     pub self_signed: bool,
-}
-
-/// The default name for which all node certificates are issued.
-pub const PEER_NAME_DEFAULT: &str = "levada-peers";
-
-/// The settings of TLS between nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PeerTls {
-    /// The PEM file with this node's certificate and its chain.
-    pub certificate: PathBuf,
-    /// The certificate's private key.
-    pub key: PathBuf,
-    /// The certificate authorities that sign node certificates.
-    pub ca: PathBuf,
-    /// The name for which all node certificates are issued.
-    pub name: String,
-    /// Whether plaintext connections to and from nodes without TLS are allowed.
-    pub allow_plain: bool,
-}
-
-/// Fills in the defaults of `[peers.tls]`. The three files must be set together.
-pub(super) fn complete_peers(file: file::PeerTls) -> Result<Option<PeerTls>, ConfigError> {
-    match (file.certificate, file.key, file.ca) {
-        (None, None, None) => Ok(None),
-        (Some(certificate), Some(key), Some(ca)) => Ok(Some(PeerTls {
-            certificate,
-            key,
-            ca,
-            name: file.name.unwrap_or_else(|| PEER_NAME_DEFAULT.to_owned()),
-            allow_plain: file.allow_plain.unwrap_or(false),
-        })),
-        _ => Err(ConfigError::Inconsistent(
-            "peers.tls requires three files: certificate and key (for this node) and ca (the CA that signs all node certificates); generate them with `levada certs create`".to_owned(),
-        )),
-    }
 }
 
 /// Fills in the defaults of `[http.tls]`. Without any setting, TLS is off.

@@ -46,11 +46,6 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
     findings.extend(repair::findings(status, report));
     findings.extend(change(status, report));
     findings.extend(check_auth_mode(status));
-    if status.plaintext_peers {
-        findings.push(Finding::note(
-            "the peer port accepts connections without TLS; set peers.tls without allow_plain, or tls.peers.mode in the Helm chart",
-        ));
-    }
     if !status.encrypted {
         findings.push(Finding::note(UNENCRYPTED_NOTICE));
     }

@@ -56,6 +56,37 @@ def test_who_says_open_has_it_open(node):
     assert "auth mode is open and this node is reachable from other machines" in node.log_text()
 
 
+def test_a_node_behind_a_proxy_enforces(node):
+    node.environment["LEVADA_PUBLIC_URL"] = "https://queues.example.com"
+    node.start()
+    with refused("InvalidClientTokenId", status=403):
+        sqs_client(node.endpoint).create_queue(QueueName="unsigned")
+    assert sqs_client(node.endpoint, *first_key(node)).create_queue(QueueName="signed")["QueueUrl"].startswith("https://queues.example.com/")
+
+
+def test_a_node_does_not_start_in_a_weaker_mode_than_its_setting(node):
+    def operator(*words):
+        return operate.levada(*words, endpoint=node.endpoint, check=False, environment={"LEVADA_DATA_DIR": str(node.data_dir)})
+
+    node.environment["LEVADA_AUTH"] = "open"
+    node.start().stop()
+    for mode in ("report", "enforce"):
+        node.environment["LEVADA_AUTH"] = mode
+        assert node.launch().ends_within(60) and node.process.returncode == 1
+        assert f"Run `levada auth mode {mode}`" in node.log_tail(1)
+
+    del node.environment["LEVADA_AUTH"]
+    node.start()
+    assert operator("auth", "mode", "enforce").returncode == 0
+    node.stop()
+    node.environment["LEVADA_AUTH"] = "enforce"
+    node.start()
+    with refused("InvalidClientTokenId", status=403):
+        sqs_client(node.endpoint).list_queues()
+    operator("auth", "mode", "report")
+    assert "the next start will fail" in operator("doctor").stdout
+
+
 def test_a_node_that_was_away_lets_nobody_in_before_it_has_asked():
     with Cluster(3) as cluster:
         away, *others = cluster.nodes

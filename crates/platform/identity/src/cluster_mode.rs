@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::IdentityError;
 use crate::identity::Identity;
-use crate::mode::{AuthMode, ModeSetting};
+use crate::mode::{AuthMode, ModeConflict, ModeSetting};
 use crate::rows::Row;
 use crate::transaction::Transaction;
 
@@ -105,8 +105,11 @@ impl ModeSetting {
 impl Identity {
     /// Determines the auth mode from the current catalog, and stores it if necessary. No request is admitted before that,
     /// because the local catalog may be stale. Returns false if the catalog cannot store the mode yet.
+    ///
+    /// # Errors
+    /// A starting node is configured with a stricter mode than the cluster's. It then never admits a request.
     #[boxed]
-    pub async fn settle(&self, now_ms: u64) -> bool {
+    pub async fn settle(&self, now_ms: u64) -> Result<bool, ModeConflict> {
         self.broker.wait_cluster_created().await;
         let (mode, is_stored) = loop {
             match self.store_mode(now_ms).await {
@@ -121,8 +124,20 @@ impl Identity {
                 Err(IdentityError::Route(_)) => tokio::time::sleep(RETRY_DELAY).await,
             }
         };
+        if let Some(conflict) = self
+            .setting
+            .conflict_with(mode)
+            .filter(|_| !self.is_settled())
+        {
+            return Err(conflict);
+        }
         let _ = self.settled.set(mode);
-        is_stored
+        Ok(is_stored)
+    }
+
+    /// Set if the cluster's mode has been lowered below this node's setting, so that the node could not restart.
+    pub fn mode_conflict(&self) -> Option<ModeConflict> {
+        self.setting.conflict_with(self.mode())
     }
 
     fn choose_mode(&self, transaction: &Transaction<'_>) -> (AuthMode, Option<&'static str>) {

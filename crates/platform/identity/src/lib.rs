@@ -41,7 +41,7 @@ pub use attachments::Holder;
 pub use error::{IdentityError, Kind as IdentityErrorKind};
 pub use identity::{Identity, RootKey};
 pub use keys::NewKey;
-pub use mode::{AuthMode, ModeSetting};
+pub use mode::{AuthMode, ModeConflict, ModeSetting};
 pub use policies::{PolicyRef, PolicyScope};
 pub use principal::{Actor, Principal};
 pub use principals::{HeldPolicy, PrincipalPolicies};

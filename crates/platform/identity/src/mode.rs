@@ -45,7 +45,22 @@ pub struct ModeSetting {
     pub is_reachable: bool,
 }
 
+/// A node's configured mode is stricter than the one that its cluster has stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "auth is set to {configured}, but the cluster's stored auth mode is {stored}, and a node does not start with less protection than it is configured for. Run `levada auth mode {configured}` on a running node; if there is none, first start without the auth setting (LEVADA_AUTH). To retain the stored mode, remove that setting"
+)]
+pub struct ModeConflict {
+    configured: AuthMode,
+    stored: AuthMode,
+}
+
 impl ModeSetting {
+    pub(crate) fn conflict_with(self, stored: AuthMode) -> Option<ModeConflict> {
+        let configured = self.configured.filter(|configured| *configured > stored)?;
+        Some(ModeConflict { configured, stored })
+    }
+
     /// The mode that applies to operators until the cluster's mode is known, because a node without a majority must
     /// remain operable.
     pub fn assumed(self) -> AuthMode {

@@ -11,7 +11,7 @@ use levada_admin_model::auth::{Issuer, Mode, RootKey};
 use levada_cluster::Notice;
 use levada_gateway::{AdminResponse, AuthMode, Gateway, ModeSetting, Operation};
 use levada_host::Host;
-use levada_identity::{Identity, IdentityError, Transaction, provider_arn};
+use levada_identity::{Identity, IdentityError, ModeConflict, Transaction, provider_arn};
 use levada_types::AccountId;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -41,15 +41,15 @@ pub(crate) fn create_operator_token(gateway: &Gateway, config: &Config) {
     }
 }
 
-/// Determines the auth mode, and creates the initial root key under `enforce`. The stored mode takes precedence. If
+/// Determines the auth mode, and creates the initial root key under `enforce`. A stricter stored mode takes precedence. If
 /// there is none, the configured mode is stored, so that no node's configuration can later disable authentication.
 /// Returns whether the cluster has stored the mode.
-pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
+pub(crate) async fn settle(host: &Host, config: &Config) -> Result<bool, ModeConflict> {
     let identity = host.identity();
-    let is_stored = identity.settle(host.now_ms()).await;
+    let is_stored = identity.settle(host.now_ms()).await?;
     let mode = identity.mode();
     if let Some(configured) = config.auth.filter(|configured| *configured != mode) {
-        warn!(cluster = %mode, %configured, "ignoring the auth setting because the cluster has a stored auth mode; change the mode with `levada auth mode`");
+        warn!(cluster = %mode, %configured, "ignoring the auth setting because the cluster has a stricter auth mode; change the mode with `levada auth mode`");
     }
     match (mode, config.is_reachable) {
         (AuthMode::Open, false) => {
@@ -71,12 +71,12 @@ pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     {
         warn!(%error, "failed to create the initial root access key; run `levada auth root-key` on this machine to create one");
     }
-    is_stored
+    Ok(is_stored)
 }
 
 /// Stores the auth mode as soon as the cluster's upgrade allows it.
 pub(crate) async fn retry_storing_mode(host: &Host) {
-    while !host.identity().settle(host.now_ms()).await {
+    while host.identity().settle(host.now_ms()).await == Ok(false) {
         tokio::time::sleep(STORE_RETRY_INTERVAL).await;
     }
 }
@@ -120,8 +120,17 @@ fn write_private(file: &Path, text: &str) -> io::Result<()> {
     files::create(file, text, 0o600)
 }
 
+/// The node's findings about authentication, for `levada doctor`.
+pub(crate) fn notices(host: &Host) -> Vec<Notice> {
+    let conflict = host.identity().mode_conflict().map(|conflict| Notice {
+        is_problem: true,
+        text: format!("the next start will fail: {conflict}"),
+    });
+    conflict.into_iter().chain(sso_notice(host)).collect()
+}
+
 /// Reports that the provider for single sign-on is unavailable.
-pub(crate) fn sso_notice(host: &Host) -> Option<Notice> {
+fn sso_notice(host: &Host) -> Option<Notice> {
     let error = host.discovery.sso_error()?;
     Some(Notice {
         is_problem: false,

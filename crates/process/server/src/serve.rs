@@ -79,6 +79,9 @@ pub enum ServeError {
     /// The key for signing SNS messages is unavailable.
     #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_sns::SigningError),
+    /// The cluster's auth mode is weaker than the configured one.
+    #[error(transparent)]
+    AuthMode(#[from] levada_identity::ModeConflict),
     /// The node was removed from its cluster while it was running.
     #[error("{0}")]
     Removed(String),
@@ -363,8 +366,11 @@ pub(crate) async fn run(
     // A strong reference would form a cycle through the host's broker.
     let handle = host.handle();
     node.report_notices(Box::new(move || {
-        let sso = handle.upgrade().and_then(|host| auth::sso_notice(&host));
-        certificates.notices().chain(sso).collect()
+        let auth = handle
+            .upgrade()
+            .into_iter()
+            .flat_map(|host| auth::notices(&host));
+        certificates.notices().chain(auth).collect()
     }));
     let may_work = if config.pause_workers {
         warn!("service workers are paused; restart without pause_workers to resume deliveries");
@@ -399,7 +405,6 @@ pub(crate) async fn run(
         .map(|exporter| supervisor.run("trace-export", &host, move |host| exporter.run(host)));
     let serving = async {
         tokio::join!(
-            has_time.then(|()| wait_until_ready(pages, &host, config, http, started_at)),
             supervisor.run("identity", &host, |host| host
                 .identity()
                 .run_catch_up_loop()),
@@ -417,6 +422,7 @@ pub(crate) async fn run(
         reason = fenced => ServeError::Fenced(reason),
         reason = function_host::run(&host, config, http) => ServeError::RunFunctions(reason),
         Err(reason) = startup::run(&stacks, &host, pages, config, http) => ServeError::Startup(reason),
+        Err(conflict) = has_time.then(|()| wait_until_ready(pages, &host, config, http, started_at)) => conflict.into(),
         (.., never) = serving => match never {},
     }
 }
@@ -495,9 +501,9 @@ async fn wait_until_ready(
     config: &Config,
     http: SocketAddr,
     started_at: Instant,
-) {
+) -> Result<(), levada_identity::ModeConflict> {
     let (broker, identity) = (host.broker(), host.identity());
-    let is_mode_stored = auth::settle(host, config).await;
+    let is_mode_stored = auth::settle(host, config).await?;
     pages.admit_callers();
     while pages.ready().is_err() || broker.catch_up_catalog().await.is_err() {
         tokio::time::sleep(READY_POLL_INTERVAL).await;
@@ -517,6 +523,7 @@ async fn wait_until_ready(
     };
     let services = host.services().map(|service| service.on_ready(host));
     tokio::join!(store_mode, join_all(services));
+    Ok(())
 }
 
 /// Stops accepting clients, finishes the requests in flight, ends deliveries, and transfers leaderships.

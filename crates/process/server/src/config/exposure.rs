@@ -21,10 +21,10 @@ impl Config {
     /// Why callers other than this machine's programs can reach the node, if they can.
     pub(crate) fn exposure(&self) -> Option<&'static str> {
         let allows_remote = self.dev.is_enabled() && self.dev.allow_remote_code;
-        if !allows_remote && self.is_reachable {
-            Some("other machines can reach the node")
-        } else if !allows_remote && !self.public_url.as_deref().is_none_or(is_loopback_url) {
+        if !allows_remote && is_remote_url(self.public_url.as_deref()) {
             Some("public_url indicates that other machines can reach the node")
+        } else if !allows_remote && self.is_reachable {
+            Some("other machines can reach the node")
         } else if "*"
             .parse()
             .is_ok_and(|any| self.cors_origins.contains(&any))
@@ -49,9 +49,7 @@ impl Config {
         &self,
         variable: &impl Fn(&str) -> Option<String>,
     ) -> Result<(), ConfigError> {
-        let is_remote =
-            self.is_reachable || !self.public_url.as_deref().is_none_or(is_loopback_url);
-        if !(self.dev.allow_remote_code && self.run_functions && is_remote)
+        if !(self.dev.allow_remote_code && self.run_functions && self.is_reachable)
             || self.enforces_initially()
         {
             return Ok(());
@@ -74,6 +72,11 @@ fn is_writable_socket(path: &Path) -> bool {
     path.metadata()
         .is_ok_and(|metadata| metadata.file_type().is_socket())
         && access(path, Access::WRITE_OK).is_ok()
+}
+
+/// Whether `public_url` names another host than this machine's loopback.
+pub(super) fn is_remote_url(public_url: Option<&str>) -> bool {
+    !public_url.is_none_or(is_loopback_url)
 }
 
 fn is_loopback_url(url: &str) -> bool {

@@ -86,7 +86,7 @@ pub struct Config {
     pub public_url: Option<String>,
     /// The address of the plaintext HTTP listener.
     pub http_listen: SocketAddr,
-    /// Whether another machine can reach one of the node's ports.
+    /// Whether another machine can reach one of the node's ports, directly or through the proxy in `public_url`.
     pub is_reachable: bool,
     /// The origins that may call the node from a browser (CORS).
     pub cors_origins: Vec<Origin>,
@@ -317,7 +317,8 @@ fn complete(
     let is_reachable = std::iter::once(http_listen)
         .chain(tls.as_ref().map(|tls| tls.listen))
         .chain(peers.as_ref().map(|peers| peers.listen))
-        .any(|address| !address.ip().is_loopback());
+        .any(|address| !address.ip().is_loopback())
+        || exposure::is_remote_url(file.public_url.as_deref());
     let delivery = delivery::complete(file.sns, file.delivery, is_reachable)?;
     Ok(Config {
         trace: trace::complete(file.trace, peers.is_none() && !is_reachable)?,

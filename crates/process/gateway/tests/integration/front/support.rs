@@ -87,7 +87,7 @@ impl Front {
             vec![sqs],
         );
         gateway.open(Arc::clone(&host));
-        assert!(host.identity().settle(1).await);
+        assert!(host.identity().settle(1).await.unwrap());
         Self {
             listening,
             metrics,

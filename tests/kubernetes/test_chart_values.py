@@ -120,7 +120,6 @@ def test_values_reused_from_an_older_release_still_render(tmp_path):
     del values["upgrade"], values["zoneSpread"]
     (chart / "values.yaml").write_text(yaml.safe_dump(values))
     reused, default = render({}, chart), render({})
-    assert reused.pop("Secret")["data"].keys() == default.pop("Secret")["data"].keys()
     assert reused == default
 
 
@@ -144,7 +143,8 @@ def test_required_client_tls_closes_plain_http_to_clients():
 @pytest.mark.parametrize(
     ("values", "allows_plaintext"),
     [
-        ({}, "true"),
+        ({}, None),
+        ({"tls": {"peers": {"secret": "supplied"}}}, "true"),
         ({"tls": {"peers": {"mode": "required"}}}, "false"),
         ({"tls": {"peers": {"mode": "disabled"}}}, None),
         ({"config": '[peers.tls]\nca = "/data/ca.pem"'}, None),
@@ -153,3 +153,8 @@ def test_required_client_tls_closes_plain_http_to_clients():
 def test_peer_tls_without_access_to_the_cluster(values, allows_plaintext):
     variables = {v["name"]: v.get("value") for v in container(render(values)["StatefulSet"])["env"]}
     assert variables.get("LEVADA_PEERS_TLS_ALLOW_PLAIN") == allows_plaintext
+    assert "LEVADA_PEERS_SECRET" in variables
+
+
+def test_rendering_without_access_to_the_cluster_generates_no_key():
+    assert "Secret" not in render({})

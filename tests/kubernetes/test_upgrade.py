@@ -5,8 +5,8 @@ import time
 
 import pytest
 from support import released
-from support.kubernetes.commands import apply, issue_certificate, resource, run
-from support.kubernetes.release import Release
+from support.kubernetes.commands import apply, issue_certificate, kubectl, resource, run
+from support.kubernetes.release import ONE_MACHINE, Release, documented
 from support.nodes import ROOT
 
 pytestmark = pytest.mark.slow
@@ -45,25 +45,51 @@ def test_helm_rolls_back_a_held_upgrade(machine, tmp_path):
 
 
 def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_path):
-    chart = load_release(machine, released.FORMAT_5, "0.2.0", tmp_path)
+    chart = load_release(machine, released.FORMAT_8, "last", tmp_path)
     with Release(machine, tmp_path) as release:
-        release.install(old_chart=chart)
+        release.install({"image": {"tag": "last"}, "partitions": 6, "tls": {"peers": {"mode": "disabled"}}}, old_chart=chart)
         before, members = release.status(), release.members()
         assert "would disconnect" in release.upgrade({"tls": {"peers": {"mode": "required"}}}, check=False).stderr
         with release.under_load() as load:
             started = time.monotonic()
-            assert "still accept connections without TLS" in release.upgrade({}).stdout
+            release.upgrade({"image": {"tag": ""}, "tls": {"peers": {"mode": "auto"}}})
             # A second upgrade during the rollout must not require TLS yet.
-            assert "still accept connections without TLS" in release.upgrade({}).stdout
+            release.upgrade({})
             release.wait_healthy()
-            assert release.accepts_plaintext_peers()
-            assert "without TLS" in release.levada("doctor", check=False).stdout
+            release.wait(lambda: not release.accepts_plaintext_peers())
 
             apply(resource("Secret", "supplied", stringData=issue_certificate(tmp_path / "peers", "DNS:levada-peers")))
-            for values in ({"tls": {"peers": {"secret": "supplied"}}}, {}):
-                release.upgrade(values)
-                release.wait_healthy()
+            supplied = {"tls": {"peers": {"secret": "supplied"}}}
+            assert "would disconnect" in release.upgrade(supplied, check=False).stderr
+            release.shell(documented("generic levada-peers"))
+            kubectl("rollout", "restart", "statefulset/levada")
+            release.wait_healthy()
+            release.upgrade(supplied)
+            release.wait_healthy()
             print(f"longest pauses of sends, in seconds: {load.pauses(started, time.monotonic())}")
         after = release.status()
         assert not release.accepts_plaintext_peers() and release.members() == members
-        assert after["version"] != before["version"] and after["auth"] == before["auth"]
+        assert after["auth"] == before["auth"]
+
+
+# The default is that of Argo CD, and `disabled` that of the plain manifests.
+@pytest.mark.parametrize("old_mode", ["auto", "disabled"])
+def test_rendered_manifests_are_closed_by_an_upgrade(machine, tmp_path, old_mode):
+    def apply_rendered(chart, values):
+        (tmp_path / "values.yaml").write_text(json.dumps(ONE_MACHINE | {"partitions": 6} | values))
+        release.shell(f"helm template levada {chart} --namespace levada --values values.yaml | kubectl apply -f -")
+
+    old_chart = load_release(machine, released.FORMAT_8, "last", tmp_path)
+    with Release(machine, tmp_path) as release:
+        apply_rendered(old_chart, {"image": {"tag": "last"}, "tls": {"peers": {"mode": old_mode}}})
+        release.wait_healthy()
+        members = release.members()
+        assert release.accepts_plaintext_peers()
+        with release.under_load():
+            apply_rendered("cluster-configs/kubernetes/chart", {})
+            command = documented("generic levada-peers")
+            release.wait(lambda: command in kubectl("logs", "levada-2", "--container=levada", check=False).stdout)
+            release.shell(command)
+            release.wait_healthy()
+            release.wait(lambda: not release.accepts_plaintext_peers())
+        assert release.members() == members

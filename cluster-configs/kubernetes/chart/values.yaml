@@ -147,9 +147,10 @@ auth:
 # Secrets use cert-manager's layout: tls.crt, tls.key and ca.crt. Nodes reload renewed certificates without a restart.
 tls:
   peers:
-    # Mutual TLS between nodes: `required`, `optional` (also accepts plaintext), `disabled` or `auto`. With `auto`, a
-    # new install requires TLS, and an install without TLS gets there in two upgrades. `helm template` cannot see the
-    # running pods, so it renders `auto` as `optional`.
+    # The certificate for mutual TLS between nodes. `required` and `optional` mount it; with `optional`, a cluster that
+    # has run without TLS uses plaintext until all pods are updated. With `disabled`, the nodes need the key
+    # LEVADA_PEERS_SECRET in the Secret <fullname>-peers instead. `auto` uses that Secret if it exists, and always under
+    # `helm template` and Argo CD, unless you set `secret` below.
     mode: auto
     # Name of a Secret with a certificate for the DNS name levada-peers, valid for server and client authentication.
     # If empty, the chart generates <fullname>-peer-tls, which is valid for ten years.

@@ -110,6 +110,13 @@ spec:
                   name: levada-backup
                   key: LEVADA_ADMIN_BACKUP_TOKEN
                   optional: true
+            # The secret with which the nodes authenticate each other. A node needs this Secret or a certificate.
+            - name: LEVADA_PEERS_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: levada-peers
+                  key: LEVADA_PEERS_SECRET
+                  optional: true
           ports:
             - name: http
               containerPort: 4566

@@ -5,8 +5,9 @@
 {{- end -}}
 
 {{/*
-The mode of TLS between nodes: required, optional or disabled. During a rolling update, a pod in `required` mode can reach only
-pods with the same CA, so every other change must pass through `optional`. The pod template records the current state.
+How the chart supplies a certificate for TLS between nodes: required, optional or disabled. Nodes can also use the shared secret in
+the Secret "levada.peers", and do not start without either. During a rolling update, old and new pods need a credential in common,
+unless the old ones use plaintext. The pod template records the current state.
 */}}
 {{- define "levada.peerTlsMode" -}}
 {{- $mode := default "auto" ((.Values.tls).peers).mode -}}
@@ -24,24 +25,26 @@ pods with the same CA, so every other change must pass through `optional`. The p
 {{- $isRolledOut := and $live
   (eq (int $live.status.observedGeneration) (int $live.metadata.generation))
   (eq (int $live.status.updatedReplicas) (int $live.status.replicas)) -}}
-{{- $canRequire := or (not $live) (and $hasSameSecret (or (eq $current "required") $isRolledOut)) -}}
+{{- $hasSharedSecret := lookup "v1" "Secret" .Release.Namespace (include "levada.peers" .) -}}
 {{- if eq $mode "auto" -}}
   {{- $ownSettings := toJson (list .Values.config .Values.extraEnv (and (eq $current "disabled") $live.spec)) -}}
-  {{- if and (eq $current "disabled") (regexMatch "peers\\.tls|LEVADA_PEERS_TLS_CERTIFICATE" $ownSettings) -}}
+  {{- $hasOwnCertificate := regexMatch "peers\\.tls|LEVADA_PEERS_TLS_CERTIFICATE" $ownSettings -}}
+  {{- /* Without access to the cluster, every run would generate another certificate. */ -}}
+  {{- $usesSharedSecret := and (not ((.Values.tls).peers).secret) (or $hasSharedSecret (not $sets)) -}}
+  {{- if and (eq $current "disabled") (or $hasOwnCertificate $usesSharedSecret) -}}
     {{- $mode = "disabled" -}}
-  {{- else if and $sets $canRequire -}}
+  {{- else if and $sets (or (not $live) (eq $current "required")) -}}
     {{- $mode = "required" -}}
   {{- else -}}
     {{- $mode = "optional" -}}
   {{- end -}}
 {{- end -}}
-{{- $disconnects := and (eq $mode "required") (not $canRequire) -}}
-{{- if eq $current "required" -}}
-  {{- /* Without a ready pod, the Secret may be the mistake that this upgrade corrects. */ -}}
-  {{- $disconnects = and $live.status.readyReplicas (or (eq $mode "disabled") (not $hasSameSecret)) -}}
+{{- if and $live (eq $mode "required") (ne $current "required") (or (eq $current "disabled") (not $isRolledOut)) -}}
+  {{- fail "tls.peers.mode=required would disconnect the updated pods from those without a certificate: use auto or optional, with which the nodes require TLS as soon as all of them have it" -}}
 {{- end -}}
-{{- if $disconnects -}}
-  {{- fail "this change of tls.peers would disconnect the updated pods from the others: first upgrade with tls.peers.mode=optional and the current Secret, then change one value at a time and wait for each rollout" -}}
+{{- /* Without a ready pod, the Secret may be the mistake that this upgrade corrects. */ -}}
+{{- if and (ne $current "disabled") $live.status.readyReplicas (or (eq $mode "disabled") (not $hasSameSecret)) (not $hasSharedSecret) -}}
+  {{- fail (printf "this change of tls.peers would disconnect the updated pods from the others: first create the Secret %s with a random LEVADA_PEERS_SECRET, restart the pods, and wait for the rollout" (include "levada.peers" .)) -}}
 {{- end -}}
 {{- $mode -}}
 {{- end -}}

@@ -134,6 +134,13 @@ spec:
                   name: {{ include "levada.backupSecret" . }}
                   key: LEVADA_ADMIN_BACKUP_TOKEN
                   optional: true
+            # The secret with which the nodes authenticate each other. A node needs this Secret or a certificate.
+            - name: LEVADA_PEERS_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: {{ include "levada.peers" . }}
+                  key: LEVADA_PEERS_SECRET
+                  optional: true
             {{- if $certificates.peers }}
             - name: LEVADA_PEERS_TLS_CERTIFICATE
               value: /tls/peers/tls.crt

@@ -4,7 +4,8 @@
 #   podman run -e LEVADA_AUTH=open -p 127.0.0.1:4566:4566 -v levada:/data localhost/levada
 #
 # Without LEVADA_AUTH, clients need an access key; create one with `podman exec CONTAINER /levada auth root-key`.
-# For a cluster, also set LEVADA_PEERS_LISTEN=0.0.0.0:7100 and LEVADA_PEERS_MEMBERS.
+# For a cluster, also set LEVADA_PEERS_LISTEN=0.0.0.0:7100, LEVADA_PEERS_MEMBERS, and the same LEVADA_PEERS_SECRET on every
+# node, such as the output of `openssl rand -hex 32`.
 
 FROM docker.io/library/rust:1.100-slim-bookworm AS build
 RUN apt-get update \

@@ -92,6 +92,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "encryption",
         "one and three nodes: SendMessage on encrypted disks, against unencrypted disks",
     ),
+    (
+        "peer-secret",
+        "three nodes: queue batches with a peer secret, against plaintext between nodes",
+    ),
     ("steady", "three nodes: send, receive and delete at once"),
     (
         "consume",
@@ -413,6 +417,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "quotas" => quotas::quotas(bench).await,
         "tracing" => tracing::tracing(bench).await,
         "encryption" => security::encryption(bench).await,
+        "peer-secret" => security::peer_secret(bench).await,
         "steady" => throughput::steady(bench).await,
         "consume" => throughput::consume(bench).await,
         "backlog" => backlog::standard(bench).await,

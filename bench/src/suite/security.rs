@@ -1,4 +1,4 @@
-//! The cost of authentication and of encryption at rest, each compared with a node without it.
+//! The cost of authentication, of TLS between nodes and of encryption at rest, each compared with nodes without it.
 
 use std::slice;
 use std::time::Duration;
@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::server::Server;
 use super::table::Measurement;
 use super::throughput::median;
-use super::{Bench, create};
+use super::{Bench, CONNECTIONS, create};
 use crate::http::{self, Api, Connection};
-use crate::load::{Plan, Report, send};
+use crate::load::{Plan, Report, send, steady};
 use crate::template::queue_url;
 
 /// The target, as a fraction of the rate without the feature.
@@ -23,6 +23,9 @@ const PAIRS: usize = 41;
 const PAIRS_QUICK: usize = 5;
 const ROUND: Duration = Duration::from_millis(800);
 const WARMUP: Duration = Duration::from_millis(200);
+
+/// The messages that may be sent but not yet received, as in the comparison with other brokers.
+const BATCH_WINDOW: usize = 1_024;
 
 /// The master key of the benchmark's temporary disks. It is not a secret.
 pub(super) const MASTER_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
@@ -197,6 +200,29 @@ async fn on_disks(
     Ok(())
 }
 
+/// Compares clusters with and without a peer secret, on batches that are sent, received and deleted.
+pub(super) async fn peer_secret(bench: &mut Bench) -> Result<(), String> {
+    let plain = bench.cluster("peer-secret/plain").await?;
+    let settings = [("LEVADA_PEERS_SECRET", MASTER_KEY)];
+    let closed = bench.cluster_with("peer-secret/closed", &settings).await?;
+    create(&plain[0], "bench").await?;
+    create(&closed[0], "bench").await?;
+    let without = "plaintext between nodes";
+    let plans = [(without, &plain), ("a peer secret", &closed)].map(|(what, servers)| Plan {
+        batch: 10,
+        receivers: CONNECTIONS,
+        window: BATCH_WINDOW,
+        ..round(
+            bench,
+            &format!("three nodes, queue batches, {what}"),
+            servers,
+            "bench",
+        )
+    });
+    compare_interleaved(bench, without, plans).await;
+    Ok(())
+}
+
 /// One short round of sends.
 fn round(bench: &Bench, name: &str, servers: &[Server], queue: &str) -> Plan {
     Plan {
@@ -213,14 +239,18 @@ const fn pair_count(bench: &Bench) -> usize {
 /// Alternates both loads, so that they see the same machine speed, and reports the median pair. `plain` is the name of
 /// the first.
 async fn compare_interleaved(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
+    let run = async |plan: &Plan| match plan.receivers {
+        0 => send::run(plan).await,
+        _ => steady::run(plan).await,
+    };
     let mut pairs = Vec::new();
     for pair in 0..pair_count(bench) {
         // Alternate which load runs first, because a round also pays for the disk writes left by the previous one.
         pairs.push(if pair % 2 == 0 {
-            [send::run(&without).await, send::run(&with).await]
+            [run(&without).await, run(&with).await]
         } else {
-            let first = send::run(&with).await;
-            [send::run(&without).await, first]
+            let first = run(&with).await;
+            [run(&without).await, first]
         });
     }
     let ratio = |[without, with]: &[Report; 2]| with.messages_per_s / without.messages_per_s;

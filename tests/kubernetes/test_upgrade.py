@@ -22,6 +22,11 @@ def load_release(machine, commit, tag, directory):
     return chart
 
 
+@pytest.fixture(scope="module")
+def chart_of_0_4(machine, tmp_path_factory):
+    return load_release(machine, released.FORMAT_8, "released", tmp_path_factory.mktemp("released"))
+
+
 def test_helm_rolls_back_a_held_upgrade(machine, tmp_path):
     chart = load_release(machine, released.LAST, "last", tmp_path)
     window = [{"name": "LEVADA_UPGRADE_ROLLBACK_WINDOW_SECS", "value": "1"}]
@@ -44,10 +49,9 @@ def test_helm_rolls_back_a_held_upgrade(machine, tmp_path):
         assert release.members() == members
 
 
-def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_path):
-    chart = load_release(machine, released.FORMAT_8, "last", tmp_path)
+def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_path, chart_of_0_4):
     with Release(machine, tmp_path) as release:
-        release.install({"image": {"tag": "last"}, "partitions": 6, "tls": {"peers": {"mode": "disabled"}}}, old_chart=chart)
+        release.install({"image": {"tag": "released"}, "partitions": 6, "tls": {"peers": {"mode": "disabled"}}}, old_chart=chart_of_0_4)
         before, members = release.status(), release.members()
         assert "would disconnect" in release.upgrade({"tls": {"peers": {"mode": "required"}}}, check=False).stderr
         with release.under_load() as load:
@@ -74,14 +78,13 @@ def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_pat
 
 # The default is that of Argo CD, and `disabled` that of the plain manifests.
 @pytest.mark.parametrize("old_mode", ["auto", "disabled"])
-def test_rendered_manifests_are_closed_by_an_upgrade(machine, tmp_path, old_mode):
+def test_rendered_manifests_are_closed_by_an_upgrade(machine, tmp_path, chart_of_0_4, old_mode):
     def apply_rendered(chart, values):
         (tmp_path / "values.yaml").write_text(json.dumps(ONE_MACHINE | {"partitions": 6} | values))
         release.shell(f"helm template levada {chart} --namespace levada --values values.yaml | kubectl apply -f -")
 
-    old_chart = load_release(machine, released.FORMAT_8, "last", tmp_path)
     with Release(machine, tmp_path) as release:
-        apply_rendered(old_chart, {"image": {"tag": "last"}, "tls": {"peers": {"mode": old_mode}}})
+        apply_rendered(chart_of_0_4, {"image": {"tag": "released"}, "tls": {"peers": {"mode": old_mode}}})
         release.wait_healthy()
         members = release.members()
         assert release.accepts_plaintext_peers()

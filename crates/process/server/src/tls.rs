@@ -135,16 +135,33 @@ fn create_if_missing(tls: &Tls, public_url: Option<&str>) -> Result<(), TlsStart
         existing: existing.to_owned(),
         missing: missing.to_owned(),
     };
+    // The files are renamed only when both are complete, so that the next start can finish after a crash.
+    let [new_certificate, new_key] =
+        [certificate, key].map(|path| path.with_added_extension("tmp"));
+    let unwritable = |path: &Path, error| TlsStartError::Unwritable {
+        path: path.to_owned(),
+        error,
+    };
+    let rename = |from: &Path, to: &Path| std::fs::rename(from, to).map_err(|e| unwritable(to, e));
     match (certificate.exists(), key.exists()) {
         (true, true) => return Ok(()),
         (true, false) => return Err(half(certificate, key)),
+        (false, true) if new_certificate.exists() => return rename(&new_certificate, certificate),
         (false, true) => return Err(half(key, certificate)),
         (false, false) => {}
     }
     let names = names(tls.listen, public_url);
     let (certificate_pem, key_pem) = self_signed(names.clone())?;
-    write(key, &key_pem, 0o600)?;
-    write(certificate, &certificate_pem, 0o644)?;
+    for path in [&new_certificate, &new_key]
+        .into_iter()
+        .filter(|path| path.exists())
+    {
+        std::fs::remove_file(path).map_err(|e| unwritable(path, e))?;
+    }
+    write(&new_key, &key_pem, 0o600)?;
+    write(&new_certificate, &certificate_pem, 0o644)?;
+    rename(&new_key, key)?;
+    rename(&new_certificate, certificate)?;
     info!(certificate = %certificate.display(), names = names.join(","), "created a self-signed certificate; configure clients to trust this file");
     Ok(())
 }

@@ -13,6 +13,7 @@
 
 mod cache;
 mod difference;
+mod leftovers;
 mod rewrite;
 mod row;
 mod scan;
@@ -225,6 +226,7 @@ impl CheckpointStore {
         // open.
         levada_descriptors::check_available().map_err(|e| unusable(e.to_string()))?;
         wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
+        leftovers::delete(dir).map_err(|e| unusable(e.to_string()))?;
         // Sync before opening: sled's recovery records the length of its file, and that length must already be durable.
         let mut files = DirectorySync::new(dir);
         files.sync().map_err(|e| unusable(e.to_string()))?;

@@ -86,6 +86,8 @@ def test_a_node_rejoins_after_it_has_lost_the_end_of_its_log(cluster, damage):
     third.launch()
     second.wait_ready()
     path, end = log_files.newest(node)
+    # Without this record, only the peers can detect the loss.
+    (node.data_dir / "log/append.synced").unlink()
     if damage == "truncation":
         os.truncate(path, end * 2 // 3)
     else:

@@ -70,6 +70,8 @@ impl Machine {
             }
         }
         self.disk.untrack_files();
+        // Without the log's own record of its length, only the peers can detect the loss.
+        std::fs::write(path.with_file_name("append.synced"), [])?;
         std::fs::write(path, bytes)
     }
 

@@ -11,11 +11,13 @@ use levada_engine::Partition;
 use levada_replica::block_id;
 use levada_router::FREE_SPACE_RESERVE_BYTES;
 use levada_storage::blocks::{self, BlockId, VerifiedBlocks};
+use levada_storage::offline::copy_dir;
 use levada_storage::{
     CheckpointStore, Cipher, DataDir, LogOptions, LogStore, MasterKeys, NodeFile, Space, private,
 };
 use levada_types::{NodeId, PartitionId};
 
+use crate::missing_stores::{missing_blocks, missing_checkpoints, stored_partitions};
 use crate::stored_membership::Membership;
 use crate::{rejoin, removal};
 
@@ -136,7 +138,7 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
         ));
     } else {
         match MasterKeys::cipher(keys, node.encryption.as_ref()) {
-            Ok(cipher) => findings.extend(check_files(dir, cipher)),
+            Ok(cipher) => findings.extend(check_files(dir, &node, cipher)),
             Err(error) => findings.push(Finding::problem(format!("{}: {error}", dir.display()))),
         }
     }
@@ -237,7 +239,7 @@ impl TemporaryCopies {
             let Some(name) = store_dir.file_name() else {
                 continue;
             };
-            copy_dir_recursive(store_dir, &copies.0.join(name))?;
+            copy_dir(store_dir, &copies.0.join(name))?;
         }
         Ok(copies)
     }
@@ -251,23 +253,9 @@ impl Drop for TemporaryCopies {
     }
 }
 
-fn copy_dir_recursive(from: &Path, to: &Path) -> io::Result<()> {
-    std::fs::create_dir(to)?;
-    for entry in std::fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_dir_recursive(&entry.path(), &target)?;
-        } else {
-            std::fs::copy(entry.path(), target)?;
-        }
-    }
-    Ok(())
-}
-
-fn check_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
-    let [log, block_dir, checkpoints] = DataDir::store_dirs(dir);
-    let copies = match TemporaryCopies::new(dir, &[&log, &checkpoints]) {
+fn check_files(dir: &Path, node: &NodeFile, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
+    let stores = DataDir::current_store_dirs(dir, node);
+    let copies = match TemporaryCopies::new(dir, &[&stores[0], &stores[2]]) {
         Ok(copies) => copies,
         Err(error) => {
             return vec![Finding::warning(format!(
@@ -276,39 +264,41 @@ fn check_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
             ))];
         }
     };
-    let [log, _, checkpoints] = DataDir::store_dirs(&copies.0);
-    let blocks = match blocks::verify(&block_dir, cipher.as_deref()) {
-        Ok(blocks) => blocks,
-        Err(error) => {
-            return vec![Finding::problem(format!(
-                "failed to read the data blocks: {error}; check the disk"
-            ))];
-        }
-    };
-    let log = match LogStore::open(&log, LogOptions::with_cipher(cipher.clone())) {
-        Ok(log) => log,
-        Err(error) => return vec![Finding::problem(error.to_string())],
-    };
-    let partitions = stored_partitions(&log);
-    let mut findings = vec![Finding::ok(format!(
-        "the Raft log contains {} partitions",
-        partitions.len()
-    ))];
-    match CheckpointStore::open(&checkpoints) {
-        Ok(checkpoints) => {
-            let checkpoints = checkpoints.with_cipher(cipher);
-            findings.extend(check_checkpoints(&log, &checkpoints, &blocks));
-        }
-        Err(error) => findings.push(Finding::problem(error.to_string())),
-    }
-    findings
+    let checked = DataDir::require_log(dir, node)
+        .map_err(Into::into)
+        .and_then(|()| check_stores(&stores, &copies.0, cipher));
+    checked.unwrap_or_else(|error| {
+        let copy = copies.0.display().to_string();
+        let text = error.to_string().replace(&copy, &dir.display().to_string());
+        vec![Finding::problem(text)]
+    })
 }
 
-/// The partitions that have a replica in the log, excluding the tombstones of removed replicas.
-fn stored_partitions(log: &LogStore) -> Vec<PartitionId> {
-    let mut partitions = log.partitions();
-    partitions.retain(|partition| !levada_replica::is_tombstone(*partition));
-    partitions
+/// Checks the blocks in place, and the log and the checkpoints in `copies`.
+fn check_stores(
+    [_, block_dir, checkpoint_dir]: &[PathBuf; 3],
+    copies: &Path,
+    cipher: Option<Arc<Cipher>>,
+) -> Result<Vec<Finding>, Box<dyn std::error::Error>> {
+    let [log, _, checkpoints] = DataDir::store_dirs(copies);
+    let log = LogStore::open(&log, LogOptions::with_cipher(cipher.clone()))?;
+    let checkpoints = CheckpointStore::open(&checkpoints)?.with_cipher(cipher.clone());
+    let loss = missing_checkpoints(checkpoint_dir, &log)?;
+    if let Some(loss) = loss.or(missing_blocks(block_dir, &log, &checkpoints)?) {
+        return Err(loss.into());
+    }
+    let blocks = if block_dir.try_exists()? {
+        blocks::verify(block_dir, cipher.as_deref())
+            .map_err(|error| format!("failed to read the data blocks: {error}; check the disk"))?
+    } else {
+        VerifiedBlocks::default()
+    };
+    let mut findings = vec![Finding::ok(format!(
+        "the Raft log contains {} partitions",
+        stored_partitions(&log).len()
+    ))];
+    findings.extend(check_checkpoints(&log, &checkpoints, &blocks));
+    Ok(findings)
 }
 
 fn check_checkpoints(

@@ -26,6 +26,7 @@ mod links;
 mod local_health;
 mod local_replicas;
 mod membership;
+mod missing_stores;
 mod operations;
 pub mod rejoin;
 mod removal;
@@ -55,6 +56,7 @@ pub use levada_storage::master;
 pub use links::watch_members;
 pub use local_replicas::{reconcile_replicas, start_replica_tasks};
 pub use membership::drive_membership_changes;
+pub use missing_stores::{missing_blocks, missing_checkpoints};
 pub use operations::{OperationError, Operator};
 pub use removal::{
     clear_removed_node_dir, handle_membership_status, removal_message, watch_for_removal,

@@ -1,17 +1,18 @@
 //! A node's injected dependencies: clock, network and disk. The simulator provides its own.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_cluster::StartError;
+use levada_cluster::{StartError, missing_blocks, missing_checkpoints};
 use levada_replica::Host;
 use levada_router::DiskSpaceProbe;
 use levada_router::tier::TierOptions;
 use levada_rpc::{PeerOptions, Transport};
 use levada_storage::{
     BlockOptions, BlockStore, CheckpointError, CheckpointStore, Cipher, DataDir, LogOpenError,
-    LogOptions, LogStore, MasterKeys, Space,
+    LogOptions, LogStore, MasterKeys, Space, private,
 };
 
 use crate::start_phase::StartPhase;
@@ -114,29 +115,46 @@ impl Environment {
     }
 }
 
-fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartError> {
+/// Opens the stores. A missing one is created only if the log can rebuild it.
+pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartError> {
     let cipher = || paths.cipher.clone();
-    let is_damaged_log = |error: &_| matches!(error, LogOpenError::Damaged { .. });
+    let log = open_when_unlocked(&paths.log, LogOpenError::is_damage, |path| {
+        let options = LogOptions {
+            prefill_bytes,
+            ..LogOptions::with_cipher(cipher())
+        };
+        LogStore::open(path, options)
+    })?;
+    create_unless_lost(
+        &paths.checkpoints,
+        missing_checkpoints(&paths.checkpoints, &log),
+    )?;
+    let checkpoints = open_when_unlocked(&paths.checkpoints, CheckpointError::is_damage, |path| {
+        CheckpointStore::open_and_reclaim(path).map(|store| store.with_cipher(cipher()))
+    })?;
+    create_unless_lost(
+        &paths.blocks,
+        missing_blocks(&paths.blocks, &log, &checkpoints),
+    )?;
+    // Damaged blocks are skipped, and repaired one at a time.
+    let blocks = open_when_unlocked(
+        &paths.blocks,
+        |_| false,
+        |path| BlockStore::open(path, BlockOptions::with_cipher(cipher())),
+    )?;
     Ok(Stores {
-        log: open_when_unlocked(&paths.log, is_damaged_log, |path| {
-            LogStore::open(
-                path,
-                LogOptions {
-                    prefill_bytes,
-                    ..LogOptions::with_cipher(cipher())
-                },
-            )
-        })?,
-        // Damaged blocks are skipped, and repaired one at a time.
-        blocks: open_when_unlocked(
-            &paths.blocks,
-            |_| false,
-            |path| BlockStore::open(path, BlockOptions::with_cipher(cipher())),
-        )?,
-        checkpoints: open_when_unlocked(&paths.checkpoints, CheckpointError::is_damage, |path| {
-            CheckpointStore::open_and_reclaim(path).map(|store| store.with_cipher(cipher()))
-        })?,
+        log,
+        blocks,
+        checkpoints,
     })
+}
+
+fn create_unless_lost(dir: &Path, loss: io::Result<Option<String>>) -> Result<(), StartError> {
+    let failed = |error| StartError::Storage(format!("failed to open {}: {error}", dir.display()));
+    match loss.map_err(failed)? {
+        Some(loss) => Err(StartError::Damaged(loss)),
+        None => private::create_dir(dir).map_err(failed),
+    }
 }
 
 pub(crate) fn storage_error(is_damage: bool, message: String) -> StartError {

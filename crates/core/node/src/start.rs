@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::background;
-use crate::environment::{Environment, StorePaths, Stores, storage_error};
+use crate::environment::{Environment, StorePaths, Stores, open_on_disk, storage_error};
 use crate::node::{Node, Storage};
 use crate::options::NodeOptions;
 use crate::peer_server::PeerDispatcher;
@@ -172,23 +172,35 @@ async fn abort_start(early: BootstrapComponents, error: StartFailure) -> StartFa
     error
 }
 
+/// Opens and unlocks the directory. Also returns its cluster and membership, if it has one.
 async fn open_directory(
     environment: &Environment,
     options: &NodeOptions,
-) -> Result<DataDir, StartError> {
+) -> Result<(DataDir, Option<(u64, Membership)>), StartError> {
     let (path, keys) = (options.data_dir.clone(), environment.master_keys.clone());
     let on_phase = environment.on_start_phase.clone();
     let open = move || {
-        let mut dir = DataDir::open(&path)?;
+        let unusable = |error: DataDirError| StartError::DataDir(error.to_string());
+        let mut dir = DataDir::open(&path).map_err(unusable)?;
+        let stored = Membership::from_node_file(dir.node())
+            .map_err(|e| StartError::DataDir(format!("{}: {e}", path.display())))?;
+        if let Some(at) = stored.as_ref().and_then(|(_, stored)| stored.removed_at) {
+            return Err(StartError::Removed(removal_message(dir.node_id(), at)));
+        }
+        DataDir::require_log(&path, dir.node())
+            .map_err(|error| storage_error(error.is_damage(), error.to_string()))?;
+        // Check the plaintext stores first, because missing files cannot be put back after the others are encrypted.
+        if stored.is_some() && keys.is_some() && dir.node().encryption.is_none() {
+            open_on_disk(&StorePaths::from_data_dir(&dir), 0)?;
+        }
         // Report progress, because unlocking is slow if it has to encrypt a lot of existing data.
         let progress = |percent: usize| on_phase(StartPhase::Encrypting { percent });
-        dir.unlock_with_progress(keys.as_ref(), &progress)?;
-        Ok::<_, DataDirError>(dir)
+        dir.unlock_with_progress(keys.as_ref(), &progress)
+            .map_err(unusable)?;
+        Ok((dir, stored))
     };
     let opened = environment.host.blocking.run(open).await;
-    opened
-        .map_err(|e| StartError::Failed(e.to_string()))?
-        .map_err(|e| StartError::DataDir(e.to_string()))
+    opened.map_err(|e| StartError::Failed(e.to_string()))?
 }
 
 /// Opens the directory, the stores and then the peer port. The order matters, because every peer handshake includes
@@ -197,17 +209,9 @@ async fn open_bootstrap_components(
     environment: &Environment,
     options: &NodeOptions,
 ) -> Result<BootstrapComponents, StartError> {
-    let dir = open_directory(environment, options).await?;
-    let stored = Membership::from_node_file(dir.node())
-        .map_err(|e| StartError::DataDir(format!("{}: {e}", dir.path().display())))?;
+    let (dir, stored) = open_directory(environment, options).await?;
     let was_member = stored.is_some();
     let (cluster, membership) = stored.unwrap_or_default();
-    if let Some(removed_at) = membership.removed_at {
-        return Err(StartError::Removed(removal_message(
-            dir.node_id(),
-            removed_at,
-        )));
-    }
     (environment.on_start_phase)(StartPhase::Loading);
     let (paths, open) = (
         StorePaths::from_data_dir(&dir),

@@ -6,8 +6,7 @@
 use std::io;
 
 use levada_engine::{Effects, Partition, read_proposal};
-use levada_storage::log::StateKey;
-use levada_storage::offline::OfflineStores;
+use levada_storage::{CheckpointStore, LogStore, StateKey};
 use levada_types::{NodeId, PartitionId};
 use openraft::EntryPayload;
 
@@ -19,7 +18,7 @@ const READ_BATCH_BYTES: usize = 1 << 20;
 
 /// Replays the log of a stopped replica on top of its checkpoint.
 pub struct Replay<'a> {
-    stores: &'a OfflineStores,
+    log: &'a LogStore,
     applied: Option<LogId>,
     /// The state after the entries applied so far.
     pub state: Partition,
@@ -31,17 +30,20 @@ pub struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     /// Loads the checkpoint. Returns `None` if the stores hold no entry of the partition.
-    pub fn open(stores: &'a OfflineStores, id: PartitionId) -> io::Result<Option<Self>> {
-        let log = &stores.log;
+    pub fn open(
+        log: &'a LogStore,
+        checkpoints: &CheckpointStore,
+        id: PartitionId,
+    ) -> io::Result<Option<Self>> {
         let (mut state, mut applied) = (Partition::new(id), None);
-        let checkpoint = stores.checkpoints.load_for_log(id, log.floor(id));
+        let checkpoint = checkpoints.load_for_log(id, log.floor(id));
         if let Some(checkpoint) = checkpoint.map_err(io::Error::other)? {
             let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
             applied = meta.last.as_ref().map(codec::log_id_from_proto);
             state = Partition::restore(id, checkpoint.rows).map_err(io::Error::other)?;
         }
         let newest = match log.bounds(id) {
-            Some((_, last)) => entries(stores, id, last - 1)?.pop(),
+            Some((_, last)) => entries(log, id, last - 1)?.pop(),
             None => None,
         };
         let vote = log
@@ -51,7 +53,7 @@ impl<'a> Replay<'a> {
         // Entries that a snapshot has superseded are older than the checkpoint, whatever their index.
         let last = newest.map(|entry| entry.log_id).max(applied);
         Ok(last.map(|last| Self {
-            stores,
+            log,
             applied,
             state,
             last: (
@@ -71,7 +73,7 @@ impl<'a> Replay<'a> {
         if next > self.last.2 {
             return Ok(None);
         }
-        let entries = entries(self.stores, self.state.id(), next)?;
+        let entries = entries(self.log, self.state.id(), next)?;
         if entries.first().map(|entry| entry.log_id.index) != Some(next) {
             return Err(io::Error::other(format!("log entry {next} is missing")));
         }
@@ -90,9 +92,9 @@ impl<'a> Replay<'a> {
     }
 }
 
-fn entries(stores: &OfflineStores, id: PartitionId, from: u64) -> io::Result<Vec<Entry>> {
+fn entries(log: &LogStore, id: PartitionId, from: u64) -> io::Result<Vec<Entry>> {
     // Log store indexes start at 1, Raft indexes at 0.
-    let read = stores.log.read(id, from + 1..u64::MAX, READ_BATCH_BYTES)?;
+    let read = log.read(id, from + 1..u64::MAX, READ_BATCH_BYTES)?;
     read.into_iter()
         .map(|entry| codec::entry_from_bytes(entry.bytes))
         .collect()

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cipher::Cipher;
 use crate::disk::{remove_dir, sync_dir, write_atomically};
+use crate::log::{self, LogOpenError};
 use crate::master::{MasterKeyError, MasterKeys, WrappedKey};
 use crate::{encrypt, private, set_aside};
 
@@ -165,8 +166,11 @@ impl DataDir {
                 None => create_node(&path.join(NODE_FILE))?,
             }
         };
-        for sub in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR] {
-            private::create_dir_within(path, sub).map_err(io(&path.join(sub)))?;
+        // In a used directory, a missing store is evidence of lost data, and the operator may want to move it back.
+        if node.cluster_id.is_none() {
+            for store_dir in Self::store_dirs(path) {
+                private::create_dir(&store_dir).map_err(io(&store_dir))?;
+            }
         }
         private::restrict_permissions(path, &PRIVATE_ENTRIES);
         sync_dir(path).map_err(io(path))?;
@@ -276,6 +280,31 @@ impl DataDir {
     /// The paths of a directory's log, blocks and checkpoints.
     pub fn store_dirs(path: &Path) -> [PathBuf; 3] {
         [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|store_dir| path.join(store_dir))
+    }
+
+    /// Like [`Self::store_dirs`], but with the encrypted copies of a node that stopped while it was installing them.
+    pub fn current_store_dirs(path: &Path, node: &NodeFile) -> [PathBuf; 3] {
+        [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|name| {
+            let copy = path.join(encrypt::WORK_DIR).join(name);
+            if node.encryption.is_some() && copy.exists() {
+                copy
+            } else {
+                path.join(name)
+            }
+        })
+    }
+
+    /// Fails if the node in `path` has joined a cluster, but has no log. A node creates its log before it joins.
+    pub fn require_log(path: &Path, node: &NodeFile) -> Result<(), LogOpenError> {
+        let [path, ..] = Self::current_store_dirs(path, node);
+        match log::exists(&path) {
+            Ok(false) if node.cluster_id.is_some() => Err(LogOpenError::Incomplete {
+                path,
+                reason: "the directory is missing or contains no log files, although node.json shows that the node has run".to_owned(),
+            }),
+            Ok(_) => Ok(()),
+            Err(source) => Err(LogOpenError::Io { path, source }),
+        }
     }
 
     /// The node's id.

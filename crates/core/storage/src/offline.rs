@@ -8,10 +8,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::disk::RealDisk;
 use crate::identity::LOCK_FILE;
 use crate::{
     BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointStore, Cipher, DataDir,
-    DataDirError, LogOptions, LogStore, MasterKeys, NodeFile, WorkMode, encrypt, private,
+    DataDirError, LogOpenError, LogOptions, LogStore, MasterKeys, NodeFile, WorkMode, private,
 };
 
 /// A stopped node's directory. No node can start on it while this value exists.
@@ -28,6 +29,8 @@ pub struct OfflineDir {
 pub struct OfflineStores {
     /// A copy of the log.
     pub log: LogStore,
+    /// What is missing from the log, if it is incomplete.
+    pub log_loss: Option<String>,
     /// A copy of the checkpoints.
     pub checkpoints: CheckpointStore,
     /// The block store, opened in place. It has no writer thread, and is never written to.
@@ -69,26 +72,15 @@ impl OfflineDir {
         })
     }
 
-    /// The paths of the log, the blocks and the checkpoints.
-    fn store_dirs(&self) -> [PathBuf; 3] {
-        DataDir::store_dirs(&self.path).map(|store_dir| {
-            // The node may have stopped while it replaced its stores with encrypted copies.
-            let copy = self
-                .path
-                .join(encrypt::WORK_DIR)
-                .join(store_dir.file_name().unwrap_or_default());
-            if self.cipher.is_some() && copy.exists() {
-                copy
-            } else {
-                store_dir
-            }
-        })
-    }
-
-    /// Copies the log and the checkpoints into `scratch`, and opens the stores.
+    /// Copies the log and the checkpoints into `scratch`, and opens the stores. Missing stores count as empty, and an
+    /// incomplete log ends before its first missing write.
     pub fn open_stores(&self, scratch: &Path) -> io::Result<OfflineStores> {
-        let [log, blocks, checkpoints] = self.store_dirs();
-        let [log_copy, _, checkpoints_copy] = DataDir::store_dirs(scratch);
+        let [log, mut blocks, checkpoints] = DataDir::current_store_dirs(&self.path, &self.node);
+        let [log_copy, no_blocks, checkpoints_copy] = DataDir::store_dirs(scratch);
+        if !blocks.try_exists()? {
+            private::create_dir_all(&no_blocks)?;
+            blocks = no_blocks;
+        }
         for (from, to) in [(&log, &log_copy), (&checkpoints, &checkpoints_copy)] {
             copy_dir(from, to).map_err(|error| {
                 io::Error::other(format!(
@@ -107,8 +99,17 @@ impl OfflineDir {
             work: WorkMode::Manual,
             ..BlockOptions::with_cipher(self.cipher.clone())
         };
-        let log = LogStore::open(&log_copy, log_options).map_err(|error| match error {
-            crate::LogOpenError::Damaged { reason, .. } => io::Error::other(format!(
+        let open_log = || LogStore::open(&log_copy, log_options.clone());
+        let (log, log_loss) =
+            match DataDir::require_log(&self.path, &self.node).and_then(|()| open_log()) {
+                Err(LogOpenError::Incomplete { reason, .. }) => {
+                    crate::log::accept_loss(&log_copy, &RealDisk)?;
+                    (open_log(), Some(reason))
+                }
+                opened => (opened, None),
+            };
+        let log = log.map_err(|error| match error {
+            LogOpenError::Damaged { reason, .. } => io::Error::other(format!(
                 "the Raft log is corrupt ({reason}); use another surviving node's data directory, or restore a backup"
             )),
             other => io::Error::other(other),
@@ -116,6 +117,7 @@ impl OfflineDir {
         let checkpoints = CheckpointStore::open(&checkpoints_copy).map_err(io::Error::other)?;
         Ok(OfflineStores {
             log,
+            log_loss,
             checkpoints: checkpoints.with_cipher(self.cipher.clone()),
             blocks: BlockStore::open(&blocks, block_options)?,
         })
@@ -129,8 +131,12 @@ impl OfflineStores {
     }
 }
 
-fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+/// Copies the directory of a log or of checkpoints. If it is missing, the copy is empty.
+pub fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     private::create_dir_all(to)?;
+    if !from.try_exists()? {
+        return Ok(());
+    }
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));

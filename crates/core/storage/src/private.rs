@@ -46,8 +46,12 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
 
 /// Creates a subdirectory, if it is missing, with the user and group permissions of `dir`.
 pub(crate) fn create_dir_within(dir: &Path, name: &str) -> io::Result<()> {
-    let mode = inherited_mode(dir);
-    let path = dir.join(name);
+    create_dir(&dir.join(name))
+}
+
+/// Creates a directory, if it is missing, with the user and group permissions of its parent.
+pub fn create_dir(path: &Path) -> io::Result<()> {
+    let mode = inherited_mode(path.parent().unwrap_or(Path::new("")));
     DirBuilder::new().recursive(true).mode(mode).create(path)
 }
 

@@ -191,7 +191,17 @@ impl Recovery<'_> {
         };
         let mut replicas = Vec::new();
         for SurvivingNode { dir, stores } in &self.survivors {
-            match Replay::open(stores, id) {
+            if let Some(loss) = stores
+                .log_loss
+                .as_ref()
+                .filter(|_| id == PartitionId::CATALOG)
+            {
+                report.warnings.push(format!(
+                    "the Raft log in {} is incomplete ({loss}), so every partition may lack acknowledged writes",
+                    dir.path.display()
+                ));
+            }
+            match Replay::open(&stores.log, &stores.checkpoints, id) {
                 Ok(replay) => replicas.extend(replay.map(|replay| (dir, replay))),
                 Err(error) => report.warnings.push(format!(
                     "skipped the unreadable replica in {}: {error}",

@@ -40,6 +40,7 @@ use levada_descriptors::Budget;
 use levada_types::PartitionId;
 
 pub use block::{BlockId, BlockRecords};
+pub use scan::exist;
 pub use scrub::ScrubReader;
 pub use stats::BlockStats;
 pub use verify::{VerifiedBlocks, verify};

@@ -49,6 +49,24 @@ fn parse_file_name(name: &str) -> Option<(u64, u64, bool)> {
     Some((hex(number)?, hex(salt)?, name.ends_with(LOG_SUFFIX)))
 }
 
+/// Whether `dir` exists and contains a file of a block store.
+pub fn exist(dir: &Path) -> io::Result<bool> {
+    if !dir.try_exists()? {
+        return Ok(false);
+    }
+    for entry in std::fs::read_dir(dir)? {
+        if entry?
+            .file_name()
+            .to_str()
+            .and_then(parse_file_name)
+            .is_some()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// The result of scanning one segment.
 struct ScannedSegment {
     number: u64,

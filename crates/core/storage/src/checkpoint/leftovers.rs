@@ -5,12 +5,13 @@
 use std::path::Path;
 use std::{fs, io};
 
+use super::CheckpointStore;
 use super::sync::if_exists;
 
 /// Must be called before sled opens `dir`.
 pub(super) fn delete(dir: &Path) -> io::Result<()> {
     // sled writes `conf` in two steps, and then creates `db`.
-    let is_created = dir.join("db").try_exists()?;
+    let is_created = CheckpointStore::exists(dir)?;
     for entry in if_exists(fs::read_dir(dir))?.into_iter().flatten() {
         let path = entry?.path();
         // sled writes `snap.N.generating` and renames it, but its next recovery also loads a file with this name.
@@ -26,7 +27,7 @@ pub(super) fn delete(dir: &Path) -> io::Result<()> {
 mod tests {
     use levada_types::PartitionId;
 
-    use super::super::{CheckpointMeta, CheckpointStore};
+    use super::super::CheckpointMeta;
     use super::*;
 
     #[test]

@@ -249,6 +249,11 @@ impl CheckpointStore {
         })
     }
 
+    /// Whether `dir` contains a database.
+    pub fn exists(dir: &Path) -> io::Result<bool> {
+        dir.join("db").try_exists()
+    }
+
     /// Sets the cipher for rows. Existing rows must have been encrypted with the same cipher.
     #[must_use]
     pub fn with_cipher(mut self, cipher: Option<Arc<Cipher>>) -> Self {

@@ -8,7 +8,8 @@ use std::sync::{Arc, OnceLock};
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 
 use super::appender::Appender;
-use super::files;
+use super::extent::SyncedExtent;
+use super::files::{self, Position};
 use super::location::{LogFile, LogFiles};
 use super::rewrite::SyncedLength;
 use crate::disk::{Disk, DiskFile};
@@ -17,19 +18,21 @@ use crate::disk::{Disk, DiskFile};
 pub(super) struct EngineDisk {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) synced: Arc<SyncedLength>,
+    pub(super) extent: Arc<SyncedExtent>,
     pub(super) files: Arc<LogFiles>,
 }
 
 impl EngineDisk {
     fn wrap(&self, file: Arc<dyn DiskFile>, path: &Path, writable: bool) -> EngineFile {
-        let number = files::file_number(path, files::REWRITE_SUFFIX);
+        let number = |suffix| files::file_number(path, suffix);
         EngineFile {
             file,
             path: path.to_owned(),
             writable,
             written: AtomicU64::new(0),
             read_error: OnceLock::new(),
-            rewrite: number.map(|number| (number, self.synced.clone())),
+            append: number(files::APPEND_SUFFIX).map(|number| (number, self.extent.clone())),
+            rewrite: number(files::REWRITE_SUFFIX).map(|number| (number, self.synced.clone())),
         }
     }
 }
@@ -43,6 +46,8 @@ pub(super) struct EngineFile {
     written: AtomicU64,
     /// The error of the first read that failed.
     read_error: OnceLock<String>,
+    /// For a file of raft-engine's append queue: its file number, and the record of the queue's extent.
+    append: Option<(u64, Arc<SyncedExtent>)>,
     /// For a file of raft-engine's rewrite queue: its file number, and the record of the queue's synced length.
     rewrite: Option<(u64, Arc<SyncedLength>)>,
 }
@@ -85,7 +90,8 @@ impl FileSystem for EngineDisk {
 
     fn delete<P: AsRef<Path>>(&self, path: P) -> io::Result<()> {
         let path = path.as_ref();
-        if files::file_number(path, files::APPEND_SUFFIX).is_some() {
+        if let Some(number) = files::file_number(path, files::APPEND_SUFFIX) {
+            self.extent.release_through(number)?;
             return self.files.remove(&*self.disk, path);
         }
         // At startup, raft-engine mistakes Levada's spare files for its own and tries to delete them. Ignore that.
@@ -136,11 +142,12 @@ impl Handle for EngineFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let written = self.written.load(Ordering::Acquire);
+        let len = self.written.load(Ordering::Acquire);
         self.file.sync()?;
-        match &self.rewrite {
-            Some((number, synced)) => synced.advance(*number, written),
-            None => Ok(()),
+        match (&self.append, &self.rewrite) {
+            (Some((file, extent)), _) => extent.advance(Position { file: *file, len }),
+            (_, Some((file, synced))) => synced.advance(Position { file: *file, len }),
+            (None, None) => Ok(()),
         }
     }
 }

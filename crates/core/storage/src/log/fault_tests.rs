@@ -249,7 +249,7 @@ fn read_error_at_startup_loses_no_entries() {
     for reads in 0.. {
         disk.arm(Fault::ReadError, reads);
         let error = open().err();
-        let is_damage = matches!(error, Some(LogOpenError::Damaged { .. }));
+        let is_damage = error.as_ref().is_some_and(LogOpenError::is_damage);
         assert!(!is_damage, "read {reads}: {error:?}");
         let is_past_the_last_read = disk.disarm();
         assert_eq!(open().unwrap().bounds(P0), Some((1, 3)), "read {reads}");
@@ -337,7 +337,7 @@ fn flipped_bit_is_never_returned_as_data() {
         let bit = n.wrapping_mul(0x9E37_79B9_7F4A_7C15) % (good.len() as u64 * 8);
         flip_bit(file, bit).unwrap();
         match LogStore::open(&path, options()) {
-            Err(LogOpenError::Damaged { .. }) => rejected += 1,
+            Err(error) if error.is_damage() => rejected += 1,
             Err(e) => panic!("bit {bit}: {e}"),
             // A log that can be opened can be read completely.
             Ok(log) => {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::tail::FILE_HEADER_LEN;
 use crate::disk::Disk;
 
 /// The suffix of the append queue's files.
@@ -16,6 +17,26 @@ pub(super) const SPARE_SUFFIX: &str = ".raftlog.reserved";
 /// The suffix of the rewrite queue's files.
 pub(super) const REWRITE_SUFFIX: &str = ".rewrite";
 const NUMBER_LEN: usize = 16;
+
+/// A position in one of raft-engine's queues. File numbers start at 1.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    pub(super) file: u64,
+    pub(super) len: u64,
+}
+
+impl Position {
+    /// Whether it follows the file's header. The header is synced before the directory entry, so a crash may still lose
+    /// a file that has nothing else.
+    pub(super) fn has_batches(self) -> bool {
+        self.len > FILE_HEADER_LEN as u64
+    }
+}
+
+/// Whether `dir` contains a log. An opened log always has at least one file.
+pub(crate) fn exists(dir: &Path) -> io::Result<bool> {
+    Ok(!list_append_files(dir)?.is_empty())
+}
 
 /// Lists the files of raft-engine's append queue by number. Empty if the directory does not exist.
 pub(super) fn list_append_files(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
@@ -51,16 +72,19 @@ pub(super) fn delete_leftover_files(dir: &Path, disk: &dyn Disk) -> io::Result<(
     Ok(())
 }
 
+/// The highest number that is missing between two files.
+pub(super) fn last_gap(files: &BTreeMap<u64, PathBuf>) -> Option<u64> {
+    let numbers: Vec<u64> = files.keys().copied().collect();
+    let pair = numbers.windows(2).rfind(|pair| pair[1] - pair[0] != 1)?;
+    Some(pair[1] - 1)
+}
+
 /// The files before the last gap in the numbers.
 fn leftover_files(files: BTreeMap<u64, PathBuf>) -> Vec<PathBuf> {
-    let numbers: Vec<u64> = files.keys().copied().collect();
-    let first = numbers
-        .windows(2)
-        .rfind(|pair| pair[1] - pair[0] != 1)
-        .map_or(0, |pair| pair[1]);
+    let gap = last_gap(&files).unwrap_or(0);
     files
         .into_iter()
-        .take_while(|(number, _)| *number < first)
+        .take_while(|(number, _)| *number < gap)
         .map(|(_, path)| path)
         .collect()
 }

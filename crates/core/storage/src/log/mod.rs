@@ -7,7 +7,7 @@
 //!   so a cache miss finds them there.
 //! - A failed write or sync calls the fatal hook, and its callbacks never get `Ok`.
 //! - At startup, a torn tail (one write interrupted by power loss) is dropped. Any other damage is an error; see
-//!   [`tail`] and [`rewrite`].
+//!   [`tail`], [`extent`] and [`rewrite`].
 //!
 //! raft-engine calls a Raft group a region; a partition's region is its number plus one. The log reserves two state
 //! keys. One stores the last index after a truncation, which raft-engine does not record. The other stores the first
@@ -17,6 +17,7 @@ mod appender;
 mod engine_disk;
 mod entry;
 mod error;
+mod extent;
 mod files;
 mod linger;
 pub(crate) mod location;
@@ -41,7 +42,9 @@ use bytes::Bytes;
 use levada_types::PartitionId;
 use raft_engine::Engine;
 
-pub use error::LogOpenError;
+pub use error::{LogOpenError, MISSING_FILES_ADVICE};
+pub(crate) use extent::accept_loss;
+pub(crate) use files::exists;
 pub use linger::SlowDiskFlag;
 pub use location::{CachedEntry, Origin};
 pub use stats::{LogStats, SYNC_BUCKETS_US};

@@ -14,6 +14,7 @@ use raft_engine::{Command, Config, Engine, LogBatch, ReadableSize, RecoveryMode}
 use super::engine_disk::EngineDisk;
 use super::entry::{Record, Records};
 use super::error::LogOpenError;
+use super::extent::SyncedExtent;
 use super::location::LogFiles;
 use super::memory::{Memory, PartitionLog};
 use super::rewrite::SyncedLength;
@@ -37,23 +38,10 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     let name = dir
         .to_str()
         .ok_or_else(|| LogOpenError::Path(dir.to_owned()))?;
+    let end = tail::check(dir, &*options.disk)?;
+    let extent = Arc::new(SyncedExtent::verify(dir, &*options.disk, end)?);
     let synced = Arc::new(SyncedLength::verify(dir, &*options.disk)?);
-    tail::check(dir, &*options.disk)?;
-    let config = Config {
-        dir: name.to_owned(),
-        recovery_mode: RecoveryMode::TolerateTailCorruption,
-        recovery_threads: RECOVERY_THREADS,
-        // lz4 would cost more CPU time than it saves in disk time (ADR 2). Linked blocks also rely on uncompressed
-        // entries (`location`).
-        batch_compression_threshold: ReadableSize(0),
-        target_file_size: ReadableSize(options.file_bytes),
-        // The `threads` module enforces the configured purge threshold instead, so `LogStore::shrink` can bypass it.
-        purge_threshold: ReadableSize(options.file_bytes),
-        purge_rewrite_threshold: Some(ReadableSize(options.file_bytes)),
-        // The `spares` module recycles files instead.
-        enable_log_recycle: false,
-        ..Config::default()
-    };
+    let config = engine_config(name, &options);
     let spares_max = options.purge_threshold_bytes / options.file_bytes;
     let spares = Spares::new(dir, options.disk.clone(), spares_max);
     let files = Arc::new(LogFiles::new(options.file_bytes, spares));
@@ -61,6 +49,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         files: files.clone(),
         disk: options.disk.clone(),
         synced,
+        extent: extent.clone(),
     });
     // A corrupt file can trigger assertions in raft-engine, and its destructor panics on a failing disk.
     let recovered = catch_unwind(AssertUnwindSafe(|| {
@@ -68,7 +57,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     }));
     let (engine, memory) =
         recovered.map_err(|panic| classify_error(dir, panic_text(&*panic)))??;
-    load_files(dir, &files, &options).map_err(|source| LogOpenError::Io {
+    load_files(dir, &files, &extent, &options).map_err(|source| LogOpenError::Io {
         path: dir.to_owned(),
         source,
     })?;
@@ -101,10 +90,36 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     })
 }
 
-fn load_files(dir: &Path, log_files: &LogFiles, options: &LogOptions) -> io::Result<()> {
+fn engine_config(name: &str, options: &LogOptions) -> Config {
+    Config {
+        dir: name.to_owned(),
+        recovery_mode: RecoveryMode::TolerateTailCorruption,
+        recovery_threads: RECOVERY_THREADS,
+        // lz4 would cost more CPU time than it saves in disk time (ADR 2). Linked blocks also rely on uncompressed
+        // entries (`location`).
+        batch_compression_threshold: ReadableSize(0),
+        target_file_size: ReadableSize(options.file_bytes),
+        // The `threads` module enforces the configured purge threshold instead, so `LogStore::shrink` can bypass it.
+        purge_threshold: ReadableSize(options.file_bytes),
+        purge_rewrite_threshold: Some(ReadableSize(options.file_bytes)),
+        // The `spares` module recycles files instead.
+        enable_log_recycle: false,
+        ..Config::default()
+    }
+}
+
+fn load_files(
+    dir: &Path,
+    log_files: &LogFiles,
+    extent: &SyncedExtent,
+    options: &LogOptions,
+) -> io::Result<()> {
     files::delete_leftover_files(dir, &*options.disk)?;
-    let count = files::list_append_files(dir)?.len() as u64;
-    log_files.count.store(count, Ordering::Relaxed);
+    let numbers = Vec::from_iter(files::list_append_files(dir)?.into_keys());
+    extent.start(dir, &*options.disk, numbers.first().copied().unwrap_or(1))?;
+    log_files
+        .count
+        .store(numbers.len() as u64, Ordering::Relaxed);
     log_files
         .spares
         .load(options.prefill_bytes, options.file_bytes)
@@ -117,6 +132,7 @@ fn recover_all(
     options: &LogOptions,
 ) -> Result<(Engine<EngineDisk>, Memory), LogOpenError> {
     let engine = Engine::open_with_file_system(config, disk).map_err(|e| open_error(dir, e))?;
+    check_gap(dir, &engine)?;
     let mut memory = Memory::new(options.cache_bytes);
     for region in engine.raft_groups() {
         let Some(partition) = region.checked_sub(1).and_then(|p| u32::try_from(p).ok()) else {
@@ -130,6 +146,28 @@ fn recover_all(
         memory.insert(PartitionId(partition), log);
     }
     Ok((engine, memory))
+}
+
+/// Fails if the file numbers have a gap, and a partition lacks entries that it has not purged. The files before the gap
+/// are then not leftovers, and must not be deleted.
+fn check_gap(dir: &Path, engine: &Engine<EngineDisk>) -> Result<(), LogOpenError> {
+    let present = files::list_append_files(dir).map_err(|e| open_error(dir, e.into()))?;
+    let lacks_entries = |region| {
+        let floor = engine.get(region, &[FIRST_INDEX_KEY]);
+        let floor = floor.and_then(|value| decode_u64(&value)).unwrap_or(1);
+        engine
+            .first_index(region)
+            .is_some_and(|first| first > floor)
+    };
+    match files::last_gap(&present) {
+        Some(number) if engine.raft_groups().into_iter().any(lacks_entries) => {
+            Err(LogOpenError::Incomplete {
+                path: dir.to_owned(),
+                reason: format!("the file {number:016}{} is missing", files::APPEND_SUFFIX),
+            })
+        }
+        _ => Ok(()),
+    }
 }
 
 fn open_error(dir: &Path, e: raft_engine::Error) -> LogOpenError {

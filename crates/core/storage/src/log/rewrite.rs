@@ -16,18 +16,12 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::{LogOpenError, files, tail};
+use super::files::{self, Position};
+use super::{LogOpenError, tail};
 use crate::disk::{Disk, DiskFile, sync_dir};
 
 const RECORD_FILE: &str = "rewrite.synced";
 const RECORD_LEN: usize = 20;
-
-/// A position in the rewrite queue. File numbers start at 1.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Position {
-    file: u64,
-    len: u64,
-}
 
 impl Position {
     fn read(record: &dyn DiskFile) -> io::Result<Option<Self>> {
@@ -93,7 +87,7 @@ impl SyncedLength {
                 return Err(LogOpenError::Damaged { path, reason });
             }
             truncate_torn_tail(disk, &path, valid.len).map_err(io)?;
-            if len > tail::FILE_HEADER_LEN {
+            if valid.has_batches() {
                 position = valid;
             }
         }
@@ -109,13 +103,10 @@ impl SyncedLength {
         })
     }
 
-    /// Records that a rewrite file has been synced up to `len` bytes.
-    pub(super) fn advance(&self, file: u64, len: u64) -> io::Result<()> {
+    /// Records that the rewrite queue has been synced up to this position.
+    pub(super) fn advance(&self, synced: Position) -> io::Result<()> {
         let mut position = self.position.lock().unwrap_or_else(PoisonError::into_inner);
-        let synced = Position { file, len };
-        // Do not record a file that has only a header: the header is synced before the directory entry, so a crash may
-        // still lose the file.
-        if synced > *position && len > tail::FILE_HEADER_LEN as u64 {
+        if synced > *position && synced.has_batches() {
             synced.write(&*self.record)?;
             *position = synced;
         }

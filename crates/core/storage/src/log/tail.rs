@@ -16,7 +16,8 @@
 use std::io;
 use std::path::Path;
 
-use super::{LogOpenError, files};
+use super::LogOpenError;
+use super::files::{self, Position};
 use crate::disk::Disk;
 
 const MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-9986AB3E47F320B394C8E84916EB0ED5";
@@ -31,14 +32,14 @@ pub(super) const VERSION_NUMBERED_CRC: u64 = 2;
 const VERSION_PLAIN_CRC: u64 = 1;
 const ZEROS: [u8; 4_096] = [0; 4_096];
 
-/// Fails if the last file of the log in `dir` is corrupt rather than just torn.
-pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
+/// Returns where the valid batches of the log in `dir` end. Fails if its last file is corrupt rather than just torn.
+pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<Position, LogOpenError> {
     let io = |source| LogOpenError::Io {
         path: dir.to_owned(),
         source,
     };
     let Some((number, path)) = files::list_append_files(dir).map_err(io)?.pop_last() else {
-        return Ok(());
+        return Ok(Position::default());
     };
     let bytes = read(disk, &path).map_err(io)?;
     match find_valid_end(&bytes, number as u32) {
@@ -46,9 +47,12 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
             // Warn only if a batch header follows. Otherwise the rest of the file is preallocated or recycled space.
             if Batch::header_at(&bytes, end).is_some() {
                 tracing::warn!(file = %path.display(), offset = end,
-                    "truncating the log at an incomplete batch; this is expected after a crash or power loss, and loses no acknowledged write unless the disk damaged synced data");
+                    "truncating the log at an incomplete batch, unless it was synced; this is expected after a crash or power loss");
             }
-            Ok(())
+            Ok(Position {
+                file: number,
+                len: end as u64,
+            })
         }
         Err(at) => Err(LogOpenError::Damaged {
             path,
@@ -208,6 +212,7 @@ mod tests {
         }
         for len in [0, 40, bytes.len() - 1] {
             std::fs::write(&path, &bytes[..len]).unwrap();
+            super::super::accept_loss(&dir.path().join("log"), &RealDisk).unwrap();
             let log = LogStore::open(&dir.path().join("log"), options()).unwrap();
             assert_eq!(log.bounds(P0), (len > 40).then_some((1, 1)));
         }

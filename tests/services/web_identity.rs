@@ -49,7 +49,10 @@ impl Key {
 
     fn assume_with<'a>(&self, node: &'a Node, mut claims: Value) -> Response<'a> {
         (claims["iss"], claims["sub"]) = (json!(URL), json!("ann"));
-        (claims["aud"], claims["exp"]) = (json!("app"), json!(u32::MAX));
+        claims["exp"] = json!(u32::MAX);
+        if claims["aud"].is_null() {
+            claims["aud"] = json!("app");
+        }
         let header = json!({"alg": "ES256", "kid": self.1});
         let signed = format!(
             "{}.{}",
@@ -121,6 +124,26 @@ fn keys_follow_the_provider_and_outlast_its_outage() {
         first.publish(node);
         sleep_secs(31.0).await;
         second.assume(node).await.expect_error(INVALID);
+        Ok(())
+    });
+}
+
+#[test]
+fn azp_is_the_client_and_oaud_the_original_audience() {
+    run(async |node| {
+        let keys =
+            json!({format!("{HOST}:aud"): "app", format!("{HOST}:oaud"): ["account", "app"]});
+        let key = set_up(node, &[("Allow", json!({"StringEquals": keys}))]).await?;
+        let assume = |claims| key.assume_with(node, claims);
+        let session = assume(json!({"aud": "account", "azp": "app"})).await?;
+        assert_eq!(session["Audience"], "app");
+        assume(json!({"aud": "app"})).await?;
+        for azp in [json!("other"), json!(["app"]), json!("")] {
+            let claims = json!({"aud": ["app", "other"], "azp": azp});
+            assume(claims).await.expect_error(INVALID);
+        }
+        let forged = json!({"aud": "billing", "azp": "app", "oaud": "account", "OAUD": "account"});
+        assume(forged).await.expect_error("AccessDenied");
         Ok(())
     });
 }

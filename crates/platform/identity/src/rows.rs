@@ -220,7 +220,7 @@ pub struct Provider {
     pub name: String,
     /// Whether the URL was registered with a trailing slash, which is then part of the ARN.
     pub has_trailing_slash: bool,
-    /// The client IDs, of which a token's `aud` claim must contain one.
+    /// The client IDs, of which a token's `azp` claim, or else its `aud` claim, must contain one.
     pub audiences: BTreeSet<String>,
     /// Certificate thumbprints. They are stored but unused: its certificate must be signed by a trusted CA.
     pub thumbprints: Vec<String>,

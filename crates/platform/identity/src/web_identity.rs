@@ -56,7 +56,7 @@ pub struct WebIdentity {
     pub account: AccountId,
     /// Whom the token identifies.
     pub user: WebUser,
-    /// The matching value of the `aud` claim.
+    /// The client ID: the `azp` claim, or else the value of the `aud` claim that the provider lists.
     pub audience: String,
     partition: &'static str,
     claims: Claims,
@@ -101,6 +101,20 @@ pub fn account_of_role(role_arn: &str) -> Result<AccountId, IdentityError> {
 /// Whether a text is a key set (JWKS) with at least one usable key.
 pub fn is_key_set(text: &str) -> bool {
     web_tokens::has_keys(text)
+}
+
+/// The provider's client that a token was issued to. Source: the key `aud` in "IAM and AWS STS condition context keys".
+fn client_id(claims: &Claims, provider: &Provider) -> Result<String, IdentityError> {
+    let mut names = claims.aud.names().iter();
+    let audience = names.find(|name| provider.audiences.contains(*name));
+    match (claims.authorized_party(), audience) {
+        (Some(party), _) if provider.audiences.contains(party) => Ok(party.to_owned()),
+        (None, Some(audience)) => Ok(audience.clone()),
+        (Some(_), Some(_)) => Err(invalid(
+            "Incorrect token audience. The token has an azp claim, so that value must be one of the provider's client IDs.",
+        )),
+        (_, None) => Err(invalid("Incorrect token audience")),
+    }
 }
 
 impl<'a> WebToken<'a> {
@@ -163,9 +177,7 @@ impl<'a> WebToken<'a> {
     ) -> Result<WebIdentity, IdentityError> {
         web_tokens::verify(self.text, keys, now_ms)?;
         let claims = self.claims.clone();
-        let mut names = claims.aud.names().iter();
-        let audience = names.find(|name| provider.audiences.contains(*name));
-        let audience = audience.ok_or_else(|| invalid("Incorrect token audience"))?;
+        let audience = client_id(&claims, provider)?;
         let issuer = name_of(&claims.iss);
         let mut issuer_spellings = vec![issuer.to_owned()];
         if provider.has_trailing_slash || claims.iss.ends_with('/') {
@@ -183,7 +195,7 @@ impl<'a> WebToken<'a> {
                 subject: shorten(&claims.sub),
                 name: shorten(name.as_ref().unwrap_or(&claims.sub)),
             },
-            audience: audience.clone(),
+            audience,
             partition,
             issuer_spellings,
             claims,
@@ -216,6 +228,7 @@ impl WebIdentity {
             for (name, values) in self.claims.values() {
                 context.set(&format!("{issuer}:{name}"), values);
             }
+            context.set(&format!("{issuer}:oaud"), self.claims.aud.names().to_vec());
         }
         // Keys ignore letter case, so these come last: a claim named `SUB` must not replace the subject.
         for (key, value) in self.session_keys() {

@@ -37,6 +37,12 @@ pub(crate) struct Claims {
 }
 
 impl Claims {
+    /// The `azp` claim: the client that the token was issued to. A value that is not a string matches no client.
+    pub(crate) fn authorized_party(&self) -> Option<&str> {
+        let party = self.others.get("azp").filter(|value| !value.is_null())?;
+        Some(party.as_str().unwrap_or_default())
+    }
+
     /// The other claims that are scalars or lists of scalars, as texts. An email address that the provider marks as
     /// unverified is omitted, because the user may have chosen it.
     pub(crate) fn values(&self) -> impl Iterator<Item = (&str, Vec<String>)> {

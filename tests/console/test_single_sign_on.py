@@ -276,6 +276,25 @@ def test_login_supplies_the_aws_cli_and_levada_commands(laptop, node, provider, 
     assert "not signed in" in laptop.credentials().stderr
 
 
+def test_logout_revokes_the_refresh_token_or_says_that_it_did_not(laptop, node, provider, new_page):
+    laptop.login(new_page(), "joy developers")
+    laptop.expire_credentials(-1)
+    [path] = laptop.home.glob(".cache/levada/login/*.json")
+    copy = path.read_text()
+
+    def logout(**behavior):
+        provider.set(**behavior)
+        result = laptop.run("levada", "logout", "--endpoint", node.endpoint)
+        assert not path.exists()
+        path.write_text(copy)
+        return result.returncode, "remains valid until you end the session" in result.stderr
+
+    assert logout(down=True) == (1, True)
+    assert logout(discovery={"revocation_endpoint": None}) == (0, True)
+    assert logout() == (0, False)
+    assert "invalid_grant" in laptop.credentials().stderr
+
+
 def test_sessions_continue_through_a_key_rotation_a_node_failure_and_a_provider_outage(site, laptop, node, provider, new_page):
     cluster, survivor = site[0], site[0].nodes[1]
     page = wait_signed_in(sign_in(new_page(), node, "ida developers"))

@@ -51,7 +51,7 @@ function start() {
       },
     ],
     pkce: { required: () => true },
-    features: { deviceFlow: { enabled: true } },
+    features: { deviceFlow: { enabled: true }, revocation: { enabled: true } },
     claims: { email: ["email", "email_verified"], profile: ["groups"] },
     conformIdTokenClaims: false,
     findAccount: (_, accountId) => {

@@ -95,7 +95,7 @@ enum Command {
     Login(login::RoleArgs),
     /// Print temporary credentials after `levada login`, for a profile's credential_process.
     Credentials(login::RoleArgs),
-    /// Delete the tokens and credentials that `levada login` has stored.
+    /// Revoke and delete the tokens that `levada login` has stored.
     Logout(login::ClusterArgs),
     /// Troubleshoot the permissions of IAM users and roles.
     #[command(subcommand)]
@@ -214,7 +214,7 @@ fn main() -> ExitCode {
         Command::Auth(command) => run(auth::run(command)),
         Command::Login(args) => run(login::login(args)),
         Command::Credentials(args) => run(login::credentials(args)),
-        Command::Logout(args) => login::logout(&args),
+        Command::Logout(args) => run(login::logout(args)),
         Command::Iam(command) => run(iam::run(command)),
         Command::Quotas(command) => run(quotas::run(command)),
         Command::Certs(command) => run(certs::run(command)),

@@ -296,15 +296,43 @@ async fn assume_role(
     Ok(output)
 }
 
-/// Deletes the stored sign-in.
-pub(crate) fn logout(args: &ClusterArgs) -> Result<(), Error> {
-    let endpoint = args.settings()?.endpoint()?;
-    Ok(print(&match Cache::lock(&endpoint)?.delete()? {
-        true => format!(
-            "signed out of {endpoint}; credentials that programs already hold remain valid until they expire\n"
-        ),
-        false => format!("not signed in to {endpoint}\n"),
-    })?)
+/// Revokes the stored sign-in, and deletes it even if the revocation fails.
+pub(crate) async fn logout(args: ClusterArgs) -> Result<(), Error> {
+    let settings = args.settings()?;
+    let endpoint = settings.endpoint()?;
+    let cache = Cache::lock(&endpoint)?;
+    let login = cache.read().unwrap_or_default();
+    if !cache.delete()? {
+        return Ok(print(&format!("not signed in to {endpoint}\n"))?);
+    }
+    let issuer = printable(&login.settings.issuer, SHOWN_CHARS_MAX);
+    let remedy = format!("a copy of it remains valid until you end the session at {issuer}");
+    match revoke(settings, login).await {
+        Ok(true) => {}
+        Ok(false) => warn(&format!(
+            "the identity provider has no revocation endpoint, so the refresh token was only deleted; {remedy}"
+        )),
+        Err(error) => {
+            return Err(Error::Message(format!(
+                "deleted the refresh token, but failed to revoke it: {error}; {remedy}"
+            )));
+        }
+    }
+    Ok(print(&format!(
+        "signed out of {endpoint}; credentials that programs already hold remain valid until they expire\n"
+    ))?)
+}
+
+/// Returns false if there is a refresh token, and the provider does not support its revocation.
+async fn revoke(mut settings: Settings, login: Login) -> Result<bool, Error> {
+    let Some(refresh_token) = &login.tokens.refresh_token else {
+        return Ok(true);
+    };
+    settings.ca_bundle = settings.ca_bundle.or(login.ca_bundle);
+    let client = Client::new(&settings)?.with_read_timeout(READ_TIMEOUT);
+    let metadata = Metadata::discover(&client, &login.settings.issuer).await?;
+    let application = application(&client, &metadata, &login.settings);
+    Ok(application.revoke(refresh_token).await?)
 }
 
 fn epoch_ms(time: SystemTime) -> i64 {

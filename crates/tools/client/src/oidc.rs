@@ -1,4 +1,4 @@
-//! OpenID Connect as a client: discovery, and the authorization code, device and refresh flows of the `oauth2` crate.
+//! OpenID Connect as a client: discovery, and the authorization code, device, refresh and revocation flows of the `oauth2` crate.
 //!
 //! The caller supplies the HTTP transport, which must not follow redirects. The ID tokens that the flows return are not
 //! verified here; a node does that.
@@ -14,9 +14,9 @@ use oauth2::url::Url;
 use oauth2::{
     AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken,
     DeviceAuthorizationUrl, EndpointNotSet, EndpointSet, ErrorResponse, ExtraTokenFields,
-    PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, RefreshToken, RequestTokenError, Scope,
-    StandardDeviceAuthorizationResponse, StandardRevocableToken, StandardTokenResponse,
-    TokenResponse as _, TokenUrl,
+    PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, RefreshToken, RequestTokenError,
+    RevocationUrl, Scope, StandardDeviceAuthorizationResponse, StandardRevocableToken,
+    StandardTokenResponse, TokenResponse as _, TokenUrl,
 };
 pub use oauth2::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
@@ -46,6 +46,7 @@ pub struct Metadata {
     authorization_endpoint: String,
     token_endpoint: String,
     device_authorization_endpoint: String,
+    revocation_endpoint: Option<String>,
     scopes_supported: Option<Vec<String>>,
     token_endpoint_auth_methods_supported: Vec<String>,
 }
@@ -256,6 +257,20 @@ impl Application<'_> {
         let (client, token) = (self.client()?, RefreshToken::new(refresh_token.to_owned()));
         let request = client.exchange_refresh_token(&token);
         tokens(request.request_async(&Adapter(self.http)).await)
+    }
+
+    /// Revokes a refresh token (RFC 7009). Returns false if the provider has no endpoint for that.
+    #[boxed]
+    pub async fn revoke(&self, refresh_token: &str) -> Result<bool, Error> {
+        let Some(url) = &self.metadata.revocation_endpoint else {
+            return Ok(false);
+        };
+        let url = RevocationUrl::from_url(https(url, "revocation endpoint")?);
+        let client = self.client()?.set_revocation_url(url);
+        let request = client.revoke_token(RefreshToken::new(refresh_token.to_owned()).into());
+        let request = request.map_err(|error| Error::Invalid(error.to_string()))?;
+        let response = request.request_async(&Adapter(self.http)).await;
+        response.map(|()| true).map_err(flow_error)
     }
 }
 

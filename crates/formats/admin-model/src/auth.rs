@@ -15,6 +15,19 @@ pub struct RootKey {
     pub account: String,
     pub access_key_id: String,
     pub secret_access_key: String,
+    /// Present if the request had `replace`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revocation: Option<Revocation>,
+}
+
+/// `auth/revoke-root-keys`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Revocation {
+    pub account: String,
+    pub revoked_key_ids: Vec<String>,
+    /// The root key in the responding node's configuration, which remains valid.
+    pub configured_key_id: Option<String>,
 }
 
 /// `auth/issuer`: the identity provider.

@@ -130,6 +130,12 @@ impl Identity {
         }
     }
 
+    /// The ID of the key that this node's configuration gives the root of an account.
+    pub fn configured_root_key(&self, account: AccountId) -> Option<&str> {
+        let (id, root) = self.root.as_ref()?;
+        (root.account == account).then_some(id)
+    }
+
     /// Resolves a key that [`Self::lookup_local`] did not find. It first catches up with the catalog's leader, because
     /// another node may just have created the key.
     ///

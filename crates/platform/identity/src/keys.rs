@@ -38,10 +38,15 @@ impl Transaction<'_> {
     /// # Errors
     /// The user does not exist, or already has the maximum number of keys.
     pub fn create_key(&mut self, user: Option<&str>) -> Result<NewKey, IdentityError> {
-        let mut owner = self.owner(user)?;
-        if owner.keys.len() >= KEYS_PER_USER_MAX {
+        if self.owner(user)?.keys.len() >= KEYS_PER_USER_MAX {
             return Err(IdentityError::quota("AccessKeysPerUser", KEYS_PER_USER_MAX));
         }
+        self.add_key(user)
+    }
+
+    /// Like [`Self::create_key`], without a limit.
+    pub(crate) fn add_key(&mut self, user: Option<&str>) -> Result<NewKey, IdentityError> {
+        let mut owner = self.owner(user)?;
         let new = NewKey {
             id: ids::access_key(),
             key: AccessKey {

@@ -26,6 +26,7 @@ mod principals;
 mod providers;
 mod resolved_roles;
 mod roles;
+mod root_keys;
 mod rows;
 mod secrets;
 mod service_roles;

@@ -2,6 +2,8 @@
 
 /// Access keys of a user.
 pub(crate) const KEYS_PER_USER_MAX: usize = 2;
+/// Access keys of a root, if an operator creates them. It is Levada's own limit.
+pub(crate) const OPERATOR_ROOT_KEYS_MAX: usize = 10;
 /// Groups of a user.
 pub(crate) const GROUPS_PER_USER_MAX: usize = 10;
 /// Managed policies of a user, a group or a role.

@@ -95,6 +95,8 @@ pub struct Principal {
     pub issued_ms: Option<u64>,
     /// When a temporary key expires.
     pub(crate) expires_ms: Option<u64>,
+    /// For a stored root key: the account's revocations when the key was looked up.
+    pub(crate) root_revocations: Option<u64>,
     /// The session token that each request with a temporary key must include.
     pub(crate) token: Option<String>,
     /// The id of the key that it was looked up by.
@@ -130,6 +132,7 @@ impl Principal {
             web_user: None,
             issued_ms: None,
             expires_ms: None,
+            root_revocations: None,
             token: None,
             access_key: String::new(),
             secret,

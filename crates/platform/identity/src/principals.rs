@@ -140,7 +140,13 @@ impl Transaction<'_> {
             return None;
         }
         let Some(user) = &key.user else {
-            return Some(Principal::new(account, Actor::Root, key.secret));
+            let root_revocations = Some(self.for_account(account).root_revocations());
+            // Read the key again, so that the count does not include a revocation of this key.
+            self.find::<AccessKey>(id)?;
+            return Some(Principal {
+                root_revocations,
+                ..Principal::new(account, Actor::Root, key.secret)
+            });
         };
         self.for_account(account)
             .principal_of_user(user, key.secret)
@@ -162,10 +168,14 @@ impl Transaction<'_> {
         Some(principal)
     }
 
-    /// The principal of a temporary key. `None` if its user or role was deleted.
+    /// The principal of a temporary key. `None` if its user or role was deleted, or its root's keys were revoked.
     pub(crate) fn principal_of_session(&self, token: &SessionToken) -> Option<Principal> {
         let account: AccountId = token.account.parse().ok()?;
         let own = self.for_account(account);
+        let is_of_root = token.role.is_none() && token.user.as_ref().is_none_or(String::is_empty);
+        if is_of_root && token.root_revocations != own.root_revocations() {
+            return None;
+        }
         let secret = token.secret.clone();
         let mut principal = match (&token.role, &token.user) {
             (Some(role), _) => {

@@ -57,6 +57,8 @@ pub struct SessionToken {
     pub(crate) session: String,
     pub(crate) issued_ms: u64,
     pub(crate) expires_ms: u64,
+    /// For a session that a root has issued: how often its keys had been revoked.
+    pub(crate) root_revocations: u64,
     /// The session policies, which limit its permissions.
     pub(crate) policies: Vec<String>,
     pub(crate) tags: BTreeMap<String, String>,
@@ -339,6 +341,7 @@ impl Transaction<'_> {
                 _ => None,
             },
             id: caller.user_id(),
+            root_revocations: self.root_revocations_of(caller),
             ..SessionToken::default()
         };
         Ok(self.create_session(token, secs))
@@ -369,6 +372,7 @@ impl Transaction<'_> {
             user: Some(user),
             federated: Some(request.session.to_owned()),
             id: caller.user_id(),
+            root_revocations: self.root_revocations_of(caller),
             policies,
             tags: request.tags.iter().cloned().collect(),
             ..SessionToken::default()

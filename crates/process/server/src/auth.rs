@@ -1,13 +1,16 @@
 //! Determines the cluster's auth mode at startup, creates the initial root key, and handles the `auth/` admin
 //! operations.
 
+mod root_keys;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_admin_model::auth::{Issuer, Mode, RootKey};
+use levada_admin_model::auth::{Issuer, Mode};
+use levada_broker::QuotaMode;
 use levada_cluster::Notice;
 use levada_gateway::{AdminResponse, AuthMode, Gateway, ModeSetting, Operation};
 use levada_host::Host;
@@ -81,12 +84,12 @@ pub(crate) async fn retry_storing_mode(host: &Host) {
     }
 }
 
-/// Creates the initial key, if the root of the default account has none.
+/// Creates the initial key, if the root of the default account has none and no operator has revoked its keys.
 async fn create_initial_root_key(host: &Host, config: &Config) -> Result<(), IdentityError> {
     let created = host
         .identity()
         .change(config.account, host.now_ms(), |tx| {
-            let has_none = tx.keys(None)?.is_empty();
+            let has_none = tx.keys(None)?.is_empty() && tx.root_revocations() == 0;
             has_none.then(|| tx.create_key(None)).transpose()
         })
         .await?;
@@ -150,6 +153,8 @@ pub(crate) fn is_operation(name: &str) -> bool {
 struct Request {
     mode: Option<String>,
     account: Option<String>,
+    /// Whether a new root key replaces the existing ones.
+    replace: bool,
     url: Option<String>,
     /// An identity provider's key set (JWKS).
     keys: Option<String>,
@@ -168,7 +173,9 @@ pub(crate) fn operate(
         let Some(host) = host else {
             return AdminResponse::no_cluster_yet();
         };
-        let identity = Identity::new(host.broker().clone(), ModeSetting::default(), None, account);
+        // An account must not be able to block the operator by filling its metadata quota.
+        let broker = host.broker().with_quota_mode(QuotaMode::Exempt);
+        let identity = Identity::new(broker, ModeSetting::default(), None, account);
         match run(&host, &identity, account, &name, &body).await {
             Ok(document) => AdminResponse::json(200, &document),
             Err(why) => AdminResponse::failed(400, &why),
@@ -200,22 +207,21 @@ async fn run(
             let mode = identity.stored_mode().map(|mode| mode.as_str().to_owned());
             Ok(json!(Mode { mode }))
         }
-        "auth/root-key" => {
+        "auth/root-key" | "auth/revoke-root-keys" => {
             let account = match &request.account {
                 None => default,
                 Some(account) => account
                     .parse()
                     .map_err(|_| format!("invalid account ID {account:?}: expected 12 digits"))?,
             };
-            let created = identity
-                .change(account, now_ms, |tx| tx.create_key(None))
-                .await;
-            let created = created.map_err(|e| e.to_string())?;
-            Ok(json!(RootKey {
-                account: account.to_string(),
-                access_key_id: created.id,
-                secret_access_key: created.key.secret
-            }))
+            let document = if name == "auth/root-key" {
+                let created = root_keys::create(host, identity, account, request.replace);
+                created.await.map(|key| json!(key))
+            } else {
+                let revoked = root_keys::revoke(host, identity, account);
+                revoked.await.map(|revocation| json!(revocation))
+            };
+            document.map_err(|e| e.to_string())
         }
         "auth/issuer" => {
             let missing = |what: &str| format!("operation {name} requires {what}");

@@ -145,3 +145,11 @@ def test_a_kill_while_the_checkpoints_are_opened_is_not_corruption(node, tmp_pat
     assert "PROBLEM" not in levada("doctor", "--data", node.data_dir, check=False).stdout.replace("PROBLEM  fsync", "")
     assert "warning" not in levada("recover", node.data_dir, "--data", tmp_path / "new").stdout
     assert stored(node.start()) == BODIES
+
+
+def test_files_are_private(used, node):
+    for path in node.data_dir.glob("[lc]*/*"):
+        path.chmod(0o775 if path.is_dir() else 0o664)
+    for directory in (used, node.start().data_dir):
+        paths = [path for store in ("log", "checkpoints", "blocks") for path in (directory / store).rglob("*")]
+        assert not [path for path in paths if stat.S_IMODE(path.stat().st_mode) & 0o077]

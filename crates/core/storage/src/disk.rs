@@ -50,10 +50,8 @@ pub struct RealDisk;
 
 impl Disk for RealDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new()
+        let file = crate::private::new_file(path)
             .read(true)
-            .write(true)
-            .create(true)
             .truncate(false)
             .open(path)?;
         Ok(Arc::new(RealFile(file)))

@@ -65,7 +65,7 @@ pub fn new_file(path: &Path) -> OpenOptions {
 }
 
 /// Removes other users' access to a data directory and to the named entries in it.
-pub(crate) fn restrict_permissions(dir: &Path, names: &[&str]) {
+pub(crate) fn restrict_permissions(dir: &Path, names: &[impl AsRef<Path>]) {
     let Ok(found) = std::fs::metadata(dir) else {
         return;
     };
@@ -81,6 +81,12 @@ pub(crate) fn restrict_permissions(dir: &Path, names: &[&str]) {
             ),
         }
     }
+}
+
+/// Removes other users' access to a directory and to all its entries, which a library or an older release has created.
+pub(crate) fn restrict_entries(dir: &Path) {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    restrict_permissions(dir, &Vec::from_iter(entries.map(|entry| entry.file_name())));
 }
 
 fn remove_bits(path: &Path, bits: u32) -> io::Result<()> {

@@ -234,6 +234,7 @@ impl CheckpointStore {
         let db = catch_unwind(AssertUnwindSafe(|| config.open()))
             .map_err(|panic| unusable(crate::fatal::panic_text(&*panic)))?
             .map_err(|e| unusable(e.to_string()))?;
+        crate::private::restrict_entries(dir);
         #[cfg(target_os = "linux")]
         sync::write_blobs_synchronously(dir);
         Ok(Self {

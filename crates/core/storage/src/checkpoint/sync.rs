@@ -51,6 +51,8 @@ impl DirectorySync {
             };
             let (name, version) = (entry.file_name(), (metadata.len(), metadata.modified()?));
             if self.synced_blobs.get(&name) != Some(&version) {
+                // sled creates its files with the process's umask.
+                crate::private::restrict_permissions(&self.dir.join("blobs"), &[&name]);
                 sync_path(&entry.path())?;
             }
             synced.insert(name, version);

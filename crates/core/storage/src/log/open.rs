@@ -115,6 +115,7 @@ fn load_files(
     options: &LogOptions,
 ) -> io::Result<()> {
     files::delete_leftover_files(dir, &*options.disk)?;
+    crate::private::restrict_entries(dir);
     let numbers = Vec::from_iter(files::list_append_files(dir)?.into_keys());
     extent.start(dir, &*options.disk, numbers.first().copied().unwrap_or(1))?;
     log_files

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_types::from_hex;
+use levada_types::text_file::text_of;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -181,12 +182,15 @@ impl LocalKey {
 
     /// Parses a key file: the output of `openssl rand -base64 32` or `-hex 32`, or 32 raw bytes.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
-        let text = bytes.trim_ascii();
+        // 32 printable characters are not accepted as raw bytes, because they could be a guessable password.
+        if let Ok(raw) = bytes.try_into()
+            && !bytes.iter().all(u8::is_ascii_graphic)
+        {
+            return Some(Self::new(raw));
+        }
+        let text = Zeroizing::new(text_of(bytes.to_vec()).ok()?);
+        let text = text.as_bytes().trim_ascii();
         let bytes: Option<Vec<u8>> = match text.len() {
-            // 32 printable characters are not accepted as raw bytes, because they could be a guessable password.
-            _ if bytes.len() == KEY_BYTES && !bytes.iter().all(u8::is_ascii_graphic) => {
-                Some(bytes.to_vec())
-            }
             KEY_HEX_DIGITS => from_hex(text),
             _ => BASE64_STANDARD.decode(text).ok(),
         };
@@ -219,6 +223,16 @@ impl MasterKey for LocalKey {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn key_file_may_have_a_byte_order_mark() {
+        let text = format!("\u{feff}{}\r\n", BASE64_STANDARD.encode([7; KEY_BYTES]));
+        let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        for bytes in [text.as_bytes(), &utf16] {
+            let key = LocalKey::parse(bytes).unwrap();
+            assert_eq!(key.name(), LocalKey::new(&[7; KEY_BYTES]).name());
+        }
+    }
 
     fn keys(current: u8, old: Option<u8>) -> MasterKeys {
         let key = |byte| Arc::new(LocalKey::new(&[byte; KEY_BYTES])) as Arc<dyn MasterKey>;

@@ -304,7 +304,9 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     if std::fs::metadata(path).map_err(unreadable)?.len() > FILE_BYTES_MAX {
         return Err(TlsError::TooLong(path.to_owned()));
     }
-    std::fs::read(path).map_err(unreadable)
+    let text = levada_types::text_file::text_of(std::fs::read(path).map_err(unreadable)?);
+    text.map(String::into_bytes)
+        .map_err(|error| damaged(path, &error))
 }
 
 fn is_encrypted(pem: &[u8]) -> bool {

@@ -162,7 +162,8 @@ fn roots(trust: Option<PathBuf>) -> Result<Roots, TransportsError> {
         error,
     };
     let pem = std::fs::read(&path).map_err(|error| bad(error.to_string()))?;
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    let pem = levada_types::text_file::text_of(pem).map_err(|error| bad(error.to_string()))?;
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     match certificates {
         Ok(certificates) if !certificates.is_empty() => Ok(Roots::PlatformAnd(certificates)),
         Ok(_) => Err(bad("the file contains no certificate".to_owned())),

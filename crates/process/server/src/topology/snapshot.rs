@@ -163,6 +163,12 @@ impl Snapshot {
             let length = id.len() - suffix.len() - 1;
             id.truncate(length);
         }
+        // The query of a URL often contains a token.
+        if id.contains("://")
+            && let Some(length) = id.find('?')
+        {
+            id.replace_range(length.., "?****");
+        }
         // A table stands for its stream.
         if id.contains(":dynamodb:")
             && let Some(length) = id.rfind("/stream/")

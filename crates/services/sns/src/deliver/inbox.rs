@@ -399,7 +399,8 @@ impl Inbox for PartitionInbox {
         let row = self.rows().row;
         info!(
             protocol = %row.protocol,
-            endpoint = %redacted_endpoint(&row.endpoint),
+            // The query of a URL often contains a token.
+            endpoint = %redacted_endpoint(row.endpoint.split('?').next().unwrap_or_default()),
             subscription = self.number,
             why = why.as_str(),
             status = report.status,

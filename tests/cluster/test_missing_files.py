@@ -4,12 +4,14 @@ import json
 import os
 import shutil
 import stat
+from contextlib import suppress
 
 import pytest
+from botocore.exceptions import ClientError
 from support import log_files
 from support.aws import sqs_client
 from support.nodes import Cluster, NotReady
-from support.operate import levada, name
+from support.operate import eventually, levada, name
 
 BODIES = [f"{number:03}" + os.urandom(10_000).hex() for number in range(60)]
 
@@ -153,3 +155,12 @@ def test_files_are_private(used, node):
     for directory in (used, node.start().data_dir):
         paths = [path for store in ("log", "checkpoints", "blocks") for path in (directory / store).rglob("*")]
         assert not [path for path in paths if stat.S_IMODE(path.stat().st_mode) & 0o077]
+
+
+def test_doctor_reports_a_missing_block_once_a_read_has_failed(node):
+    for path in (node.data_dir / "blocks").iterdir():
+        os.truncate(path, 0)
+    sqs = sqs_client(node.start().endpoint)
+    with suppress(ClientError):
+        sqs.receive_message(QueueUrl=sqs.get_queue_url(QueueName="orders")["QueueUrl"], MaxNumberOfMessages=10)
+    eventually(lambda: "orders has lost data" in levada("doctor", endpoint=node.endpoint, check=False).stdout, said=node.log_tail)

@@ -14,7 +14,7 @@ use levada_cluster::{
 use levada_placement::REPLICATION_FACTOR;
 use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
 use levada_router::tier::Tier;
-use levada_router::{Members, Records, Router, RouterComponents};
+use levada_router::{FailedReads, Members, Records, Router, RouterComponents};
 use levada_rpc::{Identity, PeerOptions, PeerServer, Peers, Roster, TransportServer};
 use levada_storage::DataDir;
 use levada_storage::identity::DataDirError;
@@ -308,6 +308,7 @@ async fn open_node(
         members: members.clone(),
         blocking,
         tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
+        failed_reads: FailedReads::default(),
     });
     // Checked before the replica is opened: without a stored catalog replica, the cluster is new to this node.
     let is_new = !replicas.has_replica(PartitionId::CATALOG);

@@ -15,6 +15,7 @@ use levada_types::{LogId, NodeId, QueueId, boxed};
 use prost::Message as _;
 
 use crate::compression::Decompressor;
+use crate::failed_reads::FailedReads;
 use crate::members::Members;
 use crate::tier::Tier;
 use crate::{method, proto};
@@ -34,6 +35,8 @@ pub struct Records {
     pub blocking: Blocking,
     /// The records of shards that have moved to an object store.
     pub tier: Arc<Tier>,
+    /// The blocks that no replica could read.
+    pub failed_reads: FailedReads,
 }
 
 /// A block that is being read.
@@ -184,6 +187,9 @@ impl Records {
             return Some(records);
         }
         tracing::error!(%error, "failed to read a stored message from the local disk or from any peer");
+        if !error.is_out_of_descriptors() {
+            self.failed_reads.add(id);
+        }
         None
     }
 

@@ -30,6 +30,14 @@ pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {
     run(&broker, &broker.state.scrub.disk, schedule, disk, stored).await;
 }
 
+fn block_item(id: BlockId) -> ScrubItem {
+    ScrubItem::Block {
+        partition: id.partition.0,
+        log: id.log,
+        first: id.first,
+    }
+}
+
 struct DiskTarget<'a> {
     router: &'a Router,
     schedule: ScrubSchedule,
@@ -58,11 +66,7 @@ impl ScrubTarget for DiskTarget<'_> {
         };
         loop {
             if let Some(id) = self.blocks.pop_front() {
-                return Ok(Some(ScrubItem::Block {
-                    partition: id.partition.0,
-                    log: id.log,
-                    first: id.first,
-                }));
+                return Ok(Some(block_item(id)));
             }
             let next = self.router.replicas().groups().into_iter().find(|group| {
                 let id = Some(group.id());
@@ -94,6 +98,10 @@ impl ScrubTarget for DiskTarget<'_> {
         let verdict = self.router.scrub_block(id, &mut reader).await;
         self.router.finish_scrub(reader).await;
         (verdict, bytes)
+    }
+
+    async fn next_failed_read(&self) -> ScrubItem {
+        block_item(self.router.records().failed_reads.take().await)
     }
 
     async fn save_progress(&self, progress: Bytes) -> Result<(), String> {

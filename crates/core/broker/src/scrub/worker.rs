@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use levada_router::scrub::{Verdict, read_time};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -31,6 +32,10 @@ pub(crate) trait ScrubTarget {
     async fn next(&mut self, cursor: Option<ScrubItem>) -> Result<Option<ScrubItem>, String>;
     /// Verifies and repairs an item, and returns its size.
     async fn check(&mut self, item: ScrubItem, is_retry: bool) -> (Verdict, u64);
+    /// Waits for an item that a client has failed to read. Cancel safe.
+    async fn next_failed_read(&self) -> ScrubItem {
+        std::future::pending().await
+    }
     /// Stores the scrubber's encoded progress, so that the pass can resume after a restart.
     async fn save_progress(&self, progress: Bytes) -> Result<(), String>;
 }
@@ -106,6 +111,9 @@ impl<T: ScrubTarget> Worker<'_, T> {
             self.check(item, true).await;
         }
         if is_running && !is_blocked {
+            if let Some(item) = self.target.next_failed_read().now_or_never() {
+                self.check_failed_read(item).await;
+            }
             self.check_next_item().await;
         } else if due.is_none() {
             let waits = [next_pass, retry.map(|(_, wait)| wait), save_in];
@@ -113,8 +121,25 @@ impl<T: ScrubTarget> Worker<'_, T> {
                 .into_iter()
                 .flatten()
                 .fold(IDLE_SLEEP_MAX, Duration::min);
-            // The result does not matter: the loop continues after a timeout and after a request for a pass.
-            let _ = timeout(wait, self.shared.pass_requested.notified()).await;
+            tokio::select! {
+                biased;
+                // The result does not matter: the loop continues after a timeout and after a request for a pass.
+                _ = timeout(wait, self.shared.pass_requested.notified()) => {}
+                item = self.target.next_failed_read() => self.check_failed_read(item).await,
+            }
+        }
+    }
+
+    /// Skips an item that already has a finding, because that is retried on a schedule.
+    async fn check_failed_read(&mut self, item: ScrubItem) {
+        if !self.update(|active| {
+            active
+                .progress
+                .findings
+                .iter()
+                .any(|known| known.item == item)
+        }) {
+            self.check(item, true).await;
         }
     }
 

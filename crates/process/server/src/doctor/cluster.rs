@@ -207,11 +207,11 @@ fn partitions(report: &Report) -> Vec<Finding> {
     });
     let minorities: Vec<String> = minorities.map(|p| p.partition.to_string()).collect();
     if !minorities.is_empty() {
-        findings.push(Finding::problem(format!("{} of {count} partitions are unavailable because their leader has no majority: {}; start the nodes that are down", minorities.len(), minorities.join(", "))));
+        findings.push(Finding::problem(format!("{} of {count} partitions are unavailable because their leader has no majority: {}; start the nodes that are down. If most nodes are lost, or log that they have lost writes, use `levada recover`", minorities.len(), minorities.join(", "))));
     }
     if with_leader < count {
         findings.push(Finding::problem(format!(
-            "{} of {count} partitions have no reachable leader; check that a majority of the nodes are running",
+            "{} of {count} partitions have no reachable leader; check that a majority of the nodes are running. If most nodes are lost, or log that they have lost writes, use `levada recover`",
             count - with_leader
         )));
     } else if minorities.is_empty() {

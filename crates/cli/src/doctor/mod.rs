@@ -1,6 +1,7 @@
 //! `levada doctor`: checks a configuration, a data directory and a running cluster, and explains each problem and its
 //! remedy. It changes nothing.
 
+mod production;
 mod resources;
 
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
 use levada_admin_model::outbox::EntryList;
 use levada_admin_model::report::Report;
 use levada_admin_model::status::{Member, Status};
@@ -16,7 +18,7 @@ use levada_server::doctor::{
     Finding, Severity, check_cluster, check_config, check_outbox, check_quotas, check_scrub,
     check_tiering, document, inspect, severity_label, worst,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::connection::NodeArgs;
 use crate::display::print;
@@ -39,12 +41,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Args)]
 #[command(after_help = "Examples:
   levada doctor                                   # check the cluster and your resources in all regions
+  levada doctor --production                      # also check the production checklist, for all accounts
   levada doctor --config /etc/levada.toml         # check a configuration and its data directory
   levada doctor --data ./levada-data              # check a data directory
   levada doctor --endpoint http://10.0.0.2:4566   # check a cluster; run this on one of its nodes
 
 Exit code: 0 if all checks pass, 3 if there are only warnings, 1 if there are problems.
-Resource findings affect the exit code only with --fail-on-resources.")]
+Resource findings affect the exit code only with --fail-on-resources or --production.")]
 pub(crate) struct Options {
     /// Configuration file to check, along with its data directory.
     #[arg(long, value_name = "FILE")]
@@ -60,6 +63,12 @@ pub(crate) struct Options {
     /// Include resource findings, such as dead letters, in the exit code and the overall severity.
     #[arg(long, conflicts_with = "cluster_only")]
     fail_on_resources: bool,
+    /// Also check the production checklist on every member, and the resources of all accounts.
+    #[arg(long, conflicts_with = "cluster_only")]
+    production: bool,
+    /// Items of the checklist that you have decided not to follow, separated by commas.
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', requires = "production", value_parser = PossibleValuesParser::new(levada_server::doctor::production::names()))]
+    skip: Vec<String>,
     /// Print the output as JSON.
     #[arg(long)]
     json: bool,
@@ -94,17 +103,25 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         };
         areas.push(("data directory", findings));
     }
-    if areas.is_empty() || options.node.is_explicit() {
-        areas.push(("cluster", check_cluster_health(&options.node).await));
-        if !options.cluster_only
+    if areas.is_empty() || options.node.is_explicit() || options.production {
+        areas.push((
+            "cluster",
+            check_cluster_health(&options.node, options.production).await,
+        ));
+        if options.production {
+            let (checklist, resources) =
+                production::check(&options.node, &options.skip, !options.json).await;
+            areas.extend([("production", checklist), (RESOURCES, resources)]);
+        } else if !options.cluster_only
             && let Some(findings) = resources::check(&options.node, !options.json).await
         {
             areas.push((RESOURCES, findings));
         }
     }
     // Scripts wait for a healthy cluster; an application's dead letter must not block them.
+    let counts_resources = options.fail_on_resources || options.production;
     let counted = match areas.split_last() {
-        Some((last, others)) if last.0 == RESOURCES && !options.fail_on_resources => others,
+        Some((last, others)) if last.0 == RESOURCES && !counts_resources => others,
         _ => areas.as_slice(),
     };
     let text = if options.json {
@@ -136,15 +153,14 @@ async fn check_data_dir(
         .map_err(|e| Error::Io(std::io::Error::other(e)))
 }
 
-async fn check_cluster_health(node: &NodeArgs) -> Vec<Finding> {
+/// With `is_strict`, a check that cannot run is a problem.
+async fn check_cluster_health(node: &NodeArgs, is_strict: bool) -> Vec<Finding> {
     let documents = async || {
         let client = node.client().await?;
         let status: Status = parse(&client.status().await?)?;
         let report = async { parse::<Report>(&client.admin("report", &json!({})).await?) }.await;
-        // A node of an earlier version has no outbox.
-        let outbox = client.admin::<Value>("outbox/list", &json!({})).await;
-        let outbox = outbox.ok().and_then(|page| parse::<EntryList>(&page).ok());
-        Ok::<_, Error>((status, report, outbox.unwrap_or_default()))
+        let outbox = client.admin::<EntryList>("outbox/list", &json!({})).await;
+        Ok::<_, Error>((status, report, outbox.map_err(Error::from)))
     };
     let started = Instant::now();
     let responses = loop {
@@ -158,18 +174,37 @@ async fn check_cluster_health(node: &NodeArgs) -> Vec<Finding> {
     match responses {
         Ok((status, Ok(report), outbox)) => {
             let mut findings = check_cluster(&status, Some(&report));
-            findings.extend(check_outbox(&outbox));
-            // A node of an earlier version has no quotas.
-            if let Ok(quotas) = node.admin("quotas/list", &json!({})).await {
-                findings.extend(check_quotas(&quotas));
-            }
-            // A node of an earlier version has no tiered storage.
-            if let Ok(tiering) = node.admin("tiering/status", &json!({})).await {
-                findings.extend(check_tiering(&tiering));
-            }
-            // A node of an earlier version has no scrubber.
-            if let Ok(scrub) = node.admin("scrub/status", &json!({})).await {
-                findings.extend(check_scrub(&scrub));
+            let request = json!({});
+            let others = [
+                ("outbox", outbox.map(|page| check_outbox(&page))),
+                (
+                    "quotas",
+                    node.admin("quotas/list", &request)
+                        .await
+                        .map(|list| check_quotas(&list)),
+                ),
+                (
+                    "tiered storage",
+                    node.admin("tiering/status", &request)
+                        .await
+                        .map(|status| check_tiering(&status)),
+                ),
+                (
+                    "scrubbers",
+                    node.admin("scrub/status", &request)
+                        .await
+                        .map(|status| check_scrub(&status)),
+                ),
+            ];
+            for (subject, checked) in others {
+                match checked {
+                    Ok(found) => findings.extend(found),
+                    Err(error) if is_strict => findings.push(Finding::problem(format!(
+                        "failed to check the {subject}: {error}"
+                    ))),
+                    // A node of an earlier version lacks the operation.
+                    Err(_) => {}
+                }
             }
             findings
         }

@@ -37,6 +37,11 @@ pub(super) async fn check(node: &NodeArgs, is_grouped: bool) -> Option<Vec<Findi
             ))]);
         }
     };
+    Some(findings(&checks, is_grouped))
+}
+
+/// Converts one account's checks. With `is_grouped`, similar warnings are summarized.
+pub(super) fn findings(checks: &Checks, is_grouped: bool) -> Vec<Finding> {
     let size_min = if is_grouped { GROUP_MIN } else { usize::MAX };
     let mut findings = Vec::new();
     // A terminal cannot expand a group, so only warnings with the same cause are summarized.
@@ -69,7 +74,7 @@ pub(super) async fn check(node: &NodeArgs, is_grouped: bool) -> Option<Vec<Findi
             .iter()
             .map(|note| Finding::note(note.replace(char::is_control, " "))),
     );
-    Some(findings)
+    findings
 }
 
 fn finding(check: &Check) -> Finding {

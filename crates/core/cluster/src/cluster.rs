@@ -26,6 +26,9 @@ pub type TimeZonesCallback = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
 /// A callback that returns the conditions of the process that need an operator.
 pub type NoticesCallback = Box<dyn Fn() -> Vec<Notice> + Send + Sync>;
 
+/// A callback that describes how the node is deployed. The cluster layer does not parse the result.
+pub type DeploymentCallback = Box<dyn Fn() -> Vec<u8> + Send + Sync>;
+
 /// A node's settings for finalizing upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UpgradeOptions {
@@ -74,6 +77,7 @@ pub struct State {
     pub(crate) memory_waits: OnceLock<MemoryWaitsCallback>,
     pub(crate) time_zones: OnceLock<TimeZonesCallback>,
     pub(crate) notices: OnceLock<NoticesCallback>,
+    pub(crate) deployment: OnceLock<DeploymentCallback>,
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
     /// Returns the free space of the data directory's file system.
@@ -106,6 +110,7 @@ impl State {
             memory_waits: OnceLock::new(),
             time_zones: OnceLock::new(),
             notices: OnceLock::new(),
+            deployment: OnceLock::new(),
             data_dir,
             space,
             health: Health::new(repair_after),
@@ -195,6 +200,11 @@ impl Cluster {
     /// Registers a callback for conditions of the process, which `levada doctor` shows.
     pub fn report_notices(&self, read: NoticesCallback) {
         self.state.notices.get_or_init(|| read);
+    }
+
+    /// Registers a callback that describes how the node is deployed, for `levada doctor --production`.
+    pub fn report_deployment(&self, read: DeploymentCallback) {
+        self.state.deployment.get_or_init(|| read);
     }
 
     /// Records that this node's service workers are paused, for `levada doctor`.

@@ -28,7 +28,7 @@ const SYNC_SAMPLES: usize = 20;
 /// The size of each timed write: about that of a small log entry.
 const SYNC_SAMPLE_BYTES: usize = 4_096;
 /// A median fsync latency above this is reported as a warning, because every send waits for an fsync.
-const SYNC_LATENCY_WARNING: Duration = Duration::from_millis(20);
+pub const SYNC_LATENCY_WARNING: Duration = Duration::from_millis(20);
 /// A median fsync latency above this is reported as a problem.
 const SYNC_LATENCY_PROBLEM: Duration = Duration::from_millis(200);
 

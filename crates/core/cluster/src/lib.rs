@@ -42,17 +42,20 @@ pub use admission::handle_join;
 pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
 pub use cluster::{
-    Cluster, MemoryWaitsCallback, NoticesCallback, State, TimeZonesCallback, UpgradeOptions,
+    Cluster, DeploymentCallback, MemoryWaitsCallback, NoticesCallback, State, TimeZonesCallback,
+    UpgradeOptions,
 };
 pub use disk_watch::watch_disk;
 pub use formats::upgrade_formats;
 pub use founding::{NodeInfo, register_node};
 pub use health::RepairStatus;
-pub use inspect::{Finding, Severity, UNENCRYPTED_NOTICE, check_free_space, inspect};
+pub use inspect::{
+    Finding, SYNC_LATENCY_WARNING, Severity, UNENCRYPTED_NOTICE, check_free_space, inspect,
+};
 pub use leader_balance::balance_leaders;
 pub use leader_transfer::transfer_all_leadership;
 pub use levada_router::proto::{MemberHealth, Notice, TimeZoneDatabase};
-pub use levada_storage::master;
+pub use levada_storage::{DataDir, master};
 pub use links::watch_members;
 pub use local_replicas::{reconcile_replicas, start_replica_tasks};
 pub use membership::drive_membership_changes;

@@ -68,6 +68,8 @@ pub struct NodeReport {
     pub upgrade: proto::UpgradeReport,
     /// The conditions of its process that need an operator.
     pub notices: Vec<proto::Notice>,
+    /// How the node is deployed, in JSON. Versions up to 0.4.0 report nothing.
+    pub deployment: Bytes,
     /// The background tasks that panicked recently.
     pub failed_tasks: Vec<String>,
     /// Free space on the data directory's file system, in bytes.
@@ -226,6 +228,11 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
             .map_or_else(BTreeMap::new, |read| read()),
         time_zones: state.time_zones.get().map(|read| read()),
         notices: state.notices.get().map_or_else(Vec::new, |read| read()),
+        deployment: state
+            .deployment
+            .get()
+            .map_or_else(Vec::new, |read| read())
+            .into(),
         upgrade: Some(local_upgrade_report(cluster)),
         health: Some(state.health.gossip(router)),
         ..local_clock_report(router)
@@ -402,6 +409,7 @@ fn merge_node_report(
         memory_wait_ms: reply.memory_wait_ms,
         time_zones: reply.time_zones,
         notices: reply.notices,
+        deployment: reply.deployment,
         upgrade: reply.upgrade.unwrap_or_default(),
         clock_skewed: reply.clock_skewed,
         disk_stalled: reply.disk_stalled,

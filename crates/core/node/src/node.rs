@@ -1,6 +1,8 @@
 //! The handle of a running node: startup, health checks, access to its broker, and shutdown.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use levada_broker::Broker;
 use levada_cluster::{Bootstrap, Cluster, Operator, StartError, transfer_all_leadership};
@@ -85,6 +87,22 @@ impl Node {
     /// Registers a callback for conditions of the process, which `levada doctor` shows.
     pub fn report_notices(&self, read: levada_cluster::NoticesCallback) {
         self.cluster.report_notices(read);
+    }
+
+    /// Registers a callback that describes how the node is deployed, for `levada doctor --production`. It receives the
+    /// mean latency of the log's syncs.
+    pub fn report_deployment(&self, read: impl Fn(Duration) -> Vec<u8> + Send + Sync + 'static) {
+        let log = Arc::downgrade(&self.storage.log);
+        self.cluster.report_deployment(Box::new(move || {
+            let mean_us = log.upgrade().and_then(|log| {
+                let stats = log.stats();
+                stats
+                    .sync_us_sum
+                    .load(Relaxed)
+                    .checked_div(stats.syncs.load(Relaxed))
+            });
+            read(Duration::from_micros(mean_us.unwrap_or(0)))
+        }));
     }
 
     /// Records that this node's service workers are paused, for `levada doctor`.

@@ -261,6 +261,9 @@ pub struct ReportReply {
     pub upgrade: ::core::option::Option<UpgradeReport>,
     #[prost(message, repeated, tag = "32")]
     pub notices: ::prost::alloc::vec::Vec<Notice>,
+    /// how the node is deployed, in JSON; empty up to version 0.4.0
+    #[prost(bytes = "bytes", tag = "40")]
+    pub deployment: ::prost::bytes::Bytes,
 }
 /// A condition of a member's process that needs an operator, such as an expiring certificate.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

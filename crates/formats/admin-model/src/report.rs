@@ -95,6 +95,35 @@ pub struct Health {
     /// Absent if the member or the reporting node runs version 0.3.0 or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zones: Option<TimeZoneDatabase>,
+    /// Absent if the member or the reporting node runs version 0.4.0 or earlier, or if the member is starting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployment: Option<Deployment>,
+}
+
+/// The facts about a member that the production checklist asks for. The default of each flag fails its check.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Deployment {
+    /// Equal on members that share a kernel. Absent if it is unknown.
+    pub boot_id: Option<String>,
+    pub operator_account: String,
+    pub public_url: Option<String>,
+    pub is_release_build: bool,
+    /// Whether all its stores are on ext4 or XFS.
+    pub has_supported_file_system: bool,
+    /// The mean latency of the Raft log's syncs since the node started.
+    pub sync_latency_us: u64,
+    /// The setting `s3.built_in`.
+    pub built_in_buckets: Option<bool>,
+    pub has_bucket_rules: bool,
+    pub enforces_auth: bool,
+    pub has_client_tls: bool,
+    pub authenticates_peers: bool,
+    pub encrypts_data: bool,
+    pub lacks_root_key_file: bool,
+    /// Whether it runs with neither `--run-functions` nor `--dev`.
+    pub isolates_functions: bool,
+    pub has_audit_log: bool,
 }
 
 /// A condition of a member's process that needs an operator, such as an expiring certificate.

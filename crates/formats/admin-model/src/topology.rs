@@ -90,6 +90,9 @@ pub struct Node {
     /// The ARN of the resource whose metric a firing alarm watches.
     #[serde(skip)]
     pub watches: Option<String>,
+    /// Whether it is a function that discards the asynchronous events that fail.
+    #[serde(skip)]
+    pub lacks_dead_letter: bool,
 
     // Services leave the remaining fields unset.
     /// Accepted messages per second.
@@ -172,6 +175,9 @@ pub struct Edge {
     pub to: String,
     /// Whether it carries only messages that failed elsewhere.
     pub is_dead_letter: bool,
+    /// Whether it supports a dead-letter queue or failure destination, and has none.
+    #[serde(skip)]
+    pub lacks_dead_letter: bool,
     /// Whether it is disabled or not yet confirmed.
     pub is_disabled: bool,
     /// Messages that wait for delivery.
@@ -232,6 +238,15 @@ pub struct Checks {
     /// Connections that work here, but would not on AWS.
     pub notes: Vec<String>,
     pub queues: QueueTotals,
+    pub without_dead_letters: WithoutDeadLetters,
+}
+
+/// The queues and routes that have no dead-letter queue or failure destination. `examples` describes the first ones.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WithoutDeadLetters {
+    pub count: usize,
+    pub examples: Vec<String>,
 }
 
 impl Checks {

@@ -3,10 +3,12 @@
 
 mod backups;
 mod cluster;
+mod deployment;
 mod document;
 mod dropped;
 mod member_health;
 mod outbox;
+pub mod production;
 mod quotas;
 mod repair;
 mod scrub;
@@ -27,6 +29,7 @@ use crate::config::{Config, Delivery, Peers, Tls};
 use crate::time_zones::Loader;
 
 pub use self::cluster::{check_cluster, is_this_machine};
+pub(crate) use self::deployment::add_to_reports;
 pub(crate) use self::document::examine;
 pub use self::document::{document, severity_label, worst};
 pub use self::outbox::check_outbox;

@@ -325,6 +325,7 @@ fn health(report: &NodeReport) -> report::Health {
         reverted_peers: names(&own.reverted),
         diverged_data: diverged.collect(),
         notices: notices.collect(),
+        deployment: serde_json::from_slice(&report.deployment).ok(),
         time_zones: report
             .time_zones
             .clone()

@@ -361,6 +361,7 @@ pub(crate) async fn run(
     );
     host.tracer.set_first_run(node.is_first_run());
     crate::route_memory::add_to_reports(&node, &host);
+    doctor::add_to_reports(&node, &host, config);
     time_zones.attach(&node, &host);
     let certificates = pages.certificates.get().cloned().unwrap_or_default();
     // A strong reference would form a cycle through the host's broker.

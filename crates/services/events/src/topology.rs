@@ -57,6 +57,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Graph {
             };
             let mut edge = Edge {
                 is_disabled,
+                lacks_dead_letter: target.settings.dead_letter_arn().is_none(),
                 ..host.edge(&route)
             };
             if let Some(queue) = retry_queue::find(broker, account, &target.uuid)

@@ -29,6 +29,9 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
         });
         graph.edges.push(Edge {
             is_disabled,
+            // A pipe that reads a queue relies on that queue's redrive policy.
+            lacks_dead_letter: row.dead_letter_arn().is_none()
+                && row.settings.source.split(':').nth(2) != Some("sqs"),
             backlog: lag.records,
             oldest_age_ms: lag.age_ms,
             error: error.filter(|_| !is_disabled),

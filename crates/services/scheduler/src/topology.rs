@@ -192,6 +192,7 @@ impl<'a> GroupGraph<'a> {
             let route = invocation.route(target);
             let mut edge = host.edge(&route);
             edge.is_dead_letter = dead_letter == Some(target);
+            edge.lacks_dead_letter = dead_letter.is_none();
             edge.note = edge.note.map(|note| format!("{note} (schedule {name})"));
             edge.error = if edge.is_dead_letter && loaded.progress.failures > 0 {
                 let failure = host.deliveries.failure(&self.node.id, target);
@@ -214,6 +215,7 @@ impl<'a> GroupGraph<'a> {
             // Schedules with different roles can share a destination.
             if let Some(other) = self.edges.remove(&edge.to) {
                 (edge.note, edge.error) = (other.note.or(edge.note), other.error.or(edge.error));
+                edge.lacks_dead_letter |= other.lacks_dead_letter;
             }
             self.edges.insert(edge.to.clone(), edge);
         }

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_admin_model::topology::{Check, Checks, Kind, Node, QueueTotals, Severity};
+use levada_admin_model::topology::{
+    Check, Checks, Kind, Node, QueueTotals, Severity, WithoutDeadLetters,
+};
 use levada_console::words::{age, of, rate, truncate_line};
 
 use super::snapshot::{Link, Visible};
@@ -18,6 +20,8 @@ const FINDINGS_MAX: usize = 50;
 const FINDINGS_PER_KIND: usize = 5;
 /// The largest number of notes that name their connection.
 const NOTES_MAX: usize = 5;
+/// The largest number of resources without a dead-letter destination that a response names.
+const EXAMPLES_MAX: usize = 20;
 /// Error messages can quote a destination's response.
 const ERROR_CHARS_MAX: usize = 300;
 
@@ -99,7 +103,47 @@ pub(super) fn run(visible: &Visible<'_>) -> Checks {
         is_restricted: visible.is_restricted(),
         notes: notes(visible),
         queues,
+        without_dead_letters: without_dead_letters(visible),
     }
+}
+
+/// The queues, functions and enabled routes that would drop a message that keeps failing.
+fn without_dead_letters(visible: &Visible<'_>) -> WithoutDeadLetters {
+    let mut found = WithoutDeadLetters::default();
+    let mut add = |node: &Node, route: &str| {
+        found.count += 1;
+        if found.examples.len() < EXAMPLES_MAX {
+            found
+                .examples
+                .push(format!("{} ({}){route}", label(node), node.region));
+        }
+    };
+    for (index, node) in visible.nodes() {
+        let links = || visible.links(index).filter(|link| !link.edge.is_disabled);
+        // These sources invoke a function synchronously, and handle its failures themselves.
+        let is_asynchronous = |link: &Link| {
+            let source = visible.node(link.from).kind;
+            link.to == index
+                && link.edge.mapping.is_none()
+                && !matches!(source, Kind::Pipe | Kind::DeliveryStream)
+        };
+        let lacks_destination = match node.kind {
+            Kind::Queue => !visible.links(index).any(|link| link.edge.is_dead_letter),
+            _ => node.lacks_dead_letter && links().any(is_asynchronous),
+        };
+        if lacks_destination {
+            add(node, "");
+        }
+        for link in links().filter(|link| link.owner == index && link.edge.lacks_dead_letter) {
+            let (word, other) = if link.from == index {
+                ("to", link.to)
+            } else {
+                ("from", link.from)
+            };
+            add(node, &format!(" {word} {}", label(&visible.node(other))));
+        }
+    }
+    found
 }
 
 /// The connections that would not work on AWS.

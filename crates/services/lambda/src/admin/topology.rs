@@ -87,6 +87,7 @@ async fn describe(
     }
     let results = status.unwrap_or_default().results;
     let mut edges = destinations(function, &node.id);
+    node.lacks_dead_letter = !edges.iter().any(|edge| edge.is_dead_letter);
     if let Some(error) = results.get(RESULT_KEY)
         && let Ok(count @ 1..) = EventQueue::Undelivered.count(broker, &key).await
     {
@@ -106,6 +107,7 @@ async fn describe(
             mapping.is_enabled && waiting > Some(0) && function.reserved_concurrency == Some(0);
         edges.push(Edge {
             is_disabled: !mapping.is_enabled,
+            lacks_dead_letter: mapping.source != SourceKind::Queue && mapping.on_failure.is_none(),
             mapping: Some(mapping.uuid.clone()),
             backlog: waiting,
             oldest_age_ms: lag_ms.flatten(),

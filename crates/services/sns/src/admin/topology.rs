@@ -94,6 +94,7 @@ fn edge(
         .filter(|error| !error.delivered_since && !has_recovered);
     Edge {
         is_disabled: !status.confirmed,
+        lacks_dead_letter: row.attribute("RedrivePolicy").is_none_or(str::is_empty),
         backlog: status.backlog,
         oldest_age_ms: status.oldest_age_ms,
         error: error.map(|error| match error.status {

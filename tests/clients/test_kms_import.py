@@ -45,6 +45,18 @@ def test_material_from_elsewhere(kms: BaseClient) -> None:
         kms.import_key_material(**(sent | {"ImportToken": b"x" * 300}), ExpirationModel=FOR_EVER)
 
 
+def test_new_material_does_not_extend_older_material(kms: BaseClient) -> None:
+    key, valid_to = kms.create_key(Origin="EXTERNAL")["KeyMetadata"]["KeyId"], int(time.time()) + 600
+    kms.import_key_material(**wrapped(kms, key, os.urandom(32)), ValidTo=valid_to)
+    new = wrapped(kms, key, os.urandom(32))
+    kms.import_key_material(**new, ExpirationModel=FOR_EVER, ImportType="NEW_KEY_MATERIAL")
+    assert kms.describe_key(KeyId=key)["KeyMetadata"]["ValidTo"].timestamp() == valid_to
+    kms.rotate_key_on_demand(KeyId=key)
+    assert kms.describe_key(KeyId=key)["KeyMetadata"]["ExpirationModel"] == FOR_EVER
+    materials = kms.list_key_rotations(KeyId=key, IncludeKeyMaterial="ALL_KEY_MATERIAL")["Rotations"]
+    assert sorted(each["ExpirationModel"] for each in materials) == [FOR_EVER, "KEY_MATERIAL_EXPIRES"]
+
+
 def test_a_private_key_from_elsewhere(kms: BaseClient) -> None:
     mine = rsa.generate_private_key(65_537, 2048)
     form = (serialization.Encoding.DER, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())

@@ -49,6 +49,7 @@ pub(crate) struct Key {
     /// Encrypts import tokens. Set exactly if the origin is `EXTERNAL`.
     #[serde(rename = "seals_tokens")]
     pub(crate) import_token_key: Option<Material>,
+    /// When all imported material expires. Releases up to 0.4.0 know only this time.
     #[serde(rename = "material_until_ms")]
     pub(crate) material_expires_ms: Option<u64>,
     /// Imported material that the next rotation makes current.
@@ -112,7 +113,12 @@ impl Key {
 
     /// Whether a material can be used. Imported material can expire or be deleted.
     pub(crate) fn is_available(&self, material: &Material, now_ms: u64) -> bool {
-        !material.secret.is_empty() && self.material_expires_ms.is_none_or(|at_ms| at_ms > now_ms)
+        !material.secret.is_empty() && self.expires_ms(material).is_none_or(|at_ms| at_ms > now_ms)
+    }
+
+    /// When an imported material expires.
+    pub(crate) fn expires_ms(&self, material: &Material) -> Option<u64> {
+        material.expires_ms.or(self.material_expires_ms)
     }
 
     /// `None` unless the material is imported and available.
@@ -123,7 +129,7 @@ impl Key {
     ) -> Option<ExpirationModelType> {
         let is_imported =
             self.origin() == OriginType::External && self.is_available(material, now_ms);
-        is_imported.then_some(match self.material_expires_ms {
+        is_imported.then_some(match self.expires_ms(material) {
             Some(_) => ExpirationModelType::KeyMaterialExpires,
             None => ExpirationModelType::KeyMaterialDoesNotExpire,
         })
@@ -164,6 +170,8 @@ pub(crate) struct Material {
     pub(crate) on_demand: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) description: Option<String>,
+    #[serde(rename = "until_ms", skip_serializing_if = "Option::is_none")]
+    pub(crate) expires_ms: Option<u64>,
 }
 
 impl Material {

@@ -116,6 +116,7 @@ pub(super) async fn import(
         // Derived from the secret, so that a reimport is recognized after the secret was deleted.
         id: levada_types::hex(digest(&SHA256, &[key.id.as_bytes(), &secret].concat()).as_ref()),
         description: input.key_material_description,
+        expires_ms,
         ..Material::new(&secret, call.host.now_ms())
     };
     if input.key_material_id.is_some_and(|id| id != material.id) {
@@ -124,8 +125,14 @@ pub(super) async fn import(
     }
     call.transact(&|tx| {
         let mut key = external_key(&call, tx)?;
-        key.material_expires_ms = expires_ms;
+        let shared_ms = key.material_expires_ms.take();
+        for other in key.materials.iter_mut().chain(&mut key.pending_material) {
+            other.expires_ms = other.expires_ms.or(shared_ms);
+        }
         add_material(&mut key, material.clone(), input.import_type)?;
+        if key.materials.len() == 1 && key.pending_material.is_none() {
+            key.material_expires_ms = expires_ms;
+        }
         store::put_key(tx, &key);
         Ok(shapes::ImportKeyMaterialResponse {
             key_id: Some(call.key_arn(&key)),
@@ -138,7 +145,7 @@ pub(super) async fn import(
 fn add_material(key: &mut Key, material: Material, import_type: Option<ImportType>) -> Result<()> {
     let mut known = key.materials.iter_mut().chain(&mut key.pending_material);
     if let Some(known) = known.find(|known| known.id == material.id) {
-        known.secret = material.secret;
+        (known.secret, known.expires_ms) = (material.secret, material.expires_ms);
         known.description = material.description.or(known.description.take());
     } else if key.materials.is_empty() {
         key.materials.push(material);

@@ -19,7 +19,7 @@ use crate::{key_pairs, store};
 /// AWS's default for `PendingWindowInDays`.
 const DELETION_DAYS_DEFAULT: u32 = 30;
 /// Services whose key `alias/aws/SERVICE` is created by the first `DescribeKey`.
-const MANAGED_KEY_SERVICES: [&str; 4] = ["dynamodb", "kinesis", "sns", "sqs"];
+const MANAGED_KEY_SERVICES: [&str; 5] = ["dynamodb", "kinesis", "s3", "sns", "sqs"];
 
 pub(super) async fn create(
     call: Call<'_>,
@@ -295,7 +295,9 @@ fn metadata(call: &Call<'_>, key: &Key) -> shapes::KeyMetadata {
     let (spec, usage, now_ms) = (key.spec(), key.usage(), call.host.now_ms());
     let material = key.materials.last();
     let expiration_model = material.and_then(|material| key.expiration_model(material, now_ms));
-    let expires_ms = expiration_model.and(key.material_expires_ms);
+    let expires_ms = expiration_model
+        .and(material)
+        .and_then(|material| key.expires_ms(material));
     shapes::KeyMetadata {
         aws_account_id: Some(call.owner.to_string()),
         key_id: key.id.clone(),

@@ -132,7 +132,7 @@ fn entry(
 ) -> shapes::RotationsListEntry {
     let is_rotation = (1..key.materials.len()).contains(&index);
     let expiration_model = key.expiration_model(material, call.host.now_ms());
-    let expires_ms = expiration_model.and(key.material_expires_ms);
+    let expires_ms = expiration_model.and(key.expires_ms(material));
     shapes::RotationsListEntry {
         key_id: Some(call.key_arn(key)),
         key_material_id: Some(material.id.clone()),

@@ -7,7 +7,7 @@ use levada_host::stacks::{
 use serde::Deserialize;
 
 use super::feeds::{KinesisSpecification, StreamSpecification};
-use super::table::{Attribute, Encryption, Index, KeyElement, ResourcePolicy, Table};
+use super::table::{Attribute, Encryption, Index, KeyElement, ResourcePolicy, Table, TimeToLive};
 
 const ONE_REPLICA_ERROR: &str =
     "property Replicas must contain exactly one replica, in the stack's region";
@@ -23,6 +23,7 @@ pub(super) struct GlobalTable {
     #[serde(rename = "SSESpecification")]
     encryption: Option<Encryption>,
     stream_specification: Option<StreamSpecification>,
+    time_to_live_specification: Option<TimeToLive>,
     replicas: Vec<Replica>,
 }
 
@@ -53,6 +54,7 @@ impl GlobalTable {
             resource_policy: replica.resource_policy,
             stream_specification: self.stream_specification.clone(),
             kinesis_stream_specification: replica.kinesis_stream_specification,
+            time_to_live_specification: self.time_to_live_specification.clone(),
             tags: replica.tags,
         }
     }
@@ -71,7 +73,6 @@ impl ResourceType for GlobalTable {
         tags_property: None,
         ignored: &[
             "BillingMode",
-            "TimeToLiveSpecification",
             "WarmThroughput",
             "WriteOnDemandThroughputSettings",
             "WriteProvisionedThroughputSettings",

@@ -30,6 +30,7 @@ pub(super) struct Table {
     pub(super) resource_policy: Option<ResourcePolicy>,
     pub(super) stream_specification: Option<StreamSpecification>,
     pub(super) kinesis_stream_specification: Option<KinesisSpecification>,
+    pub(super) time_to_live_specification: Option<TimeToLive>,
     #[serde(default)]
     pub(super) tags: TagList,
 }
@@ -85,6 +86,13 @@ pub(super) struct Encryption {
 #[serde(rename_all = "PascalCase")]
 pub(super) struct ResourcePolicy {
     policy_document: JsonText,
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct TimeToLive {
+    attribute_name: Option<String>,
+    enabled: bool,
 }
 
 /// The response of `DescribeTable`.
@@ -151,6 +159,29 @@ impl Table {
             .filter(|index| !retained.contains(&&index.index_name));
         updates.extend(missing.map(|index| json!({"Create": index})));
         updates
+    }
+
+    /// Compares with the table's actual setting, because `UpdateTimeToLive` is not idempotent.
+    async fn configure_ttl(&self, cx: &StackContext<'_>, name: &str) -> Result<(), Failure> {
+        let enabled = self.time_to_live_specification.as_ref();
+        let enabled = enabled.filter(|ttl| ttl.enabled);
+        let wanted = enabled.map(|ttl| ttl.attribute_name.clone().unwrap_or_default());
+        let current = cx
+            .call(&API, "DescribeTimeToLive", json!({"TableName": name}))
+            .await?
+            .text("/TimeToLiveDescription/AttributeName")
+            .ok();
+        if current == wanted {
+            return Ok(());
+        }
+        for (attribute, is_enabled) in [(current, false), (wanted, true)] {
+            if let Some(attribute) = attribute {
+                let ttl = json!({"AttributeName": attribute, "Enabled": is_enabled});
+                let input = json!({"TableName": name, "TimeToLiveSpecification": ttl});
+                call(cx, "UpdateTimeToLive", input).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn update(&self, cx: &StackContext<'_>, name: &str, old: &Self) -> Result<(), Failure> {
@@ -223,7 +254,6 @@ impl ResourceType for Table {
             "ContributorInsightsSpecification",
             "OnDemandThroughput",
             "PointInTimeRecoverySpecification",
-            "TimeToLiveSpecification",
             "WarmThroughput",
             "GlobalSecondaryIndexes.ContributorInsightsSpecification",
             "GlobalSecondaryIndexes.OnDemandThroughput",
@@ -264,8 +294,8 @@ impl ResourceType for Table {
         physical: &mut Physical,
         old: Option<&Self>,
     ) -> Result<(), Failure> {
-        // A stream or destination that neither the old nor the new template mentions was added outside the stack, and
-        // is left unchanged.
+        // A stream, destination or TTL that neither the old nor the new template mentions was added outside the stack,
+        // and is left unchanged.
         let versions = || old.into_iter().chain([self]);
         if versions().any(|table| table.stream_specification.is_some()) {
             feeds::configure_stream(cx, physical, self.stream_specification.as_ref()).await?;
@@ -277,6 +307,9 @@ impl ResourceType for Table {
                 self.kinesis_stream_specification.as_ref(),
             )
             .await?;
+        }
+        if versions().any(|table| table.time_to_live_specification.is_some()) {
+            self.configure_ttl(cx, &physical.id).await?;
         }
         let Some(old) = old else { return Ok(()) };
         self.update(cx, &physical.id, old).await?;

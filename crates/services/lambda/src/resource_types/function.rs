@@ -46,6 +46,8 @@ pub(super) struct Function {
     vpc_config: Option<Shape<VpcConfig>>,
     #[serde(skip_serializing)]
     reserved_concurrent_executions: Option<i64>,
+    #[serde(skip_serializing)]
+    recursive_loop: Option<String>,
     #[serde(default, skip_serializing)]
     tags: TagList,
 }
@@ -182,7 +184,6 @@ impl ResourceType for Function {
         ignored: &[
             "Code.SourceKMSKeyArn",
             "CodeSigningConfigArn",
-            "RecursiveLoop",
             "RuntimeManagementConfig",
         ],
         attributes: &["Arn"],
@@ -249,6 +250,14 @@ impl ResourceType for Function {
         if let Some(old) = old {
             self.update(cx, &physical.id, old).await?;
             cx.update_tags(physical.attribute("Arn"), &old.tags, &self.tags)
+                .await?;
+        }
+        // An older release ignored this property, so it is set even if it has not changed.
+        if self.recursive_loop.is_some() || old.is_some_and(|old| old.recursive_loop.is_some()) {
+            let name = encode(&physical.id);
+            let path = format!("/2024-08-31/functions/{name}/recursion-config");
+            let setting = self.recursive_loop.as_deref().unwrap_or("Terminate");
+            cx.rest("PUT", &path, json!({"RecursiveLoop": setting}))
                 .await?;
         }
         let reserved = self.reserved_concurrent_executions;

@@ -150,6 +150,7 @@ def test_block_public_policy(node, bucket):
 def test_restrict_public_buckets(node, bucket):
     key = json.loads(levada("auth", "root-key", "--account", "444455556666", "--json", endpoint=node.endpoint, environment=KEYS).stdout)
     s3, other = client(node, "s3"), client(node, "s3", (key["access_key_id"], key["secret_access_key"]))
+    s3.delete_public_access_block(Bucket=bucket)
     s3.put_bucket_policy(Bucket=bucket, Policy=open_to(bucket))
     other.head_object(Bucket=bucket, Key="k")
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"RestrictPublicBuckets": True})

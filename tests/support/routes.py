@@ -221,6 +221,7 @@ class Bucket(Resource):
         return f"{self.arn}/*"
 
     def set_policy(self, text):
+        self.api.delete_public_access_block(Bucket=self.name)
         self.api.put_bucket_policy(Bucket=self.name, Policy=text)
 
     def keys(self):

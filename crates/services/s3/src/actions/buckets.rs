@@ -16,6 +16,7 @@ use super::call::Call;
 use super::tags::TagSet;
 use crate::error::{Code, Result, unavailable, unsupported};
 use crate::limits::{BUCKETS_MAX, CONFIGURATION_BYTES_MAX};
+use crate::model::public_access::BLOCK_ALL;
 use crate::model::{keys, to_json};
 use crate::protocol::payload::Payload;
 use crate::protocol::xml::{self, NAMESPACE};
@@ -99,6 +100,10 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     let attributes = Attributes::from([
         (attribute::REGION.to_owned(), region.to_string()),
         (attribute::TAGS.to_owned(), to_json(&tags)),
+        (
+            attribute::PUBLIC_ACCESS_BLOCK.to_owned(),
+            BLOCK_ALL.to_owned(),
+        ),
     ]);
     if broker
         .create_blob_store(&format!("{STORE_PREFIX}{name}"), caller.account, attributes)

@@ -5,6 +5,11 @@ use serde::Deserialize;
 use crate::error::Result;
 use crate::protocol::xml;
 
+/// The settings of a new bucket.
+pub(crate) const BLOCK_ALL: &str = "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls>\
+    <IgnorePublicAcls>true</IgnorePublicAcls><BlockPublicPolicy>true</BlockPublicPolicy>\
+    <RestrictPublicBuckets>true</RestrictPublicBuckets></PublicAccessBlockConfiguration>";
+
 #[derive(Debug, Default)]
 pub(crate) struct PublicAccessBlock {
     /// `PutBucketPolicy` rejects a public policy.

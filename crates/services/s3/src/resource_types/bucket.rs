@@ -10,6 +10,7 @@ use super::configuration::{
     Cors, Encryption, Lifecycle, Notifications, OwnershipControls, PublicAccessBlock,
 };
 use super::request::{send, xml};
+use crate::model::public_access::BLOCK_ALL;
 
 /// S3's length limit for a bucket name.
 const NAME_LEN_MAX: usize = 63;
@@ -164,6 +165,7 @@ impl ResourceType for Bucket {
             let (method, body) = match &document {
                 _ if document == before => continue,
                 Some(document) => ("PUT", xml(root, document)),
+                None if subresource == "?publicAccessBlock" => ("PUT", BLOCK_ALL.into()),
                 None => ("DELETE", Bytes::new()),
             };
             send(cx, method, &physical.id, subresource, body).await?;

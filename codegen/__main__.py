@@ -5,19 +5,26 @@ import sys
 import tomllib
 from pathlib import Path
 
-from . import ledger, rust, serde, wire
+from . import ledger, protections, rust, serde, wire
 from .config import ConfigError
 from .model import Model
 
 ROOT = Path(__file__).resolve().parent.parent
 SERVICES = ROOT / "crates/services"
 FIXTURE = ROOT / "crates/formats/shapes/tests/fixture"
+PROTECTIONS = ROOT / "crates/platform/host/generated/protections.rs"
 
 
-def generate(directory: Path) -> dict[Path, str]:
-    """Returns the content of each file generated from a directory's model.toml."""
+def load(directory: Path) -> Model:
+    """Reads and checks a directory's model.toml."""
     model = Model(tomllib.loads((directory / "model.toml").read_text("utf-8")))
     ledger.apply(model)
+    protections.check_properties(model, directory.glob("src/**/*.rs"))
+    return model
+
+
+def generate(directory: Path, model: Model) -> dict[Path, str]:
+    """Returns the content of each file generated from a directory's model.toml."""
     files = {}
     if "serde" in model.config:
         files[directory / "generated/shapes.rs"] = serde.Renderer(model).render()
@@ -36,21 +43,29 @@ def main() -> int:
     parser.add_argument("services", nargs="*", metavar="SERVICE", help="a directory in crates/services (default: all)")
     arguments = parser.parse_args()
     everything = [FIXTURE, *sorted(path.parent for path in SERVICES.glob("*/model.toml"))]
-    problems = []
-    for directory in [SERVICES / name for name in arguments.services] or everything:
+    selected = [SERVICES / name for name in arguments.services] or everything
+    problems, models, files = [], {}, {}
+    # The host's rules depend on every service.
+    for directory in dict.fromkeys([*everything, *selected]):
         try:
-            files = generate(directory)
+            models[directory] = load(directory)
+            if directory in selected:
+                files |= generate(directory, models[directory])
         except (ConfigError, OSError, tomllib.TOMLDecodeError) as error:
             problems.append(f"{directory.name}/model.toml: {error}")
+    if not problems:
+        try:
+            files[PROTECTIONS] = protections.render(model for path, model in models.items() if path != FIXTURE)
+        except ConfigError as error:
+            problems.append(str(error))
+    for path, content in files.items():
+        if path.exists() and path.read_text("utf-8") == content:
             continue
-        for path, content in files.items():
-            if path.exists() and path.read_text("utf-8") == content:
-                continue
-            if arguments.check:
-                problems.append(f"{path} is out of date; run scripts/codegen")
-            else:
-                path.parent.mkdir(exist_ok=True)
-                path.write_text(content, "utf-8")
+        if arguments.check:
+            problems.append(f"{path} is out of date; run scripts/codegen")
+        else:
+            path.parent.mkdir(exist_ok=True)
+            path.write_text(content, "utf-8")
     for problem in problems:
         print(problem, file=sys.stderr)
     return 1 if problems else 0

@@ -1,14 +1,21 @@
 """The members that a service does not implement: marks them in the model, and documents them."""
 
+from . import protections
 from .config import ConfigError, Table, check_keys
 from .markdown import code_list
-from .model import Model
+from .model import Member, Model
 
 SECTIONS = {
     "rejected": "A request that sets one of these members fails with an error that names it.",
     "ignored": "These members are accepted and have no effect.",
     "stored": "These members are stored and returned, and have no other effect.",
     "omitted": "Responses never contain these members.",
+}
+PROTECTIONS = {
+    "applied": "Applied.",
+    "plaintext": "Applied. Under `enforce`, rejected without encryption at rest.",
+    "readers": "Not applied. Rejected under `enforce`.",
+    "loss": "Not applied. Rejected without `--dev`.",
 }
 # The start of the reason for a member that AWS does not implement either. It does not make an action partial.
 RESERVED = "Reserved "
@@ -23,7 +30,7 @@ def apply(model: Model) -> None:
         for key, entry in model.config.get(status, {}).items()
     ]
     for key, status, entry in sorted(entries, key=lambda item: "*" in item[0]):
-        check_keys(f"{status}.{key}", entry, "reason allow_empty" if status == "rejected" else "reason")
+        check_keys(f"{status}.{key}", entry, "reason allow_empty" if status == "rejected" else "reason against off")
         members = [member for _, member in model.select(key, inputs) if member.status == "implemented"]
         if not members:
             raise ConfigError(f"{status}: {key} matches no request member, or is listed twice")
@@ -31,6 +38,8 @@ def apply(model: Model) -> None:
             raise ConfigError(f"{status}: {key} needs a reason")
         for member in members:
             member.status, member.reason, member.allow_empty = status, entry["reason"], entry.get("allow_empty", False)
+            protections.classify(member, key, entry)
+    protections.apply(model)
 
     partial = {action for actions in model.config.get("partial", {}).values() for action in actions}
     if unknown := sorted(partial - {operation.name for operation in model.served}):
@@ -55,12 +64,38 @@ def support(model: Model, action: str, members_page: str) -> tuple[str, str]:
     members = model.select("*.*", model.reachable([request] if request else []))
     members = [(shape, member) for shape, member in members if not member.reason.startswith(RESERVED)]
     notes = [note for note, actions in model.config.get("partial", {}).items() if action in actions]
-    for status in ("rejected", "ignored", "stored"):
-        names = [f"{shape.name}.{member.name}" for shape, member in members if member.status == status]
+    for status in ("rejected", "protections", "ignored", "stored"):
+        names = [f"{shape.name}.{member.name}" for shape, member in members if _section(member) == status]
         if names:
             listed = code_list(sorted(name.removeprefix(f"{request}.") for name in names))
-            notes.append(f"[{status.capitalize()}]({members_page}#{status}): {listed}")
+            label = "Not applied" if status == "protections" else status.capitalize()
+            notes.append(f"[{label}]({members_page}#{status}): {listed}")
     return "Partial" if notes else "Supported", "<br>".join(notes)
+
+
+def _section(member: Member) -> str:
+    return "protections" if member.protection in ("readers", "loss") else member.status
+
+
+def _protections(model: Model) -> list[str]:
+    """The rows of the table of protections."""
+    table = model.config.get("protections", {})
+    rows = [(name, "plaintext", "", []) for name in table.get("encryption", []) if name in model.operations]
+    rows += [
+        (f"{shape.name}.{member.name}", member.protection, member.reason, member.off)
+        for shape, member in model.select("*.*", model.reachable(model.inputs))
+    ]
+    rows += [(f"Attributes.{name}", "applied", "", []) for name in table.get("attributes", [])]
+    rows += [
+        (f"{type_name}.{path}", entry["against"], entry.get("reason", ""), entry.get("off", []))
+        for type_name, entries in model.config.get("properties", {}).items()
+        for path, entry in entries.items()
+    ]
+    return [
+        f"| `{name}` | {' '.join(filter(None, [PROTECTIONS[against], reason, off and f'Accepts {code_list(off)}.']))} |"
+        for name, against, reason, off in rows
+        if against in PROTECTIONS
+    ]
 
 
 def render(model: Model, service: str) -> str:
@@ -75,9 +110,15 @@ def render(model: Model, service: str) -> str:
     if model.unsupported:
         lines += ["", "## Unsupported actions", "", "| Action | Reason |", "|---|---|"]
         lines += [f"| `{name}` | {reason} |" for name, reason in sorted(model.unsupported.items())]
+    if rows := _protections(model):
+        summary = (
+            "These members, actions and resource properties [protect data](../../operations/security.md#protections). "
+            "An empty or false value is always accepted."
+        )
+        lines += ["", "## Protections", "", summary, "", "| Member | Effect |", "|---|---|", *rows]
     for status, summary in SECTIONS.items():
         shapes = model.reachable(model.outputs if status == "omitted" else model.inputs)
-        listed = [(shape, member) for shape, member in model.select("*.*", shapes) if member.status == status]
+        listed = [(shape, member) for shape, member in model.select("*.*", shapes) if _section(member) == status]
         if not listed:
             continue
         lines += ["", f"## {status.capitalize()}", "", summary, ""]

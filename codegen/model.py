@@ -13,7 +13,7 @@ from .names import variant_name
 
 TOP_KEYS = (
     "models actions rust public unsigned error_namespace unsupported partial rejected ignored stored omitted "
-    "shapes operations errors validation conversions serde wire"
+    "shapes operations errors validation conversions serde wire protections properties"
 )
 TRAIT_KEYS = "type min max pattern regex enum extra_enum listed not_null sensitive unsigned member key value"
 MEMBER_KEYS = "shape required location name"
@@ -32,6 +32,11 @@ class Member:
     status: str = "implemented"
     reason: str = ""
     allow_empty: bool = False
+    # "applied", or what it protects against: "plaintext", "readers", "loss" or "nothing". Empty if it is unclassified.
+    protection: str = ""
+    # The values that request no protection, besides false and empty ones.
+    off: list[str] = field(default_factory=list)
+    documentation: str = field(default="", compare=False)
 
 
 @dataclass
@@ -198,4 +203,5 @@ def _parse_shape(name: str, raw: Table, names: dict[str, str]) -> Shape:
         location = "payload" if key == raw.get("payload") else member.get("location", "body")
         required = key in raw.get("required", [])
         shape.members[key] = Member(key, names[member["shape"]], required, location, member.get("locationName", ""))
+        shape.members[key].documentation = member.get("documentation", "")
     return shape

@@ -15,6 +15,7 @@ This page lists every action in AWS's API models ({models}) for the services tha
 - **Supported**: Levada implements the action and all of its request members (parameters), except those that AWS reserves for future use.
 - **Partial**: Levada implements the action, except for the listed members or as noted.
   - *Rejected*: a request that sets the member fails with an error.
+  - *Not applied*: the member requests a protection that Levada lacks, so [production nodes reject it](../operations/security.md#protections).
   - *Ignored*: the member is accepted and has no effect.
   - *Stored*: the member is stored and returned, and has no other effect.
 - **Unsupported**: the request fails with an error.

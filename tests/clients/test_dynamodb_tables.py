@@ -148,10 +148,10 @@ def test_billing_can_be_changed(make_table, dynamodb):
 def test_backups_and_time_to_live_are_kept(make_table, dynamodb, other_dynamodb):
     name = make_table()
     dynamodb.update_continuous_backups(
-        TableName=name, PointInTimeRecoverySpecification={"PointInTimeRecoveryEnabled": True}
+        TableName=name, PointInTimeRecoverySpecification={"PointInTimeRecoveryEnabled": False}
     )
     told = other_dynamodb.describe_continuous_backups(TableName=name)["ContinuousBackupsDescription"]
-    assert told["PointInTimeRecoveryDescription"]["PointInTimeRecoveryStatus"] == "ENABLED"
+    assert told["PointInTimeRecoveryDescription"]["PointInTimeRecoveryStatus"] == "DISABLED"
     with refused("TableNotFoundException"):
         dynamodb.describe_continuous_backups(TableName="no-such-table")
     ttl = {"Enabled": True, "AttributeName": "ends"}

@@ -86,7 +86,7 @@ def test_without_a_master_key_nothing_is_claimed_once_auth_is_enforced():
         with refused("InvalidArgumentException", NO_KEY):
             firehose.start_delivery_stream_encryption(DeliveryStreamName="logs", **own)
         with refused("InvalidArgumentException", NO_KEY):
-            video.create_stream(StreamName=fresh(), KmsKeyId="alias/none")
+            video.create_stream(StreamName=fresh(), KmsKeyId="alias/aws/kinesisvideo")
         sqs.set_queue_attributes(QueueUrl=keyed, Attributes={"KmsMasterKeyId": ""})
 
 
@@ -149,11 +149,14 @@ def test_callers_need_their_permissions_on_a_named_key(sealed, has):
             use(ada(service))
 
 
-def test_the_keys_of_the_services_always_work(sealed):
-    ada = User(sealed, may("sqs:*", "sns:*", "kinesis:*"), may_not("kms:*"))
+def test_managed_keys_need_no_permission_but_obey_a_deny(sealed):
+    ada = User(sealed, may("sqs:*", "sns:*", "kinesis:*"))
+    bob = User(sealed, may("sqs:*", "sns:*", "kinesis:*"), may_not("kms:*"))
     by_arn = client(sealed, "kms").describe_key(KeyId="alias/aws/sns")["KeyMetadata"]["Arn"]
-    for service, _, _, use in uses(sealed, "alias/aws/sqs") + uses(sealed, by_arn):
+    for service, form, _, use in uses(sealed, "alias/aws/sqs") + uses(sealed, by_arn):
         use(ada(service))
+        with refused(form.format("AccessDenied"), "explicit deny"):
+            use(bob(service))
 
 
 def test_no_other_way_reads_without_the_key(sealed):

@@ -51,7 +51,7 @@ def test_bucket_and_policy(stack, endpoint, sqs, queue):
         "S3::Bucket",
         AccessControl="Private",
         BucketEncryption={"ServerSideEncryptionConfiguration": [{"ServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}}]},
-        VersioningConfiguration={"Status": "Enabled"},
+        VersioningConfiguration={"Status": "Suspended"},
         PublicAccessBlockConfiguration={"BlockPublicPolicy": "true"},
         OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]},
         CorsConfiguration={"CorsRules": [{"AllowedMethods": ["GET", "PUT"], "AllowedOrigins": ["*"], "MaxAge": "60"}]},
@@ -79,6 +79,7 @@ def test_bucket_and_policy(stack, endpoint, sqs, queue):
 
     assert stack.deploy(Files=resource("S3::Bucket"), Policy=policy("s3:GetObject"))["Files"] == name
     assert "s3:GetObject" in s3.get_bucket_policy(Bucket=name)["Policy"]
+    assert s3.get_public_access_block(Bucket=name)["PublicAccessBlockConfiguration"]["RestrictPublicBuckets"]
     assert list(s3.get_bucket_notification_configuration(Bucket=name)) == ["ResponseMetadata"]
     for get in (s3.get_bucket_tagging, s3.get_bucket_cors, s3.get_bucket_lifecycle_configuration):
         with missing():

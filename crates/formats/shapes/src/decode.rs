@@ -73,6 +73,17 @@ fn body(operation: &Operation, source: Source<'_>) -> Result<Value, AwsError> {
     }
 }
 
+/// Parses a JSON or CBOR body without a schema, within the memory limit of a request.
+pub fn parse_body(protocol: Protocol, body: &[u8]) -> Result<Value, AwsError> {
+    match protocol {
+        _ if body.is_empty() => Ok(Value::Structure(Vec::new())),
+        Protocol::Cbor11 | Protocol::RpcCbor => parse::cbor(body),
+        _ => parse::json(body, Kind::Document, |message| {
+            AwsError::serialization(message)
+        }),
+    }
+}
+
 fn rest_structure(operation: &Operation, source: Source<'_>) -> Result<Value, AwsError> {
     let members = operation.input.members();
     let is_in_body = |member: &Member| member.location == Location::Body;

@@ -19,7 +19,7 @@ mod violation;
 
 pub use bytes::Bytes;
 pub use convert::{Convert, merge};
-pub use decode::Source;
+pub use decode::{Source, parse_body};
 pub use levada_types::Timestamp;
 pub use serde_json::Value as Document;
 pub use typed::{FromValue, ToValue, lenient};

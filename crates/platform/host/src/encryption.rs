@@ -1,23 +1,28 @@
 //! The meaning of the encryption attributes of queues, topics, streams and other resources.
 //!
-//! Stored data is either encrypted with the node's master key or in plaintext, regardless of these attributes. If
+//! Stored data is encrypted by the node's master key or by its disk, or is in plaintext, regardless of these attributes. If
 //! authentication is not enforced, they are stored and returned as on AWS, because tools compare them. If it is
 //! enforced, encryption is reported only if data is really encrypted.
 
 use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
 
-/// The error message for enabling encryption without a master key.
-pub const NO_MASTER_KEY: &str = "Encryption at rest is unavailable because this cluster has no master key. Set encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) to enable it.";
+/// The error message for enabling encryption without a master key or an encrypted disk.
+pub const NO_MASTER_KEY: &str = "Encryption at rest is unavailable because this cluster has no master key. Set encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) to enable it, or encryption.disk = true (LEVADA_ENCRYPTION_DISK) if the data directory is on an encrypted disk.";
+
+/// The reserved tag that holds a table's KMS key.
+pub const TABLE_KEY_TAG: &str = "aws:levada:encryption-key";
+/// The reserved tag that repeats a table's KMS key, if the key existed when it was set.
+pub const TABLE_VERIFIED_KEY_TAG: &str = "aws:levada:verified-encryption-key";
 
 /// How encryption attributes are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encryption {
     /// They are stored and returned, but have no effect.
     MetadataOnly,
-    /// There is no master key. Encryption is reported as off, and cannot be enabled.
+    /// Data is stored in plaintext. Encryption is reported as off, and cannot be enabled.
     Absent,
-    /// There is a master key. The KMS key that the attributes name controls who can write and read.
+    /// Data is encrypted at rest. The KMS key that the attributes name controls who can write and read.
     Present,
 }
 
@@ -62,6 +67,24 @@ pub struct KeyUse<'a> {
     pub operations: &'a [KeyOperation],
 }
 
+impl<'a> KeyUse<'a> {
+    /// The use of a table's key.
+    pub const fn for_table(
+        key: &'a str,
+        owner: (AccountId, &'a Region),
+        table: &'a str,
+        operations: &'a [KeyOperation],
+    ) -> Self {
+        Self {
+            key,
+            service: "dynamodb",
+            owner,
+            context: ("aws:dynamodb:tableName", table),
+            operations,
+        }
+    }
+}
+
 /// Why a key is unusable. Each service maps these to its own errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyProblem {
@@ -84,6 +107,19 @@ pub struct KeyAccessError {
     pub problem: KeyProblem,
     /// The message of the KMS error.
     pub message: String,
+}
+
+/// For services that have no errors of their own for KMS keys.
+impl From<KeyAccessError> for AwsError {
+    fn from(error: KeyAccessError) -> Self {
+        let message = format!("KMS key access denied error: {}", error.message);
+        Self::sender(
+            "com.amazon.coral.service#AccessDeniedException",
+            "AccessDeniedException",
+            400,
+            message.into(),
+        )
+    }
 }
 
 impl KeyProblem {

@@ -16,7 +16,7 @@ use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
 use crate::delivery::{RouteMemory, Status, WriteWindow};
 use crate::discovery::Discovery;
-use crate::encryption::{Encryption, KeyAccessError, KeyProblem, KeyUse};
+use crate::encryption::Encryption;
 use crate::expressions::Expressions;
 use crate::failure::Failure;
 use crate::limits::{BODIES_BYTES_MAX, CONNECTION_RESPONSES_BYTES_MAX, RESPONSES_BYTES_MAX};
@@ -267,7 +267,8 @@ impl Host {
                 false,
             ),
         };
-        match self.service_of(route.api)?.call(cx, request)?.await? {
+        let service = self.service_of(route.api)?;
+        match self.dispatch(service, cx, request)?.await? {
             Response::Encoded(encoded) | Response::Reserved(encoded, _) => Ok(encoded),
             Response::Stream(..) => Err(AwsError::unknown_operation().into()),
         }
@@ -302,7 +303,7 @@ impl Host {
     /// What encryption settings currently mean. The cluster's mode can change at any time.
     pub fn encryption(&self) -> Encryption {
         match self.identity.mode() {
-            AuthMode::Enforce if self.options.has_master_key => Encryption::Present,
+            AuthMode::Enforce if self.options.is_encrypted_at_rest() => Encryption::Present,
             AuthMode::Enforce => Encryption::Absent,
             AuthMode::Open | AuthMode::Report => Encryption::MetadataOnly,
         }
@@ -349,18 +350,6 @@ impl Host {
             )));
         }
         Ok(())
-    }
-
-    /// Checks the KMS key that a resource names.
-    ///
-    /// # Errors
-    /// Keys are enforced, and this one is unusable or denied to the caller.
-    pub fn check_key(&self, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyAccessError> {
-        match &self.ports.keys {
-            _ if self.encryption() != Encryption::Present => Ok(()),
-            Some(keys) => keys.check(self, caller, key_use),
-            None => Err(KeyProblem::NotFound.with(AwsError::unknown_service("kms"))),
-        }
     }
 
     /// Waits, up to [`Options::start_wait_max`], until a starting node has learned the cluster's authentication mode.

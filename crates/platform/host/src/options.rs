@@ -32,6 +32,8 @@ pub struct Options {
     pub kinesis_limits: bool,
     /// Whether this node encrypts its stored data.
     pub has_master_key: bool,
+    /// Whether the operator has declared that the data directory is on an encrypted disk.
+    pub has_encrypted_disk: bool,
     /// Why callers other than this machine's programs can reach the node, if they can. Uploaded code then runs only under `enforce`.
     pub exposure: Option<&'static str>,
     /// How long a call waits for a node that is starting, before it fails with status 503.
@@ -52,6 +54,13 @@ pub struct Options {
     pub time_zones: TimeZones,
 }
 
+impl Options {
+    /// Whether stored data is encrypted, by the node or by its disk.
+    pub const fn is_encrypted_at_rest(&self) -> bool {
+        self.has_master_key || self.has_encrypted_disk
+    }
+}
+
 impl Default for Options {
     fn default() -> Self {
         Self {
@@ -64,6 +73,7 @@ impl Default for Options {
             audit_stream: None,
             kinesis_limits: false,
             has_master_key: false,
+            has_encrypted_disk: false,
             exposure: None,
             start_wait_max: Duration::ZERO,
             trace_rate: Rate::OFF,

@@ -157,13 +157,13 @@ pub trait Buckets: Send + Sync {
 
 /// KMS.
 pub trait Keys: Send + Sync {
-    /// Checks that a key is usable and that the caller may use it.
+    /// Checks that a key is usable and that the caller may use it, and returns its ARN.
     fn check(
         &self,
         host: &Host,
         caller: &Caller,
         key_use: &KeyUse<'_>,
-    ) -> Result<(), KeyAccessError>;
+    ) -> Result<String, KeyAccessError>;
 }
 
 /// CloudWatch.

@@ -42,7 +42,8 @@ pub trait Service: Send + Sync {
     /// Decodes a request and returns the future that executes it. That future cannot borrow the request, so a long poll does not
     /// keep its body in memory.
     ///
-    /// The service must authorize the caller through [`Host::access`]; otherwise the gateway withholds the response.
+    /// Only [`Host::dispatch`] calls this method. The service must authorize the caller through [`Host::access`]; otherwise the
+    /// gateway withholds the response.
     ///
     /// # Errors
     /// The request is malformed, or was denied before it started.

@@ -107,7 +107,7 @@ pub(crate) async fn handle(
     };
     let pending = call
         .service(&caller)
-        .and_then(|(service, cx)| service.call(cx, request?));
+        .and_then(|(service, cx)| cx.host.dispatch(service, cx, request?));
     // A long poll waits for up to 20 s, and must not hold its request meanwhile.
     drop((head, body));
     let result = async { pending?.await }.await;
@@ -178,7 +178,7 @@ pub(crate) async fn for_console(
     };
     let pending = call
         .service(&caller)
-        .and_then(|(service, cx)| service.call(cx, request?));
+        .and_then(|(service, cx)| cx.host.dispatch(service, cx, request?));
     let result = async { pending?.await }.await;
     call.finish(&caller, result).await
 }

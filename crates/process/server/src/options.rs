@@ -57,6 +57,7 @@ pub(crate) fn gateway_options(config: &Config) -> GatewayOptions {
             audit_stream: config.audit_stream.clone(),
             kinesis_limits: config.kinesis_limits,
             has_master_key: config.encryption.is_some(),
+            has_encrypted_disk: config.has_encrypted_disk,
             exposure: config.exposure(),
             start_wait_max: START_WAIT_MAX,
             trace_rate: config.trace.rate,

@@ -1026,7 +1026,7 @@ mod schema {
     static shape_ApplicationRestoreConfiguration: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "ApplicationRestoreType", shape: &shape_ApplicationRestoreType, presence: Required, location: Body },
         Member { name: "SnapshotName", shape: &shape_SnapshotName, presence: Optional, location: Body },
-        Member { name: "SnapshotArn", shape: &shape_SnapshotArn, presence: Optional, location: Body },
+        Member { name: "SnapshotArn", shape: &shape_any_string, presence: Rejected { reason: "Select the snapshot with SnapshotName.", allow_empty: true }, location: Body },
     ]) };
     static shape_ApplicationRestoreType: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["SKIP_RESTORE_FROM_SNAPSHOT", "RESTORE_FROM_LATEST_SNAPSHOT", "RESTORE_FROM_CUSTOM_SNAPSHOT"], &["SKIP_RESTORE_FROM_SNAPSHOT", "RESTORE_FROM_LATEST_SNAPSHOT", "RESTORE_FROM_CUSTOM_SNAPSHOT"])], kind: Kind::String };
     static shape_ApplicationSnapshotConfiguration: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
@@ -1240,7 +1240,6 @@ mod schema {
         Member { name: "ObjectVersionUpdate", shape: &shape_ObjectVersion, presence: Optional, location: Body },
     ]) };
     static shape_SessionExpirationDurationInSeconds: Shape = Shape { sensitive: false, constraints: &[C::Min(1800), C::Max(43200)], kind: Kind::Integer };
-    static shape_SnapshotArn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_SnapshotMode: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["APPLICATION_SNAPSHOTS_LEGACY", "ENHANCED_SNAPSHOTS"], &["APPLICATION_SNAPSHOTS_LEGACY", "ENHANCED_SNAPSHOTS"])], kind: Kind::String };
     static shape_SnapshotName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ApplicationName), C::MinLength(1), C::MaxLength(256)], kind: Kind::String };
     static shape_SqlRunConfiguration: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
@@ -1288,6 +1287,7 @@ mod schema {
     static shape_ZipFileContent: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(52428800)], kind: Kind::Blob };
     static shape_any_list: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::List(&shape_document) };
     static shape_any_map: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Map(&shape_string, &shape_document) };
+    static shape_any_string: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::String };
     static shape_document: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Document };
     static shape_string: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::String };
     static shape_unit: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[

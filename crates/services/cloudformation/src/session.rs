@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{HeaderMap, HeaderValue};
+use levada_host::protection::Exempt;
 use levada_host::stacks::{Optional as _, Session, invalid};
 use levada_host::{Caller, Failure, Host, Pending};
 use levada_identity::{AuthMode, IdentityError, ServiceSession};
@@ -82,6 +83,8 @@ pub(crate) struct StackSession<'a> {
     stack: &'a StackId,
     requester: &'a Requester,
     writes: AtomicUsize,
+    /// Whether requests are marked as [`Exempt`].
+    pub(crate) is_exempt: bool,
 }
 
 impl<'a> StackSession<'a> {
@@ -91,6 +94,7 @@ impl<'a> StackSession<'a> {
             stack,
             requester,
             writes: AtomicUsize::new(0),
+            is_exempt: false,
         }
     }
 
@@ -186,6 +190,9 @@ impl Session for StackSession<'_> {
             request
                 .headers_mut()
                 .insert(USER_AGENT, HeaderValue::from_static(SERVICE_PRINCIPAL));
+            if self.is_exempt {
+                request.extensions_mut().insert(Exempt);
+            }
             // Count the write before sending it, because a request that is dropped can still take effect.
             self.writes.fetch_add(1, Ordering::Relaxed);
             let result = self.host.call_audited(&caller, request).await;

@@ -296,6 +296,8 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
             .into());
     };
     let stream = find_authorized_stream(cx, Action::GetRecords, &arn).await?;
+    cx.host
+        .authorize_table_source_key(cx.caller, &stream.stream)?;
     if cx.host.now_ms().saturating_sub(issued_ms) > ITERATOR_LIFETIME_MS {
         return Err(ErrorKind::ExpiredIterator
             .error(

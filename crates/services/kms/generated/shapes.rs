@@ -1053,7 +1053,6 @@ mod schema {
     static pattern_ServicePrincipalType: Pattern = Pattern::new("^([A-Za-z0-9\\-]+)\\.([A-Za-z0-9\\-]+)(\\.[A-Za-z0-9\\-]+)+$", "^([A-Za-z0-9\\-]+)\\.([A-Za-z0-9\\-]+)(\\.[A-Za-z0-9\\-]+)+$", None);
     static shape_AlgorithmSpec: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256"], &["RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256"])], kind: Kind::String };
     static shape_AliasNameType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_AliasNameType), C::MinLength(1), C::MaxLength(256)], kind: Kind::String };
-    static shape_AttestationDocumentType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(262144)], kind: Kind::Blob };
     static shape_BackingKeyIdType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_BackingKeyIdType), C::MinLength(64), C::MaxLength(64)], kind: Kind::String };
     static shape_BooleanType: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Boolean };
     static shape_CancelKeyDeletionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
@@ -1099,7 +1098,7 @@ mod schema {
         Member { name: "GrantTokens", shape: &shape_GrantTokenList, presence: Optional, location: Body },
         Member { name: "KeyId", shape: &shape_KeyIdType, presence: Optional, location: Body },
         Member { name: "EncryptionAlgorithm", shape: &shape_EncryptionAlgorithmSpec, presence: Optional, location: Body },
-        Member { name: "Recipient", shape: &shape_RecipientInfo, presence: Optional, location: Body },
+        Member { name: "Recipient", shape: &shape_any_map, presence: Rejected { reason: "Levada has no Nitro enclaves, and cannot verify an attestation document.", allow_empty: true }, location: Body },
         Member { name: "DryRun", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
         Member { name: "DryRunModifiers", shape: &shape_DryRunModifierList, presence: Optional, location: Body },
     ]) };
@@ -1116,7 +1115,7 @@ mod schema {
         Member { name: "PublicKey", shape: &shape_PublicKeyType, presence: Required, location: Body },
         Member { name: "GrantTokens", shape: &shape_GrantTokenList, presence: Optional, location: Body },
         Member { name: "DryRun", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
-        Member { name: "Recipient", shape: &shape_RecipientInfo, presence: Optional, location: Body },
+        Member { name: "Recipient", shape: &shape_any_map, presence: Rejected { reason: "Levada has no Nitro enclaves, and cannot verify an attestation document.", allow_empty: true }, location: Body },
     ]) };
     static shape_DescribeKeyRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "KeyId", shape: &shape_KeyIdType, presence: Required, location: Body },
@@ -1156,7 +1155,7 @@ mod schema {
         Member { name: "KeyId", shape: &shape_KeyIdType, presence: Required, location: Body },
         Member { name: "KeyPairSpec", shape: &shape_DataKeyPairSpec, presence: Required, location: Body },
         Member { name: "GrantTokens", shape: &shape_GrantTokenList, presence: Optional, location: Body },
-        Member { name: "Recipient", shape: &shape_RecipientInfo, presence: Optional, location: Body },
+        Member { name: "Recipient", shape: &shape_any_map, presence: Rejected { reason: "Levada has no Nitro enclaves, and cannot verify an attestation document.", allow_empty: true }, location: Body },
         Member { name: "DryRun", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
     ]) };
     static shape_GenerateDataKeyPairWithoutPlaintextRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
@@ -1172,7 +1171,7 @@ mod schema {
         Member { name: "NumberOfBytes", shape: &shape_NumberOfBytesType, presence: Optional, location: Body },
         Member { name: "KeySpec", shape: &shape_DataKeySpec, presence: Optional, location: Body },
         Member { name: "GrantTokens", shape: &shape_GrantTokenList, presence: Optional, location: Body },
-        Member { name: "Recipient", shape: &shape_RecipientInfo, presence: Optional, location: Body },
+        Member { name: "Recipient", shape: &shape_any_map, presence: Rejected { reason: "Levada has no Nitro enclaves, and cannot verify an attestation document.", allow_empty: true }, location: Body },
         Member { name: "DryRun", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
     ]) };
     static shape_GenerateDataKeyWithoutPlaintextRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
@@ -1193,7 +1192,7 @@ mod schema {
     static shape_GenerateRandomRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "NumberOfBytes", shape: &shape_NumberOfBytesType, presence: Optional, location: Body },
         Member { name: "CustomKeyStoreId", shape: &shape_CustomKeyStoreIdType, presence: Optional, location: Body },
-        Member { name: "Recipient", shape: &shape_RecipientInfo, presence: Optional, location: Body },
+        Member { name: "Recipient", shape: &shape_any_map, presence: Rejected { reason: "Levada has no Nitro enclaves, and cannot verify an attestation document.", allow_empty: true }, location: Body },
     ]) };
     static shape_GetKeyPolicyRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "KeyId", shape: &shape_KeyIdType, presence: Required, location: Body },
@@ -1236,7 +1235,6 @@ mod schema {
     static shape_ImportType: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["NEW_KEY_MATERIAL", "EXISTING_KEY_MATERIAL"], &["NEW_KEY_MATERIAL", "EXISTING_KEY_MATERIAL"])], kind: Kind::String };
     static shape_IncludeKeyMaterial: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["ALL_KEY_MATERIAL", "ROTATIONS_ONLY"], &["ALL_KEY_MATERIAL", "ROTATIONS_ONLY"])], kind: Kind::String };
     static shape_KeyAgreementAlgorithmSpec: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["ECDH"], &["ECDH"])], kind: Kind::String };
-    static shape_KeyEncryptionMechanism: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["RSAES_OAEP_SHA_256"], &["RSAES_OAEP_SHA_256"])], kind: Kind::String };
     static shape_KeyIdType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_KeyMaterialDescriptionType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_KeyMaterialDescriptionType), C::MinLength(0), C::MaxLength(256)], kind: Kind::String };
     static shape_KeySpec: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["RSA_2048", "ECC_NIST_P384", "ECC_NIST_P256", "ECC_NIST_P521", "HMAC_384", "RSA_3072", "ECC_SECG_P256K1", "RSA_4096", "SYMMETRIC_DEFAULT", "HMAC_256", "HMAC_224", "HMAC_512"], &["RSA_2048", "ECC_NIST_P384", "ECC_NIST_P256", "ECC_NIST_P521", "HMAC_384", "RSA_3072", "ECC_SECG_P256K1", "RSA_4096", "SYMMETRIC_DEFAULT", "HMAC_256", "HMAC_224", "HMAC_512"])], kind: Kind::String };
@@ -1311,10 +1309,6 @@ mod schema {
         Member { name: "GrantTokens", shape: &shape_GrantTokenList, presence: Optional, location: Body },
         Member { name: "DryRun", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
         Member { name: "DryRunModifiers", shape: &shape_DryRunModifierList, presence: Optional, location: Body },
-    ]) };
-    static shape_RecipientInfo: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
-        Member { name: "KeyEncryptionAlgorithm", shape: &shape_KeyEncryptionMechanism, presence: Optional, location: Body },
-        Member { name: "AttestationDocument", shape: &shape_AttestationDocumentType, presence: Optional, location: Body },
     ]) };
     static shape_RegionType: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_RegionType), C::MinLength(1), C::MaxLength(32)], kind: Kind::String };
     static shape_ReplicateKeyRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
@@ -1398,7 +1392,10 @@ mod schema {
         Member { name: "DryRun", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
     ]) };
     static shape_WrappingKeySpec: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["RSA_2048", "RSA_3072", "RSA_4096"], &["RSA_2048", "RSA_3072", "RSA_4096"])], kind: Kind::String };
+    static shape_any_map: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Map(&shape_string, &shape_document) };
     static shape_any_string: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::String };
+    static shape_document: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Document };
+    static shape_string: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::String };
     static style: Style = Style { wording: Wording::Quoted, custom: |_| None, error: |message| super::ErrorKind::Validation.error(message), missing_error: |message| super::ErrorKind::Validation.error(message), malformed_error: |message| super::ErrorKind::Serialization.error(message), rejected_error: |message| super::ErrorKind::UnsupportedOperation.error(message) };
 
     #[test]

@@ -173,7 +173,7 @@ impl Call<'_> {
         ErrorKind::AccessDenied.error(access::denial(self.caller, &action, &resource, reason))
     }
 
-    fn condition_keys(&self) -> Vec<(&str, &str)> {
+    pub(crate) fn condition_keys(&self) -> Vec<(&str, &str)> {
         let pairs = self.conditions.iter();
         pairs.map(|(key, value)| (&**key, &**value)).collect()
     }

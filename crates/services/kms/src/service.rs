@@ -101,7 +101,7 @@ impl ports::Keys for Kms {
         host: &Host,
         caller: &Caller,
         key_use: &KeyUse<'_>,
-    ) -> Result<(), KeyAccessError> {
+    ) -> Result<String, KeyAccessError> {
         resource_keys::check(host, caller, key_use)
     }
 }

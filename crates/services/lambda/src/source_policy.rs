@@ -2,7 +2,7 @@
 
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{Grant, Grantee, Route, Sender, TargetInfo};
+use levada_host::delivery::{Grant, Grantee, Route, Sender, Source, TargetInfo};
 use levada_identity::AuthMode;
 use levada_types::QueueId;
 use levada_wire::kinesis::ConsumerArn;
@@ -42,11 +42,16 @@ pub(super) fn authorize_source(
         )
         .map_err(|error| format!("Access denied: {error} Polling resumes when access is allowed."))
     };
+    let check_key = |source| {
+        host.check_source_key(&source)
+            .map_err(|error| format!("{error} Polling resumes when the key is usable."))
+    };
     if mapping.source == SourceKind::Queue {
         let Some(queue) = broker.queue(QueueId(mapping.source_id)) else {
             return Ok(());
         };
         let source = TargetInfo::of_queue(&queue);
+        check_key(Source::Queue(queue))?;
         check(&source, "sqs:ReceiveMessage", Grant::CrossAccount)?;
         // As at the mapping's creation, permission to delete messages is required only if authentication is enforced.
         let is_enforced = host.identity().mode() == AuthMode::Enforce;
@@ -63,6 +68,7 @@ pub(super) fn authorize_source(
     ) else {
         return Ok(());
     };
+    check_key(Source::Stream(stream.clone()))?;
     if arn.service == "dynamodb" {
         return check(
             &TargetInfo::new("", &arn, None),

@@ -17,6 +17,7 @@ use crate::protocol::request::check_version;
 use crate::state::S3;
 use crate::storage::bucket::{Bucket, bucket_arn};
 use crate::storage::download::Download;
+use crate::storage::encryption::KeyAccess;
 
 impl Buckets for S3 {
     fn is_built_in(&self) -> bool {
@@ -145,7 +146,13 @@ async fn get(
             "The object has {size} bytes, and the limit is {bytes_max} bytes."
         ))),
     };
-    let mut download = Download::open(&bucket, location.key, &select)
+    let access = KeyAccess {
+        host,
+        caller: &with_secure_transport(&caller_for_actor(host, actor)),
+        bucket: &bucket,
+        object: location.key,
+    };
+    let mut download = Download::open(access, &select)
         .await?
         .ok_or_else(|| no_such_key(location.key))?;
     let mut body = Vec::with_capacity(download.length as usize);

@@ -15,6 +15,7 @@ use crate::protocol::payload::{Payload, buffered_source};
 use crate::protocol::request::check_key;
 use crate::state::S3;
 use crate::storage::bucket::Bucket;
+use crate::storage::encryption::KeyAccess;
 use crate::storage::transaction::Transaction;
 use crate::storage::upload::{Staged, StorageLimits};
 
@@ -97,6 +98,13 @@ async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
     let bucket = Bucket::local(host.broker(), name)
         .filter(|bucket| bucket.owner() == target.owner)
         .ok_or_else(|| no_such_bucket(name))?;
+    let access = KeyAccess {
+        host,
+        caller,
+        bucket: &bucket,
+        object: &key,
+    };
+    let kms_key = access.new_key(None)?;
     let (size, storage_limits) = (
         record.body.len() as u64,
         StorageLimits {
@@ -111,6 +119,7 @@ async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
         Payload::new(buffered_source(record.body), Some(size)),
     )
     .await?;
+    staged.metadata.kms_key = kms_key;
     for (name, value) in [
         ("content-type", record.content_type),
         ("content-encoding", record.content_encoding),

@@ -41,7 +41,8 @@ impl Broker {
             .await
     }
 
-    pub(crate) fn find_local_table(
+    /// Looks a table up in the local catalog, which may lag.
+    pub fn find_local_table(
         &self,
         account: AccountId,
         region: &Region,

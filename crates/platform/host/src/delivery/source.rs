@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use levada_broker::{Queue, Stream};
-use levada_types::boxed;
+use levada_types::{Region, boxed};
+use levada_wire::AwsError;
 
 use super::error::{DeliveryError, ErrorKind};
 use super::route::{Route, TargetInfo};
 use crate::auth::caller::Caller;
 use crate::auth::resource::Arn;
+use crate::encryption::{KeyOperation, KeyUse};
 use crate::failure::Failure;
 use crate::host::Host;
 use crate::remote;
@@ -57,8 +59,69 @@ impl Host {
     /// Checks that the route may consume its source now.
     ///
     /// # Errors
-    /// The source is unsupported or missing, or access is denied.
+    /// The source is unsupported or missing, access is denied, or its KMS key is unusable.
     pub fn check_source<'a>(&'a self, route: &Route<'a>) -> Result<Source<'a>, DeliveryError> {
+        let source = self.find_source(route)?;
+        self.check_source_key(&source).map(|()| source)
+    }
+
+    /// Checks that the KMS key of a source is usable, if it has one. The route's creator needed permission to use it.
+    ///
+    /// # Errors
+    /// The key is missing, disabled or pending deletion.
+    pub fn check_source_key(&self, source: &Source<'_>) -> Result<(), DeliveryError> {
+        let check = |key: &str, account, region: &Region| {
+            let key_use = KeyUse {
+                key,
+                service: "",
+                owner: (account, region),
+                context: ("", ""),
+                operations: &[],
+            };
+            if key.is_empty() {
+                return Ok(());
+            }
+            self.check_key(&Caller::internal(account, region.clone()), &key_use)
+        };
+        let result = match source {
+            Source::Queue(queue) => {
+                let key = queue.attributes.get("KmsMasterKeyId");
+                key.map_or(Ok(()), |key| check(key, queue.account, &queue.region))
+            }
+            Source::Stream(stream) => match TableStream::new(Arc::clone(stream)) {
+                Some(table) => {
+                    let owner = Caller::internal(stream.account, table.region.clone());
+                    self.check_table_stream_key(&owner, &table, &[])
+                }
+                None => check(&stream.row.encryption_key, stream.account, &stream.region),
+            },
+            Source::Remote(_) => Ok(()),
+        };
+        result.map_err(|error| {
+            ErrorKind::Denied.error(format!(
+                "The KMS key of the source is unusable: {}",
+                error.message
+            ))
+        })
+    }
+
+    /// Checks that a caller who configures a worker may decrypt a stream, if it belongs to a table.
+    ///
+    /// # Errors
+    /// The table's KMS key is unusable or denied to the caller.
+    pub fn authorize_table_source_key(
+        &self,
+        caller: &Caller,
+        stream: &Arc<Stream>,
+    ) -> Result<(), AwsError> {
+        let Some(table) = TableStream::new(Arc::clone(stream)) else {
+            return Ok(());
+        };
+        let caller = caller.in_region(&table.region);
+        Ok(self.check_table_stream_key(&caller, &table, &[KeyOperation::Decrypt])?)
+    }
+
+    fn find_source<'a>(&'a self, route: &Route<'a>) -> Result<Source<'a>, DeliveryError> {
         let unsupported = || {
             ErrorKind::Invalid.error(format!("{} is not a supported source. Use a queue, a stream, a table's stream or a remote queue.", route.target))
         };
@@ -114,17 +177,17 @@ impl Host {
                 self.authorize_access(caller, route, &permission)?;
             }
         }
-        match self.check_source(route) {
+        match self.find_source(route) {
             Ok(Source::Queue(queue)) => Ok(self.ports.queues()?.check_key(
                 self,
                 &caller.in_region(&queue.region),
                 &queue,
             )?),
-            Ok(Source::Stream(stream)) => Ok(self.ports.streams()?.check_key(
-                self,
-                &caller.in_region(&stream.region),
-                &stream,
-            )?),
+            Ok(Source::Stream(stream)) => {
+                self.authorize_table_source_key(caller, &stream)?;
+                let caller = caller.in_region(&stream.region);
+                Ok(self.ports.streams()?.check_key(self, &caller, &stream)?)
+            }
             Ok(Source::Remote(_)) | Err(_) => Ok(()),
         }
     }

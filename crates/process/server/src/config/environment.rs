@@ -168,6 +168,7 @@ pub(super) fn overlay(
     of.set("LEVADA_ENCRYPTION_KMS_KEY", kms_key, values::text)?;
     let endpoint = &mut encryption.kms_endpoint;
     of.set("LEVADA_ENCRYPTION_KMS_ENDPOINT", endpoint, values::base_url)?;
+    of.set("LEVADA_ENCRYPTION_DISK", &mut encryption.disk, values::flag)?;
     let token = &mut file.admin.metrics_token;
     of.set("LEVADA_ADMIN_METRICS_TOKEN", token, values::text)?;
     let token = &mut file.admin.store_token;

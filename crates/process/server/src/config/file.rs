@@ -171,6 +171,7 @@ pub(super) struct Encryption {
     pub(super) old_key_file: Option<PathBuf>,
     pub(super) kms_key: Option<String>,
     pub(super) kms_endpoint: Option<String>,
+    pub(super) disk: Option<bool>,
 }
 
 /// `[s3]`

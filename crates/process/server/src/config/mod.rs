@@ -143,6 +143,8 @@ pub struct Config {
     pub console: Console,
     /// Encryption at rest, if it is enabled.
     pub encryption: Option<Encryption>,
+    /// Whether the operator has declared that the data directory is on an encrypted disk.
+    pub has_encrypted_disk: bool,
     /// The object store whose buckets delivery streams write to.
     pub s3: S3,
     /// Tiered storage, if it is enabled.
@@ -363,6 +365,7 @@ fn complete(
             enabled: file.console.enabled.unwrap_or(true),
             changes: file.console.changes.unwrap_or(false),
         },
+        has_encrypted_disk: file.encryption.disk.unwrap_or(false),
         encryption: encryption::complete(file.encryption)?,
         s3: s3::complete(file.s3)?,
         tiering: tiering::complete(file.tiering)?,

@@ -65,7 +65,7 @@ impl Call<'_> {
         self.insert(&key, &row, content.clone()).await?;
         let sql = content.and_then(|content| str::from_utf8(&content).ok().map(str::to_owned));
         Ok(CreateApplicationResponse {
-            application_detail: describe::application(&key, row, sql),
+            application_detail: describe::application(self.host, &key, row, sql),
         })
     }
 
@@ -122,7 +122,7 @@ impl Call<'_> {
         let row = self.find(&key).await?;
         let sql = row.inline_sql(self.broker, &key).await?;
         Ok(DescribeApplicationResponse {
-            application_detail: describe::application(&key, row, sql),
+            application_detail: describe::application(self.host, &key, row, sql),
         })
     }
 
@@ -222,7 +222,7 @@ impl Call<'_> {
         let (row, operation_id) = changed?;
         let sql = row.inline_sql(self.broker, &key).await?;
         Ok(UpdateApplicationResponse {
-            application_detail: describe::application(&key, row, sql),
+            application_detail: describe::application(self.host, &key, row, sql),
             operation_id: Some(operation_id),
         })
     }

@@ -1,5 +1,7 @@
 //! Builds the `ApplicationDetail` of a row.
 
+use levada_host::Host;
+
 use levada_shapes::Timestamp;
 
 use crate::code::{Code, CodeKind};
@@ -19,6 +21,7 @@ pub(super) fn conditional_token(row: &Application) -> String {
 
 /// Describes an application. `sql` is its inline SQL, which is stored outside the row.
 pub(super) fn application(
+    host: &Host,
     key: &ApplicationKey,
     mut row: Application,
     sql: Option<String>,
@@ -55,7 +58,7 @@ pub(super) fn application(
                 rollback_enabled,
             },
         ),
-        application_encryption_configuration_description: row.encryption,
+        application_encryption_configuration_description: host.report_unapplied(row.encryption),
     };
     ApplicationDetail {
         application_arn: key.arn(),

@@ -15,7 +15,7 @@ use crate::limits::{SECTION_ENTRIES_MAX, SETTINGS_BYTES_MAX, TEMPLATE_BYTES_MAX}
 use crate::model::{Blob, Deployment, Parameter, Stack, truncate};
 use crate::plan::changes::Comparison;
 use crate::plan::validate::{Plan, validate};
-use crate::plan::{capabilities, definition};
+use crate::plan::{capabilities, definition, protections};
 use crate::session::StackSession;
 use crate::shapes::{self, Action, Capability, Change, ErrorKind, Tag};
 use crate::store::stacks::StoredStack;
@@ -418,6 +418,11 @@ async fn plan(
         plan = call
             .evaluate(|_| Ok(validate(scope, &call.state.registry, &deployment.tags)))
             .await?;
+    }
+    if !plan.protections.is_empty() {
+        let instances = call.store.instances(&stack.id).await?;
+        let accepts = |protection| call.host.accepts(protection);
+        protections::check(&plan, &accepts, &instances, findings);
     }
     findings.errors.append(&mut plan.findings.errors);
     findings.ignored.append(&mut plan.findings.ignored);

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use levada_host::expressions::{Budget, evaluate_offline};
+use levada_host::protection::Protection;
 use levada_host::stacks::{Findings, Provider};
 use levada_types::{AccountId, Region};
 
 use super::definition::{scope, transform};
+use super::protections;
 use super::validate::validate;
 use crate::model::{Deployment, Parameter, StackId};
 use crate::registry::Registry;
@@ -102,6 +104,9 @@ fn check(
         registry,
         &deployment.tags,
     );
+    // The authentication mode is unknown here, so only the protections that every production node rejects are errors.
+    let accepts = |protection| protection != Protection::UnappliedAgainstLoss;
+    protections::check(&plan, &accepts, &[], findings);
     findings.errors.extend(plan.findings.errors);
     findings.ignored.extend(plan.findings.ignored);
     Ok(())

@@ -5,4 +5,5 @@ pub(crate) mod changes;
 pub(crate) mod check;
 pub(crate) mod definition;
 pub(crate) mod nested;
+pub(crate) mod protections;
 pub(crate) mod validate;

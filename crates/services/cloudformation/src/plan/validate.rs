@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use levada_host::protection;
 use levada_host::stacks::{Findings, UNRESOLVED};
 use levada_host::tags::Tags;
 use serde_json::{Value, json};
@@ -19,6 +20,13 @@ use crate::template::{dynamic, tree};
 /// The estimated size of a resource's row without its definition.
 const ROW_OVERHEAD_BYTES: usize = 1_024;
 
+/// A property of a template's resource that requests a protection.
+pub(crate) struct Requested {
+    pub(crate) logical_id: String,
+    pub(crate) type_name: String,
+    pub(crate) rule: &'static protection::Rule,
+}
+
 #[derive(Default)]
 pub(crate) struct Plan {
     /// The resources whose conditions are true.
@@ -27,6 +35,7 @@ pub(crate) struct Plan {
     /// The logical IDs of functions and layers whose code is a local path.
     pub(crate) unpackaged: Vec<String>,
     pub(crate) resource_bytes: usize,
+    pub(crate) protections: Vec<Requested>,
     pub(crate) findings: Findings,
 }
 
@@ -144,6 +153,13 @@ impl Validator<'_> {
         }
         if type_name == "AWS::Lambda::Function" {
             self.check_layers(id, &properties);
+        }
+        for rule in protection::Rule::matching(type_name, &properties) {
+            self.plan.protections.push(Requested {
+                logical_id: id.to_owned(),
+                type_name: type_name.clone(),
+                rule,
+            });
         }
         let mut findings = provider
             .map(|provider| provider.check(&properties))

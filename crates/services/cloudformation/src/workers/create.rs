@@ -9,6 +9,7 @@ use levada_types::boxed;
 
 use super::step::Step;
 use crate::errors::retry;
+use crate::plan::protections;
 use crate::shapes::ResourceStatus as Status;
 
 const REPLACEMENT: &str =
@@ -41,7 +42,17 @@ async fn attempt(
     replaces: Option<&Physical>,
     is_resumed: bool,
 ) -> Result<(), Failure> {
-    let handler = step.handler(&step.instance.definition.properties)?;
+    let (type_name, properties) = (
+        &step.instance.type_name,
+        &step.instance.definition.properties,
+    );
+    let handler = step.handler(properties)?;
+    // Validation accepts a protection that the resource already has, but a replacement does not inherit that exception.
+    if !step.session.is_exempt
+        && let Some(rule) = protections::unaccepted(step.phase.host, type_name, properties)
+    {
+        return Err(invalid(rule.rejection()));
+    }
     let physical = match step.instance.physical.clone() {
         Some(physical) => physical,
         None => {

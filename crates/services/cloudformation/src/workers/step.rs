@@ -11,6 +11,7 @@ use super::custom::CustomResource;
 use super::nested::NestedStack;
 use crate::errors::reason;
 use crate::model::{Event, Instance, STACK_TYPE, digest};
+use crate::plan::protections;
 use crate::registry::is_custom;
 use crate::session::StackSession;
 use crate::shapes::ResourceStatus;
@@ -41,10 +42,19 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub(super) fn new(phase: &'a Phase<'a>, instance: Instance) -> Self {
+        let mut session = StackSession::new(phase.host, &phase.stack.id, &phase.requester);
+        // The deployment's validation has rejected any protection that an update adds.
+        let is_retained = || {
+            let properties = &instance.definition.properties;
+            instance.is_usable()
+                && protections::unaccepted(phase.host, &instance.type_name, properties).is_some()
+        };
+        session.is_exempt =
+            !phase.is_deploying() || protections::is_artifact_bucket(&instance) || is_retained();
         Self {
             phase,
             instance,
-            session: StackSession::new(phase.host, &phase.stack.id, &phase.requester),
+            session,
             event_properties: None,
             writes: Vec::new(),
             unlock: None,

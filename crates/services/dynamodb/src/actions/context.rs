@@ -6,6 +6,7 @@ use std::sync::Arc;
 use levada_broker::{Broker, Table};
 use levada_engine::proto::{CatalogError, TableRow};
 use levada_host::auth::access::AccessRequest;
+use levada_host::encryption::KeyOperation;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Caller, Failure, Host};
 use levada_types::AccountId;
@@ -45,10 +46,14 @@ impl Context<'_> {
         Self { action, ..*self }
     }
 
-    /// Finds the table for a request that reads or writes items, and authorizes the request.
+    /// Finds the table for a request that reads or writes items, and authorizes the request and its use of the table's key.
     pub(super) async fn table(&self, name_or_arn: Option<&str>) -> Result<Arc<Table>, Failure> {
         let found = self.find(name_or_arn).await?;
-        Ok(found.ok_or_else(DynamoDbError::no_such_table)?)
+        let table = found.ok_or_else(DynamoDbError::no_such_table)?;
+        self.host
+            .check_table_key(self.caller, &table, &[KeyOperation::Decrypt])
+            .map_err(AwsError::from)?;
+        Ok(table)
     }
 
     /// Returns the table after catching up with the catalog leader. For actions that describe or update a table.

@@ -1,15 +1,14 @@
 //! Settings that are stored among a table's tags. Their keys start with `aws:`, which callers cannot use.
 
 use levada_broker::Table;
+use levada_host::encryption::{TABLE_KEY_TAG, TABLE_VERIFIED_KEY_TAG};
 
-/// The tag that holds the encryption key.
-pub(super) const KEY: &str = "aws:levada:encryption-key";
 /// The tag that holds the policy.
 pub(super) const POLICY: &str = "aws:levada:policy";
 
 /// Whether a tag key is reserved for a setting.
 pub(super) fn is_reserved(tag: &str) -> bool {
-    [KEY, POLICY].contains(&tag)
+    [TABLE_KEY_TAG, TABLE_VERIFIED_KEY_TAG, POLICY].contains(&tag)
 }
 
 /// The policy that is attached to a table.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use levada_broker::Table;
 use levada_host::Failure;
+use levada_host::protection::Protection;
 use levada_types::Timestamp;
 
 use super::context::Context;
@@ -101,7 +102,7 @@ pub(super) async fn update_backups(
     };
     let changed = cx.change(name_or_arn, edit).await;
     let (_, table) = changed.map_err(|failure| map_backup_error(failure, name_or_arn))?;
-    Ok(backups_response(&table, cx.host.now_ms()))
+    Ok(backups_response(cx, &table))
 }
 
 pub(super) async fn describe_backups(
@@ -111,13 +112,13 @@ pub(super) async fn describe_backups(
     let name_or_arn = request.table_name.as_deref();
     let table = cx.current(name_or_arn).await;
     let table = table.map_err(|failure| map_backup_error(failure, name_or_arn))?;
-    Ok(backups_response(&table, cx.host.now_ms()))
+    Ok(backups_response(cx, &table))
 }
 
-fn backups_response(table: &Table, now_ms: u64) -> ContinuousBackupsResponse {
+fn backups_response(cx: &Context<'_>, table: &Table) -> ContinuousBackupsResponse {
     let row = &table.row;
-    let now = Timestamp::from_millis(now_ms);
-    let is_on = row.point_in_time;
+    let now = Timestamp::from_millis(cx.host.now_ms());
+    let is_on = row.point_in_time && cx.host.accepts(Protection::UnappliedAgainstLoss);
     ContinuousBackupsResponse {
         continuous_backups_description: Some(ContinuousBackupsDescription {
             continuous_backups_status: Switch::Enabled,

@@ -1,6 +1,8 @@
 //! Converts between the API's destination configurations, updates and descriptions, and the stored settings.
 
 use levada_host::Failure;
+use levada_host::Host;
+use levada_host::protection::Protection;
 use levada_outbound::Endpoint;
 use levada_shapes::{Convert, FromValue, ToValue, Value};
 
@@ -208,7 +210,28 @@ pub(super) fn apply_update(
     updated
 }
 
-pub(super) fn describe(kind: Kind, mut settings: DestinationSettings) -> DestinationDescription {
+/// Removes the stored protections that are not applied.
+fn hide_unapplied(settings: &mut DestinationSettings) {
+    settings.vpc_configuration = None;
+    let buckets = settings.s3_backup_description.iter_mut();
+    let buckets = buckets.chain(&mut settings.s3_destination_description);
+    for encryption in buckets
+        .map(|bucket| &mut bucket.encryption_configuration)
+        .chain([&mut settings.encryption_configuration])
+        .filter(|encryption| encryption.is_some())
+    {
+        *encryption = bucket_defaults().encryption_configuration;
+    }
+}
+
+pub(super) fn describe(
+    host: &Host,
+    kind: Kind,
+    mut settings: DestinationSettings,
+) -> DestinationDescription {
+    if !host.accepts(Protection::UnappliedAgainstReaders) {
+        hide_unapplied(&mut settings);
+    }
     let endpoint = settings.endpoint_configuration.iter_mut();
     for url in endpoint
         .map(|endpoint| &mut endpoint.url)

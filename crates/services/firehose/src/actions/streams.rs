@@ -2,7 +2,6 @@
 
 use levada_host::auth::cross_account::requester;
 use levada_host::auth::resource::Arn;
-use levada_host::encryption::NO_MASTER_KEY;
 use levada_host::{Failure, random};
 use levada_types::Timestamp;
 
@@ -70,9 +69,7 @@ pub(super) async fn create(
         version: 1,
         tags: input.tags.iter().flatten().map(tags::pair).collect(),
         destination: StoredDestination::Firehose(kind, Box::new(settings)),
-        encryption: encryption
-            .map(|key| enabled_encryption(call, key))
-            .transpose()?,
+        encryption: encryption.map(enabled_encryption),
         buffer: format!("{name}-{}", random::uuid().text()),
         throughput_hint_mbs: direct_put.map(|source| source.throughput_hint_in_mbs),
         source,
@@ -205,10 +202,16 @@ pub(super) async fn describe(
         .destination
         .settings()
         .filter(|_| is_listed)
-        .map(|settings| settings::describe(row.destination.kind(), settings.clone()));
+        .map(|settings| settings::describe(call.host, row.destination.kind(), settings.clone()));
     let encryption = row
         .encryption
         .filter(|_| call.host.encryption().may_report_enabled());
+    let encryption = encryption.map(|stored| Encryption {
+        key_arn: call.host.report_unapplied(stored.key_arn),
+        key_type: (call.host.report_unapplied(stored.key_type))
+            .or(Some(shapes::KeyType::AwsOwnedCmk)),
+        ..stored
+    });
     let encryption = encryption.unwrap_or(Encryption {
         status: Some(EncryptionStatus::Disabled),
         ..Encryption::default()
@@ -283,7 +286,7 @@ pub(super) async fn start_encryption(
     input: shapes::StartDeliveryStreamEncryptionInput,
 ) -> Result<shapes::StartDeliveryStreamEncryptionOutput, Failure> {
     let key = input.delivery_stream_encryption_configuration_input;
-    let encryption = enabled_encryption(call, key.unwrap_or_default())?;
+    let encryption = enabled_encryption(key.unwrap_or_default());
     call.update(|row| {
         row.encryption = Some(encryption.clone());
         Ok(())
@@ -304,16 +307,10 @@ pub(super) async fn stop_encryption(
     Ok(Default::default())
 }
 
-fn enabled_encryption(
-    call: &Call<'_>,
-    key: shapes::DeliveryStreamEncryptionConfigurationInput,
-) -> Result<Encryption, Failure> {
-    if !call.host.encryption().may_report_enabled() {
-        return Err(invalid(NO_MASTER_KEY));
-    }
-    Ok(Encryption {
+fn enabled_encryption(key: shapes::DeliveryStreamEncryptionConfigurationInput) -> Encryption {
+    Encryption {
         key_arn: key.key_arn,
         key_type: Some(key.key_type),
         status: Some(EncryptionStatus::Enabled),
-    })
+    }
 }

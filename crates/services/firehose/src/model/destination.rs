@@ -1,6 +1,7 @@
 //! The stored settings of a destination.
 
 use levada_broker::DestinationKind;
+use levada_host::Host;
 use levada_shapes::Convert as _;
 use levada_wire::kinesis::{ChannelBucket, ChannelEncryption, ChannelLogging, RecordConfiguration};
 use serde::{Deserialize, Serialize};
@@ -83,6 +84,34 @@ pub struct ChannelSettings {
     pub s3_destination_configuration: ChannelBucket,
     pub encryption_configuration: Option<ChannelEncryption>,
     pub logging_configuration: ChannelLogging,
+}
+
+impl ChannelSettings {
+    /// Checks `ExpectedBucketOwner` against the built-in buckets that exist.
+    ///
+    /// # Errors
+    /// Another account owns a bucket.
+    pub fn check_bucket_owners(&self, host: &Host) -> Result<(), String> {
+        let s3 = &self.s3_destination_configuration;
+        let data = s3.storage_configuration.iter();
+        let data = data.map(|data| (&data.bucket_arn, &data.expected_bucket_owner));
+        let errors = s3.dead_letters.iter();
+        let errors = errors.map(|errors| (&errors.bucket_arn, &errors.expected_bucket_owner));
+        for target in data.chain(errors) {
+            if let (Some(arn), Some(expected)) = target
+                && let Some(buckets) = host.built_in_buckets()
+                && let Some((_, name)) = arn.rsplit_once(':')
+                && let Some((owner, ..)) = buckets.describe(host, name)
+                && !expected.is_empty()
+                && expected.parse() != Ok(owner)
+            {
+                return Err(format!(
+                    "The bucket {name} does not belong to the ExpectedBucketOwner {expected:.20}."
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The serialized form of [`StoredDestination`].

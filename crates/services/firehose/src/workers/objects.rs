@@ -5,6 +5,7 @@ use levada_host::buckets::{BucketActor, ObjectLocation};
 use levada_host::delivery::{ErrorKind, Record, Route};
 use levada_host::{Failure, random};
 
+use crate::model::destination::StoredDestination;
 use crate::model::{DeliveryStream, StreamKey};
 use crate::store::{KEY_BYTES_MAX, ObjectExists, WriteError, WriteErrorKind};
 use crate::workers::context::{SENDER, WorkerContext};
@@ -46,6 +47,14 @@ impl Objects<'_> {
                     "the delivery stream was created without s3:PutObject on bucket {bucket}; update it to use another bucket"
                 ),
             });
+        }
+        if let StoredDestination::Channel(settings) = &self.row.destination {
+            settings
+                .check_bucket_owners(host)
+                .map_err(|message| WriteError {
+                    kind: WriteErrorKind::Denied,
+                    message,
+                })?;
         }
         let record = Record {
             key: Some(key.to_owned()),

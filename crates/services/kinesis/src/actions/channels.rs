@@ -85,6 +85,9 @@ pub(super) async fn create(
     authorize_delivery(cx, &role, &settings.s3_destination_configuration, &stream)
         .map_err(|error| KinesisError::new(KinesisErrorKind::AccessDenied, error.message))?;
     authorize_prefixes(cx, &role, &settings.s3_destination_configuration).await?;
+    settings
+        .check_bucket_owners(cx.host)
+        .map_err(|message| KinesisError::new(KinesisErrorKind::AccessDenied, message))?;
     encryption::check_key(cx.host, cx.caller, &stream, encryption::READ_KEY_OPERATIONS)?;
     let channel = Channel {
         created_ms: cx.host.now_ms(),
@@ -376,7 +379,7 @@ fn description(
             record_configuration: settings.record_configuration,
         }],
         s3_destination_configuration: Some(settings.s3_destination_configuration),
-        encryption_configuration: settings.encryption_configuration,
+        encryption_configuration: cx.host.report_unapplied(settings.encryption_configuration),
         logging_configuration: settings.logging_configuration,
     });
     ChannelDescriptionResponse {

@@ -2,7 +2,7 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_host::encryption::{KeyAccessError, KeyOperation, KeyProblem, KeyUse, NO_MASTER_KEY};
+use levada_host::encryption::{KeyAccessError, KeyOperation, KeyProblem, KeyUse};
 use levada_host::{Caller, Failure, Host};
 
 use super::context::{Context, Edit, arn_of, check_active, reference_of};
@@ -59,11 +59,16 @@ async fn set_encryption(
                 "Stream {name} under account {account} is not encrypted."
             )));
         }
+        let (current, arn) = (&stream.row.encryption_key, arn_of(stream).to_string());
+        if !current.is_empty() && *current != key {
+            cx.host
+                .check_key_change(cx.caller, &key_use(stream, &arn, current, &[]))
+                .map_err(key_error)?;
+        }
         if !key.is_empty() {
-            if !cx.host.encryption().may_report_enabled() {
-                return Err(KinesisError::invalid_argument(NO_MASTER_KEY));
-            }
-            check_named_key(cx.host, cx.caller, (stream, &key), &[])?;
+            cx.host
+                .check_key(cx.caller, &key_use(stream, &arn, &key, &[]))
+                .map_err(key_error)?;
         }
         Ok(Edit::from(StreamRow {
             encryption_key: key.clone(),
@@ -83,24 +88,27 @@ pub(crate) fn check_key(
 ) -> Result<(), KinesisError> {
     match stream.row.encryption_key.as_str() {
         "" => Ok(()),
-        key => check_named_key(host, caller, (stream, key), operations),
+        key => {
+            let arn = arn_of(stream).to_string();
+            host.check_key(caller, &key_use(stream, &arn, key, operations))
+                .map_err(key_error)
+        }
     }
 }
 
-fn check_named_key(
-    host: &Host,
-    caller: &Caller,
-    (stream, key): (&Stream, &str),
-    operations: &[KeyOperation],
-) -> Result<(), KinesisError> {
-    let used = KeyUse {
+const fn key_use<'a>(
+    stream: &'a Stream,
+    arn: &'a str,
+    key: &'a str,
+    operations: &'a [KeyOperation],
+) -> KeyUse<'a> {
+    KeyUse {
         key,
         service: "kinesis",
         owner: (stream.account, &stream.region),
-        context: ("aws:kinesis:arn", &arn_of(stream).to_string()),
+        context: ("aws:kinesis:arn", arn),
         operations,
-    };
-    host.check_key(caller, &used).map_err(key_error)
+    }
 }
 
 fn key_error(error: KeyAccessError) -> KinesisError {

@@ -3,6 +3,7 @@
 use levada_broker::{Queue, Stream};
 use levada_host::auth::access::{AccessRequest, denial};
 use levada_host::auth::resource::Arn;
+use levada_host::table_streams::TableStream;
 use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::LATEST;
@@ -274,7 +275,12 @@ impl<'a> Authorizer<'a> {
         self.host
             .access
             .check(&self.caller.in_region(&stream.region), None, request)
-            .map_err(|_| source_denied("GetRecords on DynamoDB"))
+            .map_err(|_| source_denied("GetRecords on DynamoDB"))?;
+        TableStream::find(self.host.broker(), stream).map_or(Ok(()), |table| {
+            self.host
+                .authorize_table_source_key(self.caller, &table.stream)
+                .map_err(|error| invalid(error.message))
+        })
     }
 
     /// Like [`Self::source_queue`], for a stream.

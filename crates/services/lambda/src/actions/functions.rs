@@ -66,6 +66,7 @@ pub(super) async fn create(
         signing::check_exists(call, &arn).await?;
         function.attachments.code_signing_config_arn = Some(arn);
     }
+    signing::check_deployment(call, &function).await?;
     package.store(call).await?;
     insert(call, &key, &function).await?;
     if package.is_legacy {
@@ -73,7 +74,7 @@ pub(super) async fn create(
             .store(call.broker, &package.zip)
             .await?;
     }
-    let mut output = settings::describe(&FunctionRef::new(&key, None), &function, None);
+    let mut output = settings::describe(call.host, &FunctionRef::new(&key, None), &function, None);
     if input.publish == Some(true) {
         output.version = versions::publish_latest(call, &key, Default::default())
             .await?
@@ -168,6 +169,7 @@ pub(super) async fn get(
     };
     Ok(GetFunctionResponse {
         configuration: Some(settings::describe(
+            call.host,
             &target,
             &resolved.function,
             resolved.version.as_ref(),
@@ -177,7 +179,9 @@ pub(super) async fn get(
             location,
             image_uri: image_uri.clone(),
             resolved_image_uri: image_uri.clone(),
-            source_kms_key_arn: snapshot.settings.source_kms_key_arn.clone(),
+            source_kms_key_arn: call
+                .host
+                .report_unapplied(snapshot.settings.source_kms_key_arn.clone()),
         }),
         tags: Some(snapshot.tags.clone()).filter(|tags| !tags.is_empty()),
         concurrency: snapshot.reserved_concurrency.map(|reserved| Concurrency {
@@ -209,10 +213,11 @@ pub(super) async fn list(
     let items = functions.iter().flat_map(|function| {
         let key = call.key(&function.name);
         if input.function_version.is_none() {
-            let summary = settings::summarize(&FunctionRef::new(&key, None), function, None);
+            let summary =
+                settings::summarize(call.host, &FunctionRef::new(&key, None), function, None);
             return vec![(key.name, summary)];
         }
-        versions::summaries(call.broker, &key, function)
+        versions::summaries(call.host, &key, function)
             .map(|(marker, summary)| (format!("{}!{marker}", key.name), summary))
             .collect()
     });
@@ -243,7 +248,7 @@ async fn update(
         last_update_status: Some(LastUpdateStatus::InProgress),
         last_update_status_reason: Some(IN_PROGRESS_REASON.to_owned()),
         last_update_status_reason_code: Some(LastUpdateStatusReasonCode::Creating),
-        ..settings::describe(&FunctionRef::new(key, None), &function, None)
+        ..settings::describe(call.host, &FunctionRef::new(key, None), &function, None)
     })
 }
 
@@ -251,8 +256,16 @@ pub(super) async fn update_configuration(
     call: &Call<'_>,
     input: UpdateFunctionConfigurationRequest,
 ) -> Result<FunctionConfiguration, Failure> {
-    let (key, _) = call.authorized_function(&input.function_name).await?;
+    let (key, current) = call.authorized_function(&input.function_name).await?;
     let changes = settings::prepare(call, input.convert()).await?;
+    if changes
+        .layers
+        .as_ref()
+        .is_some_and(|layers| !layers.is_empty())
+        && changes.layers != current.settings.layers
+    {
+        signing::check_deployment(call, &current).await?;
+    }
     update(call, &key, input.revision_id.as_deref(), &|function| {
         settings::apply(&mut function.settings, &changes)
     })
@@ -270,10 +283,12 @@ pub(super) async fn update_code(
             "Please don't provide ImageUri when updating a function with packageType Zip.",
         ));
     }
+    signing::check_deployment(call, &current).await?;
     let package = Package::read(call, &code).await?;
     if input.dry_run == Some(true) {
         check_revision(revision, &current.revision, FUNCTION_REVISION_ACTIONS)?;
         return Ok(settings::describe(
+            call.host,
             &FunctionRef::new(&key, None),
             &current,
             None,

@@ -228,7 +228,6 @@ pub(super) fn describe(mapping: Mapping) -> EventSourceMappingConfiguration {
         scaling_config: mapping.concurrency_max.map(|max| ScalingConfig {
             maximum_concurrency: Some(max),
         }),
-        kms_key_arn: mapping.kms_key_arn,
         metrics_config: mapping.metrics_config,
         logging_config: mapping.logging_config,
         provisioned_poller_config: mapping.poller_config,

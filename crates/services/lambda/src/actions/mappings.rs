@@ -186,6 +186,7 @@ fn describe(
         event_source_mapping_arn: Some(call.key(&mapping.uuid).arn_of(RESOURCE_TYPE)),
         state: Some(transition.unwrap_or(steady).to_owned()),
         last_processing_result: problem.or(result),
+        kms_key_arn: call.host.report_unapplied(mapping.kms_key_arn.clone()),
         ..mapping_settings::describe(mapping)
     }
 }

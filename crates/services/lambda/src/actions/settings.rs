@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_host::Failure;
+use levada_host::{Failure, Host};
 use levada_shapes::Convert as _;
 use levada_wire::lambda::LATEST;
 use sha2::{Digest as _, Sha256};
@@ -16,11 +16,11 @@ use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::Version;
 use crate::shapes::{
-    ApplicationLogLevel, Architecture, EphemeralStorage, FunctionConfiguration, FunctionSettings,
-    ImageConfig, ImageConfigResponse, LastUpdateStatus, Layer, LogFormat, LoggingConfig,
-    PackageType, RuntimeVersionConfig, SnapStartApplyOn, SnapStartOptimizationStatus,
-    SnapStartResponse, State, SystemLogLevel, TracingConfigResponse, TracingMode,
-    VpcConfigResponse,
+    ApplicationLogLevel, Architecture, DurableConfig, EphemeralStorage, FunctionConfiguration,
+    FunctionSettings, ImageConfig, ImageConfigResponse, LastUpdateStatus, Layer, LogFormat,
+    LoggingConfig, PackageType, RuntimeVersionConfig, SnapStartApplyOn,
+    SnapStartOptimizationStatus, SnapStartResponse, State, SystemLogLevel, TracingConfigResponse,
+    TracingMode, VpcConfigResponse,
 };
 
 /// Maximum total size of a function's environment variables, encoded as JSON.
@@ -109,6 +109,7 @@ pub(super) fn apply(settings: &mut FunctionSettings, update: &FunctionSettings) 
 
 /// Describes `version`, or `$LATEST` without one, as List actions do.
 pub(super) fn summarize(
+    host: &Host,
     target: &FunctionRef,
     function: &Function,
     version: Option<&Version>,
@@ -151,7 +152,12 @@ pub(super) fn summarize(
             stored.logging_config.unwrap_or_default(),
         )),
         snap_start: Some(snap_start(settings, version.is_some())),
-        vpc_config: stored.vpc_config.map(vpc),
+        vpc_config: host.report_unapplied(stored.vpc_config).map(vpc),
+        tenancy_config: host.report_unapplied(stored.tenancy_config),
+        durable_config: stored.durable_config.map(|config| DurableConfig {
+            kms_key_arn: host.report_unapplied(config.kms_key_arn),
+            ..config
+        }),
         image_config_response: image.map(|image| ImageConfigResponse {
             image_config: Some(image),
         }),
@@ -159,18 +165,21 @@ pub(super) fn summarize(
         layers: layer_list(settings).filter(|layers| !layers.is_empty()),
         dead_letter_config: settings.dead_letter_arn().and(stored.dead_letter_config),
         file_system_configs: stored.file_system_configs.filter(|list| !list.is_empty()),
-        kms_key_arn: stored.kms_key_arn.filter(|arn| !arn.is_empty()),
+        kms_key_arn: host
+            .report_unapplied(stored.kms_key_arn)
+            .filter(|arn| !arn.is_empty()),
         ..stored
     }
 }
 
 /// Like [`summarize`], with the members that List actions omit.
 pub(super) fn describe(
+    host: &Host,
     target: &FunctionRef,
     function: &Function,
     version: Option<&Version>,
 ) -> FunctionConfiguration {
-    let summary = summarize(target, function, version);
+    let summary = summarize(host, target, function, version);
     // The supervisor provides the runtime, so report one constant version for each runtime.
     let runtime_version_config = summary.runtime.as_ref().map(|runtime| {
         let (region, digest) = (

@@ -1,6 +1,7 @@
-//! Code signing configurations. They are stored for deployment tools; no signature is verified.
+//! Code signing configurations. Levada cannot verify a signature, so it treats all code as unsigned.
 
 use levada_host::Failure;
+use levada_identity::AuthMode;
 use levada_shapes::Convert as _;
 
 use crate::actions::call::{Call, Page};
@@ -54,6 +55,25 @@ pub(super) async fn check_exists(call: &Call<'_>, arn: &str) -> Result<(), Failu
         "The code signing configuration cannot be found. Check that the provided configuration is not deleted: {arn}."
     );
     Err(ErrorKind::CodeSigningConfigNotFound.error(message).into())
+}
+
+/// Rejects a deployment to a function whose configuration accepts only signed code, if authentication is enforced.
+pub(super) async fn check_deployment(call: &Call<'_>, function: &Function) -> Result<(), Failure> {
+    let arn = function.attachments.code_signing_config_arn.as_deref();
+    let Some(arn) = arn.filter(|_| call.host.identity().mode() == AuthMode::Enforce) else {
+        return Ok(());
+    };
+    let config = find(call, arn).await?;
+    let policies = config.and_then(|config| config.settings.code_signing_policies);
+    if policies.and_then(|policies| policies.untrusted_artifact_on_deployment)
+        != Some(CodeSigningPolicy::Enforce)
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "Lambda cannot deploy the function. The code signing configuration {arn} requires a trusted signature, which Levada cannot verify. Set its UntrustedArtifactOnDeployment to Warn, or remove it from the function."
+    );
+    Err(ErrorKind::CodeVerificationFailed.error(message).into())
 }
 
 fn describe(call: &Call<'_>, config: &SigningConfig) -> CodeSigningConfig {

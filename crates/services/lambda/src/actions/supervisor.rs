@@ -7,6 +7,7 @@ use levada_host::Failure;
 use crate::actions::authorization::Authorizer;
 use crate::actions::call::Call;
 use crate::actions::process_config::{ConfigTags, WorkerKind, registration};
+use crate::actions::signing;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Completion, HOSTED_GROUP, Intent, Poll};
 use crate::error::{function_not_found, invalid};
@@ -46,6 +47,10 @@ pub(super) async fn register(
             &call.resolve(&FunctionRef::new(key, version)).await?,
             kind,
         ));
+    }
+    // A supervisor runs code from its own disk, which has no signature.
+    if let Some(function) = Function::find(call.broker, key) {
+        signing::check_deployment(call, &function).await?;
     }
     if let Some(name) = target.scope() {
         if input.timeout_secs.is_some() || input.memory_mb.is_some() {

@@ -1,7 +1,6 @@
 //! Publishes, lists and deletes versions.
 
-use levada_broker::Broker;
-use levada_host::Failure;
+use levada_host::{Failure, Host};
 use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Page};
@@ -61,23 +60,30 @@ pub(super) async fn publish_latest(
     call.replace(key.version_row(version.number), Some(&version))
         .await?;
     let target = FunctionRef::new(key, Some(&version.number.to_string()));
-    Ok(settings::describe(&target, &function, Some(&version)))
+    Ok(settings::describe(
+        call.host,
+        &target,
+        &function,
+        Some(&version),
+    ))
 }
 
 /// `$LATEST` and all published versions, with their pagination markers.
 pub(super) fn summaries(
-    broker: &Broker,
+    host: &Host,
     key: &ResourceKey,
     function: &Function,
 ) -> impl Iterator<Item = (String, FunctionConfiguration)> {
-    let latest = settings::summarize(&FunctionRef::new(key, Some(LATEST)), function, None);
-    let published = rows_under(broker, key).into_iter().map(|version: Version| {
-        let target = FunctionRef::new(key, Some(&version.number.to_string()));
-        (
-            format!("{:012}", version.number),
-            settings::summarize(&target, function, Some(&version)),
-        )
-    });
+    let latest = settings::summarize(host, &FunctionRef::new(key, Some(LATEST)), function, None);
+    let published = rows_under(host.broker(), key)
+        .into_iter()
+        .map(|version: Version| {
+            let target = FunctionRef::new(key, Some(&version.number.to_string()));
+            (
+                format!("{:012}", version.number),
+                settings::summarize(host, &target, function, Some(&version)),
+            )
+        });
     std::iter::once((LATEST.to_owned(), latest)).chain(published)
 }
 
@@ -88,7 +94,7 @@ pub(super) async fn list(
     let (key, function) = call.authorized_function(&input.function_name).await?;
     call.broker.catch_up_catalog().await?;
     let (page, next_marker) =
-        Page::new(input.marker, input.max_items).select(summaries(call.broker, &key, &function));
+        Page::new(input.marker, input.max_items).select(summaries(call.host, &key, &function));
     Ok(ListVersionsByFunctionResponse {
         versions: Some(page),
         next_marker,

@@ -167,16 +167,33 @@ impl<'a> Call<'a> {
         operations: &[KeyOperation],
     ) -> Result<(), Failure> {
         let Some(key) = key else { return Ok(()) };
-        let key_use = KeyUse {
-            key,
-            service: "logs",
-            owner: (self.caller.account, &self.caller.region),
-            context: ("aws:logs:arn", &self.group_arn(group)),
-            operations,
-        };
+        let arn = self.group_arn(group);
         self.host
-            .check_key(self.caller, &key_use)
+            .check_key(self.caller, &key_use(self.caller, &arn, key, operations))
             .map_err(|denied| ErrorKind::AccessDenied.error(denied.message).into())
+    }
+
+    /// Checks that the caller may replace or remove a group's KMS key.
+    pub(super) fn check_key_change(self, group: &str, current: &str) -> Result<(), Failure> {
+        let arn = self.group_arn(group);
+        self.host
+            .check_key_change(self.caller, &key_use(self.caller, &arn, current, &[]))
+            .map_err(|denied| ErrorKind::AccessDenied.error(denied.message).into())
+    }
+}
+
+const fn key_use<'a>(
+    caller: &'a Caller,
+    group_arn: &'a str,
+    key: &'a str,
+    operations: &'a [KeyOperation],
+) -> KeyUse<'a> {
+    KeyUse {
+        key,
+        service: "logs",
+        owner: (caller.account, &caller.region),
+        context: ("aws:logs:arn", group_arn),
+        operations,
     }
 }
 

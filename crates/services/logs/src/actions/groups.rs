@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use levada_host::encryption::{KeyOperation, NO_MASTER_KEY};
+use levada_host::encryption::KeyOperation;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Failure, tags};
 use tokio::time::timeout;
@@ -141,6 +141,11 @@ pub(super) async fn set_key(
     let group = call.group(name, None)?;
     check_new_key(call, name, key.as_deref())?;
     call.update(group, &|settings| {
+        if let Some(current) = settings.kms_key.as_deref()
+            && key.as_deref() != Some(current)
+        {
+            call.check_key_change(name, current)?;
+        }
         settings.kms_key.clone_from(&key);
         Ok(())
     })
@@ -148,9 +153,6 @@ pub(super) async fn set_key(
 }
 
 fn check_new_key(call: Call<'_>, group: &str, key: Option<&str>) -> Result<(), Failure> {
-    if key.is_some() && !call.host.encryption().may_report_enabled() {
-        return Err(invalid(NO_MASTER_KEY));
-    }
     call.check_key(group, key, &[KeyOperation::GenerateDataKey])
 }
 

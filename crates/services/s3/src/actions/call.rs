@@ -4,6 +4,7 @@ use levada_engine::proto::BlobCondition;
 use levada_host::auth::access::AccessRequest;
 use levada_host::buckets::BucketActor;
 use levada_host::limits::MEMORY_WAIT_MAX;
+use levada_host::web::response::HttpResponse;
 use levada_host::{Caller, Context};
 use levada_wire::AwsError;
 use tokio::time::timeout;
@@ -11,9 +12,11 @@ use tokio::time::timeout;
 use crate::error::{Error, Result, no_such_key, precondition_failed, unsupported};
 use crate::model::event::{Event, EventKind};
 use crate::model::keys;
+use crate::model::object::KmsKey;
 use crate::protocol::request::Request;
 use crate::state::S3;
 use crate::storage::bucket::Bucket;
+use crate::storage::encryption::{self, KeyAccess};
 use crate::storage::transaction::Transaction;
 use crate::storage::upload::StorageLimits;
 use crate::transfer_slots::Slot;
@@ -80,6 +83,29 @@ impl Call<'_> {
             tags: None,
         };
         Ok(self.cx.host.access.permit(caller, request)?)
+    }
+
+    pub(super) const fn key_access<'b>(
+        &'b self,
+        bucket: &'b Bucket,
+        object: &'b str,
+    ) -> KeyAccess<'b> {
+        KeyAccess {
+            host: self.cx.host,
+            caller: self.cx.caller,
+            bucket,
+            object,
+        }
+    }
+
+    /// Adds the headers that report an object's encryption.
+    pub(super) fn with_encryption(
+        &self,
+        mut response: HttpResponse,
+        key: Option<&KmsKey>,
+    ) -> HttpResponse {
+        encryption::set_headers(&mut response, self.cx.host, key);
+        response
     }
 
     /// As on AWS, only a caller who may list the bucket learns that a key does not exist.

@@ -16,11 +16,9 @@ use crate::protocol::payload::Payload;
 use crate::protocol::routes::Action;
 use crate::protocol::xml;
 use crate::storage::bucket::{Bucket, attribute};
+use crate::storage::encryption;
 
-const PUBLIC_POLICY_BLOCKED: &str = "The policy is public, and the bucket's BlockPublicPolicy setting blocks public policies. Restrict the policy to specific principals, or change the setting.";
-
-const DEFAULT_ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
-    <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+const PUBLIC_POLICY_BLOCKED: &str = "The policy is public, and the bucket's BlockPublicPolicy setting blocks public policies. Restrict the policy to specific principals, or change the setting with PutPublicAccessBlock.";
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
@@ -38,12 +36,13 @@ fn attribute_of(action: Action) -> &'static str {
 
 pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
     let (bucket, action) = (call.bucket().await?, call.request.action);
-    let document = match (bucket.attribute(attribute_of(action)), action) {
+    let stored = match action {
+        Action::GetBucketEncryption => encryption::configuration(call.cx.host, &bucket),
+        _ => bucket.attribute(attribute_of(action)).map(str::to_owned),
+    };
+    let document = match (stored, action) {
         (Some(document), _) => document,
-        (None, Action::GetBucketVersioning) => "<VersioningConfiguration/>",
-        (None, Action::GetBucketEncryption) if call.cx.host.encryption().may_report_enabled() => {
-            DEFAULT_ENCRYPTION
-        }
+        (None, Action::GetBucketVersioning) => "<VersioningConfiguration/>".to_owned(),
         (None, _) => {
             let code = match action {
                 Action::GetBucketCors => Code::NoSuchCORSConfiguration,
@@ -64,7 +63,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
     } else {
         XML
     };
-    let mut response = response::page(StatusCode::OK, content_type, document.to_owned());
+    let mut response = response::page(StatusCode::OK, content_type, document);
     if action == Action::GetBucketLifecycleConfiguration {
         // Terraform polls until the response has this header with its default value.
         xml::set_header(
@@ -91,7 +90,9 @@ pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpRes
             }
         }
         Action::PutBucketCors => xml::check(&text, "CORSConfiguration")?,
-        Action::PutBucketEncryption => xml::check(&text, "ServerSideEncryptionConfiguration")?,
+        Action::PutBucketEncryption => {
+            encryption::check_configuration(call.cx.host, call.request, &text)?
+        }
         Action::PutBucketOwnershipControls => xml::check(&text, "OwnershipControls")?,
         _ => PublicAccessBlock::parse(&text).map(drop)?,
     }

@@ -4,8 +4,10 @@ use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
 use futures::TryStreamExt as _;
 use http::{Method, StatusCode};
+use levada_host::encryption::KeyOperation;
 use levada_host::limits::SMALL_BYTES_MAX;
 use levada_host::web::response::{self, FrameSender, HttpResponse, ResponseBody};
 use tokio::time::{Instant, timeout_at};
@@ -15,7 +17,7 @@ use crate::error::{Code, Result, precondition_failed};
 use crate::limits::CHUNK_TIMEOUT;
 use crate::model::lifecycle::Lifecycle;
 use crate::model::object::{Metadata, Object};
-use crate::protocol::payload::Source;
+use crate::protocol::payload::{Source, buffered_source};
 use crate::protocol::request::{CONTENT_HEADERS, Request, USER_METADATA_PREFIX, encode_key};
 use crate::protocol::xml::{set_header, set_header_bytes};
 use crate::protocol::{range, xml};
@@ -25,17 +27,21 @@ use crate::storage::download::Download;
 pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
     let (bucket, request) = (call.bucket().await?, call.request);
     let is_head = request.method == Method::HEAD;
-    let transfer = if is_head {
-        None
+    let access = call.key_access(&bucket, &request.key);
+    let missing = || call.missing_key_error(&bucket, &request.key);
+    let (object, data, transfer) = if is_head {
+        let object = bucket.object(&request.key).await?.ok_or_else(missing)?;
+        // As on AWS, the checksum is the only metadata that requires the key.
+        if request.header("x-amz-checksum-mode").is_some() {
+            access.check(object.metadata.kms_key.as_ref(), &[KeyOperation::Decrypt])?;
+        }
+        (object, buffered_source(Bytes::new()), None)
     } else {
-        Some(call.reserve_transfer().await?)
+        let transfer = call.reserve_transfer().await?;
+        let select = |object: &Object| status_and_range(request, object).map(|(_, range)| range);
+        let download = Download::open(access, &select).await?.ok_or_else(missing)?;
+        (download.object, download.data, Some(transfer))
     };
-    let select = |object: &Object| {
-        status_and_range(request, object).map(|(_, range)| if is_head { 0..0 } else { range })
-    };
-    let download = Download::open(&bucket, &request.key, &select).await?;
-    let Download { object, data, .. } =
-        download.ok_or_else(|| call.missing_key_error(&bucket, &request.key))?;
     let (status, range) = status_and_range(request, &object)?;
 
     let (sender, frames) = response::frames(1);
@@ -70,7 +76,7 @@ pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
     if status == StatusCode::OK && request.header("x-amz-checksum-mode").is_some() {
         set_checksum(&mut response, &object.metadata);
     }
-    Ok(response)
+    Ok(call.with_encryption(response, object.metadata.kms_key.as_ref()))
 }
 
 /// Streams an object's data. Returns `None` if it is unreadable, or the client has disconnected or is too slow.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use http::StatusCode;
 use levada_engine::proto::{BlobCondition, BlobWrite, ListBlobs};
+use levada_host::encryption::KeyOperation;
 use levada_host::web::response::HttpResponse;
 use levada_types::{from_hex, hex};
 use md5::{Digest as _, Md5};
@@ -80,10 +81,13 @@ pub(super) async fn create(call: &Call<'_>) -> Result<HttpResponse> {
                 .error("The checksum type cannot be used with the checksum algorithm."));
         }
     };
+    let kms_key = call
+        .key_access(&bucket, &request.key)
+        .new_key(Some(request))?;
     let upload = to_json(&Upload {
         headers: request.object_headers()?,
         latin1_headers: request.latin1_headers.clone(),
-        uses_kms: super::put::uses_kms(request, &bucket),
+        kms_key: kms_key.clone(),
         algorithm,
         is_full_object,
     });
@@ -111,7 +115,7 @@ pub(super) async fn create(call: &Call<'_>) -> Result<HttpResponse> {
             },
         );
     }
-    Ok(response)
+    Ok(call.with_encryption(response, kms_key.as_ref()))
 }
 
 pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Result<HttpResponse> {
@@ -125,6 +129,9 @@ pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Re
         ))
     })?;
     let upload = find(&bucket, request).await?.ok_or_else(no_such_upload)?;
+    let kms_key = upload.kms_key.as_ref();
+    call.key_access(&bucket, &request.key)
+        .check(kms_key, &[KeyOperation::Decrypt])?;
     let is_copy = request.action == Action::UploadPartCopy;
     // A copy reserves its own slot.
     let _slot = if is_copy {
@@ -156,13 +163,14 @@ pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Re
     let (metadata, modified_ms) = staged
         .commit_part(transaction, keys::part(id, number))
         .await?;
-    Ok(if is_copy {
+    let response = if is_copy {
         xml::document("CopyPartResult", |out| {
             write_summary(out, &metadata, modified_ms)
         })
     } else {
         upload_response(&metadata)
-    })
+    };
+    Ok(call.with_encryption(response, kms_key))
 }
 
 pub(super) async fn complete(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
@@ -189,7 +197,7 @@ pub(super) async fn complete(call: &Call<'_>, payload: Payload<'_>) -> Result<Ht
     } else {
         format!("{base_url}/{}", bucket.name())
     };
-    Ok(xml::document("CompleteMultipartUploadResult", |out| {
+    let response = xml::document("CompleteMultipartUploadResult", |out| {
         out.text_element(
             "Location",
             &format!("{bucket_url}/{}", encode_key(&request.key)),
@@ -201,12 +209,15 @@ pub(super) async fn complete(call: &Call<'_>, payload: Payload<'_>) -> Result<Ht
             out.text_element(&checksum.element(), &checksum.value);
             out.text_element("ChecksumType", checksum.kind());
         }
-    }))
+    });
+    Ok(call.with_encryption(response, metadata.kms_key.as_ref()))
 }
 
 async fn assemble(call: &Call<'_>, bucket: &Bucket, listed: &[CompletedPart]) -> Result<Metadata> {
     let (request, id) = (call.request, upload_id(call.request)?);
     let upload = find(bucket, request).await?.ok_or_else(no_such_upload)?;
+    call.key_access(bucket, &request.key)
+        .check(upload.kms_key.as_ref(), &[])?;
     let parts = select_parts(bucket, id, listed).await?;
     let size = parts.iter().map(|part| part.blob.size()).sum();
     check_size(size)?;
@@ -228,7 +239,8 @@ async fn assemble(call: &Call<'_>, bucket: &Bucket, listed: &[CompletedPart]) ->
         checksum: checksum(request, &upload, &parts)?,
         headers: upload.headers,
         latin1_headers: upload.latin1_headers,
-        uses_kms: upload.uses_kms,
+        uses_kms: false,
+        kms_key: upload.kms_key,
         upload_id: Some(id.to_owned()),
         part_sizes: parts.iter().map(|part| part.blob.size()).collect(),
     };

@@ -11,19 +11,18 @@ use crate::model::event::EventKind;
 use crate::model::object::{Metadata, Object};
 use crate::protocol::checksum::Algorithm;
 use crate::protocol::payload::Payload;
-use crate::protocol::request::Request;
 use crate::protocol::{range, xml};
 use crate::storage::bucket::{Bucket, attribute};
 use crate::storage::download::Download;
+use crate::storage::encryption::{ALGORITHM_HEADER, BUCKET_KEY_HEADER};
 use crate::storage::upload::Staged;
 
-const ENCRYPTION_HEADER: &str = "x-amz-server-side-encryption";
 /// Each of these headers makes a copy of an object onto itself legal, whatever its value.
 const CHANGE_HEADERS: [&str; 4] = [
     "x-amz-checksum-algorithm",
     "x-amz-storage-class",
-    ENCRYPTION_HEADER,
-    "x-amz-server-side-encryption-bucket-key-enabled",
+    ALGORITHM_HEADER,
+    BUCKET_KEY_HEADER,
 ];
 
 pub(super) async fn object(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
@@ -32,14 +31,16 @@ pub(super) async fn object(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         return Err(Code::InvalidArgument.error("partNumber requires an uploadId"));
     }
     let headers = request.object_headers()?;
+    let kms_key = call
+        .key_access(&bucket, &request.key)
+        .new_key(Some(request))?;
     let _slot = call.reserve_body(payload.declared_bytes).await?;
     let mut staged = Staged::write(call.storage_limits(), &bucket, payload).await?;
     staged.metadata.headers = headers;
     staged.metadata.latin1_headers = request.latin1_headers.clone();
-    staged.metadata.uses_kms = uses_kms(request, &bucket);
-    Ok(upload_response(
-        &commit(call, &bucket, staged, EventKind::Put).await?.0,
-    ))
+    staged.metadata.kms_key = kms_key;
+    let (metadata, _) = commit(call, &bucket, staged, EventKind::Put).await?;
+    Ok(call.with_encryption(upload_response(&metadata), metadata.kms_key.as_ref()))
 }
 
 pub(super) async fn copy(call: &Call<'_>) -> Result<HttpResponse> {
@@ -57,21 +58,18 @@ pub(super) async fn copy(call: &Call<'_>) -> Result<HttpResponse> {
     {
         check_copy_in_place(call, &bucket).await?;
     }
+    let kms_key = call
+        .key_access(&bucket, &request.key)
+        .new_key(Some(request))?;
     let (mut staged, source) = stage_copy(call, &bucket, None, algorithm).await?;
     (staged.metadata.headers, staged.metadata.latin1_headers) =
         headers.unwrap_or((source.headers, source.latin1_headers));
-    staged.metadata.uses_kms = uses_kms(request, &bucket);
+    staged.metadata.kms_key = kms_key;
     let (metadata, modified_ms) = commit(call, &bucket, staged, EventKind::Copy).await?;
-    Ok(xml::document("CopyObjectResult", |out| {
+    let response = xml::document("CopyObjectResult", |out| {
         write_summary(out, &metadata, modified_ms)
-    }))
-}
-
-/// Whether the request or the bucket specifies a KMS key for a new object.
-pub(super) fn uses_kms(request: &Request, bucket: &Bucket) -> bool {
-    let setting = request.header(ENCRYPTION_HEADER);
-    let setting = setting.or_else(|| bucket.attribute(attribute::ENCRYPTION));
-    setting.is_some_and(|setting| setting.contains("aws:kms"))
+    });
+    Ok(call.with_encryption(response, metadata.kms_key.as_ref()))
 }
 
 /// Rejects a copy of an object onto itself, unless it sets the storage class or changes the encryption.
@@ -86,7 +84,7 @@ async fn check_copy_in_place(call: &Call<'_>, bucket: &Bucket) -> Result<()> {
     call.permit(bucket, "s3:GetObject", Some(&request.key))?;
     match bucket.object(&request.key).await? {
         None => Err(call.missing_key_error(bucket, &request.key)),
-        Some(object) if object.metadata.uses_kms => Ok(()),
+        Some(object) if object.metadata.uses_kms || object.metadata.kms_key.is_some() => Ok(()),
         Some(_) => Err(Code::InvalidRequest.error("This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.")),
     }
 }
@@ -136,7 +134,7 @@ pub(super) async fn stage_copy(
         object,
         length,
         data,
-    } = Download::open(&source, &key, &select)
+    } = Download::open(call.key_access(&source, &key), &select)
         .await?
         .ok_or_else(|| call.missing_key_error(&source, &key))?;
     let mut payload = Payload::new(data, Some(length));

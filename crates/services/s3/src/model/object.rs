@@ -37,10 +37,12 @@ pub(crate) struct Metadata {
     /// The content headers that were not UTF-8. Each character of their values stands for one byte.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) latin1_headers: BTreeSet<String>,
-    /// Whether the request or the bucket specified a KMS key. Copying such an object without a key counts as changing
+    /// Set by releases up to 0.4.0, which did not record the key. Copying such an object without a key counts as changing
     /// its encryption.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) uses_kms: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) kms_key: Option<KmsKey>,
     /// The multipart upload that created the object, so that its completion can be retried.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) upload_id: Option<String>,
@@ -62,13 +64,23 @@ impl Metadata {
     }
 }
 
+/// The KMS key that controls access to an object.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct KmsKey {
+    /// Its ARN, or the name in the request if keys were not enforced at the time.
+    pub(crate) id: String,
+    /// Whether the encryption context is the ARN of the bucket instead of the object.
+    pub(crate) has_bucket_key: bool,
+}
+
 /// A multipart upload in progress.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Upload {
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) latin1_headers: BTreeSet<String>,
-    pub(crate) uses_kms: bool,
+    pub(crate) kms_key: Option<KmsKey>,
     pub(crate) algorithm: Option<Algorithm>,
     /// Whether the checksum type is `FULL_OBJECT` instead of `COMPOSITE`.
     pub(crate) is_full_object: bool,

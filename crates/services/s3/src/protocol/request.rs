@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method};
+use levada_host::protection::Exempt;
 use levada_wire::s3;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -68,6 +69,8 @@ pub(crate) struct Request {
     pub(crate) transport_keys: Vec<(&'static str, String)>,
     /// The content headers that are not UTF-8, and were decoded as Latin-1.
     pub(crate) latin1_headers: BTreeSet<String>,
+    /// Whether a stack has marked the request as [`Exempt`].
+    pub(crate) is_exempt: bool,
     query: Vec<(String, String)>,
     headers: BTreeMap<String, String>,
 }
@@ -100,6 +103,7 @@ impl Request {
             key: decode(key)?,
             transport_keys: Vec::new(),
             latin1_headers,
+            is_exempt: head.extensions.get::<Exempt>().is_some(),
             query: form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
                 .into_owned()
                 .collect(),

@@ -7,6 +7,7 @@ use futures::{StreamExt as _, stream};
 use levada_broker::RouteError;
 use levada_engine::proto::{BlobChunk, BlobCondition, BlobWrite};
 use levada_engine::retired_key;
+use levada_host::encryption::KeyOperation;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::bucket::Bucket;
@@ -14,6 +15,7 @@ use crate::error::{Result, unavailable};
 use crate::limits::RETIRED_RETENTION;
 use crate::model::object::Object;
 use crate::protocol::payload::{Source, buffered_source};
+use crate::storage::encryption::KeyAccess;
 
 /// How often a read restarts because the object was replaced between the reads of its metadata and its data.
 const ATTEMPTS_MAX: usize = 32;
@@ -28,12 +30,9 @@ pub(crate) struct Download {
 }
 
 impl Download {
-    /// Reads the metadata and the first chunk. None if the object does not exist.
-    pub(crate) async fn open(
-        bucket: &Bucket,
-        key: &str,
-        select: Select<'_>,
-    ) -> Result<Option<Self>> {
+    /// Checks the object's KMS key, and reads the metadata and the first chunk. None if the object does not exist.
+    pub(crate) async fn open(access: KeyAccess<'_>, select: Select<'_>) -> Result<Option<Self>> {
+        let (bucket, key) = (access.bucket, access.object);
         let mut unreadable_version = None;
         for _ in 0..ATTEMPTS_MAX {
             let Some(object) = bucket.object(key).await? else {
@@ -46,6 +45,7 @@ impl Download {
                 ))
                 .into());
             }
+            access.check(object.metadata.kms_key.as_ref(), &[KeyOperation::Decrypt])?;
             let range = select(&object)?;
             let mut reader = Reader {
                 bucket: bucket.clone(),

@@ -1,4 +1,5 @@
-//! `PutDataProtectionPolicy` and `GetDataProtectionPolicy`: the policy is stored and returned, but not applied.
+//! `PutDataProtectionPolicy` and `GetDataProtectionPolicy`: the policy is not applied, so only a node that does not enforce
+//! authentication accepts and returns it.
 
 use levada_host::Failure;
 
@@ -33,6 +34,8 @@ pub(super) async fn get(
         .current_topic(&request.topic()?, "GetDataProtectionPolicy")
         .await?;
     Ok(GetDataProtectionPolicyResponse {
-        data_protection_policy: topic.row.attributes.get(DATA_PROTECTION).cloned(),
+        data_protection_policy: cx
+            .host
+            .report_unapplied(topic.row.attributes.get(DATA_PROTECTION).cloned()),
     })
 }

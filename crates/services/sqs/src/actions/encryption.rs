@@ -57,14 +57,36 @@ pub(crate) fn check_key(
     let Some(key) = named.filter(|key| !key.is_empty()) else {
         return Ok(());
     };
-    let used = KeyUse {
+    host.check_key(caller, &key_use(queue, key, operations))
+        .map_err(key_error)
+}
+
+/// Checks that the caller may replace or remove the queue's KMS key, if `changes` do that.
+pub(super) fn check_change(
+    host: &Host,
+    caller: &Caller,
+    queue: &Queue,
+    changes: &QueueAttributes,
+) -> Result<(), SqsError> {
+    let name = Name::KmsMasterKeyId.as_str();
+    let Some(key) = queue.attributes.get(name).filter(|key| !key.is_empty()) else {
+        return Ok(());
+    };
+    if changes.verbatim.get(name).is_none_or(|new| new == key) {
+        return Ok(());
+    }
+    host.check_key_change(caller, &key_use(queue, key, &[]))
+        .map_err(key_error)
+}
+
+fn key_use<'a>(queue: &'a Queue, key: &'a str, operations: &'a [KeyOperation]) -> KeyUse<'a> {
+    KeyUse {
         key,
         service: "sqs",
         owner: (queue.account, &queue.region),
         context: ("aws:sqs:arn", &queue.arn),
         operations,
-    };
-    host.check_key(caller, &used).map_err(key_error)
+    }
 }
 
 fn key_error(error: KeyAccessError) -> SqsError {

@@ -14,6 +14,7 @@ pub(super) async fn call(
     let changes = request.queue_attributes(queue.settings.fifo)?;
     attributes_of(&queue).with(&changes).check_consistency()?;
     encryption::check_available(cx.host, &changes)?;
+    encryption::check_change(cx.host, cx.caller, &queue, &changes)?;
     policy::check(changes.policy.as_deref())?;
     redrive::check(cx, &arn_of(&queue), &changes).await?;
     let changed = cx

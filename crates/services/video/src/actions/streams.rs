@@ -94,7 +94,8 @@ impl Call<'_> {
 
     async fn info(&self, key: &StreamKey, row: VideoStream) -> Result<StreamInfo, Failure> {
         let is_ready = row.is_ready(self.broker, key).await?;
-        let kms_key_id = row.kms_key_id.unwrap_or_else(|| DEFAULT_KMS_KEY.to_owned());
+        let kms_key_id = self.host.report_unapplied(row.kms_key_id);
+        let kms_key_id = kms_key_id.unwrap_or_else(|| DEFAULT_KMS_KEY.to_owned());
         Ok(StreamInfo {
             device_name: row.device,
             stream_name: Some(row.name),

@@ -24,6 +24,7 @@ NAME, SECRET = "payroll", "salary-4711"
 OPERATOR_ROUTES = [
     "auth/issuer",
     "auth/mode",
+    "auth/revoke-root-keys",
     "auth/root-key",
     "backup/begin",
     "backup/close",

@@ -35,6 +35,7 @@ COMMANDS = {
     "api-destinations resume nope": "API destination nope does not exist",
     "api-destinations show nope": "API destination nope does not exist",
     "auth mode": "enforce",
+    "auth revoke-root-keys --account 999988887777": "root sessions of account 999988887777",
     "auth root-key --account 111122223333": "export AWS_ACCESS_KEY_ID",
     "backup copy": "is complete",
     "bench --messages 1 --connections 1": "receive and delete",

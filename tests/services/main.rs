@@ -13,6 +13,7 @@ mod lag;
 mod lambda;
 mod logs;
 mod pipes;
+mod resource_checks;
 mod schedule_views;
 mod schedules;
 mod sns;

@@ -129,7 +129,7 @@ fn keys_follow_the_provider_and_outlast_its_outage() {
 }
 
 #[test]
-fn azp_is_the_client_and_oaud_the_original_audience() {
+fn azp_is_the_client_and_oaud_the_aud_claim() {
     run(async |node| {
         let keys =
             json!({format!("{HOST}:aud"): "app", format!("{HOST}:oaud"): ["account", "app"]});

@@ -41,7 +41,7 @@ pub(crate) struct Issuer {
     /// change. Without this option, nodes download and refresh the keys.
     #[arg(long, value_name = "FILE")]
     keys: Option<PathBuf>,
-    /// Accepted token audience (`aud` claim). Can be repeated.
+    /// Accepted client ID (the `azp` claim, or else `aud`). Can be repeated.
     #[arg(long, value_name = "NAME", default_value = "sts.amazonaws.com")]
     audience: Vec<String>,
     #[command(flatten)]

@@ -160,7 +160,7 @@ async fn check_cluster_health(node: &NodeArgs, is_strict: bool) -> Vec<Finding> 
         let status: Status = parse(&client.status().await?)?;
         let report = async { parse::<Report>(&client.admin("report", &json!({})).await?) }.await;
         let outbox = client.admin::<EntryList>("outbox/list", &json!({})).await;
-        Ok::<_, Error>((status, report, outbox.map_err(Error::from)))
+        Ok::<_, Error>((status, report, outbox))
     };
     let started = Instant::now();
     let responses = loop {

@@ -161,6 +161,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Checks every item that is not `skipped`. Each finding starts with the item's name.
 pub fn check(all: &Documents, skipped: &[String]) -> Vec<Finding> {
     let mut findings = unchecked(all);
+    let is_complete = findings.is_empty();
     for item in ITEMS {
         let Item {
             name,
@@ -179,7 +180,7 @@ pub fn check(all: &Documents, skipped: &[String]) -> Vec<Finding> {
             Test::Cluster(failures) => failures(all),
         };
         // A requirement is not known to be met while a member or an account is unchecked.
-        if failures.is_empty() && unchecked(all).is_empty() {
+        if failures.is_empty() && is_complete {
             findings.push(Finding::ok(format!("{name}: {requirement}")));
         }
         let problem = |failure| Finding::problem(format!("{name}: {failure}; {remedy}"));
@@ -211,7 +212,7 @@ fn unchecked(all: &Documents) -> Vec<Finding> {
     });
     let accounts = all.resources.iter().filter_map(|(account, checks)| {
         let cause = match checks {
-            Err(error) => error,
+            Err(error) => error.as_str(),
             Ok(checks) if checks.is_restricted => "you may not list all its resources; run the command on a node's machine",
             Ok(checks) if checks.is_incomplete => "a partition is unavailable, or a service has too many resources; repeat the command when the cluster is healthy",
             Ok(_) => return None,
@@ -326,7 +327,7 @@ fn directs_clients_to_tls(node: &Deployment) -> bool {
 /// The accounts other than the operator's.
 fn team_accounts(all: &Documents) -> impl Iterator<Item = &AccountQuotas> {
     let is_operator =
-        |account: &str| deployments(all).any(|(_, node)| node.operator_account == account);
+        move |account: &str| deployments(all).any(|(_, node)| node.operator_account == account);
     let accounts = all.quotas.accounts.iter();
     accounts.filter(move |quotas| !is_operator(&quotas.account))
 }

@@ -1,7 +1,6 @@
 """Daily tasks in the console with authentication enforced: as the operator, as a second account and as a read-only user."""
 
 import json
-import re
 import time
 from functools import cache, partial
 from types import SimpleNamespace
@@ -422,7 +421,7 @@ def test_stacks_show_resources_and_the_reason_for_a_rollback(console, account):
     assert "demo-Jobs" in console.setting("URL")
 
 
-# Valid input for every form.
+# Valid input for the forms. tests/services/admin_access checks that every form is authorized.
 EVERYDAY_FORMS = {
     "/queues?do=create": {"Name": "denied"},
     "/queues/demo?do=edit": {"Visibility timeout": "1"},
@@ -488,13 +487,6 @@ PAGES = [
     "/traces",
     "/test-pattern?event=%7B%7D",
 ]
-
-
-def test_the_table_lists_every_form():
-    source = (nodes.ROOT / "crates/tools/console/src/forms/mod.rs").read_text()
-    routed = {(section or "users", action) for section, action in re.findall(r'\((?:"(\w+)"|_), "([\w-]+)"\) =>', source)}
-    listed = {re.match(r"/(\w+).*do=([\w-]+)", path).groups() for path in FORMS}
-    assert listed == routed | {("groups", "delete"), ("roles", "delete")}
 
 
 @pytest.mark.parametrize("path", [path if path in EVERYDAY_FORMS else pytest.param(path, marks=pytest.mark.slow) for path in FORMS])

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_types::boxed;
+use levada_types::{AccountId, boxed};
 use maud::html;
 use tokio::sync::Semaphore;
 
@@ -33,8 +33,8 @@ pub struct Console {
     page_permits: Semaphore,
     submissions: Semaphore,
     cache: DocumentCache,
-    /// The overview's last finding counts, and the viewer for whom they were computed.
-    bar: Mutex<Option<(Viewer, FindingCounts)>>,
+    /// The overview's last finding counts, and the viewer and account that they were computed for.
+    bar: Mutex<Option<(Viewer, AccountId, FindingCounts)>>,
 }
 
 impl Console {
@@ -123,7 +123,7 @@ impl Console {
             [] => {
                 let (page, bar) = pages::overview::page(view).await;
                 let mut last = self.bar.lock().unwrap_or_else(PoisonError::into_inner);
-                *last = Some((view.request.who.clone(), bar));
+                *last = Some((view.request.who.clone(), view.scope.account, bar));
                 page
             }
             ["queues"] => pages::queues::page(view).await?,
@@ -191,7 +191,9 @@ impl Console {
 
     fn bar(&self, view: &View<'_>) -> Option<FindingCounts> {
         let last = self.bar.lock().unwrap_or_else(PoisonError::into_inner);
-        let (_, bar) = last.as_ref().filter(|(who, _)| *who == view.request.who)?;
+        let (.., bar) = last.as_ref().filter(|(who, account, _)| {
+            *who == view.request.who && *account == view.scope.account
+        })?;
         (bar.at_ms + FINDING_COUNTS_AGE_MS_MAX > view.now_ms).then_some(*bar)
     }
 
@@ -272,6 +274,9 @@ async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, PageError> {
 /// Executes a form and returns the redirect URL.
 async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, PageError> {
     let form = Parameters::parse(sent);
+    if !forms::is_embedded(path, form.get("do").unwrap_or_default()) {
+        return Err(no_such_page());
+    }
     match *path {
         ["queues", name, "messages", at] => pages::message::change(view, name, at).await,
         ["dead-letters", name] => pages::dead_letters::change(view, name).await,

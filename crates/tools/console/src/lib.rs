@@ -29,5 +29,6 @@ pub mod words;
 
 pub use console::Console;
 pub use documents::{ApiRequest, DocumentFuture, Documents, PageError, ResponseFuture, Scope};
+pub use forms::all as forms;
 pub use inventory::{QueuePage, QueueRow};
 pub use request::{PageResponse, Request, Viewer};

@@ -1,6 +1,5 @@
 //! Pauses and resumes the routes that use a table, an API destination or a remote, and deletes those resources.
 
-use futures::FutureExt as _;
 use futures::future::join_all;
 use http::Request;
 use http::header::CONTENT_TYPE;
@@ -12,7 +11,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::Handler;
 use crate::api::{self, DYNAMODB, EVENTS};
 use crate::documents::PageError;
 use crate::form::{Form, FormResult, Outcome};
@@ -23,25 +21,6 @@ use crate::{inventory, words};
 
 /// The routes that are paused or resumed concurrently.
 const CONCURRENCY: usize = 8;
-
-/// The lists whose forms are in this file.
-pub(super) const LISTS: [&str; 3] = ["tables", "api-destinations", "remotes"];
-
-pub(super) fn handler<'f>(
-    form: &'f mut Form<'_>,
-    list: &'f str,
-    name: &'f str,
-    action: &str,
-) -> Option<Handler<'f>> {
-    Some(match (list, action) {
-        (_, "pause") => switch(form, list, name, Switch::Pause).boxed(),
-        (_, "resume") => switch(form, list, name, Switch::Resume).boxed(),
-        ("tables", "delete") => delete_table(form, name).boxed(),
-        ("api-destinations", "delete") => delete_destination(form, name).boxed(),
-        ("remotes", "delete") => delete_remote(form, name).boxed(),
-        _ => return None,
-    })
-}
 
 /// The member that the documents of all three types share.
 #[derive(Deserialize)]
@@ -68,7 +47,12 @@ fn explain(form: &Form<'_>, path: [&str; 2], done: Option<&str>, notes: &[String
     }))
 }
 
-async fn switch(form: &mut Form<'_>, list: &str, name: &str, switch: Switch) -> FormResult {
+pub(super) async fn switch(
+    form: &mut Form<'_>,
+    list: &str,
+    name: &str,
+    switch: Switch,
+) -> FormResult {
     let view = form.view;
     let Used { usage } = load(view, list, name).await?;
     let (plan, mut notes) = (usage.plan(switch), usage.exceptions(switch));
@@ -146,7 +130,7 @@ async fn send(view: &View<'_>, route: &Route, request: &StateRequest) -> Result<
         .map(drop)
 }
 
-async fn delete_table(form: &mut Form<'_>, name: &str) -> FormResult {
+pub(super) async fn delete_table(form: &mut Form<'_>, name: &str) -> FormResult {
     let view = form.view;
     let table: TableDetails = load(view, "tables", name).await?;
     let items = table.item_count.map_or_else(
@@ -172,7 +156,7 @@ async fn delete_table(form: &mut Form<'_>, name: &str) -> FormResult {
     form.redirect(&["tables"], Notice::DELETED)
 }
 
-async fn delete_destination(form: &mut Form<'_>, name: &str) -> FormResult {
+pub(super) async fn delete_destination(form: &mut Form<'_>, name: &str) -> FormResult {
     const LIST: &str = "api-destinations";
     let view = form.view;
     let destination: ApiDestination = load(view, LIST, name).await?;
@@ -194,7 +178,7 @@ async fn delete_destination(form: &mut Form<'_>, name: &str) -> FormResult {
     form.redirect(&[LIST], Notice::DELETED)
 }
 
-async fn delete_remote(form: &mut Form<'_>, name: &str) -> FormResult {
+pub(super) async fn delete_remote(form: &mut Form<'_>, name: &str) -> FormResult {
     load::<Used>(form.view, "remotes", name).await?;
     form.title("Delete remote", "");
     explain(form, ["remotes", name], None, &[Remote::REMOVAL.to_owned()])

@@ -230,7 +230,7 @@ def test_the_tables_list_every_route_and_page():
     routers = source(*(f"server/src/{name}.rs" for name in ("auth", "operations", "pages")))
     routes = set(re.findall(r'"([a-z/-]+)"\s*(?:=>|\||if )', routers) + re.findall(r'name == "([^"]+)"', routers))
     routes |= set(re.findall(r'"([a-z]+/[a-z-]+)" =>', source("server/src/**/*.rs")))
-    operations = set(re.findall(r'AdminOperation::(?:view|change)\("?([^")]+)', source("*/src/**/*.rs")))
+    operations = set(re.findall(r'AdminOperation::(?:view|change)\("([^"]+)', source("*/src/**/*.rs")))
     # iam/explain, which is declared by a constant, has tests of its own.
     assert routes | operations - {"NAME", "iam/explain"} == {*OPERATOR_ROUTES, *LIST_ROUTES, *RESOURCE_ROUTES, *TRACE_ROUTES}
     assert set(re.findall(r'"(/(?!health)[^"]+)" =>', source("gateway/src/pages.rs"))) == set(GET_ROUTES[:2])

@@ -1,6 +1,10 @@
 //! The operations that services offer under `/_levada/`, for the CLI and the console.
 
+mod decision;
+mod dispatch;
 pub mod inspection;
+mod operation;
+mod visibility;
 
 use std::collections::BTreeMap;
 
@@ -9,72 +13,19 @@ use levada_broker::{Broker, PartitionStats, QueuePartition, RouteError};
 use levada_types::{AccountId, QueueId, Region};
 use levada_wire::AwsError;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+pub use self::decision::ALL_RESOURCES;
+pub use self::dispatch::AuthorizedRequest;
+pub use self::operation::{AdminOperation, KeyCheck, Resolver, Target};
 use crate::auth::caller::Caller;
 use crate::host::Host;
-
-/// An admin operation.
-#[derive(Clone, Copy, Debug)]
-pub struct AdminOperation {
-    /// The path after `/_levada/`.
-    pub name: &'static str,
-    /// Callers need `levada:PERMISSION`, by default the operation's name. If it is None, the service checks permissions itself.
-    pub permission: Option<&'static str>,
-    /// Which accounts may call it.
-    pub allowed_accounts: AllowedAccounts,
-    /// Whether it changes something, and is therefore audited.
-    pub is_change: bool,
-}
-
-/// Which accounts may call an admin operation. The operator's account may call all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AllowedAccounts {
-    /// Only the operator's account.
-    Operator,
-    /// Any account. The gateway sets the request's `access_key` to the caller's account.
-    OwnAccount,
-    /// Any account. The service checks [`AdminCall::caller`] itself.
-    CheckedByService,
-}
-
-impl AdminOperation {
-    /// An operation that reads one account's resources.
-    pub const fn view(name: &'static str) -> Self {
-        Self {
-            name,
-            permission: Some(name),
-            allowed_accounts: AllowedAccounts::OwnAccount,
-            is_change: false,
-        }
-    }
-
-    /// An operation that changes one account's resources.
-    pub const fn change(name: &'static str) -> Self {
-        Self {
-            is_change: true,
-            ..Self::view(name)
-        }
-    }
-
-    /// The same operation with another [permission](Self::permission).
-    pub const fn requiring(self, permission: Option<&'static str>) -> Self {
-        Self { permission, ..self }
-    }
-
-    /// The same operation, restricted to `allowed_accounts`.
-    pub const fn only_for(self, allowed_accounts: AllowedAccounts) -> Self {
-        Self {
-            allowed_accounts,
-            ..self
-        }
-    }
-}
 
 /// The document that an operation returns.
 pub type AdminResult = Result<serde_json::Value, ViewError>;
 
-/// One call of an admin operation.
+/// One call of an admin operation, which has been authorized against its [`Target`].
 #[derive(Clone, Copy)]
 pub struct AdminCall<'a> {
     /// The node.
@@ -85,51 +36,58 @@ pub struct AdminCall<'a> {
     pub name: &'a str,
     /// The request, in JSON.
     pub body: &'a [u8],
+    /// The selected account.
+    pub account: AccountId,
+    /// The selected region, or the request's text if it is not a region.
+    region: Result<&'a Region, &'a str>,
+    operation: &'a AdminOperation,
 }
 
 impl AdminCall<'_> {
-    /// Parses the request of an [`AllowedAccounts::OwnAccount`] operation, and waits for the local catalog to catch up.
+    /// Parses the request of an operation in one region, and waits for the local catalog to catch up.
     ///
     /// # Errors
     /// The request is malformed, or the catalog is unavailable.
     pub async fn scope(&self) -> Result<(Scope, Request), ViewError> {
-        let malformed = |why: String| ViewError::Malformed(format!("{}: {why}", self.name));
-        let request: Request =
-            serde_json::from_slice(self.body).map_err(|e| malformed(e.to_string()))?;
-        let region = request.region.parse();
-        let scope = Scope {
-            account: request
-                .access_key
-                .parse()
-                .unwrap_or(self.host.options.default_account),
-            region: region
-                .map_err(|_| malformed(format!("{:?} is not a valid region", request.region)))?,
-            broker: self.host.broker().clone(),
-        };
+        let (request, scope) = (self.parse()?, self.local_scope()?);
         scope.broker.catch_up_catalog().await?;
         Ok((scope, request))
     }
 
-    /// The caller as an API request to `region` would have it.
-    pub fn caller_in(&self, region: &Region) -> Option<Caller> {
-        let mut caller = self.caller?.clone();
-        caller.region = region.clone();
-        Some(caller)
+    /// The selected account and region.
+    ///
+    /// # Errors
+    /// The request has no valid region.
+    pub fn local_scope(&self) -> Result<Scope, ViewError> {
+        let invalid = |text: &str| {
+            ViewError::Malformed(format!("{}: {text:?} is not a valid region", self.name))
+        };
+        Ok(Scope {
+            account: self.account,
+            region: self.region.map_err(invalid)?.clone(),
+            broker: self.host.broker().clone(),
+        })
     }
 
-    /// Whether the caller may use a service's list action in a region.
-    pub fn is_permitted(&self, action: &str, region: &str) -> bool {
-        // Admin operations are authorized in the caller's region, API actions in the resource's.
-        let caller = match region.parse::<Region>() {
-            Ok(region) if !action.starts_with("levada:") => self.caller_in(&region),
-            _ => self.caller.cloned(),
-        };
-        caller.is_none_or(|caller| self.host.access.permit_account(&caller, action).is_ok())
+    /// Parses the request.
+    ///
+    /// # Errors
+    /// It is malformed.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, ViewError> {
+        serde_json::from_slice(self.body).map_err(|error| {
+            ViewError::Malformed(format!("invalid request for {}: {error}", self.name))
+        })
+    }
+
+    /// The ARN of the selected account, which stands for its settings in all regions.
+    pub fn account_arn(&self) -> String {
+        let partition = self.host.options.default_region.partition();
+        format!("arn:{partition}:iam::{}:root", self.account)
     }
 
     /// The error for an operation that does not exist.
     pub fn unknown(&self) -> ViewError {
-        ViewError::Unknown(format!("unknown admin operation {}", self.name))
+        ViewError::unknown_operation(self.name)
     }
 }
 
@@ -158,6 +116,15 @@ impl ViewError {
     /// Converts an API's authorization error.
     pub fn denied(error: impl Into<AwsError>) -> Self {
         Self::Forbidden(error.into().message.into_owned())
+    }
+
+    /// The error for an operation that does not exist.
+    pub fn unknown_operation(name: &str) -> Self {
+        Self::Unknown(format!("unknown admin operation {name}"))
+    }
+
+    fn missing_name() -> Self {
+        Self::Malformed("the request must specify a name".to_owned())
     }
 
     /// The HTTP status.
@@ -235,6 +202,13 @@ impl Scope {
         }
     }
 
+    /// The ARN of a resource in this account and region.
+    pub fn arn(&self, service: &str, resource: &str) -> String {
+        let (account, region) = (self.account, &self.region);
+        let partition = region.partition();
+        format!("arn:{partition}:{service}:{region}:{account}:{resource}")
+    }
+
     /// The error for a resource that does not exist.
     pub fn missing(&self, kind: &str, name: &str) -> ViewError {
         ViewError::Unknown(format!(
@@ -247,8 +221,7 @@ impl Scope {
 impl Request {
     /// The name, which the operation requires.
     pub fn name(&self) -> Result<&str, ViewError> {
-        let missing = || ViewError::Malformed("the request must specify a name".to_owned());
-        self.name.as_deref().ok_or_else(missing)
+        self.name.as_deref().ok_or_else(ViewError::missing_name)
     }
 }
 

@@ -10,7 +10,7 @@ use levada_policy::pattern::Pattern;
 use levada_wire::{Api, AwsError, Encoded, Route};
 use tokio::sync::watch;
 
-use crate::admin::{AdminCall, AdminOperation, AdminResult};
+use crate::admin::AdminOperation;
 use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
@@ -212,26 +212,18 @@ impl Host {
         })
     }
 
-    /// Executes an authorized admin operation.
-    pub async fn admin(&self, name: &str, caller: Option<&Caller>, body: &[u8]) -> AdminResult {
-        let call = AdminCall {
-            host: self,
-            caller,
-            name,
-            body,
-        };
-        let (service, _) = self.admin_operation(name).ok_or_else(|| call.unknown())?;
-        service.admin(call).await
-    }
-
     /// The policy and tags of any service's resource, if it exists.
     ///
     /// # Errors
     /// The catalog is unavailable.
     pub async fn resource(&self, arn: &Arn<'_>) -> Result<Option<Resource>, Failure> {
+        let signing_name = match arn.service {
+            "cloudwatch" => "monitoring",
+            service => service,
+        };
         match self
             .services()
-            .find(|service| service.api().signing_name == arn.service)
+            .find(|service| service.api().signing_name == signing_name)
         {
             Some(service) => service.resource(self, arn).await,
             None => Ok(None),

@@ -15,7 +15,8 @@ pub const CONCURRENCY: usize = 32;
 
 /// A service whose resources send or receive messages.
 pub trait Topology: Send + Sync {
-    /// The IAM action that a caller needs to see this service's graph, such as `levada:queues/list`.
+    /// The IAM action that a caller needs to see this service's graph, such as `levada:queues/list`. An AWS action must
+    /// be in the table of `admin/visibility.rs`.
     fn list_action(&self) -> &'static str;
 
     /// The account's resources in all regions, and the connections that are configured in this service.

@@ -283,6 +283,13 @@ impl Principal {
         own.all(|policy| policy.is_unconditional())
     }
 
+    /// Whether any of its policies has a `Deny` statement.
+    pub fn has_deny(&self) -> bool {
+        let session = self.session.iter().flatten();
+        let mut own = self.identity.iter().chain(session).chain(&self.boundary);
+        own.any(|policy| policy.has_deny())
+    }
+
     /// Caches an allow decision if the policies are unconditional.
     fn cache_allow(&self, action: &str, resource: &str) {
         if !self.is_unconditional() {

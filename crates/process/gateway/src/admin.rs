@@ -5,7 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use levada_host::admin::AdminResult;
+use levada_host::admin::{AdminResult, ViewError};
 use serde_json::{Value, json};
 
 /// The future of an admin operation.
@@ -46,11 +46,17 @@ impl AdminResponse {
     }
 }
 
+impl From<ViewError> for AdminResponse {
+    fn from(error: ViewError) -> Self {
+        Self::failed(error.status(), &error.to_string())
+    }
+}
+
 impl From<AdminResult> for AdminResponse {
     fn from(result: AdminResult) -> Self {
         match result {
             Ok(document) => Self::json(200, &document),
-            Err(error) => Self::failed(error.status(), &error.to_string()),
+            Err(error) => error.into(),
         }
     }
 }
@@ -75,6 +81,7 @@ pub trait Admin: Send + Sync + 'static {
     fn metrics(&self) -> String;
     /// The document of `/_levada/status`, in JSON.
     fn status(&self) -> String;
-    /// Executes the operation of `POST /_levada/<name>`; `body` is JSON. The caller has already been authorized.
+    /// Executes the operation of `POST /_levada/<name>`; `body` is JSON. The operation is declared in
+    /// `node_operations.rs`, and the caller has already been authorized.
     fn operate(&self, name: &str, body: Bytes) -> Operation;
 }

@@ -1,6 +1,6 @@
 //! Access control for admin operations (`POST /_levada/...`).
 //!
-//! If authentication is enforced, an operator is a user of the default account (`admin_scope.rs`) with a `levada:...`
+//! If authentication is enforced, an operator is a user of the default account (`admin_dispatch.rs`) with a `levada:...`
 //! permission, or a caller with the token from the node's data directory. A configured backup token permits only
 //! backups. Otherwise, callers on the loopback are trusted. To stop cross-site requests from a local browser, the body
 //! must be declared as JSON, which requires a CORS preflight. To stop a local proxy from lending its address to remote
@@ -17,7 +17,7 @@ use levada_identity::AuthMode;
 use levada_wire::AwsError;
 
 use crate::admin::AdminResponse;
-use crate::admin_scope;
+use crate::admin_dispatch::OperationRequest;
 use crate::front::Gateway;
 use crate::options::{AdminCallers, GatewayOptions};
 use levada_host::Caller;
@@ -46,36 +46,72 @@ pub const OPERATOR_TOKEN: HeaderName = HeaderName::from_static("x-levada-operato
 /// The client's address, and whether its connection uses TLS.
 pub(crate) type Source = (SocketAddr, bool);
 
-/// An operation that may be executed.
-pub(crate) struct Authorized {
-    /// None for a token, and where callers are not authenticated.
-    pub(crate) caller: Option<Caller>,
-    /// The request, restricted to the caller's account where necessary.
-    pub(crate) body: Bytes,
-}
-
-/// Authenticates and authorizes the caller of the operation `name`.
+/// Authenticates and authorizes the caller of an operation that the gateway serves itself.
 ///
 /// # Errors
 /// Returns the error response if authentication is enforced and the caller is not permitted.
 #[expect(clippy::result_large_err, reason = "the error is the response")]
 pub(crate) async fn operator(
     gateway: &Gateway,
+    source: Source,
+    head: &Parts,
+    body: &Bytes,
+    name: &str,
+) -> Result<(), HttpResponse> {
+    match authenticate(gateway, source, head, body, name).await? {
+        Some(caller) => gateway
+            .authorize_operation(name, &caller)
+            .await
+            .map_err(to_http_response),
+        None => Ok(()),
+    }
+}
+
+/// Authenticates the caller of the operation `name`, and executes it with `input`. `body` is the signed request body.
+pub(crate) async fn operate(
+    gateway: &Gateway,
+    source: Source,
+    (head, body): (&Parts, &Bytes),
+    (name, input): (&str, &Bytes),
+) -> HttpResponse {
+    let request = OperationRequest {
+        name,
+        caller: None,
+        head,
+        body: input,
+        peer: source.0.ip(),
+    };
+    match authenticate(gateway, source, head, body, name).await {
+        Ok(caller) => {
+            let caller = caller.as_ref();
+            to_http_response(
+                gateway
+                    .operate(OperationRequest { caller, ..request })
+                    .await,
+            )
+        }
+        Err(rejection) => {
+            gateway.audit_operation(request, Err(None)).await;
+            rejection
+        }
+    }
+}
+
+/// Returns None for a token, and where callers are not authenticated.
+#[expect(clippy::result_large_err, reason = "the error is the response")]
+async fn authenticate(
+    gateway: &Gateway,
     (peer, is_tls): Source,
     head: &Parts,
     body: &Bytes,
     name: &str,
-) -> Result<Authorized, HttpResponse> {
-    let unrestricted = || Authorized {
-        caller: None,
-        body: body.clone(),
-    };
+) -> Result<Option<Caller>, HttpResponse> {
     let is_sent = |token: &str| has_token(token, &OPERATOR_TOKEN, &head.headers);
     let backups = gateway.options.backup_token.as_ref();
     let is_backup = name.starts_with(BACKUP_PREFIX)
         && backups.is_some_and(|token| has_token(&token.0, &BACKUP_TOKEN, &head.headers));
     if is_backup || gateway.operator_token().is_some_and(is_sent) {
-        return Ok(unrestricted());
+        return Ok(None);
     }
     // The node can finish starting between this check and the operation, which would then run without authorization.
     if gateway.identity().is_err() && !WITHOUT_MAJORITY.contains(&name) {
@@ -92,7 +128,7 @@ pub(crate) async fn operator(
     }
     match gateway.identity() {
         Ok(identity) if identity.mode() == AuthMode::Enforce => {}
-        _ => return Ok(unrestricted()),
+        _ => return Ok(None),
     }
     let claim = gateway.claim(head).await;
     let proved = claim.and_then(|claim| claim.prove(gateway, head, Some(body), SIGNING_NAME));
@@ -107,14 +143,7 @@ pub(crate) async fn operator(
         is_tls,
         peer.ip(),
     );
-    let caller = caller.authenticated_as(principal, false);
-    match admin_scope::authorize(gateway, &caller, name, body) {
-        Ok(body) => Ok(Authorized {
-            caller: Some(caller),
-            body,
-        }),
-        Err(error) => Err(response::json_error(StatusCode::FORBIDDEN, &error.message)),
-    }
+    Ok(Some(caller.authenticated_as(principal, false)))
 }
 
 /// Operations that a node which starts without a majority must still serve.
@@ -190,10 +219,7 @@ pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Opt
     Some(
         match check_source(gateway.options.admin_callers, source.0, &head.headers) {
             Some(rejection) => response::closing(rejection),
-            None => match operator(gateway, source, head, &Bytes::new(), name).await {
-                Err(rejection) => rejection,
-                Ok(_) => to_http_response(gateway.operate(name, None, query).await),
-            },
+            None => operate(gateway, source, (head, &Bytes::new()), (name, &query)).await,
         },
     )
 }

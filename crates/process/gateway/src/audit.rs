@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::request::Parts;
 use levada_broker::{Broker, DropReason};
-use levada_host::admin::AdminOperation;
 use levada_host::web::endpoint::Denial;
 use levada_host::{Caller, random};
 use levada_types::clock;
@@ -42,17 +41,6 @@ const EVENTS_MAX: usize = 4_096;
 /// The console's calls are audited unless their action has one of these prefixes.
 pub(crate) const READ_PREFIXES: [&str; 7] = [
     "Describe", "Filter", "Get", "List", "Query", "Scan", "Simulate",
-];
-/// A continuous backup makes hundreds of these calls a minute. Each needs the ID from an audited `backup/start`.
-const BACKUP_FETCH: &str = "backup/fetch";
-/// The node's own operations that change something or export all data.
-const OPERATIONS: &[&str] = &[
-    "auth/",
-    "backup/",
-    "cluster/",
-    "console/",
-    "upgrade/finalize",
-    "upgrade/hold",
 ];
 
 /// The audit log's file and stream, and the lines that have yet to be written.
@@ -221,18 +209,16 @@ impl Audit {
         }
     }
 
-    /// Records an operation before it runs (`Ok`), or its denial (`Err`). Either variant of `operator` holds the caller, if known.
+    /// Records a change before it is made (`Ok`), or a denial (`Err`). Either variant of `operator` holds the caller, if known.
     pub(crate) async fn record_operation(
         self: &Arc<Self>,
         name: &str,
-        of_service: Option<&AdminOperation>,
+        is_change: bool,
         (head, body): (&Parts, &[u8]),
         peer: IpAddr,
         operator: Result<Option<&Caller>, Option<&Caller>>,
     ) {
         let request_id = random::uuid().text();
-        let is_change = of_service.is_some_and(|operation| operation.is_change)
-            || (name != BACKUP_FETCH && OPERATIONS.iter().any(|start| name.starts_with(start)));
         let called = (ADMIN_EVENT_SOURCE, Cow::Owned(shortened(name)));
         let call = Call {
             address: Some(peer.to_canonical()),

@@ -169,41 +169,6 @@ async fn operate(
     if let Some(response) = affinity::reject_misdirected(gateway, &head.headers) {
         return response;
     }
-    let operator = admin_access::operator(gateway, source, head, &body.bytes, name).await;
-    if let Some(audit) = &gateway.audit {
-        let request = (head, &*body.bytes);
-        let operator = operator
-            .as_ref()
-            .map(|ok| ok.caller.as_ref())
-            .map_err(|_| None);
-        audit
-            .record_operation(
-                name,
-                gateway.admin_operation(name),
-                request,
-                source.0.ip(),
-                operator,
-            )
-            .await;
-    }
-    match operator {
-        Err(rejection) => rejection,
-        Ok(admin_access::Authorized { caller, body }) => {
-            let response = gateway.operate(name, caller.as_ref(), body.clone()).await;
-            // The service denied an operation that the gateway had authorized.
-            if let (403, Some(audit)) = (response.status, &gateway.audit) {
-                let operation = gateway.admin_operation(name);
-                let denied = Err(caller.as_ref());
-                Box::pin(audit.record_operation(
-                    name,
-                    operation,
-                    (head, &body),
-                    source.0.ip(),
-                    denied,
-                ))
-                .await;
-            }
-            affinity::with_node_id(gateway, admin_access::to_http_response(response))
-        }
-    }
+    let response = admin_access::operate(gateway, source, (head, &body.bytes), (name, &body.bytes));
+    affinity::with_node_id(gateway, response.await)
 }

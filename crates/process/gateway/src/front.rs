@@ -4,13 +4,12 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_broker::RouteError;
-use levada_host::admin::AdminOperation;
-use levada_host::{Caller, Host, Process};
+use levada_host::{Host, Process};
 use levada_identity::Identity;
 use levada_wire::Api;
 use tokio::sync::{SetOnce, mpsc};
 
-use crate::admin::{Admin, AdminResponse};
+use crate::admin::Admin;
 use crate::audit::Audit;
 use crate::browsers::Browsers;
 use crate::console::Console;
@@ -128,26 +127,6 @@ impl Gateway {
                 }
             })
             .await;
-        }
-    }
-
-    /// The description of an admin operation, if it belongs to a service.
-    pub(crate) fn admin_operation(&self, name: &str) -> Option<&'static AdminOperation> {
-        Some(self.host().ok()?.admin_operation(name)?.1)
-    }
-
-    /// Executes an authorized admin operation of a service or of the node.
-    pub(crate) async fn operate(
-        &self,
-        name: &str,
-        caller: Option<&Caller>,
-        body: Bytes,
-    ) -> AdminResponse {
-        match self.host() {
-            Ok(host) if host.admin_operation(name).is_some() => {
-                host.admin(name, caller, &body).await.into()
-            }
-            _ => self.admin.operate(name, body).await,
         }
     }
 

@@ -6,7 +6,7 @@
 
 mod admin;
 mod admin_access;
-mod admin_scope;
+mod admin_dispatch;
 mod affinity;
 mod api_call;
 mod audit;
@@ -23,6 +23,7 @@ pub mod limits;
 mod listener;
 mod login;
 mod metrics;
+mod node_operations;
 mod options;
 mod pages;
 mod quotas;

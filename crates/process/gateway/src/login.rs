@@ -75,7 +75,7 @@ async fn respond(
             if let Some(audit) = &gateway.audit {
                 let denied = Err(caller.web_user().and(Some(caller)));
                 audit
-                    .record_operation(name, None, (head, &[]), client.address, denied)
+                    .record_operation(name, false, (head, &[]), client.address, denied)
                     .await;
             }
             AdminResponse::failed(403, &error.to_string())

@@ -5,15 +5,16 @@ use futures::future::BoxFuture;
 use levada_admin_model::endpoints::{Remote, RemoteList};
 use levada_host::Service;
 use levada_host::admin::inspection::Inspection;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Target, ViewError};
 use levada_wire::Api;
 use serde_json::json;
 
 static API: Api = Api::new("levada-remotes", &[]);
 
+/// A remote is part of the node's configuration, and has no ARN.
 const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("remotes/list"),
-    AdminOperation::view("remotes/show"),
+    AdminOperation::view("remotes/list", Target::Collection),
+    AdminOperation::view("remotes/show", Target::Collection),
 ];
 
 pub(crate) struct RemoteAdmin;

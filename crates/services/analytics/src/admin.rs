@@ -5,7 +5,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_admin_model::applications as model;
 use levada_admin_model::common::LastError;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_broker::Broker;
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError,
+};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::Tags;
 use serde_json::{Value, json};
 
 use crate::code::CodeKind;
@@ -18,25 +23,42 @@ const LAG_QUERY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of applications per page whose lag is queried.
 const LAG_QUERIES_MAX: usize = 50;
 
+const SERVICE: &str = "kinesisanalytics";
+const APPLICATION: Target = Target::Named(SERVICE, "application/");
+const DESCRIBE: &str = "kinesisanalytics:DescribeApplication";
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("applications/list"),
-    AdminOperation::view("applications/show"),
+    AdminOperation::view("applications/list", Target::Collection)
+        .equivalent_to(&["kinesisanalytics:ListApplications", DESCRIBE]),
+    AdminOperation::view("applications/show", APPLICATION).equivalent_to(&[DESCRIBE]),
 ];
+
+/// The tags of an application, for policy conditions.
+pub(crate) fn tags(broker: &Broker, arn: &Arn<'_>) -> Option<Tags> {
+    Some(Application::find(broker, &ApplicationKey::from_arn(arn.text)?)?.tags)
+}
 
 pub(crate) async fn call(call: AdminCall<'_>, engine: Option<&Engine>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     match call.name {
-        "applications/list" => Ok(list(&scope, engine, &request).await),
+        "applications/list" => Ok(list(call, &scope, engine, &request).await),
         "applications/show" => show(&scope, engine, request.name()?).await,
         _ => Err(call.unknown()),
     }
 }
 
 /// Returns a page of applications.
-async fn list(scope: &Scope, engine: Option<&Engine>, request: &Request) -> Value {
+async fn list(
+    call: AdminCall<'_>,
+    scope: &Scope,
+    engine: Option<&Engine>,
+    request: &Request,
+) -> Value {
     let after = request.after.as_deref();
     let rows = Application::list(&scope.broker, scope.account, &scope.region).into_iter();
     let rows = rows.filter(|row| after.is_none_or(|after| *row.name > *after));
+    let arn = |row: &Application| scope.arn(SERVICE, &format!("application/{}", row.name));
+    let rows = rows.filter(|row| call.may_list(&arn(row)));
     let rows: Vec<Application> = rows.take(PAGE).collect();
     let last = rows.last().filter(|_| rows.len() == PAGE);
     let last = last.map(|row| row.name.clone());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_host::auth::resource::Arn;
+use levada_host::auth::resource::{Arn, Resource};
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::{Caller, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
@@ -57,6 +57,13 @@ impl Service for Analytics {
                 response.encode(cx.protocol, cx.request_id),
             ))
         }))
+    }
+
+    fn resource<'a>(&'a self, host: &'a Host, arn: &'a Arn<'a>) -> Pending<'a, Option<Resource>> {
+        let tags = admin::tags(host.broker(), arn);
+        Box::pin(std::future::ready(Ok(
+            tags.map(|tags| Resource { policy: None, tags })
+        )))
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

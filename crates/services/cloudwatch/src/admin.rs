@@ -7,9 +7,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
 use levada_admin_model::alarms as model;
-use levada_broker::RouteError;
+use levada_broker::{Broker, RouteError};
 use levada_host::Failure;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError,
+};
+use levada_host::auth::resource::Arn;
 use levada_host::tags::Tags;
 use serde_json::json;
 
@@ -23,26 +26,55 @@ const HISTORY_ITEMS: usize = 20;
 /// The default threshold for the age of a queue's oldest message.
 const AGE_SECS_DEFAULT: usize = 300;
 
+const ALARM: Target = Target::Named("cloudwatch", "alarm:");
+const QUEUES: Target = Target::Resolved(selected_queue);
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("alarms/list"),
-    AdminOperation::view("alarms/show"),
-    AdminOperation::change("alarms/ready"),
-    AdminOperation::view("metrics/list").requiring(None),
+    AdminOperation::view("alarms/list", Target::Collection)
+        .equivalent_to(&["cloudwatch:DescribeAlarms"]),
+    AdminOperation::view("alarms/show", ALARM).equivalent_to(&[
+        "cloudwatch:DescribeAlarms",
+        "cloudwatch:DescribeAlarmHistory",
+    ]),
+    AdminOperation::change("alarms/ready", QUEUES).equivalent_to(&["cloudwatch:PutMetricAlarm"]),
+    AdminOperation::view("metrics/list", Target::Collection).requiring(&["cloudwatch:ListMetrics"]),
 ];
+
+/// The queue that the request names, if it does not select all.
+fn selected_queue(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    Ok(Vec::from_iter(
+        request.name.map(|name| scope.arn("sqs", &name)),
+    ))
+}
+
+/// The tags of an alarm, for policy conditions.
+pub(crate) fn tags(broker: &Broker, arn: &Arn<'_>) -> Option<Tags> {
+    let alarm = Alarms::new(broker, arn.account, &arn.region).get(arn.name("alarm:")?)?;
+    Some(alarm.tags)
+}
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     let alarms = Alarms::new(&scope.broker, scope.account, &scope.region);
     match call.name {
-        "alarms/list" => list(&scope, alarms, request.after.as_deref()),
+        "alarms/list" => list(call, &scope, alarms, request.after.as_deref()),
         "alarms/show" => show(&scope, alarms, request.name()?).await,
-        "alarms/ready" => create_queue_alarms(&scope, alarms, &request).await,
+        "alarms/ready" => create_queue_alarms(call, &scope, alarms, &request).await,
         _ => Err(call.unknown()),
     }
 }
 
-fn list(scope: &Scope, alarms: Alarms<'_>, after: Option<&str>) -> AdminResult {
-    let page: Vec<_> = alarms.list(after).take(PAGE).map(summary).collect();
+fn list(
+    call: AdminCall<'_>,
+    scope: &Scope,
+    alarms: Alarms<'_>,
+    after: Option<&str>,
+) -> AdminResult {
+    let listed = alarms
+        .list(after)
+        .filter(|alarm| call.may_list(&alarms.arn(&alarm.name)));
+    let page: Vec<_> = listed.take(PAGE).map(summary).collect();
     Ok(json!(model::AlarmList {
         origin: scope.origin(),
         after: page.get(PAGE - 1).map(|alarm| alarm.name.clone()),
@@ -102,7 +134,12 @@ fn summary(alarm: Alarm) -> model::Alarm {
 }
 
 /// Creates an alarm on the age of each queue's oldest message, and one on the depth of each dead-letter queue.
-async fn create_queue_alarms(scope: &Scope, alarms: Alarms<'_>, request: &Request) -> AdminResult {
+async fn create_queue_alarms(
+    call: AdminCall<'_>,
+    scope: &Scope,
+    alarms: Alarms<'_>,
+    request: &Request,
+) -> AdminResult {
     let Some(action) = &request.to else {
         let message = "the ARN of a topic or function to notify is required";
         return Err(ViewError::Malformed(message.to_owned()));
@@ -111,7 +148,7 @@ async fn create_queue_alarms(scope: &Scope, alarms: Alarms<'_>, request: &Reques
     let (mut planned, mut dead_letter_queues) = (Vec::new(), BTreeSet::new());
     for queue in broker.queues(scope.account, &scope.region, "", None, usize::MAX) {
         let name = queue.name.as_str();
-        if request.name.as_ref().is_some_and(|only| only != name) {
+        if request.name.as_ref().is_some_and(|only| only != name) || !call.may_list(&queue.arn) {
             continue;
         }
         if broker.dead_letter_sources(queue.id, None, 1).is_empty() {
@@ -121,6 +158,7 @@ async fn create_queue_alarms(scope: &Scope, alarms: Alarms<'_>, request: &Reques
         if let Some(target) = broker
             .dead_letters_of(&queue)
             .and_then(|policy| policy.queue)
+            && call.may_list(&target.arn)
             && dead_letter_queues.insert(target.id)
         {
             let name = target.name.as_str();
@@ -133,6 +171,14 @@ async fn create_queue_alarms(scope: &Scope, alarms: Alarms<'_>, request: &Reques
             Some(name) => scope.missing("queue", name),
             None => ViewError::Unknown("cannot create queue alarms: no queues exist".to_owned()),
         });
+    }
+    let notify = match action.split(':').nth(2) {
+        Some("lambda") => "lambda:InvokeFunction",
+        _ => "sns:Publish",
+    };
+    call.reject_denied(&[notify], action).await?;
+    for (name, _) in &planned {
+        call.reject_denied(&[], &alarms.arn(name)).await?;
     }
     let mut created = Vec::new();
     for (name, settings) in planned {

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use http::header::CONTENT_ENCODING;
 use levada_broker::Broker;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_host::auth::resource::Arn;
+use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, CustomSample, Metric, Ports};
 use levada_host::prometheus::Page;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
@@ -110,6 +110,13 @@ impl Service for CloudWatch {
 
     fn topology(&self) -> Option<&dyn Topology> {
         Some(&admin::topology::AlarmActions)
+    }
+
+    fn resource<'a>(&'a self, host: &'a Host, arn: &'a Arn<'a>) -> Pending<'a, Option<Resource>> {
+        let tags = admin::tags(host.broker(), arn);
+        Box::pin(std::future::ready(Ok(
+            tags.map(|tags| Resource { policy: None, tags })
+        )))
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

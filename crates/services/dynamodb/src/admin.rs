@@ -6,17 +6,21 @@ use levada_admin_model::tables::{
 use levada_broker::Table;
 use levada_engine::proto::{KeyDefinition, KeySchema, KeyType, Projection};
 use levada_host::admin::inspection::Inspection;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Scope, ViewError};
-use levada_host::auth::access::AccessRequest;
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Scope, Target, ViewError};
 use levada_host::table_streams::TableStream;
 use serde_json::json;
 
-use crate::actions::{arn_of, policy_of_table};
+use crate::actions::arn_of;
 use crate::topology::tables_after;
 
+const DESCRIBE: &str = "dynamodb:DescribeTable";
+const TABLE: Target = Target::Named("dynamodb", "table/");
+const ALL_TABLES: Target = Target::Resolved(|call| Ok(vec![arn(&call.local_scope()?, "*")]));
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("tables/list").requiring(None),
-    AdminOperation::view("tables/show").requiring(None),
+    AdminOperation::view("tables/list", ALL_TABLES)
+        .requiring_in_own_account(&["dynamodb:ListTables"]),
+    AdminOperation::view("tables/show", TABLE).requiring_in_own_account(&[DESCRIBE]),
 ];
 
 pub(crate) async fn execute(call: AdminCall<'_>) -> AdminResult {
@@ -29,21 +33,21 @@ pub(crate) async fn execute(call: AdminCall<'_>) -> AdminResult {
 
 async fn list(inspection: &Inspection<'_>) -> Result<TableList, ViewError> {
     let scope = &inspection.scope;
-    let all = arn(scope, "*");
-    inspection.authorize(None, inspection.access("dynamodb:ListTables", &all))?;
     let tables = tables_after(
         &scope.broker,
         scope.account,
         &scope.region,
         inspection.after(),
     )
-    .filter(|table| inspection.matches(&table.row.name));
+    .filter(|table| {
+        inspection.matches(&table.row.name) && inspection.call.may_list(&arn_of(table))
+    });
     let (tables, after) = inspection.page(tables, |table| table.row.name.clone());
     let arns = tables.iter().map(arn_of).collect();
     let usages = inspection.usage_totals(arns).await?;
     let tables = tables.into_iter().zip(usages).map(|(table, usage)| {
         let arn = arn_of(&table);
-        let may_describe = authorize_describe(inspection, &arn, Some(&table)).is_ok();
+        let may_describe = inspection.call.is_allowed(DESCRIBE, &arn);
         TableSummary {
             schema: may_describe.then(|| schema(&table, stream(scope, &table).as_ref())),
             name: table.row.name,
@@ -64,7 +68,6 @@ async fn show(inspection: &Inspection<'_>) -> Result<TableDetails, ViewError> {
     let table = broker
         .find_table(scope.account, &scope.region, name)
         .await?;
-    authorize_describe(inspection, &arn, table.as_deref())?;
     let table = table.ok_or_else(|| scope.missing("table", name))?;
     let (size, usage) = futures::join!(broker.table_size(&table), inspection.usage(&arn));
     let (size, stream) = (size.ok(), stream(scope, &table));
@@ -82,21 +85,7 @@ async fn show(inspection: &Inspection<'_>) -> Result<TableDetails, ViewError> {
 }
 
 fn arn(scope: &Scope, name: &str) -> String {
-    let (account, region) = (scope.account, &scope.region);
-    let partition = region.partition();
-    format!("arn:{partition}:dynamodb:{region}:{account}:table/{name}")
-}
-
-fn authorize_describe(
-    inspection: &Inspection<'_>,
-    arn: &str,
-    table: Option<&Table>,
-) -> Result<(), ViewError> {
-    let request = AccessRequest {
-        tags: table.map(|table| &table.row.tags),
-        ..inspection.access("dynamodb:DescribeTable", arn)
-    };
-    inspection.authorize(table.and_then(policy_of_table), request)
+    scope.arn("dynamodb", &format!("table/{name}"))
 }
 
 /// Returns the table's stream, if one is enabled.

@@ -2,23 +2,28 @@
 
 use levada_admin_model::patterns::{PatternResult, PatternTest};
 use levada_host::admin::inspection::Inspection;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Scope, ViewError};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Scope, Target, ViewError};
 use levada_host::random;
 use levada_policy::pattern::Pattern;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use crate::api_destinations::admin::{list, show};
+use crate::api_destinations::admin::{list, selected_destination, show};
 use crate::delivery::dispatcher::Dispatcher;
 use crate::event::NewEvent;
 use crate::model::BusKey;
 
-/// Each requires the permission of an AWS action. `rules/try` reveals no more than `ListRules`.
+const BUS: Target = Target::Named("events", "event-bus/");
+const DESTINATION: Target = Target::Resolved(selected_destination);
+
+/// `rules/try` reveals no more than `ListRules`.
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("api-destinations/list").requiring(None),
-    AdminOperation::view("api-destinations/show").requiring(None),
-    AdminOperation::view("rules/try").requiring(None),
+    AdminOperation::view("api-destinations/list", Target::Collection)
+        .requiring_in_own_account(&["events:ListApiDestinations"]),
+    AdminOperation::view("api-destinations/show", DESTINATION)
+        .requiring_in_own_account(&["events:DescribeApiDestination"]),
+    AdminOperation::view("rules/try", BUS).requiring_in_own_account(&["events:ListRules"]),
 ];
 
 pub(crate) async fn execute(call: AdminCall<'_>, dispatcher: &Dispatcher) -> AdminResult {
@@ -42,16 +47,6 @@ struct Entry {
 
 async fn try_event(call: AdminCall<'_>, dispatcher: &Dispatcher) -> AdminResult {
     let (host, (scope, request)) = (call.host, call.scope().await?);
-    if let Some(caller) = call.caller_in(&scope.region) {
-        let action = if caller.account == scope.account {
-            "events:ListRules"
-        } else {
-            "levada:rules/try"
-        };
-        host.access
-            .permit_account(&caller, action)
-            .map_err(ViewError::denied)?;
-    }
     let name = request.name()?;
     let bus = dispatcher
         .rules
@@ -71,6 +66,7 @@ async fn try_event(call: AdminCall<'_>, dispatcher: &Dispatcher) -> AdminResult 
         });
         let rules = bus
             .pattern_rules()
+            .filter(|rule| call.may_list(&rule.key.arn()))
             .map(|rule| PatternResult::new(&rule.key.name, rule.mismatch(&event, budget)));
         Ok(PatternTest {
             results: draft.into_iter().chain(rules).collect(),

@@ -9,8 +9,10 @@ use levada_admin_model::common::LastError;
 use levada_admin_model::firehose as model;
 use levada_broker::Broker;
 use levada_host::Host;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Scope, ViewError};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Scope, Target, ViewError};
+use levada_host::auth::resource::Arn;
 use levada_host::consumers::Lag;
+use levada_host::tags::Tags;
 use levada_worker::LagMeter;
 use serde_json::{Value, json};
 
@@ -23,17 +25,27 @@ use crate::record::Record;
 use crate::store::KeyForm;
 use crate::workers::source::Source;
 
+const STREAM: Target = Target::Named("firehose", "deliverystream/");
+const DESCRIBE: &str = "firehose:DescribeDeliveryStream";
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("firehose/list"),
-    AdminOperation::view("firehose/show"),
-    AdminOperation::change("firehose/flush"),
-    AdminOperation::view("firehose/preview"),
+    AdminOperation::view("firehose/list", Target::Collection)
+        .equivalent_to(&["firehose:ListDeliveryStreams", DESCRIBE]),
+    AdminOperation::view("firehose/show", STREAM).equivalent_to(&[DESCRIBE]),
+    AdminOperation::change("firehose/flush", STREAM)
+        .equivalent_to(&["firehose:UpdateDestination", DESCRIBE]),
+    AdminOperation::view("firehose/preview", STREAM).equivalent_to(&[DESCRIBE]),
 ];
+
+/// The tags of a delivery stream, for policy conditions.
+pub(crate) fn tags(broker: &Broker, arn: &Arn<'_>) -> Option<Tags> {
+    Some(DeliveryStream::find(broker, &StreamKey::from_arn(arn.text)?)?.tags)
+}
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     if call.name == "firehose/list" {
-        return Ok(list(call.host, &scope, request.after.as_deref()).await);
+        return Ok(list(call, &scope, request.after.as_deref()).await);
     }
     let key = StreamKey::new(scope.account, &scope.region, request.name()?);
     let row = DeliveryStream::find(&scope.broker, &key)
@@ -59,10 +71,10 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     }
 }
 
-async fn list(host: &Host, scope: &Scope, after: Option<&str>) -> Value {
-    let broker = &scope.broker;
-    let mut keys = StreamKey::list(broker, scope.account, &scope.region, after);
-    keys.truncate(PAGE);
+async fn list(call: AdminCall<'_>, scope: &Scope, after: Option<&str>) -> Value {
+    let (host, broker) = (call.host, &scope.broker);
+    let keys = StreamKey::list(broker, scope.account, &scope.region, after).into_iter();
+    let keys = Vec::from_iter(keys.filter(|key| call.may_list(&key.arn())).take(PAGE));
     let last = keys.get(PAGE - 1).map(|key| key.name.clone());
     let streams = keys.into_iter().map(|key| {
         Box::pin(async move {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_admin_model::auth::{Explanation, PolicyResult};
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, AllowedAccounts, ViewError};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Target, ViewError};
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::{Caller, Host, random};
@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use crate::call::split_principal;
 
 const NAME: &str = "iam/explain";
+const PRINCIPAL: Target = Target::Resolved(principal_and_resource);
 pub(crate) const OPERATIONS: &[AdminOperation] =
-    &[AdminOperation::view(NAME).only_for(AllowedAccounts::CheckedByService)];
+    &[AdminOperation::view(NAME, PRINCIPAL).equivalent_to(&["iam:SimulatePrincipalPolicy"])];
 /// IAM's limit for an ARN. It bounds the work of matching wildcards.
 const ARN_BYTES_MAX: usize = 2_048;
 
@@ -27,40 +28,55 @@ struct Request {
     resource: String,
 }
 
-/// A `caller` outside the operator's account may inspect only its own account.
-pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
-    let AdminCall {
-        host, caller, body, ..
-    } = call;
-    let request: Request = match serde_json::from_slice(body) {
-        Ok(request) => request,
-        Err(error) => {
-            let message =
-                format!("{NAME} requires the fields `who`, `action` and `resource`: {error}");
-            return Err(ViewError::Malformed(message));
-        }
-    };
-    let operator = host.options.default_account;
-    let own = caller.map_or(operator, |caller| caller.account);
-    let is_foreign = |arn: &str| {
-        let account = arn.split(':').nth(4).map(str::parse::<AccountId>);
-        matches!(account, Some(Ok(account)) if account != own)
-    };
-    if own != operator && (is_foreign(&request.who) || is_foreign(&request.resource)) {
+/// The principal's stored ARN, because its lookup ignores the path and letter case, and the resource.
+fn principal_and_resource(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (host, request) = (call.host, parse(call)?);
+    let owner = request
+        .resource
+        .split(':')
+        .nth(4)
+        .map(str::parse::<AccountId>);
+    if let (Some(caller), Some(Ok(owner))) = (call.caller, owner)
+        && ![owner, host.options.default_account].contains(&caller.account)
+    {
         return Err(ViewError::Forbidden(
             "only the operator's account can inspect another account".to_owned(),
         ));
     }
-    if [&request.action, &request.resource]
+    let (account, name) = split_principal(&request.who, call.account);
+    let partition = host.options.default_region.partition();
+    let found = host
+        .identity()
+        .read_local(account, host.now_ms(), |tx| tx.principal_policies(name));
+    let principal = found.map_or_else(
+        |_| format!("arn:{partition}:iam::{account}:{name}"),
+        |entity| entity.principal.principal_arn(partition),
+    );
+    let resource = Some(request.resource).filter(|arn| arn.starts_with("arn:"));
+    Ok(std::iter::once(principal).chain(resource).collect())
+}
+
+pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
+    explain(call.host, call.account, &parse(call)?)
+        .await
+        .map_err(ViewError::Malformed)
+}
+
+fn parse(call: AdminCall<'_>) -> Result<Request, ViewError> {
+    let request: Request = serde_json::from_slice(call.body).map_err(|error| {
+        ViewError::Malformed(format!(
+            "{NAME} requires the fields `who`, `action` and `resource`: {error}"
+        ))
+    })?;
+    if [&request.who, &request.action, &request.resource]
         .iter()
         .any(|text| text.len() > ARN_BYTES_MAX)
     {
-        let message = format!("action and resource may have at most {ARN_BYTES_MAX} bytes each");
+        let message =
+            format!("who, action and resource may have at most {ARN_BYTES_MAX} bytes each");
         return Err(ViewError::Malformed(message));
     }
-    explain(host, own, &request)
-        .await
-        .map_err(ViewError::Malformed)
+    Ok(request)
 }
 
 async fn explain(host: &Host, own: AccountId, request: &Request) -> Result<Value, String> {

@@ -9,25 +9,33 @@ use levada_admin_model::streams as model;
 use levada_broker::{ShardEnds, Stream, decode_hash_key};
 use serde_json::{Value, json};
 
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError,
+};
+
+const STREAM: Target = Target::Named("kinesis", "stream/");
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("streams/list"),
-    AdminOperation::view("streams/show"),
-    AdminOperation::view("streams/search").requiring(Some("streams/show")),
+    AdminOperation::view("streams/list", Target::Collection)
+        .equivalent_to(&["kinesis:ListStreams", "kinesis:DescribeStreamSummary"]),
+    AdminOperation::view("streams/show", STREAM).equivalent_to(&[
+        "kinesis:DescribeStreamSummary",
+        "kinesis:DescribeStream",
+        "kinesis:ListShards",
+    ]),
+    AdminOperation::view("streams/search", STREAM)
+        .granted_by("streams/show")
+        .also_requiring(&["kinesis:GetRecords"])
+        .with_key_check(search::may_decrypt),
 ];
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     match call.name {
-        "streams/list" => Ok(list(&scope, &request)),
+        "streams/list" => Ok(list(call, &scope, &request)),
         "streams/show" => show(&scope, request.name()?).await,
         "streams/search" => {
-            let name = request.name()?;
-            let stream = scope
-                .broker
-                .find_local_stream(scope.account, &scope.region, name);
-            let stream = stream.ok_or_else(|| scope.missing("stream", name))?;
+            let stream = search::find(&scope, &request)?;
             Ok(json!(search::step(call, &stream, &request).await?))
         }
         _ => Err(call.unknown()),
@@ -35,16 +43,24 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
 }
 
 /// Lists one page of streams.
-fn list(scope: &Scope, request: &Request) -> Value {
-    let after = request.after.as_deref();
-    let streams = scope
-        .broker
-        .streams(scope.account, &scope.region, after, PAGE);
-    let last = streams.last().filter(|_| streams.len() == PAGE);
+fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
+    let (streams, after) = call.list_page(
+        request.after.as_deref(),
+        &|after| {
+            scope
+                .broker
+                .streams(scope.account, &scope.region, after, PAGE)
+        },
+        &|stream: &Stream| {
+            let name = stream.row.name.clone();
+            let arn = scope.arn("kinesis", &format!("stream/{name}"));
+            (name, arn)
+        },
+    );
     json!(model::StreamList {
         origin: scope.origin(),
         streams: streams.iter().map(summary).collect(),
-        after: last.map(|stream| stream.row.name.clone())
+        after
     })
 }
 

@@ -7,7 +7,9 @@ use futures::future::join_all;
 use levada_admin_model::functions as model;
 use levada_broker::{Broker, DocumentError, RouteError};
 use levada_host::Host;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError,
+};
 use levada_host::consumers::Lag;
 use levada_host::delivery::INVOCATION;
 use levada_types::QueueId;
@@ -25,20 +27,65 @@ use crate::workers::event_queue::EventQueue;
 use crate::workers::isolation;
 use crate::{consumers, recursion};
 
+const FUNCTION: Target = Target::Named("lambda", "function:");
+const LOGS: Target = Target::Resolved(function_and_logs);
+const MAPPINGS: Target = Target::Resolved(function_and_mappings);
+const DESCRIBE: &str = "lambda:GetFunction";
+const UPDATE: &[&str] = &["lambda:UpdateEventSourceMapping"];
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("functions/list"),
-    AdminOperation::view("functions/show"),
-    AdminOperation::view("functions/logs"),
-    AdminOperation::view("functions/try").requiring(Some("functions/show")),
-    AdminOperation::change("functions/pause"),
-    AdminOperation::change("functions/resume"),
-    AdminOperation::change("functions/rewind"),
+    AdminOperation::view("functions/list", Target::Collection)
+        .equivalent_to(&["lambda:ListFunctions", DESCRIBE]),
+    AdminOperation::view("functions/show", FUNCTION).equivalent_to(&[DESCRIBE]),
+    AdminOperation::view("functions/logs", LOGS).equivalent_to(&[
+        DESCRIBE,
+        "logs:GetLogEvents",
+        "logs:FilterLogEvents",
+    ]),
+    AdminOperation::view("functions/try", FUNCTION)
+        .granted_by("functions/show")
+        .equivalent_to(&[DESCRIBE]),
+    AdminOperation::change("functions/pause", MAPPINGS).equivalent_to(UPDATE),
+    AdminOperation::change("functions/resume", MAPPINGS).equivalent_to(UPDATE),
+    AdminOperation::change("functions/rewind", MAPPINGS).equivalent_to(UPDATE),
 ];
+
+/// The function, and its log group in both forms that policies use.
+fn function_and_logs(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    let key = ResourceKey::new(scope.account, &scope.region, request.name()?);
+    let group = scope.arn("logs", &format!("log-group:/aws/lambda/{}", key.name));
+    Ok(vec![key.arn(), format!("{group}:*"), group])
+}
+
+/// The function, and each selected mapping with its source and its version or alias.
+fn function_and_mappings(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    let key = ResourceKey::new(scope.account, &scope.region, request.name()?);
+    let mut arns = vec![key.arn()];
+    for mapping in selected_mappings(&scope.broker, &key, &request).unwrap_or_default() {
+        arns.push(mapping_arn(&key, &mapping.uuid));
+        arns.extend(mapping.scope().map(|name| key.qualified_arn(Some(name))));
+        arns.push(mapping.source_arn);
+    }
+    Ok(arns)
+}
+
+fn mapping_arn(function: &ResourceKey, uuid: &str) -> String {
+    ResourceKey::new(function.account, &function.region, uuid).arn_of("event-source-mapping")
+}
+
+/// The function's mappings that the caller is not denied.
+fn listed_mappings(call: AdminCall<'_>, key: &ResourceKey) -> Vec<Mapping> {
+    let mut mappings = Mapping::for_function(call.host.broker(), key);
+    mappings.retain(|mapping| call.may_list(&mapping_arn(key, &mapping.uuid)));
+    mappings
+}
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     if call.name == "functions/list" {
-        return Ok(list(call.host, &scope, &request).await);
+        return Ok(list(call, &scope, &request).await);
     }
     let (broker, key) = (
         &scope.broker,
@@ -48,7 +95,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
         Function::find(broker, &key).ok_or_else(|| scope.missing("function", &key.name))?;
     match call.name {
         "functions/logs" => return logs(broker, &key).await,
-        "functions/try" => return filter_test::run(call.host, &key, &request).await,
+        "functions/try" => return filter_test::run(call, &key, &request).await,
         "functions/show" => {}
         "functions/pause" | "functions/resume" => {
             let is_enabled = call.name == "functions/resume";
@@ -59,21 +106,23 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
         "functions/rewind" => rewind(&scope, &key, &request).await?,
         _ => return Err(call.unknown()),
     }
-    let function = describe(call.host, &scope, &function).await;
+    let function = describe(call, &scope, &function).await;
     Ok(json!(model::FunctionDetails {
         origin: scope.origin(),
         function
     }))
 }
 
-async fn list(host: &Host, scope: &Scope, request: &Request) -> Value {
+async fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
     let mut functions: Vec<Function> = rows_in(&scope.broker, scope.account, &scope.region);
     functions.retain(|function| Some(&function.name) > request.after.as_ref());
+    let arn = |name: &str| ResourceKey::new(scope.account, &scope.region, name).arn();
+    functions.retain(|function| call.may_list(&arn(&function.name)));
     functions.truncate(PAGE);
     let documents = join_all(
         functions
             .iter()
-            .map(|function| describe(host, scope, function)),
+            .map(|function| describe(call, scope, function)),
     )
     .await;
     json!(model::FunctionList {
@@ -167,7 +216,8 @@ async fn update(
 }
 
 /// Describes a function. Values that must be fetched from an unavailable node are null.
-async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Function {
+async fn describe(call: AdminCall<'_>, scope: &Scope, function: &Function) -> model::Function {
+    let host = call.host;
     let (broker, key) = (
         &scope.broker,
         ResourceKey::new(scope.account, &scope.region, &function.name),
@@ -175,7 +225,7 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
     let pending = EventQueue::Pending.count(broker, &key).await.ok();
     let undelivered = EventQueue::Undelivered.count(broker, &key).await.ok();
     let status = fetch_status(broker, &key).await.ok();
-    let mappings = Mapping::for_function(broker, &key);
+    let mappings = listed_mappings(call, &key);
     let backlogs = join_all(mappings.iter().map(|mapping| backlog(host, mapping))).await;
     let stats = status.as_ref().map(|status| status.stats);
     let results = status.unwrap_or_default().results;

@@ -7,11 +7,9 @@ use levada_admin_model::common::LastError;
 use levada_admin_model::pipes::{Pipe, PipeDetails, PipeList, State};
 use levada_broker::{Document as _, decode_row};
 use levada_host::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError, total_counts,
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError, total_counts,
 };
-use levada_host::auth::access::AccessRequest;
 use levada_host::delivery::{RECURSION, Source};
-use levada_host::tags::Tags;
 use levada_host::topology::Node;
 use levada_host::{Host, pagination};
 use levada_worker::LagMeter;
@@ -22,9 +20,11 @@ use crate::consumers;
 use crate::limits::PIPES_MAX;
 use crate::model::{PipeRow, SERVICE, row_name};
 
+const PIPE: Target = Target::Named(SERVICE, "pipe/");
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("pipes/list").requiring(None),
-    AdminOperation::view("pipes/show").requiring(None),
+    AdminOperation::view("pipes/list", Target::Collection).requiring(&["pipes:ListPipes"]),
+    AdminOperation::view("pipes/show", PIPE).requiring(&["pipes:DescribePipe"]),
 ];
 
 /// After this time, a backlog is reported as unknown, so that an unavailable partition does not fail the page.
@@ -39,42 +39,12 @@ pub(crate) async fn execute(call: AdminCall<'_>) -> AdminResult {
     })
 }
 
-/// Authorizes an action on a pipe with its tags, or on the account.
-fn authorize(
-    call: AdminCall<'_>,
-    scope: &Scope,
-    action: &str,
-    pipe: Option<(&str, Option<&Tags>)>,
-) -> Result<(), ViewError> {
-    let Some(caller) = call.caller_in(&scope.region) else {
-        return Ok(());
-    };
-    // The API has no access to another account's pipes, even for the operator.
-    if caller.account != scope.account {
-        return Err(ViewError::Forbidden(format!(
-            "reading the pipes of account {} requires an access key of that account",
-            scope.account
-        )));
-    }
-    let arn = pipe.map(|(name, _)| caller.regional_arn(SERVICE, &format!("pipe/{name}")));
-    let request = AccessRequest {
-        action,
-        resource: arn.as_deref().unwrap_or("*"),
-        owner: scope.account,
-        keys: &[],
-        tags: pipe.and_then(|(_, tags)| tags),
-    };
-    let access = &call.host.access;
-    access.permit(&caller, request).map_err(ViewError::denied)
-}
-
 /// Lists one page of pipes. The `text` filter is a case-insensitive substring of a name, or an ARN.
 async fn list(
     call: AdminCall<'_>,
     scope: &Scope,
     request: &Request,
 ) -> Result<PipeList, ViewError> {
-    authorize(call, scope, "pipes:ListPipes", None)?;
     let is_failing_only = match request.state.as_deref() {
         None => false,
         Some("failing") => true,
@@ -97,6 +67,7 @@ async fn list(
         .into_iter()
         .filter(|(name, _)| name[prefix.len()..].to_lowercase().contains(&text))
         .filter_map(|(name, value)| decode_row::<PipeRow>(PipeRow::KIND, &name, &value).ok())
+        .filter(|row| call.may_list(&row.arn))
         .map(|row| (summary(call.host, &row), row))
         .filter(|(pipe, _)| !is_failing_only || pipe.state == State::Failing);
     let limit = request.count.unwrap_or(PAGE).clamp(1, PAGE);
@@ -115,8 +86,6 @@ async fn list(
 async fn show(call: AdminCall<'_>, scope: &Scope, name: &str) -> Result<PipeDetails, ViewError> {
     let key = row_name(scope.account, &scope.region, name);
     let row: Option<PipeRow> = scope.broker.try_document(&key)?;
-    let tags = row.as_ref().map(|row| &row.tags);
-    authorize(call, scope, "pipes:DescribePipe", Some((name, tags)))?;
     let row = row.ok_or_else(|| scope.missing("pipe", name))?;
     let backlog = backlogs(call.host, std::slice::from_ref(&row)).await;
     let backlog = backlog.first().copied().flatten();

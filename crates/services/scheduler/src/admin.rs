@@ -3,8 +3,9 @@
 use levada_admin_model::schedules::{self as model, ScheduleDetails, ScheduleList, State};
 use levada_engine::proto::Blob;
 use levada_host::Host;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
-use levada_host::auth::access::AccessRequest;
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError,
+};
 use levada_host::auth::resource::Arn;
 use levada_types::{AccountId, Region, Timestamp};
 use levada_worker::Timers;
@@ -17,10 +18,17 @@ use crate::model::{DEFAULT_GROUP, Group, GroupKey, TIMER_KIND};
 use crate::shapes::ActionAfterCompletion;
 use crate::timetable::Timetable;
 
+const GROUP: Target = Target::Resolved(listed_group);
+const SCHEDULE: Target = Target::Resolved(selected_schedule);
+const LIST: &str = "scheduler:ListSchedules";
+const DESCRIBE: &str = "scheduler:GetSchedule";
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("schedules/list").requiring(None),
-    AdminOperation::view("schedules/search").requiring(None),
-    AdminOperation::view("schedules/show").requiring(None),
+    AdminOperation::view("schedules/list", GROUP).requiring(&[LIST]),
+    AdminOperation::view("schedules/search", Target::Collection)
+        .equivalent_to(&[LIST])
+        .authorized_per_result(),
+    AdminOperation::view("schedules/show", SCHEDULE).requiring(&[DESCRIBE]),
 ];
 
 /// The results of `schedules/search` in each region.
@@ -30,13 +38,27 @@ const NEXT_TIMES_COUNT: usize = 5;
 /// The cursor prefix of a substring search. No key contains it.
 const SCAN_CURSOR: &str = "~";
 
+fn listed_group(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    let (group, _) = list_filter(&request);
+    Ok(vec![Reader::new(call, &scope).all_schedules_arn(group)])
+}
+
+fn selected_schedule(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    let group = Reader::new(call, &scope).key(request.group.as_deref().unwrap_or(DEFAULT_GROUP));
+    Ok(vec![group.schedule_arn(request.name()?)])
+}
+
+/// The group and the text that select the schedules of a list.
+fn list_filter(request: &Request) -> (Option<&str>, &str) {
+    let (group, text) = model::split_name(request.text.trim());
+    (group.or(request.group.as_deref()), text)
+}
+
 pub(crate) async fn execute(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
-    let reader = Reader {
-        call,
-        account: scope.account,
-        region: &scope.region,
-    };
+    let reader = Reader::new(call, &scope);
     Ok(match call.name {
         "schedules/list" => json!(reader.list(&scope, &request).await?),
         "schedules/search" => json!(search(reader, &scope, request.text.trim()).await?),
@@ -47,7 +69,6 @@ pub(crate) async fn execute(call: AdminCall<'_>) -> AdminResult {
 
 /// Searches the regions in which the caller may list schedules. Exact matches come first.
 async fn search(reader: Reader<'_>, scope: &Scope, text: &str) -> Result<ScheduleList, ViewError> {
-    reader.check_account()?;
     let (arn, (group, name)) = (Arn::parse(text), model::split_name(text));
     let mut list = ScheduleList {
         origin: scope.origin(),
@@ -58,7 +79,9 @@ async fn search(reader: Reader<'_>, scope: &Scope, text: &str) -> Result<Schedul
         let is_elsewhere = |arn: &Arn<'_>| arn.account != scope.account || arn.region != *region;
         if !is_name_substring(name)
             || arn.as_ref().is_some_and(is_elsewhere)
-            || reader.authorize_list(group).is_err()
+            || !reader
+                .call
+                .is_allowed(LIST, &reader.all_schedules_arn(group))
         {
             continue;
         }
@@ -102,6 +125,14 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    const fn new(call: AdminCall<'a>, scope: &'a Scope) -> Self {
+        Self {
+            call,
+            account: scope.account,
+            region: &scope.region,
+        }
+    }
+
     const fn key(self, name: &'a str) -> GroupKey<'a> {
         GroupKey {
             account: self.account,
@@ -123,45 +154,14 @@ impl<'a> Reader<'a> {
         prefixes
     }
 
-    /// The API has no access to another account's schedules, even for the operator.
-    fn check_account(self) -> Result<(), ViewError> {
-        match self.call.caller {
-            Some(caller) if caller.account != self.account => Err(ViewError::Forbidden(format!(
-                "reading the schedules of account {} requires an access key of that account",
-                self.account
-            ))),
-            _ => Ok(()),
-        }
-    }
-
-    fn authorize(self, action: &str, group: &str, name: &str) -> Result<(), ViewError> {
-        self.check_account()?;
-        let Some(caller) = self.call.caller_in(self.region) else {
-            return Ok(());
-        };
-        let (host, key) = (self.call.host, self.key(group));
-        let tags = key.find(host.broker())?.map(|group| group.tags);
-        let request = AccessRequest {
-            action,
-            resource: &key.schedule_arn(name),
-            owner: self.account,
-            keys: &[],
-            tags: tags.as_ref(),
-        };
-        host.access
-            .permit(&caller, request)
-            .map_err(ViewError::denied)
-    }
-
-    fn authorize_list(self, group: Option<&str>) -> Result<(), ViewError> {
-        self.authorize("scheduler:ListSchedules", group.unwrap_or("*"), "*")
+    /// The resource of `ListSchedules`.
+    fn all_schedules_arn(self, group: Option<&str>) -> String {
+        self.key(group.unwrap_or("*")).schedule_arn("*")
     }
 
     /// `text` selects the names that start with it or, if there are none, those that contain it. It can also be an ARN.
     async fn list(self, scope: &Scope, request: &Request) -> Result<ScheduleList, ViewError> {
-        let (group, text) = model::split_name(request.text.trim());
-        let group = group.or(request.group.as_deref());
-        self.authorize_list(group)?;
+        let (group, text) = list_filter(request);
         if let Some(name) = group
             && self.key(name).find(&scope.broker)?.is_none()
         {
@@ -217,15 +217,16 @@ impl<'a> Reader<'a> {
         Ok(page)
     }
 
-    /// Returns `None` if the schedule's group is being deleted.
+    /// Returns `None` if the schedule's group is being deleted, or the caller is denied the schedule.
     fn summary(self, loaded: &LoadedSchedule) -> Option<model::Schedule> {
         let (host, group) = (self.call.host, self.key(&loaded.group));
         let (settings, progress) = (&loaded.schedule.settings, &loaded.progress);
-        if matches!(group.is_active(host.broker()), Ok(false)) {
+        let arn = group.schedule_arn(&settings.name);
+        if matches!(group.is_active(host.broker()), Ok(false)) || !self.call.may_list(&arn) {
             return None;
         }
         let listed = model::Schedule {
-            arn: group.schedule_arn(&settings.name),
+            arn,
             region: self.region.to_string(),
             group: loaded.group.clone(),
             name: settings.name.clone(),
@@ -233,10 +234,7 @@ impl<'a> Reader<'a> {
             target: settings.target.arn.clone(),
             ..model::Schedule::default()
         };
-        if self
-            .authorize("scheduler:GetSchedule", group.name, &settings.name)
-            .is_err()
-        {
+        if !self.call.is_allowed(DESCRIBE, &listed.arn) {
             return Some(listed);
         }
         Some(model::Schedule {
@@ -251,7 +249,6 @@ impl<'a> Reader<'a> {
     async fn show(self, scope: &Scope, request: &Request) -> Result<ScheduleDetails, ViewError> {
         let name = request.name()?;
         let group = request.group.as_deref().unwrap_or(DEFAULT_GROUP);
-        self.authorize("scheduler:GetSchedule", group, name)?;
         let key = self.key(group).timer_key(name);
         let missing = || scope.missing("schedule", &key);
         let store = self

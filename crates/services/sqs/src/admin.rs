@@ -13,12 +13,15 @@ use std::sync::Arc;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::queues as model;
 use levada_broker::{DeadLetters, PEEK_MESSAGES_MAX, PartitionStats, Queue, QueuePartition};
+use levada_host::Caller;
 use levada_host::admin::{
-    AdminCall, AdminOperation, AdminResult, CountsByQueue, PAGE, Request, Scope, ViewError,
+    AdminCall, AdminOperation, AdminResult, CountsByQueue, PAGE, Request, Scope, Target, ViewError,
     total_counts,
 };
 use levada_types::{PartitionId, QueueId};
 use serde_json::{Value, json};
+
+use crate::actions::{RECEIVE_KEY_OPERATIONS, check_key};
 
 /// The default number of messages for `queues/peek`.
 const PEEK_MESSAGES_DEFAULT: usize = 10;
@@ -27,21 +30,53 @@ const DEAD_LETTER_SOURCES_MAX: usize = 1_000;
 /// Maximum number of blocked FIFO groups that `queues/show` lists.
 const BLOCKED_GROUPS_MAX: usize = 5;
 
+const QUEUE: Target = Target::Named("sqs", "");
+const RECEIVE: &[&str] = &["sqs:receivemessage"];
+const REMOVE: &[&str] = &["sqs:receivemessage", "sqs:deletemessage"];
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("queues/list"),
-    AdminOperation::view("queues/show"),
-    AdminOperation::view("queues/peek"),
-    AdminOperation::view("queues/search").requiring(Some("queues/peek")),
-    AdminOperation::change("queues/release-messages").requiring(Some("queues/peek")),
-    AdminOperation::change("queues/delete-messages").requiring(Some("queues/peek")),
-    AdminOperation::change("queues/redrive-messages").requiring(Some("queues/peek")),
+    AdminOperation::view("queues/list", Target::Collection)
+        .equivalent_to(&["sqs:listqueues", "sqs:getqueueattributes"]),
+    AdminOperation::view("queues/show", QUEUE).equivalent_to(&["sqs:getqueueattributes"]),
+    AdminOperation::view("queues/peek", QUEUE)
+        .equivalent_to(RECEIVE)
+        .with_key_check(may_decrypt),
+    AdminOperation::view("queues/search", QUEUE)
+        .granted_by("queues/peek")
+        .equivalent_to(RECEIVE)
+        .with_key_check(may_decrypt),
+    AdminOperation::change("queues/release-messages", QUEUE)
+        .granted_by("queues/peek")
+        .also_requiring(&["sqs:changemessagevisibility"]),
+    AdminOperation::change("queues/delete-messages", QUEUE)
+        .granted_by("queues/peek")
+        .also_requiring(REMOVE)
+        .with_key_check(may_decrypt),
+    AdminOperation::change("queues/redrive-messages", QUEUE)
+        .granted_by("queues/peek")
+        .also_requiring(REMOVE)
+        .with_key_check(may_decrypt),
 ];
+
+/// Checks the queue's KMS key as `ReceiveMessage` does.
+fn may_decrypt(call: AdminCall<'_>, caller: &Caller) -> Result<(), ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    let name = request.name()?;
+    let missing = || scope.missing("queue", name);
+    let key = (
+        scope.account,
+        scope.region.clone(),
+        name.parse().map_err(|_| missing())?,
+    );
+    let queue = scope.broker.find_local_queue(&key).ok_or_else(missing)?;
+    check_key(call.host, caller, &queue, RECEIVE_KEY_OPERATIONS).map_err(ViewError::denied)
+}
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     match call.name {
-        "queues/list" => Ok(list(&scope, &request).await),
-        "queues/show" => show(&scope, request.name()?).await,
+        "queues/list" => Ok(list(call, &scope, &request).await),
+        "queues/show" => show(call, &scope, request.name()?).await,
         "queues/peek" => peek(call.host, &scope, &request).await,
         "queues/release-messages" => {
             let queue = find(&scope, request.name()?).await?;
@@ -67,13 +102,18 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
 }
 
 /// Lists one page of queues.
-async fn list(scope: &Scope, request: &Request) -> Value {
+async fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
     let prefix = request.prefix.as_deref().unwrap_or_default();
-    let after = request.after.as_deref();
-    let broker = &scope.broker;
-    let queues = broker.queues(scope.account, &scope.region, prefix, after, PAGE);
-    let (found, holds) = collect_stats(scope, &queues).await;
-    let last = queues.last().filter(|_| queues.len() == PAGE);
+    let (queues, after) = call.list_page(
+        request.after.as_deref(),
+        &|after| {
+            scope
+                .broker
+                .queues(scope.account, &scope.region, prefix, after, PAGE)
+        },
+        &|queue: &Arc<Queue>| (queue.name.to_string(), queue.arn.to_string()),
+    );
+    let (found, holds) = collect_stats(call, &queues).await;
     let summaries = queues
         .iter()
         .zip(&found)
@@ -81,18 +121,19 @@ async fn list(scope: &Scope, request: &Request) -> Value {
     json!(model::QueueList {
         origin: scope.origin(),
         queues: summaries.collect(),
-        after: last.map(|queue| queue.name.to_string())
+        after
     })
 }
 
 /// Describes one queue and its partitions.
-async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
+async fn show(call: AdminCall<'_>, scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let queue = find(scope, name).await?;
-    let (found, holds) = collect_stats(scope, std::slice::from_ref(&queue)).await;
+    let (found, holds) = collect_stats(call, std::slice::from_ref(&queue)).await;
     let partitions = holds.get(&queue.id).map_or(&[][..], Vec::as_slice);
-    let sources = scope
+    let mut sources = scope
         .broker
         .dead_letter_sources(queue.id, None, DEAD_LETTER_SOURCES_MAX);
+    sources.retain(|source| call.may_list(&source.arn));
     let names = NodeNames::new(scope.broker.peer_addresses());
     let blocked_groups = if may_have_blocked_groups(&queue, total_counts(queue.id, &holds)) {
         in_flight::blocked_groups(&scope.broker, &queue, BLOCKED_GROUPS_MAX).await
@@ -170,24 +211,25 @@ async fn find(scope: &Scope, name: &str) -> Result<Arc<Queue>, ViewError> {
     found.await?.ok_or_else(missing)
 }
 
-/// Returns each queue's dead-letter queue, and the message counts of all these queues.
+/// Returns each queue's dead-letter queue, and the message counts of all these queues that the caller may list.
 async fn collect_stats(
-    scope: &Scope,
+    call: AdminCall<'_>,
     queues: &[Arc<Queue>],
 ) -> (Vec<Option<DeadLetters>>, CountsByQueue) {
+    let broker = call.host.broker();
     let found: Vec<Option<DeadLetters>> = queues
         .iter()
-        .map(|queue| scope.broker.dead_letters_of(queue))
+        .map(|queue| broker.dead_letters_of(queue))
         .collect();
     let targets = found.iter().flatten().filter_map(|d| d.queue.clone());
     let all: BTreeMap<QueueId, Arc<Queue>> = queues
         .iter()
         .cloned()
-        .chain(targets)
+        .chain(targets.filter(|target| call.may_list(&target.arn)))
         .map(|queue| (queue.id, queue))
         .collect();
     let all: Vec<Arc<Queue>> = all.into_values().collect();
-    let holds = scope.broker.queue_stats(&all).await;
+    let holds = broker.queue_stats(&all).await;
     (found, holds)
 }
 

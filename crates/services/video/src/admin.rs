@@ -2,8 +2,12 @@
 
 use futures::future::join_all;
 use levada_admin_model::video as model;
-use levada_broker::RouteError;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_broker::{Broker, RouteError};
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, Target, ViewError,
+};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::Tags;
 use serde_json::{Value, json};
 
 use crate::model::{StreamKey, VideoStream};
@@ -14,25 +18,44 @@ const BIT_RATE_FRAGMENTS: usize = 10;
 /// A stream without a new fragment for this long is not live. A fragment lasts at most 10 s.
 const LIVE_IDLE_MS_MAX: u64 = 30_000;
 
+const STREAM: Target = Target::Resolved(selected_stream);
+const DESCRIBE: &str = "kinesisvideo:DescribeStream";
+
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("video/list"),
-    AdminOperation::view("video/show"),
+    AdminOperation::view("video/list", Target::Collection)
+        .equivalent_to(&["kinesisvideo:ListStreams", DESCRIBE]),
+    AdminOperation::view("video/show", STREAM).equivalent_to(&[DESCRIBE]),
 ];
+
+/// A video stream's ARN ends with its creation time.
+fn selected_stream(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let (scope, request) = (call.local_scope()?, call.parse::<Request>()?);
+    let key = key(&scope, request.name()?);
+    let row = VideoStream::find(&scope.broker, &key);
+    Ok(vec![key.arn(row.map_or(0, |row| row.created_ms))])
+}
+
+/// The tags of a video stream, for policy conditions.
+pub(crate) fn tags(broker: &Broker, arn: &Arn<'_>) -> Option<Tags> {
+    let (key, _) = StreamKey::from_arn(arn.text)?;
+    Some(VideoStream::find(broker, &key)?.tags)
+}
 
 pub(crate) async fn call(call: AdminCall<'_>, store: &Store) -> AdminResult {
     let (scope, request) = call.scope().await?;
     match call.name {
-        "video/list" => Ok(list(&scope, store, &request).await),
+        "video/list" => Ok(list(call, &scope, store, &request).await),
         "video/show" => show(&scope, store, request.name()?).await,
         _ => Err(call.unknown()),
     }
 }
 
 /// A page of video streams.
-async fn list(scope: &Scope, store: &Store, request: &Request) -> Value {
+async fn list(call: AdminCall<'_>, scope: &Scope, store: &Store, request: &Request) -> Value {
     let after = request.after.as_deref().unwrap_or_default();
     let mut all = VideoStream::list(&scope.broker, scope.account, &scope.region);
     all.retain(|row| after.is_empty() || row.name.as_str() > after);
+    all.retain(|row| call.may_list(&key(scope, &row.name).arn(row.created_ms)));
     all.truncate(PAGE);
     let last = all.last().filter(|_| all.len() == PAGE);
     let last = last.map(|row| row.name.clone());

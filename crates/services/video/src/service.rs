@@ -6,7 +6,7 @@ use http::Method;
 use hyper::body::Incoming;
 use levada_broker::Broker;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_host::auth::resource::Arn;
+use levada_host::auth::resource::{Arn, Resource};
 use levada_host::tags::{TagChange, Taggable, Tagged};
 use levada_host::web::endpoint::{Endpoint, EndpointRequest};
 use levada_host::web::response::{Frames, HttpResponse};
@@ -98,6 +98,13 @@ impl Service for Video {
         Box::pin(async move {
             endpoint::serve(host, &self.store, request.head, &request.response_budget).await
         })
+    }
+
+    fn resource<'a>(&'a self, host: &'a Host, arn: &'a Arn<'a>) -> Pending<'a, Option<Resource>> {
+        let tags = admin::tags(host.broker(), arn);
+        Box::pin(std::future::ready(Ok(
+            tags.map(|tags| Resource { policy: None, tags })
+        )))
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

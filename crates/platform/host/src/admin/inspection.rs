@@ -1,5 +1,5 @@
-//! Code shared by the `list` and `show` operations of tables, API destinations and remotes: the request, its
-//! authorization, and the lookup of the routes that use a resource.
+//! Code shared by the `list` and `show` operations of tables, API destinations and remotes: the request, and
+//! the lookup of the routes that use a resource.
 
 use levada_admin_model::endpoints::name_in_arn;
 use levada_admin_model::routes::{Usage, UsageRequest};
@@ -7,13 +7,10 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{AdminCall, PAGE, Scope, ViewError};
-use crate::auth::access::AccessRequest;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Request {
-    access_key: String,
-    region: String,
     name: String,
     /// A substring of a name, or an ARN.
     text: String,
@@ -26,7 +23,8 @@ struct Request {
 pub struct Inspection<'a> {
     /// The account and region.
     pub scope: Scope,
-    call: AdminCall<'a>,
+    /// The call.
+    pub call: AdminCall<'a>,
     request: Request,
 }
 
@@ -36,19 +34,19 @@ impl<'a> Inspection<'a> {
     /// # Errors
     /// The request is malformed, or the catalog is unavailable.
     pub async fn new(call: AdminCall<'a>) -> Result<Self, ViewError> {
-        let malformed = |error: String| ViewError::Malformed(format!("{}: {error}", call.name));
-        let mut request: Request =
-            serde_json::from_slice(call.body).map_err(|error| malformed(error.to_string()))?;
-        let (account, region) = (request.access_key.parse(), request.region.parse());
-        let scope = Scope {
-            account: account.unwrap_or(call.host.options.default_account),
-            region: region
-                .map_err(|_| malformed(format!("{:?} is not a valid region", request.region)))?,
-            broker: call.host.broker().clone(),
-        };
+        let inspection = Self::local(call)?;
+        inspection.scope.broker.catch_up_catalog().await?;
+        Ok(inspection)
+    }
+
+    /// Parses the request.
+    ///
+    /// # Errors
+    /// It is malformed.
+    pub fn local(call: AdminCall<'a>) -> Result<Self, ViewError> {
+        let (mut request, scope) = (call.parse::<Request>()?, call.local_scope()?);
         let text = request.text.trim();
         request.text = name_in_arn(text).unwrap_or(text).to_ascii_lowercase();
-        scope.broker.catch_up_catalog().await?;
         Ok(Self {
             scope,
             call,
@@ -79,38 +77,6 @@ impl<'a> Inspection<'a> {
     ) -> (Vec<T>, Option<String>) {
         let count = self.request.count.unwrap_or(PAGE).clamp(1, PAGE);
         crate::pagination::take(rows, count, name)
-    }
-
-    /// The request for an action on a resource without tags.
-    pub const fn access<'r>(&self, action: &'r str, resource: &'r str) -> AccessRequest<'r> {
-        AccessRequest {
-            action,
-            resource,
-            owner: self.scope.account,
-            keys: &[],
-            tags: None,
-        }
-    }
-
-    /// Authorizes the AWS action that returns the same data. To inspect another account, an operator needs the operation's own
-    /// permission instead.
-    ///
-    /// # Errors
-    /// Access is denied.
-    pub fn authorize(
-        &self,
-        policy: Option<&str>,
-        request: AccessRequest<'_>,
-    ) -> Result<(), ViewError> {
-        let access = &self.call.host.access;
-        match self.call.caller_in(&self.scope.region) {
-            None => Ok(()),
-            Some(caller) if caller.account == self.scope.account => {
-                access.permit_with_policy(&caller, policy, request)
-            }
-            Some(caller) => access.permit_account(&caller, &format!("levada:{}", self.call.name)),
-        }
-        .map_err(ViewError::denied)
     }
 
     /// The totals of the routes that use each of these resources.

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::admin::AdminResponse;
 use crate::admin_access;
-use crate::admin_scope;
+use crate::admin_dispatch::OperationRequest;
 use crate::api_call;
 use crate::audit::READ_PREFIXES;
 use crate::connection::Connection;
@@ -122,13 +122,26 @@ impl<'a> ConsoleApi<'a> {
         Ok(())
     }
 
-    /// Only a submitted form may call an action that changes something.
-    fn check_action(&self, action: &str) -> Result<(), ConsoleError> {
+    /// Only a submitted form may call an action that changes something. A principal always acts in its own account, so it
+    /// may call no action for a page that displays another.
+    fn check_action(&self, action: &str, account: AccountId) -> Result<(), ConsoleError> {
         let is_read = READ_PREFIXES.iter().any(|verb| action.starts_with(verb));
         if !self.is_open || !(is_read || self.may_change) {
             return Err(ConsoleError::new(
                 403,
                 format!("the action {action} is not allowed from this console page"),
+            ));
+        }
+        if self
+            .principal
+            .as_ref()
+            .is_some_and(|principal| principal.account != account)
+        {
+            return Err(ConsoleError::new(
+                403,
+                format!(
+                    "to call {action} in account {account}, sign in with an access key of that account"
+                ),
             ));
         }
         self.check_mode(action)
@@ -140,9 +153,8 @@ impl<'a> ConsoleApi<'a> {
     /// The view fails, or the visitor is not permitted to use it.
     #[boxed]
     pub async fn query_view(&self, view: &str, query: &Value) -> Result<Value, ConsoleError> {
-        let operation = self.gateway.admin_operation(view);
-        let is_change = operation.is_some_and(|operation| operation.is_change);
-        let is_known = operation.is_some() || NODE_VIEWS.contains(&view);
+        let is_change = self.gateway.is_change(view);
+        let is_known = self.gateway.is_service_operation(view) || NODE_VIEWS.contains(&view);
         if !is_known && self.gateway.host().is_err() {
             let starting = AdminResponse::no_cluster_yet();
             return read(starting.status, &starting.body, "error");
@@ -158,56 +170,19 @@ impl<'a> ConsoleApi<'a> {
             self.gateway.options.shared.default_account,
             self.gateway.options.shared.default_region.clone(),
         );
-        let body = Bytes::from(query.to_string());
-        let permitted = match &self.principal {
-            Some(_) => admin_scope::authorize(self.gateway, &caller, view, &body),
-            None => Ok(body.clone()),
+        let request = OperationRequest {
+            name: view,
+            caller: self.principal.as_ref().map(|_| &caller),
+            head: self.head,
+            body: &Bytes::from(query.to_string()),
+            peer: self.peer.ip(),
         };
-        if let Some(audit) = self
-            .gateway
-            .audit
-            .as_ref()
-            .filter(|_| is_change || permitted.is_err())
-        {
-            let operator = permitted
-                .as_ref()
-                .map(|_| Some(&caller))
-                .map_err(|_| Some(&caller));
-            Box::pin(audit.record_operation(
-                view,
-                operation,
-                (self.head, &body),
-                self.peer.ip(),
-                operator,
-            ))
-            .await;
-        }
-        let body = permitted.map_err(|error| ConsoleError::new(403, error.message))?;
-        if view == "status" {
-            let status = serde_json::from_str(&self.gateway.admin.status());
-            return status.map_err(|error| ConsoleError::new(500, error.to_string()));
-        }
-        let response = self
-            .gateway
-            .operate(view, self.principal.as_ref().map(|_| &caller), body.clone())
-            .await;
-        // The service denied an operation that the gateway had authorized.
-        if let (403, Some(audit)) = (response.status, &self.gateway.audit) {
-            let denied = Err(Some(&caller));
-            Box::pin(audit.record_operation(
-                view,
-                operation,
-                (self.head, &body),
-                self.peer.ip(),
-                denied,
-            ))
-            .await;
-        }
+        let response = self.gateway.operate(request).await;
         read(response.status, &response.body, "error")
     }
 
     /// Calls an action in AWS's JSON protocol, such as `AmazonSQS.SendMessage`, or `/GetClip` for a service whose
-    /// actions are paths. It runs in the visitor's account if they are signed in, and otherwise in the given one.
+    /// actions are paths. A visitor who is signed in must belong to the given account.
     ///
     /// # Errors
     /// The service returns an error.
@@ -219,7 +194,7 @@ impl<'a> ConsoleApi<'a> {
         request: &Value,
     ) -> Result<Value, ConsoleError> {
         let action = target.rsplit(['.', '/']).next().unwrap_or(target);
-        self.check_action(action)?;
+        self.check_action(action, account)?;
         // Paths start with a lowercase letter.
         let path = target
             .strip_prefix('/')

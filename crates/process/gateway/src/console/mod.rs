@@ -376,7 +376,7 @@ async fn sign_in(
         // The form contains the secret, so it is not passed to the audit log.
         let operator = caller.as_ref().map(Some).ok_or(None);
         let operated =
-            audit.record_operation("console/sign-in", None, (head, &[]), peer.ip(), operator);
+            audit.record_operation("console/sign-in", true, (head, &[]), peer.ip(), operator);
         Box::pin(operated).await;
     }
     let principal = proved.ok_or_else(|| {

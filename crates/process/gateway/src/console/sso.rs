@@ -216,7 +216,7 @@ impl Flow<'_> {
         if let Some(audit) = &self.gateway.audit {
             let (request, peer) = ((self.head, &[][..]), self.peer.ip());
             audit
-                .record_operation("console/sign-in", None, request, peer, operator)
+                .record_operation("console/sign-in", true, request, peer, operator)
                 .await;
         }
     }

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 
 use futures::future::join_all;
 use levada_admin_model::streams::{ConsumerKind, ConsumerLag, ConsumerList, LeaseLag, LeaseLags};
+use levada_admin_model::topology::Node;
 use levada_broker::{RouteError, Stream, Table};
 use levada_host::Host;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Request, Scope, ViewError};
-use levada_host::auth::access::AccessRequest;
-use levada_host::auth::resource::Arn;
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, Request, Scope, Target, ViewError,
+};
 use levada_host::consumers::{Consumer, Lag};
 use levada_host::table_streams::TableStream;
 use levada_worker::LagMeter;
@@ -17,9 +18,15 @@ use serde_json::json;
 use super::kcl::{AMBIGUOUS, Application, Finder, lease_tables, table_arn};
 use super::{CONCURRENT_CONSUMERS_MAX, Measured, measure};
 
+const STREAM: Target = Target::Named("kinesis", "stream/");
+const LEASE_TABLE: Target = Target::Named("dynamodb", "table/");
+const SCAN: &str = "dynamodb:Scan";
+
 pub(super) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("streams/consumers").requiring(Some("streams/show")),
-    AdminOperation::view("streams/leases").requiring(None),
+    AdminOperation::view("streams/consumers", STREAM)
+        .granted_by("streams/show")
+        .equivalent_to(&["kinesis:DescribeStreamSummary"]),
+    AdminOperation::view("streams/leases", LEASE_TABLE).requiring(&[SCAN]),
 ];
 
 pub(super) async fn call(call: AdminCall<'_>) -> AdminResult {
@@ -45,11 +52,18 @@ async fn consumers(
         let mut own = service.consumers(host, Some(scope.account));
         own.retain(|consumer| consumer.stream == id);
         let action = service.topology().map(|topology| topology.list_action());
-        if action.is_some_and(|action| call.is_permitted(action, scope.region.as_str())) {
-            consumers.extend(own);
-        } else {
-            list.is_restricted |= !own.is_empty();
-        }
+        let is_listed =
+            action.is_some_and(|action| call.may_list_service(action, scope.region.as_str()));
+        let count = own.len();
+        own.retain(|consumer| {
+            let node = Node {
+                is_placeholder: false,
+                ..Node::placeholder(&consumer.arn)
+            };
+            is_listed && call.may_see(&node)
+        });
+        list.is_restricted |= own.len() < count;
+        consumers.extend(own);
     }
     let mut tables = lease_tables(broker, Some(scope.account));
     tables.retain(|table| table.region == scope.region);
@@ -60,7 +74,7 @@ async fn consumers(
             if finder.excludes(&table, &stream) {
                 continue;
             }
-            match authorize_scan(call, &table_arn(&table)).await {
+            match call.require(SCAN, &table_arn(&table)).await {
                 Ok(()) => readable.push(table),
                 Err(_) => list.is_restricted = true,
             }
@@ -126,9 +140,6 @@ async fn leases(
 ) -> Result<LeaseLags, ViewError> {
     let (broker, name, source) = (&scope.broker, request.name()?, request.source.as_deref());
     let (account, region) = (scope.account, &scope.region);
-    let partition = region.partition();
-    let arn = format!("arn:{partition}:dynamodb:{region}:{account}:table/{name}");
-    authorize_scan(call, &arn).await?;
     let table = broker.find_table(account, region, name).await?;
     let table = table.ok_or_else(|| scope.missing("table", name))?;
     let meter = LagMeter::new(broker);
@@ -140,7 +151,7 @@ async fn leases(
     let mut response = LeaseLags::default();
     for Application { stream, leases, .. } in found.applications {
         let table = TableStream::new(stream.clone());
-        authorize_read(call, &stream, table.as_ref())?;
+        authorize_read(call, &stream, table.as_ref()).await?;
         let name = table.map_or_else(|| stream.row.name.clone(), |table| table.arn());
         let mut lags = meter.by_shard(&stream, &leases).await;
         for (number, lease) in leases.by_shard {
@@ -153,52 +164,16 @@ async fn leases(
     Ok(response)
 }
 
-async fn authorize_scan(call: AdminCall<'_>, table_arn: &str) -> Result<(), ViewError> {
-    let arn = Arn::parse(table_arn);
-    let arn = arn.ok_or_else(|| ViewError::Malformed(format!("invalid ARN {table_arn}")))?;
-    let Some(caller) = call.caller_in(&arn.region) else {
-        return Ok(());
-    };
-    let resource = call.host.resource(&arn).await;
-    let resource = resource
-        .map_err(|_| RouteError::Unavailable)?
-        .unwrap_or_default();
-    let request = AccessRequest {
-        action: "dynamodb:Scan",
-        resource: table_arn,
-        owner: arn.account,
-        keys: &[],
-        tags: Some(&resource.tags),
-    };
-    let policy = resource.policy.as_deref().filter(|text| !text.is_empty());
-    let result = call
-        .host
-        .access
-        .permit_with_policy(&caller, policy, request);
-    result.map_err(ViewError::denied)
-}
-
-fn authorize_read(
+async fn authorize_read(
     call: AdminCall<'_>,
     stream: &Stream,
     table: Option<&TableStream>,
 ) -> Result<(), ViewError> {
-    let region = table.map_or(&stream.region, |table| &table.region);
-    let Some(caller) = call.caller_in(region) else {
-        return Ok(());
-    };
-    let result = match table {
-        None => call.host.on_behalf_of(&caller).read_stream(stream),
-        Some(table) => {
-            let request = AccessRequest {
-                action: "dynamodb:GetRecords",
-                resource: &table.arn(),
-                owner: stream.account,
-                keys: &[],
-                tags: None,
-            };
-            call.host.access.permit(&caller, request)
-        }
-    };
-    result.map_err(ViewError::denied)
+    if let Some(table) = table {
+        return call.require("dynamodb:GetRecords", &table.arn()).await;
+    }
+    let (region, account, name) = (&stream.region, stream.account, &stream.row.name);
+    let partition = region.partition();
+    let arn = format!("arn:{partition}:kinesis:{region}:{account}:stream/{name}");
+    call.require("kinesis:GetRecords", &arn).await
 }

@@ -7,23 +7,20 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use levada_admin_model::quotas::{AccountQuotas, QuotaList, SetQuotas};
-use levada_host::admin::{
-    AdminCall, AdminOperation, AdminResult, AllowedAccounts, Request, ViewError,
-};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Request, Target, ViewError};
 use levada_host::quotas::change_limits;
 use levada_host::{Host, Service};
 use levada_types::AccountId;
 use levada_wire::Api;
-use serde::de::DeserializeOwned;
 
 pub(crate) use metrics::write_metrics;
 
 static API: Api = Api::new("levada-quotas", &[]);
 
 const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("quotas/list").only_for(AllowedAccounts::Operator),
-    AdminOperation::change("quotas/set").only_for(AllowedAccounts::Operator),
-    AdminOperation::view("quotas/show"),
+    AdminOperation::view("quotas/list", Target::Cluster),
+    AdminOperation::change("quotas/set", Target::ManagedAccount),
+    AdminOperation::view("quotas/show", Target::Collection),
 ];
 
 pub(crate) struct QuotaAdmin;
@@ -41,23 +38,16 @@ impl Service for QuotaAdmin {
         Box::pin(async move {
             let response = match call.name {
                 "quotas/list" => list(call.host, None).await,
-                "quotas/set" => set(call.host, parse(call)?).await?,
+                "quotas/set" => set(call.host, call.parse()?).await?,
                 "quotas/show" => {
-                    let account = parse::<Request>(call)?.access_key.parse();
-                    let account = account.unwrap_or(call.host.options.default_account);
-                    list(call.host, Some(account)).await
+                    call.parse::<Request>()?;
+                    list(call.host, Some(call.account)).await
                 }
                 _ => return Err(call.unknown()),
             };
             Ok(serde_json::json!(response))
         })
     }
-}
-
-fn parse<T: DeserializeOwned>(call: AdminCall<'_>) -> Result<T, ViewError> {
-    serde_json::from_slice(call.body).map_err(|error| {
-        ViewError::Malformed(format!("invalid request for {}: {error}", call.name))
-    })
 }
 
 async fn set(host: &Host, request: SetQuotas) -> Result<QuotaList, ViewError> {

@@ -234,6 +234,9 @@ impl Snapshot {
 pub(super) struct Visible<'a> {
     pub(super) snapshot: &'a Snapshot,
     granted: Vec<bool>,
+    /// The vertices and links that the caller is explicitly denied.
+    denied: Vec<bool>,
+    denied_links: Vec<bool>,
 }
 
 impl<'a> Visible<'a> {
@@ -241,25 +244,40 @@ impl<'a> Visible<'a> {
         Self {
             snapshot,
             granted: snapshot.permissions.iter().map(is_granted).collect(),
+            denied: vec![false; snapshot.vertices.len()],
+            denied_links: vec![false; snapshot.links.len()],
+        }
+    }
+
+    /// Hides the other nodes and edges. A hidden node does not remain as the end of an edge.
+    pub(super) fn retain(
+        self,
+        nodes: &dyn Fn(&Node) -> bool,
+        edges: &dyn Fn(&Edge) -> bool,
+    ) -> Self {
+        let (vertices, links) = (self.snapshot.vertices.iter(), self.snapshot.links.iter());
+        let denied = Vec::from_iter(vertices.map(|vertex| !nodes(&vertex.node)));
+        let is_denied = |link: &Link| denied[link.from] || denied[link.to] || !edges(&link.edge);
+        Self {
+            denied_links: links.map(is_denied).collect(),
+            denied,
+            ..self
         }
     }
 
     fn is_listed(&self, index: usize) -> bool {
         self.snapshot.vertices[index]
             .permission
-            .is_some_and(|permission| self.granted[permission])
+            .is_some_and(|permission| self.granted[permission] && !self.denied[index])
     }
 
     /// Whether the account has resources that the caller may not list.
     pub(super) fn is_restricted(&self) -> bool {
-        self.granted.contains(&false)
+        self.granted.contains(&false) || self.denied.contains(&true)
     }
 
     pub(super) fn regions(&self) -> impl Iterator<Item = &str> {
-        let permissions = self.snapshot.permissions.iter().zip(&self.granted);
-        permissions
-            .filter(|(_, granted)| **granted)
-            .map(|(permission, _)| permission.region.as_str())
+        self.nodes().map(|(_, node)| node.region.as_str())
     }
 
     /// The resources that the caller may list, with their indexes.
@@ -300,6 +318,7 @@ impl<'a> Visible<'a> {
         let links = self.snapshot.vertices[index]
             .links
             .iter()
+            .filter(|link| !self.denied_links[**link])
             .map(|link| &self.snapshot.links[*link]);
         links.filter(|link| self.is_listed(link.owner))
     }

@@ -14,7 +14,7 @@ use levada_types::AccountId;
 use super::members::Members;
 use super::notes::{self, note};
 use super::tree::Tree;
-use super::{Request, access, summary};
+use super::{Request, summary};
 
 const PASSES_MAX: usize = 8;
 const COUNT_DEFAULT: usize = 20;
@@ -129,7 +129,7 @@ impl Listing<'_> {
     async fn authorize(&mut self, steps: &[(Step, String)]) -> bool {
         for (step, _) in steps {
             if !self.is_readable.contains_key(&step.resource) {
-                let is_readable = access::may_read(self.call, &step.resource).await;
+                let is_readable = self.call.may_trace(&step.resource).await;
                 self.is_readable.insert(step.resource.clone(), is_readable);
             }
         }

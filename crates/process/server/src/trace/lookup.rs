@@ -11,7 +11,7 @@ use super::members::Members;
 use super::notes::{self, note};
 use super::search::Search;
 use super::tree::Tree;
-use super::{access, hints, queue_state, repeats, similar_names, skips, timeline};
+use super::{hints, queue_state, repeats, similar_names, skips, timeline};
 
 /// The longest trace header.
 const ID_BYTES_MAX: usize = 1_024;
@@ -36,7 +36,12 @@ pub(super) async fn run(
             .iter()
             .map(|found| found.step.resource.as_str()),
     );
-    let mut readable = access::readable(call, resources).await;
+    let mut readable = BTreeSet::new();
+    for arn in resources {
+        if call.may_trace(arn).await {
+            readable.insert(arn.to_owned());
+        }
+    }
     let is_found = (search.steps[..search.matches].iter())
         .any(|found| readable.contains(&found.step.resource));
     let mut tree = Tree::new(search.into_steps());

@@ -3,7 +3,6 @@
 //! A lookup passes through `search`, `tree`, `queue_state`, `repeats`, `skips`, `hints`, `similar_names` and
 //! `timeline`.
 
-mod access;
 mod hints;
 mod listing;
 mod lookup;
@@ -22,7 +21,7 @@ mod tree;
 
 use futures::future::BoxFuture;
 use levada_host::Service;
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Target};
 use levada_host::fair::JobSlots;
 use levada_wire::Api;
 use serde::Deserialize;
@@ -30,10 +29,10 @@ use serde_json::json;
 
 static API: Api = Api::new("levada-trace", &[]);
 const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("trace/show"),
-    AdminOperation::view("trace/recent").requiring(Some("trace/show")),
-    AdminOperation::view("trace/list"),
-    AdminOperation::change("trace/set"),
+    AdminOperation::view("trace/show", Target::Collection),
+    AdminOperation::view("trace/recent", Target::Collection).granted_by("trace/show"),
+    AdminOperation::view("trace/list", Target::Collection),
+    AdminOperation::change("trace/set", Target::Resolved(sampling::target)),
 ];
 /// Concurrent lookups and lists on a node, which accounts share fairly.
 const LOOKUPS_MAX: usize = 4;
@@ -41,8 +40,9 @@ const LOOKUPS_MAX: usize = 4;
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Request {
-    access_key: String,
-    /// Ignored, because a trace spans regions.
+    #[serde(rename = "access_key")]
+    _access_key: String,
+    /// Only authorization uses it, because a trace spans regions.
     #[serde(rename = "region")]
     _region: String,
     id: String,
@@ -76,13 +76,7 @@ impl Service for TraceAdmin {
 
     fn admin<'a>(&'a self, call: AdminCall<'a>) -> BoxFuture<'a, AdminResult> {
         Box::pin(async move {
-            let request: Request = serde_json::from_slice(call.body).map_err(|error| {
-                ViewError::Malformed(format!("invalid request for {}: {error}", call.name))
-            })?;
-            let account = request
-                .access_key
-                .parse()
-                .unwrap_or(call.host.options.default_account);
+            let (request, account) = (call.parse::<Request>()?, call.account);
             match call.name {
                 "trace/show" => {
                     let _permit = self.lookups.admit(account).await?;
@@ -103,7 +97,7 @@ impl Service for TraceAdmin {
                 }
                 _ => {}
             }
-            Ok(json!(sampling::describe(call.host, account)))
+            Ok(json!(sampling::describe(call).await))
         })
     }
 }

@@ -4,10 +4,12 @@ use levada_admin_model::topology::{Kind, Node};
 use levada_admin_model::trace::Sampling;
 use levada_broker::DocumentError;
 use levada_host::Host;
-use levada_host::admin::ViewError;
+use levada_host::admin::{ALL_RESOURCES, AdminCall, ViewError};
 use levada_host::delivery::{Sender, unqualified};
 use levada_host::trace::{Rate, Settings};
 use levada_types::AccountId;
+
+use super::Request;
 
 const UPGRADE_INCOMPLETE: &str =
     "tracing can be enabled only after the upgrade is finalized; see `levada upgrade status`";
@@ -15,16 +17,40 @@ const UPGRADE_INCOMPLETE: &str =
 /// The resources of one account that can have their own rate.
 const OVERRIDES_MAX: usize = 100;
 
-pub(super) fn describe(host: &Host, account: AccountId) -> Sampling {
-    let settings = host.tracer.settings(account);
+/// The resource of `trace/set`, or the account with the overrides that the request removes.
+pub(super) fn target(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let request: Request = call.parse()?;
+    if let Some(arn) = &request.resource {
+        // The operation reports an invalid resource, but only to a caller who is authorized.
+        return Ok(Vec::from_iter(
+            resolve(call.host, call.account, arn.trim()).ok(),
+        ));
+    }
+    let mut arns = vec![ALL_RESOURCES.to_owned(), call.account_arn()];
+    if request.percent.is_none_or(|percent| percent == 0.0) {
+        arns.extend(
+            call.host
+                .tracer
+                .settings(call.account)
+                .resources
+                .into_keys(),
+        );
+    }
+    Ok(arns)
+}
+
+pub(super) async fn describe(call: AdminCall<'_>) -> Sampling {
+    let settings = call.host.tracer.settings(call.account);
+    let mut resources = Vec::new();
+    for (arn, rate) in settings.resources {
+        if call.reject_denied(&[], &arn).await.is_ok() {
+            resources.push((arn, rate.percent()));
+        }
+    }
     Sampling {
-        account: account.to_string(),
+        account: call.account.to_string(),
         percent: settings.rate.percent(),
-        resources: settings
-            .resources
-            .into_iter()
-            .map(|(arn, rate)| (arn, rate.percent()))
-            .collect(),
+        resources: resources.into_iter().collect(),
     }
 }
 

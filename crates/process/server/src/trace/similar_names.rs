@@ -10,9 +10,9 @@ use levada_host::auth::resource::Arn;
 use levada_host::trace::{Poll, Query};
 use tokio::time::Instant;
 
+use super::hints;
 use super::members::Members;
 use super::tree::Tree;
-use super::{access, hints};
 
 /// The resources that one lookup explains.
 const RESOURCES_MAX: usize = 4;
@@ -92,10 +92,7 @@ async fn explain(
         } else {
             poll.at_ms + EARLIER_POLL_MS_MAX >= arrived_ms
         };
-        if seen.insert(&poll.resource)
-            && is_relevant
-            && access::may_read(call, &poll.resource).await
-        {
+        if seen.insert(&poll.resource) && is_relevant && call.may_trace(&poll.resource).await {
             sentences.push(describe_poll(poll, own, call.host.now_ms()));
         }
     }

@@ -13,7 +13,6 @@ use levada_host::table_streams::TableStream;
 use levada_types::AccountId;
 use levada_wire::kinesis::SequenceNumber;
 
-use super::access;
 use super::tree::Tree;
 
 /// The records that one lookup examines.
@@ -45,7 +44,7 @@ pub(super) async fn add(
             if remaining == 0
                 || !skips(call.host.broker(), consumer, &tree.entries[index].step)
                 || has_read(tree, index, &consumer.arn)
-                || !access::may_read(call, &consumer.arn).await
+                || !call.may_trace(&consumer.arn).await
             {
                 continue;
             }

@@ -14,17 +14,6 @@ const NAMESPACES_MAX: usize = 200;
 
 pub(crate) async fn list(call: AdminCall<'_>, metrics: &Metrics) -> AdminResult {
     let (scope, request) = call.scope().await?;
-    if let Some(caller) = call.caller_in(&scope.region) {
-        call.host
-            .access
-            .permit_account(&caller, "cloudwatch:ListMetrics")
-            .map_err(ViewError::denied)?;
-        if caller.account != scope.account {
-            return Err(ViewError::Forbidden(
-                "metrics are visible only to users of their own account".to_owned(),
-            ));
-        }
-    }
     let mut filter = Filter::new(&request)?;
     let (broker, account, region) = (&scope.broker, scope.account, &scope.region);
     let reader = metrics.reader().await?;

@@ -4,17 +4,14 @@
 use levada_admin_model::endpoints::{ApiDestination, ApiDestinationList};
 use levada_admin_model::routes::Usage;
 use levada_broker::{Broker, Document as _};
-use levada_host::admin::ViewError;
 use levada_host::admin::inspection::Inspection;
-use levada_host::auth::access::AccessRequest;
-use levada_policy::iam::RESOURCE_ALIAS;
+use levada_host::admin::{AdminCall, ViewError};
 
-use super::model::{Connection, Destination, without_uuid};
+use super::model::{Connection, Destination};
 use crate::limits::CONNECTIONS_MAX;
 use crate::model::row_prefix;
 
 pub(crate) async fn list(inspection: &Inspection<'_>) -> Result<ApiDestinationList, ViewError> {
-    inspection.authorize(None, inspection.access("events:ListApiDestinations", "*"))?;
     let scope = &inspection.scope;
     let (broker, prefix) = (&scope.broker, row_prefix(scope.account, &scope.region));
     let after = inspection.after().map(|name| format!("{prefix}{name}"));
@@ -28,7 +25,8 @@ pub(crate) async fn list(inspection: &Inspection<'_>) -> Result<ApiDestinationLi
         )
         .into_iter()
         .filter(|(name, _)| inspection.matches(name.strip_prefix(&prefix).unwrap_or(name)))
-        .filter_map(|(name, _)| broker.document::<Destination>(&name));
+        .filter_map(|(name, _)| broker.document::<Destination>(&name))
+        .filter(|row| inspection.call.may_list(&row.arn));
     let (rows, after) = inspection.page(rows, |row| row.settings.name.clone());
     let arns = rows.iter().map(|row| row.arn.clone()).collect();
     let rows = rows.into_iter().zip(inspection.usage_totals(arns).await?);
@@ -41,36 +39,40 @@ pub(crate) async fn list(inspection: &Inspection<'_>) -> Result<ApiDestinationLi
     })
 }
 
+/// The ARN of an existing destination ends with a UUID.
+pub(crate) fn selected_destination(call: AdminCall<'_>) -> Result<Vec<String>, ViewError> {
+    let inspection = Inspection::local(call)?;
+    let name = inspection.name();
+    let absent = || {
+        inspection
+            .scope
+            .arn("events", &format!("api-destination/{name}"))
+    };
+    Ok(vec![find(&inspection)?.map_or_else(absent, |row| row.arn)])
+}
+
+fn find(inspection: &Inspection<'_>) -> Result<Option<Destination>, ViewError> {
+    let scope = &inspection.scope;
+    let key = row_prefix(scope.account, &scope.region) + inspection.name();
+    Ok(scope.broker.try_document(&key)?)
+}
+
 pub(crate) async fn show(inspection: &Inspection<'_>) -> Result<ApiDestination, ViewError> {
     let (scope, name) = (&inspection.scope, inspection.name());
-    let (broker, account, region) = (&scope.broker, scope.account, &scope.region);
-    let row: Option<Destination> = broker.try_document(&(row_prefix(account, region) + name))?;
-    let arn = row.as_ref().map_or_else(
-        || {
-            let partition = region.partition();
-            format!("arn:{partition}:events:{region}:{account}:api-destination/{name}")
-        },
-        |row| row.arn.clone(),
-    );
-    authorize(inspection, "events:DescribeApiDestination", &arn)?;
+    let (broker, row) = (&scope.broker, find(inspection)?);
     let row = row.ok_or_else(|| scope.missing("API destination", name))?;
     let authorization_type = Connection::find(broker, &row.settings.connection_arn)
-        .filter(|row| authorize(inspection, "events:DescribeConnection", &row.arn).is_ok())
+        .filter(|row| {
+            inspection
+                .call
+                .is_allowed("events:DescribeConnection", &row.arn)
+        })
         .map(|row| row.settings.authorization_type.to_string());
-    let usage = inspection.usage(&arn).await?;
+    let usage = inspection.usage(&row.arn).await?;
     Ok(ApiDestination {
         authorization_type,
         ..describe(broker, row, usage)
     })
-}
-
-/// Authorizes an action on a resource, which a policy can name with or without its UUID.
-fn authorize(inspection: &Inspection<'_>, action: &str, arn: &str) -> Result<(), ViewError> {
-    let request = AccessRequest {
-        keys: &[(RESOURCE_ALIAS, arn)],
-        ..inspection.access(action, without_uuid(arn))
-    };
-    inspection.authorize(None, request)
 }
 
 fn describe(broker: &Broker, row: Destination, usage: Usage) -> ApiDestination {

@@ -1,10 +1,13 @@
 //! `streams/search`: finds records by content. It requires the permissions of `GetRecords`, but does not count against
 //! a shard's read limits.
 
+use std::sync::Arc;
+
 use levada_admin_model::search::{Match, SearchStep};
 use levada_broker::{RouteError, Stream};
 use levada_engine::proto::{Record, ShardRow};
-use levada_host::admin::{AdminCall, Request, ViewError};
+use levada_host::Caller;
+use levada_host::admin::{AdminCall, Request, Scope, ViewError};
 use levada_host::search::{Matcher, Search};
 use levada_host::web::memory::reserve_shard_read;
 
@@ -14,18 +17,26 @@ use crate::actions::{READ_KEY_OPERATIONS, check_key};
 const READ_RECORDS_MAX: usize = 4_096;
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 
+pub(super) fn find(scope: &Scope, request: &Request) -> Result<Arc<Stream>, ViewError> {
+    let name = request.name()?;
+    let stream = scope
+        .broker
+        .find_local_stream(scope.account, &scope.region, name);
+    stream.ok_or_else(|| scope.missing("stream", name))
+}
+
+/// Checks the stream's KMS key as `GetRecords` does.
+pub(super) fn may_decrypt(call: AdminCall<'_>, caller: &Caller) -> Result<(), ViewError> {
+    let stream = find(&call.local_scope()?, &call.parse()?)?;
+    check_key(call.host, caller, &stream, READ_KEY_OPERATIONS).map_err(ViewError::denied)
+}
+
 pub(super) async fn step(
     call: AdminCall<'_>,
     stream: &Stream,
     request: &Request,
 ) -> Result<SearchStep, ViewError> {
-    let (host, broker) = (call.host, call.host.broker());
-    if let Some(caller) = call.caller_in(&stream.region) {
-        host.on_behalf_of(&caller)
-            .read_stream(stream)
-            .map_err(ViewError::denied)?;
-        check_key(host, &caller, stream, READ_KEY_OPERATIONS).map_err(ViewError::denied)?;
-    }
+    let broker = call.host.broker();
     let mut search = Search::new(request, broker.now_ms())?;
     if request.after.is_none() {
         let shards = broker.inspect_shards(stream).await.into_iter();

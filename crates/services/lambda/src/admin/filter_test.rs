@@ -1,23 +1,22 @@
 //! `functions/try`: tests a message against the filters of a function's mappings, without sending it.
 
 use levada_admin_model::patterns::{PatternResult, PatternTest};
-use levada_host::Host;
-use levada_host::admin::{AdminResult, Request, ViewError};
+use levada_host::admin::{AdminCall, AdminResult, Request, ViewError};
 use levada_host::expressions::Budget;
 use levada_policy::pattern::Pattern;
 use serde_json::{Map, Value, json};
 
 use crate::bounded_json;
-use crate::model::mapping::{Mapping, SourceKind};
+use crate::model::mapping::SourceKind;
 use crate::model::name::ResourceKey;
 use crate::workers::filters::{self, Filters};
 
-pub(super) async fn run(host: &Host, key: &ResourceKey, request: &Request) -> AdminResult {
+pub(super) async fn run(call: AdminCall<'_>, key: &ResourceKey, request: &Request) -> AdminResult {
     let (mappings, text) = (
-        Mapping::for_function(host.broker(), key),
+        super::listed_mappings(call, key),
         request.record.as_deref().unwrap_or_default(),
     );
-    let test = host.expressions.run_metered(key.account, |budget| {
+    let test = call.host.expressions.run_metered(key.account, |budget| {
         let result = |name: &str, patterns: &[String], source| {
             let is_affordable = patterns
                 .iter()

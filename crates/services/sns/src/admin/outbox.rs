@@ -5,11 +5,12 @@ use bytes::Bytes;
 use levada_admin_model::outbox::{Entry, EntryDetails, EntryList};
 use levada_broker::Broker;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::outbox_access::Reader;
 use crate::deliver::OUTBOX_RETENTION;
 use crate::outbox_store::{OutboxStore, cursor_at};
-use levada_host::admin::{PAGE, ViewError};
+use levada_host::admin::{AdminCall, AdminResult, PAGE, ViewError};
 
 /// The name prefix of the outbox views.
 pub(super) const KIND: &str = "outbox/";
@@ -26,19 +27,21 @@ struct Request {
     since_ms: Option<u64>,
 }
 
-/// Returns the named view, or `None` if there is no such view.
-pub(super) async fn view(
-    broker: &Broker,
-    name: &str,
-    body: &[u8],
-) -> Result<Option<Value>, ViewError> {
-    let malformed = |e: serde_json::Error| ViewError::Malformed(format!("{name}: {e}"));
-    let request: Request = serde_json::from_slice(body).map_err(malformed)?;
-    Ok(Some(match name.strip_prefix(KIND) {
-        Some("list") => json!(list(broker, &request).await?),
-        Some("show") => json!(show(broker, request.id.as_deref()).await?),
-        _ => return Ok(None),
-    }))
+pub(super) async fn view(call: AdminCall<'_>) -> AdminResult {
+    let request: Request = call.parse()?;
+    match call.name.strip_prefix(KIND) {
+        Some("list") => Ok(json!(list(call, &request).await?)),
+        Some("show") => {
+            let mut details = show(call.host.broker(), request.id.as_deref()).await?;
+            let mut reader = Reader::new(call);
+            reader.authorize(&details.entry).await?;
+            reader
+                .hide_links(&mut details.entry, &mut details.text)
+                .await;
+            Ok(json!(details))
+        }
+        _ => Err(call.unknown()),
+    }
 }
 
 /// The retention cutoff. Older entries are hidden even if they have not been deleted yet.
@@ -48,16 +51,31 @@ fn oldest_ms(broker: &Broker) -> u64 {
 }
 
 /// A page of entries without their texts, the oldest first.
-async fn list(broker: &Broker, request: &Request) -> Result<EntryList, ViewError> {
+async fn list(call: AdminCall<'_>, request: &Request) -> Result<EntryList, ViewError> {
+    let (broker, mut reader) = (call.host.broker(), Reader::new(call));
     let since = cursor_at(request.since_ms.unwrap_or(0).max(oldest_ms(broker)));
-    let after = request.after.clone().unwrap_or_default().max(since);
-    let lines = OutboxStore(broker).summaries(&after, PAGE).await?;
-    let entries = lines.iter().map(|line| read(&line.summary));
-    Ok(EntryList {
-        at_ms: broker.now_ms(),
-        entries: entries.collect::<Result<_, _>>()?,
-        after: lines.last().map(|line| line.cursor.clone()),
-    })
+    let mut after = request.after.clone().unwrap_or_default().max(since);
+    let mut list = EntryList::default();
+    // Clients stop at an empty page, so pages of hidden entries are skipped.
+    while list.entries.is_empty() {
+        let lines = OutboxStore(broker).summaries(&after, PAGE).await?;
+        list.after = lines.last().map(|line| line.cursor.clone());
+        let Some(cursor) = &list.after else {
+            break;
+        };
+        after.clone_from(cursor);
+        for line in &lines {
+            let mut entry = read(&line.summary)?;
+            match reader.authorize(&entry).await {
+                Err(ViewError::Forbidden(_)) => continue,
+                authorized => authorized?,
+            }
+            reader.hide_links(&mut entry, &mut String::new()).await;
+            list.entries.push(entry);
+        }
+    }
+    list.at_ms = broker.now_ms();
+    Ok(list)
 }
 
 /// One entry with its text.

@@ -9,7 +9,7 @@ use levada_admin_model::topics as model;
 use levada_broker::{DeliveryFailure, Queue, Topic};
 use levada_engine::Subscription;
 use levada_host::Host;
-use levada_host::admin::{CountsByQueue, PAGE, Request, Scope, ViewError, total_counts};
+use levada_host::admin::{AdminCall, CountsByQueue, PAGE, Request, Scope, ViewError, total_counts};
 use levada_host::expressions::{Budget, Expressions};
 use levada_types::QueueId;
 use serde_json::{Value, json};
@@ -21,18 +21,26 @@ use crate::filters::Sample;
 const SCANNED_ROWS_MAX: usize = 20_000;
 
 /// Lists one page of topics.
-pub(super) fn list(scope: &Scope, request: &Request) -> Value {
-    let after = request.after.as_deref();
-    let topics = scope
-        .broker
-        .topics(scope.account, &scope.region, after, PAGE);
-    let last = topics.last().filter(|_| topics.len() == PAGE);
+pub(super) fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
+    let (topics, after) = page(call, scope, request.after.as_deref());
     let summaries = topics.iter().map(|topic| summary(scope, topic));
     json!(model::TopicList {
         origin: scope.origin(),
         topics: summaries.collect(),
-        after: last.map(|topic| topic.row.name.clone())
+        after
     })
+}
+
+fn page(call: AdminCall<'_>, scope: &Scope, after: Option<&str>) -> (Vec<Topic>, Option<String>) {
+    call.list_page(
+        after,
+        &|after| {
+            scope
+                .broker
+                .topics(scope.account, &scope.region, after, PAGE)
+        },
+        &|topic: &Topic| (topic.row.name.clone(), topic.arn()),
+    )
 }
 
 /// Describes one topic, with one page of its subscriptions.
@@ -175,12 +183,12 @@ fn test_filters(
 }
 
 /// Lists the subscriptions of all topics whose latest delivery failed.
-pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
-    let broker = &scope.broker;
+pub(super) async fn failing(call: AdminCall<'_>, scope: &Scope) -> Value {
+    let (host, broker) = (call.host, &scope.broker);
     let mut found = Vec::new();
     let (mut after, mut scanned) = (None, 0);
     while scanned < SCANNED_ROWS_MAX {
-        let topics = broker.topics(scope.account, &scope.region, after.as_deref(), PAGE);
+        let (topics, next) = page(call, scope, after.as_deref());
         let mut rows = Vec::new();
         for topic in &topics {
             let subscriptions = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
@@ -198,8 +206,8 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
             }
         }
         scanned += rows.len() + topics.len();
-        after = topics.last().map(|topic| topic.row.name.clone());
-        if topics.len() < PAGE {
+        after = next;
+        if after.is_none() {
             break;
         }
     }

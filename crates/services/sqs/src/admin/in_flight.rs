@@ -11,8 +11,6 @@ use levada_host::trace::{SpanContext, StepKind};
 use levada_types::Receipt;
 use levada_wire::message::Uuid;
 
-use super::removal::authorize;
-
 const UPGRADE_INCOMPLETE: &str = "in-flight and delayed messages can be listed only after the upgrade is finalized; see `levada upgrade status`";
 
 /// Parses the `state` of a request.
@@ -85,7 +83,6 @@ pub(super) async fn release(
     request: &Request,
 ) -> Result<Released, ViewError> {
     let broker = call.host.broker();
-    authorize(call, queue, &["sqs:changemessagevisibility"], &[])?;
     check_format(broker)?;
     let found = find(broker, queue, request).await?;
     let changes: Vec<_> = found.iter().map(|message| (message.receipt, 0)).collect();

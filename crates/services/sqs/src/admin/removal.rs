@@ -1,6 +1,6 @@
 //! `queues/delete-messages` and `queues/redrive-messages`: remove chosen messages without receiving any others.
 //!
-//! The caller needs the SQS and KMS permissions to receive, delete and send the messages. Every message is validated
+//! Each message can have its own destination, so destinations are authorized here. Every message is validated
 //! before the first one is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,13 +11,12 @@ use levada_admin_model::queues::Removed;
 use levada_broker::{Broker, PEEK_MESSAGES_MAX, Queue, RouteError, Selection};
 use levada_engine::proto::{Record, Removal};
 use levada_host::admin::{AdminCall, ViewError};
-use levada_host::encryption::KeyOperation;
 use levada_host::random;
 use levada_host::trace::StepKind;
 use levada_types::{PartitionId, QueueId};
 use levada_wire::message::Uuid;
 
-use crate::actions::{RECEIVE_KEY_OPERATIONS, SEND_KEY_OPERATIONS, check_key};
+use crate::actions::{SEND_KEY_OPERATIONS, check_key};
 
 /// The destination of removed messages.
 pub(super) enum Target {
@@ -34,12 +33,6 @@ pub(super) async fn remove(
     target: Target,
 ) -> Result<Removed, ViewError> {
     let broker = call.host.broker();
-    authorize(
-        call,
-        queue,
-        &["sqs:receivemessage", "sqs:deletemessage"],
-        RECEIVE_KEY_OPERATIONS,
-    )?;
     if !broker.can_remove_messages() {
         return Err(invalid(
             "individual messages can be deleted or redriven only after the upgrade is finalized; see `levada upgrade status`",
@@ -66,7 +59,7 @@ pub(super) async fn remove(
             ..Removal::default()
         };
         if let Some(to) = destination(broker, queue, &record, &target)? {
-            authorize(call, &to, &["sqs:sendmessage"], SEND_KEY_OPERATIONS)?;
+            authorize_send(call, &to).await?;
             removal.to_queue = to.id.0;
             removal.to_partition = to
                 .partition_for(&record.group, position)
@@ -158,18 +151,12 @@ fn destination(
     Ok(Some(to))
 }
 
-pub(super) fn authorize(
-    call: AdminCall<'_>,
-    queue: &Queue,
-    actions: &[&str],
-    key: &[KeyOperation],
-) -> Result<(), ViewError> {
-    let Some(caller) = call.caller_in(&queue.region) else {
-        return Ok(());
-    };
-    let permitted = call.host.on_behalf_of(&caller).use_queue(queue, actions);
-    permitted.map_err(ViewError::denied)?;
-    check_key(call.host, &caller, queue, key).map_err(ViewError::denied)
+async fn authorize_send(call: AdminCall<'_>, queue: &Queue) -> Result<(), ViewError> {
+    call.require("sqs:sendmessage", &queue.arn).await?;
+    call.caller.map_or(Ok(()), |caller| {
+        let caller = caller.in_region(&queue.region);
+        check_key(call.host, &caller, queue, SEND_KEY_OPERATIONS).map_err(ViewError::denied)
+    })
 }
 
 fn invalid(message: &str) -> ViewError {

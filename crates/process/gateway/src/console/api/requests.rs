@@ -29,20 +29,7 @@ impl<'a> ConsoleApi<'a> {
             return Err(ConsoleError::new(error.status, error.message));
         }
         let action = route.action_name();
-        self.check_action(action)?;
-        // A principal acts in its own account, which would not be the account that the page displays.
-        if self
-            .principal
-            .as_ref()
-            .is_some_and(|principal| principal.account != account)
-        {
-            return Err(ConsoleError::new(
-                403,
-                format!(
-                    "to call {action} in account {account}, sign in with an access key of that account"
-                ),
-            ));
-        }
+        self.check_action(action, account)?;
         // HTTP/2 carries the host in the URI.
         if let Some(Ok(host)) = self
             .head

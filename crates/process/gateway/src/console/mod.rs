@@ -7,6 +7,7 @@
 
 mod api;
 mod session;
+mod sign_out;
 mod sso;
 
 use std::future::Future;
@@ -212,7 +213,14 @@ pub(crate) async fn handle(
         Err(why) => {
             let visit = page_request(gateway, head, is_tls, path, Visitor::Stranger(why));
             let api = ConsoleApi::closed(gateway, connection, head, peer);
-            return with_security_headers(to_http_response(console.handle(visit, api).await));
+            let page = with_security_headers(to_http_response(console.handle(visit, api).await));
+            // The session may be valid again once this node reaches the cluster.
+            let is_sign_out = is_form && path == SIGN_OUT;
+            return if is_sign_out {
+                with_cookie(page, &session::none())
+            } else {
+                page
+            };
         }
     };
     let token = session.form_token();
@@ -223,7 +231,12 @@ pub(crate) async fn handle(
             return text_page(StatusCode::FORBIDDEN, why);
         }
         if path == SIGN_OUT {
-            return with_cookie(redirect(PATH), &session::none());
+            let ended = end_session(gateway, head, peer, &session, principal);
+            let page = match Box::pin(ended).await {
+                Ok(()) => redirect(PATH),
+                Err(why) => text_page(StatusCode::SERVICE_UNAVAILABLE, &why),
+            };
+            return with_cookie(page, &session::none());
         }
     }
     let visitor = match &principal {
@@ -314,15 +327,52 @@ async fn authenticate(
     let claims = session.claims().ok_or(None)?;
     let token = claims.token.as_deref();
     let principal = principal(gateway, claims.key, token).await.map_err(Some)?;
-    let now_ms = gateway.now_ms();
+    let (now_ms, until_ms) = (gateway.now_ms(), claims.until_ms);
     let has_ended = |principal: &Arc<Principal>| principal.is_expired(now_ms);
-    if claims.until_ms <= now_ms || principal.as_ref().is_some_and(has_ended) {
+    if until_ms <= now_ms || principal.as_ref().is_some_and(has_ended) {
         return Err(Some("Your session has expired.".to_owned()));
     }
     match principal.filter(|principal| session.is_signed_by(principal)) {
-        Some(principal) => Ok((session, Some(principal))),
-        None => Err(None),
+        Some(principal)
+            if gateway.identity().is_ok_and(|identity| {
+                !sign_out::has_ended(identity, &principal, &session, until_ms)
+            }) =>
+        {
+            Ok((session, Some(principal)))
+        }
+        _ => Err(None),
     }
+}
+
+/// Ends a signed-in visitor's session, so that a copy of its cookie is rejected.
+async fn end_session(
+    gateway: &Gateway,
+    head: &Parts,
+    peer: SocketAddr,
+    session: &Session,
+    principal: Option<Arc<Principal>>,
+) -> Result<(), String> {
+    let (Some(principal), Ok(identity)) = (principal, gateway.identity()) else {
+        return Ok(());
+    };
+    let ended = sign_out::end(identity, &principal, session, gateway.now_ms()).await;
+    ended.map_err(|error| {
+        format!("This browser is signed out, but the cluster failed to end the session: {error} If its cookie may have been copied, deactivate your access key.")
+    })?;
+    if let Some(audit) = &gateway.audit {
+        let region = gateway.options.shared.default_region.clone();
+        let caller = Caller::internal(principal.account, region).authenticated_as(principal, false);
+        audit
+            .record_operation(
+                "console/sign-out",
+                true,
+                (head, &[]),
+                peer.ip(),
+                Ok(Some(&caller)),
+            )
+            .await;
+    }
+    Ok(())
 }
 
 /// Finds the principal of an access key. A temporary key also needs its session token.

@@ -1,7 +1,7 @@
 //! The console's session cookie.
 //!
 //! After a sign-in, it contains the access key and an expiry time, with a MAC keyed by that key's secret. Any node can
-//! verify it without stored state, and deleting the key ends its sessions. For a temporary key it also contains the
+//! verify it. Signing out (`sign_out.rs`) ends it, as does deleting the key. For a temporary key it also contains the
 //! session token, which nodes need to resolve the key. Without a sign-in, it is a random value. Either way, its digest
 //! is the CSRF token, which other sites cannot know.
 
@@ -98,6 +98,11 @@ impl Session {
                 mark.as_bytes(),
             )
         })
+    }
+
+    /// Identifies the session without revealing it.
+    pub(super) fn digest(&self) -> String {
+        hex(&Sha256::digest(&self.value)[..16])
     }
 
     /// The CSRF token that forms must submit.

@@ -23,7 +23,8 @@ const DOCUMENT: Field = Field::json("document", "Policy document")
   }]
 }"#,
     );
-/// Allows the admin operations that the console's pages read.
+/// Allows the admin operations that the console's pages read. In the operator's account, they would apply to all
+/// accounts without the condition.
 const CONSOLE_ACCESS: &str = r#"{
   "Version": "2012-10-17",
   "Statement": [{
@@ -33,7 +34,8 @@ const CONSOLE_ACCESS: &str = r#"{
       "levada:topics/failing", "levada:topics/try", "levada:functions/logs",
       "levada:topology/*", "levada:doctor", "levada:report", "levada:status"
     ],
-    "Resource": "*"
+    "Resource": "*",
+    "Condition": {"StringEquals": {"aws:ResourceAccount": "${aws:PrincipalAccount}"}}
   }]
 }"#;
 /// IAM's limit on the versions of a managed policy.
@@ -216,7 +218,7 @@ pub(super) async fn grant_console(
     kind: IdentityType,
     name: &str,
 ) -> FormResult {
-    form.title("Grant console access", "This inline policy allows viewing resources and messages. In the operator account, it applies to the data of all accounts. Settings pages and changes also require the permissions of their AWS actions.");
+    form.title("Grant console access", "This inline policy allows viewing the resources and messages of this account. In the operator account, remove its condition to include all accounts. Settings pages and changes also require the permissions of their AWS actions.");
     create_inline(
         form,
         kind,

@@ -129,6 +129,37 @@ impl Context<'_> {
         checked.map_err(|denial| self.authorization_error(action, arn, denial))
     }
 
+    /// Like [`Self::check_identity_policies`] for a subscription. A `Deny` on its topic also applies.
+    pub(super) fn check_subscription_policies(
+        &self,
+        arn: &SubscriptionArn,
+        action: &str,
+    ) -> Result<(), SnsError> {
+        self.check_identity_policies(arn, action)?;
+        let Some(principal) = self.caller.principal() else {
+            return Ok(());
+        };
+        let request = AccessRequest {
+            action: &format!("SNS:{action}"),
+            resource: &arn.topic.to_string(),
+            owner: self.caller.account,
+            keys: &[],
+            tags: None,
+        };
+        let decision = self
+            .host
+            .access
+            .with_request(self.caller, request, |request| {
+                principal.authorize(request, principal.account, None)
+            });
+        match decision {
+            Err(denial) if denial.is_explicit && !self.caller.is_report_only() => {
+                Err(self.authorization_error(action, &arn.topic, denial))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Like `topic`, after catching up with the catalog leader. For actions that describe or update a topic.
     pub(super) async fn current_topic(
         &self,
@@ -203,7 +234,7 @@ impl Context<'_> {
         if !self.owns(&topic, &row) {
             return Err(self.not_authorized(action, arn).into());
         }
-        self.check_identity_policies(arn, action)?;
+        self.check_subscription_policies(arn, action)?;
         Ok((topic, row))
     }
 

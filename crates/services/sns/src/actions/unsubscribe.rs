@@ -21,7 +21,7 @@ const ACTION: &str = "Unsubscribe";
 pub(super) async fn call(cx: &Context<'_>, request: UnsubscribeInput) -> Result<(), Failure> {
     let arn = request.subscription()?;
     if cx.caller.is_signed {
-        cx.check_identity_policies(&arn, ACTION)?;
+        cx.check_subscription_policies(&arn, ACTION)?;
     }
     let Some((topic, row)) = cx.find_subscription(&arn).await? else {
         return Ok(());

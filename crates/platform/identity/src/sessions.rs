@@ -259,13 +259,16 @@ impl Transaction<'_> {
             web_user: caller.web_user.as_ref(),
             ..request
         };
+        // A `Deny` on `ISSUER:sub` must also apply to the sessions that the person chains.
+        let subjects = caller.session_keys.clone().into_iter();
+        let subjects = subjects.filter(|(key, _)| key.ends_with(":sub"));
         let keys = source_identity.map(|name| (SOURCE_IDENTITY.to_owned(), name.to_owned()));
         let session = self.create_role_session(
             &role,
             account,
             secs_max,
             request,
-            keys.into_iter().collect(),
+            keys.into_iter().chain(subjects).collect(),
         )?;
         Ok((role, account, session))
     }

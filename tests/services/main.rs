@@ -4,6 +4,7 @@ mod harness;
 mod resources;
 
 mod access;
+mod admin_access;
 mod cloudwatch;
 mod disk_space;
 mod events;

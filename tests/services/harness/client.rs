@@ -68,6 +68,7 @@ pub(crate) struct Client {
     gateway: Arc<Gateway>,
     clock: Clock,
     credentials: Credentials,
+    region: &'static str,
 }
 
 /// Defines a method for each service of the JSON protocol, from its signing name, target prefix and protocol version.
@@ -88,6 +89,7 @@ impl Client {
             gateway,
             clock,
             credentials: Credentials::new(ROOT_KEY.0, ROOT_KEY.1, None, None, "test"),
+            region: "us-east-1",
         }
     }
 
@@ -97,6 +99,50 @@ impl Client {
             credentials: Credentials::new(access_key, secret_key, None, None, "test"),
             ..self.clone()
         }
+    }
+
+    /// Returns a client with the `Credentials` of an STS response.
+    pub(crate) fn with_session(&self, credentials: &Value) -> Self {
+        let [key, secret, token] = ["AccessKeyId", "SecretAccessKey", "SessionToken"]
+            .map(|member| credentials[member].as_str().unwrap().to_owned());
+        Self {
+            credentials: Credentials::new(key, secret, Some(token), None, "test"),
+            ..self.clone()
+        }
+    }
+
+    /// Returns a client for another region.
+    pub(crate) fn in_region(&self, region: &'static str) -> Self {
+        Self {
+            region,
+            ..self.clone()
+        }
+    }
+
+    /// The access key ID and the secret.
+    pub(crate) fn key(&self) -> (&str, &str) {
+        (
+            self.credentials.access_key_id(),
+            self.credentials.secret_access_key(),
+        )
+    }
+
+    /// The name of each declared admin operation, and whether it is a change.
+    pub(crate) fn admin_operations(&self) -> impl Iterator<Item = (&'static str, bool)> {
+        let operations = self.gateway.admin_operations();
+        operations.map(|operation| (operation.name, operation.is_change))
+    }
+
+    /// Sends a request without a signature, as a browser does. The response can have any status.
+    pub(crate) async fn send_unsigned(
+        &self,
+        request: http::request::Builder,
+        body: String,
+    ) -> http::Response<String> {
+        let request = request.header("host", HOST).body(body).unwrap();
+        let response = timeout(RESPONSE_TIMEOUT, self.exchange(request)).await;
+        let (head, body) = response.expect("no response").into_parts();
+        http::Response::from_parts(head, read_text(body).await)
     }
 
     /// Simulated time since the epoch.
@@ -228,7 +274,7 @@ impl Client {
         let identity = self.credentials.clone().into();
         let params = SigningParams::builder()
             .identity(&identity)
-            .region("us-east-1")
+            .region(self.region)
             .name(service)
             .time(self.clock.now())
             .settings(SigningSettings::default())

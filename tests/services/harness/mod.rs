@@ -90,7 +90,17 @@ pub(crate) fn run_with(
     settings: &[(&str, &str)],
     test: impl AsyncFnOnce(&Node) -> TestResult + Send + 'static,
 ) {
+    run_with_config("", settings, test);
+}
+
+/// Like [`run_with`], with the text of a configuration file, for settings that have no environment variable.
+pub(crate) fn run_with_config(
+    config: &str,
+    settings: &[(&str, &str)],
+    test: impl AsyncFnOnce(&Node) -> TestResult + Send + 'static,
+) {
     run_boxed(
+        config,
         settings,
         Box::new(|node| async move { test(&node).await }.boxed_local()),
     );
@@ -98,10 +108,12 @@ pub(crate) fn run_with(
 
 type Test = Box<dyn FnOnce(Node) -> LocalBoxFuture<'static, TestResult> + Send>;
 
-fn run_boxed(settings: &[(&str, &str)], test: Test) {
+fn run_boxed(config: &str, settings: &[(&str, &str)], test: Test) {
     let directory = tempfile::tempdir().expect("failed to create the data directory");
     let data_dir = directory.path().display().to_string();
-    let config = Config::load(None, |name| {
+    let file = tempfile::NamedTempFile::new().expect("failed to create the configuration file");
+    std::fs::write(&file, config).expect("failed to write the configuration file");
+    let config = Config::load(Some(file.path()), |name| {
         let all = [
             settings,
             &DEFAULT_SETTINGS,

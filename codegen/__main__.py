@@ -44,7 +44,9 @@ def main() -> int:
     arguments = parser.parse_args()
     everything = [FIXTURE, *sorted(path.parent for path in SERVICES.glob("*/model.toml"))]
     selected = [SERVICES / name for name in arguments.services] or everything
-    problems, models, files = [], {}, {}
+    problems = []
+    models: dict[Path, Model] = {}
+    files: dict[Path, str] = {}
     # The host's rules depend on every service.
     for directory in dict.fromkeys([*everything, *selected]):
         try:

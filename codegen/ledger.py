@@ -80,7 +80,8 @@ def _section(member: Member) -> str:
 def _protections(model: Model) -> list[str]:
     """The rows of the table of protections."""
     table = model.config.get("protections", {})
-    rows = [(name, "plaintext", "", []) for name in table.get("encryption", []) if name in model.operations]
+    rows: list[tuple[str, str, str, list[str]]] = []
+    rows += [(name, "plaintext", "", []) for name in table.get("encryption", []) if name in model.operations]
     rows += [
         (f"{shape.name}.{member.name}", member.protection, member.reason, member.off)
         for shape, member in model.select("*.*", model.reachable(model.inputs))
@@ -91,11 +92,12 @@ def _protections(model: Model) -> list[str]:
         for type_name, entries in model.config.get("properties", {}).items()
         for path, entry in entries.items()
     ]
-    return [
-        f"| `{name}` | {' '.join(filter(None, [PROTECTIONS[against], reason, off and f'Accepts {code_list(off)}.']))} |"
-        for name, against, reason, off in rows
-        if against in PROTECTIONS
-    ]
+    lines = []
+    for name, against, reason, off in rows:
+        if against in PROTECTIONS:
+            sentences = [PROTECTIONS[against], reason, f"Accepts {code_list(off)}." if off else ""]
+            lines.append(f"| `{name}` | {' '.join(filter(None, sentences))} |")
+    return lines
 
 
 def render(model: Model, service: str) -> str:

@@ -96,7 +96,8 @@ def check_properties(model: Model, sources: Iterable[Path]) -> None:
 
 def render(models: Iterable[Model]) -> str:
     """Returns the host's generated/protections.rs."""
-    actions, types = [], []
+    actions: list[str] = []
+    types: list[str] = []
     for model in models:
         actions += _actions(model)
         for type_name, entries in model.config.get("properties", {}).items():

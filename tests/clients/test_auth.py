@@ -33,6 +33,7 @@ def nodes():
             "LEVADA_ROOT_ACCESS_KEY": ROOT[0],
             "LEVADA_ROOT_SECRET_KEY": ROOT[1],
             "LEVADA_AUDIT_FILE": str(node.directory / "audit.jsonl"),
+            "LEVADA_ENCRYPTION_DISK": "true",
         }
     with cluster:
         yield cluster
@@ -438,7 +439,7 @@ def things(nodes):
             "ActionName": ["Publish"],
             "PhoneNumber": "+15550100",
             "OneTimePassword": "123456",
-            "DataProtectionPolicy": json.dumps({"Name": "a", "Version": "2021-06-01", "Statement": []}),
+            "DataProtectionPolicy": "",
         },
         "kinesis": {
             "StreamName": "thing",
@@ -456,7 +457,7 @@ def things(nodes):
             "EncryptionType": "KMS",
             "Policy": allow("kinesis:GetRecords", resource=stream, Principal={"AWS": "111122223333"}),
         },
-        "dynamodb": {"TableName": "thing", "Key": {"k": {"S": "a"}}, "Item": {"k": {"S": "a"}}},
+        "dynamodb": {"TableName": "thing", "Key": {"k": {"S": "a"}}, "Item": {"k": {"S": "a"}}, "PointInTimeRecoveryEnabled": False},
         "cloudwatch": {},
         "events": {"ConnectionArn": f"arn:aws:events:us-east-1:{ACCOUNT}:connection/thing/1"},
         "pipes": {"RoleArn": f"arn:aws:iam::{ACCOUNT}:role/thing", "resourceArn": f"arn:aws:pipes:us-east-1:{ACCOUNT}:pipe/thing"},

@@ -123,7 +123,7 @@ impl Rule {
 }
 
 impl Host {
-    /// Whether a request may ask for a protection, and a response may report it.
+    /// Whether a request may specify a protection, and a response may report it.
     pub fn accepts(&self, protection: Protection) -> bool {
         match protection {
             Protection::Encryption => self.encryption().may_report_enabled(),
@@ -140,7 +140,7 @@ impl Host {
     /// Starts an API call. Use this method instead of [`Service::call`].
     ///
     /// # Errors
-    /// The service rejects the request, or it asks for a protection that this node does not accept.
+    /// The service rejects the request, or it specifies a protection that this node does not accept.
     pub fn dispatch<'a>(
         &self,
         service: &'a dyn Service,

@@ -88,8 +88,8 @@ pub(super) struct ResourcePolicy {
     policy_document: JsonText,
 }
 
-#[derive(Clone, Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Clone, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 pub(super) struct TimeToLive {
     attribute_name: Option<String>,
     enabled: bool,
@@ -165,16 +165,16 @@ impl Table {
     async fn configure_ttl(&self, cx: &StackContext<'_>, name: &str) -> Result<(), Failure> {
         let enabled = self.time_to_live_specification.as_ref();
         let enabled = enabled.filter(|ttl| ttl.enabled);
-        let wanted = enabled.map(|ttl| ttl.attribute_name.clone().unwrap_or_default());
+        let desired = enabled.map(|ttl| ttl.attribute_name.clone().unwrap_or_default());
         let current = cx
             .call(&API, "DescribeTimeToLive", json!({"TableName": name}))
             .await?
             .text("/TimeToLiveDescription/AttributeName")
             .ok();
-        if current == wanted {
+        if current == desired {
             return Ok(());
         }
-        for (attribute, is_enabled) in [(current, false), (wanted, true)] {
+        for (attribute, is_enabled) in [(current, false), (desired, true)] {
             if let Some(attribute) = attribute {
                 let ttl = json!({"AttributeName": attribute, "Enabled": is_enabled});
                 let input = json!({"TableName": name, "TimeToLiveSpecification": ttl});

@@ -15,7 +15,7 @@ from chaos import disks, network, shim
 
 # Longer than most faults, so that only some of them move replicas.
 REPAIR = {"LEVADA_PEERS_REPAIR_AFTER_SECS": "6"}
-TIERING = {"LEVADA_TIERING_LOCAL_BYTES": "0", "LEVADA_TIERING_CACHE_BYTES": "16MiB"}
+TIERING = {"LEVADA_TIERING_LOCAL_BYTES": "0", "LEVADA_TIERING_CACHE_BYTES": "16MiB", "LEVADA_TIERING_DELETE_DELAY_SECS": "0"}
 HTTP_PORT, PEER_PORT, BUCKET_PORT = 4566, 7100, 9000
 # Names can be used again at once, so that a name's history is that of one register. Operators are not on loopback.
 CONFIG = '\n[sqs]\ndeleted_name_wait_secs = 0\n\n[admin]\ncallers = "all"\n\n[log]\nlevel = "info"\n'

@@ -53,6 +53,7 @@ OPERATOR_ROUTES = [
     "report",
     "scrub/start",
     "scrub/status",
+    "tiering/adopt",
     "tiering/status",
     "upgrade/finalize",
     "upgrade/hold",

@@ -112,6 +112,7 @@ COMMANDS = {
     "tables pause nope": "table nope does not exist",
     "tables resume nope": "table nope does not exist",
     "tables show nope": "table nope does not exist",
+    "tiering adopt": "tiered storage is not configured",
     "tiering status": "Tiered storage is off",
     "topics list": "news",
     "topics show news": "news",

@@ -184,7 +184,11 @@ def test_continuous_backups_complete_during_a_repair(s3, tmp_path):
 
 
 def tiering(s3, prefix):
-    return s3.node_environment | {"LEVADA_TIERING_URL": f"s3://{BUCKET}/{prefix}", "LEVADA_TIERING_LOCAL_BYTES": "0"}
+    return s3.node_environment | {"LEVADA_TIERING_URL": f"s3://{BUCKET}/{prefix}", "LEVADA_TIERING_LOCAL_BYTES": "0", "LEVADA_TIERING_DELETE_DELAY_SECS": "0"}
+
+
+def is_data_object(key):
+    return re.search(r"/\d{17}-", key)
 
 
 def wait_until_tiered(node, at_least_bytes):
@@ -236,14 +240,14 @@ def test_tiered_objects_may_be_deleted_during_a_backup(s3, tmp_path):
                 # The connection would time out while the body is unread.
                 request["wsgi.input"] = io.BytesIO(request["wsgi.input"].read(int(request["CONTENT_LENGTH"])))
                 kinesis.delete_stream(StreamName=name)
-                eventually(lambda: all("/marker-" in key for key in s3.objects("expiring/")), 150)
+                eventually(lambda: not any(map(is_data_object, s3.objects("expiring/"))), 150)
 
         store.door = delete_at_first_pack
         assert back_up(node, "s3://backups/set", environment=store.environment)["bytes"] < 60_000_000
         for settings in ({}, tiering(s3, "expired")):
             with restored("s3://backups/set", environment=store.environment | settings) as new:
                 queue.check(new)
-        assert all("/marker-" in key or "/probe-" in key for key in s3.objects("expired/"))
+        assert not any(map(is_data_object, s3.objects("expired/")))
 
 
 def commands(page, s3):

@@ -21,7 +21,7 @@ from support.scrub import FAST, fill_until_checkpoint, findings, scrub, scrubber
 from support.tiering import RECORD_BYTES, TIMEOUT_S, Stream, TieredCluster, metric, numbers, payload
 
 MINUTE_S, DAY_S = 60, 86_400
-NO_TIERING = {"LEVADA_TIERING_URL": "", "LEVADA_TIERING_LOCAL_BYTES": ""}
+NO_TIERING = {"LEVADA_TIERING_URL": "", "LEVADA_TIERING_LOCAL_BYTES": "", "LEVADA_TIERING_DELETE_DELAY_SECS": ""}
 
 
 @pytest.fixture(scope="module")
@@ -79,6 +79,7 @@ def test_stored_data_of_partition_format_4_is_readable(s3):
         if path.is_file():
             s3.put(f"{cluster.prefix}/{path.relative_to(objects)}", path.read_bytes())
     with cluster:
+        levada("tiering", "adopt", endpoint=node.endpoint)  # The extracted directory is a copy.
         tiered_fixture.append(node, tiered_fixture.RECORDS)
         tiered_fixture.check(node, tiered_fixture.RECORDS + 1)
         with restored(node.directory / "backup") as new:

@@ -17,12 +17,13 @@ RECORD_BYTES = 270_000
 
 
 class TieredCluster(Cluster):
-    """A cluster that uploads every block at once, unless `environment` overrides that."""
+    """A cluster that uploads every block and deletes every expired object at once, unless `environment` overrides that."""
 
     def __init__(self, s3: S3Server, count: int = 1, prefix: str | None = None, **environment: str) -> None:
         super().__init__(count)
         self.s3, self.prefix = s3, prefix or uuid.uuid4().hex
         settings = {"LEVADA_TIERING_URL": f"s3://{BUCKET}/{self.prefix}", "LEVADA_TIERING_LOCAL_BYTES": "0"}
+        settings["LEVADA_TIERING_DELETE_DELAY_SECS"] = "0"
         for node in self.nodes:
             node.environment |= s3.node_environment | settings | {"LEVADA_PARTITIONS": "2"} | environment
 

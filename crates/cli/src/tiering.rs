@@ -24,16 +24,35 @@ Examples:
         #[command(flatten)]
         common: CommonArgs,
     },
+    /// Let a cluster whose data directories were moved upload and delete tiered objects again.
+    #[command(after_help = "\
+Examples:
+  levada tiering adopt
+
+A copy of a data directory does not write to the original's tiering prefix. Run this command only if the
+original will never run again: this cluster will delete objects that the original may need.")]
+    Adopt {
+        #[command(flatten)]
+        common: CommonArgs,
+    },
 }
 
-pub(crate) async fn run(Command::Status { common }: Command) -> Result<(), Error> {
-    let document: Value = common
-        .node
-        .client()
-        .await?
-        .admin("tiering/status", &json!({}))
-        .await?;
-    Ok(print(&format_document(&common, &document, render)?)?)
+pub(crate) async fn run(command: Command) -> Result<(), Error> {
+    let (common, operation) = match &command {
+        Command::Status { common } => (common, "tiering/status"),
+        Command::Adopt { common } => (common, "tiering/adopt"),
+    };
+    let client = common.node.client().await?;
+    let document: Value = client.admin(operation, &json!({})).await?;
+    let text = match command {
+        Command::Status { .. } => format_document(common, &document, render)?,
+        Command::Adopt { .. } if common.json => format!("{document}\n"),
+        Command::Adopt { .. } => {
+            "this cluster now owns its tiering prefix; any previous owner stops writing to it\n"
+                .to_owned()
+        }
+    };
+    Ok(print(&text)?)
 }
 
 fn render(tiering: &Tiering) -> String {

@@ -1,9 +1,10 @@
 //! The steps that `--tiering` adds to a run: its settings, the wait for an upload, and the stream's expiry or deletion.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use levada_broker::tier::TierOptions;
+use levada_broker::tier::{DirectoryIdentity, TierOptions};
 
 use super::references::References;
 use super::store::{Fault, Store};
@@ -41,6 +42,8 @@ pub(crate) fn enable(world: &mut World, canary: Option<Canary>) {
             local_age: Duration::from_millis(if by_age { 1_000 } else { HOUR_MS }),
             local_bytes: (!by_age).then(|| random.within(0..=600_000)),
             cache_bytes: random.within(300_000..=3_000_000) as usize,
+            delete_delay: Duration::ZERO,
+            directory: Arc::new(|| Ok(DirectoryIdentity::default())),
             applies_to: |stream, _| stream.name != crate::scrub::COLD_STREAM,
         });
     }

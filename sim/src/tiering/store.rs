@@ -83,7 +83,7 @@ impl State {
         self.objects.get(key).map(|object| object.damaged.is_none())
     }
 
-    /// The keys of all objects except markers and probes.
+    /// The keys of all objects except the owner record, markers and probes.
     pub(crate) fn data_keys(&self) -> Vec<String> {
         let keys = self.objects.keys();
         keys.filter(|key| key.matches('/').count() > 1)
@@ -93,7 +93,9 @@ impl State {
 
     fn write(&mut self, key: &str, uploaded: Bytes, is_corrupt: bool) {
         let is_corrupt = is_corrupt && self.is_intact(key) != Some(true);
-        let damaged = (is_corrupt || self.defeats_verification).then(|| self.damage(&uploaded));
+        // Only an operator can replace a corrupt owner record.
+        let is_damaged = (is_corrupt || self.defeats_verification) && !key.ends_with("/owner");
+        let damaged = is_damaged.then(|| self.damage(&uploaded));
         self.objects
             .insert(key.to_owned(), Object { uploaded, damaged });
     }

@@ -102,7 +102,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
     let tier = config
         .tiering
         .as_ref()
-        .map(|tiering| tiering.open(&config.s3));
+        .map(|tiering| tiering.open(&config.s3, &data));
     let keys = master_keys(encryption()?.as_ref())?;
     let target = RestoreTarget {
         dir: &data,

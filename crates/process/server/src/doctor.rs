@@ -51,7 +51,12 @@ pub fn check_config(
     };
     let mut findings = startup::findings(&config);
     if let Some(tiering) = &config.tiering {
-        findings.extend(tiering.open(&config.s3).err().map(Finding::problem));
+        findings.extend(
+            tiering
+                .open(&config.s3, &config.data_dir)
+                .err()
+                .map(Finding::problem),
+        );
     }
     findings.extend(Loader::open(&config.time_zones).err().map(Finding::problem));
     if findings.iter().all(|f| f.severity < Severity::Problem) {

@@ -240,6 +240,9 @@ impl Admin for Pages {
         if name == "tiering/status" {
             return Box::pin(tiering::status(self.with_node(Node::broker)));
         }
+        if name == "tiering/adopt" {
+            return Box::pin(tiering::adopt(self.with_node(Node::broker)));
+        }
         if auth::is_operation(name) {
             let host = self.with_node(|_| self.host().cloned()).flatten();
             return auth::operate(host, self.account, name, body);

@@ -162,7 +162,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let tier = config
         .tiering
         .as_ref()
-        .map(|tiering| tiering.open(&config.s3));
+        .map(|tiering| tiering.open(&config.s3, &config.data_dir));
     let tier = tier.transpose().map_err(ServeError::Tiering)?;
     let transports = Transports::open(&config, None).await?;
     let (listening, reset_socket) = listen(&config, &gateway, certificate.as_ref())?;

@@ -13,9 +13,14 @@ type RequestedLimits = BTreeMap<(PartitionId, NodeId), (u64, Instant)>;
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// Whether the latest check found the cluster's marker object in the store. Uploads and deletions run only while
-    /// this is set.
+    /// Whether the latest check found the cluster's marker object in the store, and that this cluster owns the prefix.
+    /// Uploads and deletions run only while this is set.
     pub(crate) is_store_verified: AtomicBool,
+    /// The term of the prefix's owner record, if this node holds it; otherwise 0.
+    pub(crate) owner_term: AtomicU64,
+    /// The number of consecutive checks that found this node's takeover unopposed, if it has requested one. Locked while
+    /// the owner record is read or written.
+    pub(crate) takeover_checks: tokio::sync::Mutex<Option<u32>>,
     pub(crate) local_bytes: AtomicU64,
     pub(crate) uploaded_bytes: AtomicU64,
     limits: Mutex<RequestedLimits>,

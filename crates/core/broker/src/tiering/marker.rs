@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::proto::{CatalogError, ValueWrite};
-use levada_router::tier::{StoreError, TierError, TierStore, request};
-use tokio::time::sleep;
+use levada_router::tier::{StoreError, TierError, TierOptions, TierStore, request};
+use tokio::time::{Instant, sleep};
 
+use super::owner;
 use super::timing::{POLL_INTERVAL, REQUEST_TIMEOUT};
 use crate::broker::Broker;
 
@@ -22,25 +23,17 @@ const MARKER_CONTENT: &[u8] =
 /// The interval at which the marker is read again after a successful check.
 const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
+pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     let state = &broker.state.tiering;
-    let cluster = format!("{:016x}", broker.cluster());
-    let mut is_probed = false;
+    // After a restart, the local catalog may not show the marker yet.
+    while broker.catch_up_catalog().await.is_err() {
+        sleep(POLL_INTERVAL).await;
+    }
+    let mut probed_at = None;
     loop {
-        let marker = broker.value(MARKER_KIND, &cluster);
-        let result = match &marker {
-            Some((key, _)) => check_marker(store, &String::from_utf8_lossy(key)).await,
-            None if has_data_to_tier(broker) => create_marker(broker, store, &cluster).await,
-            None if is_probed => Ok(()),
-            None => {
-                let key = format!("{cluster}/probe-{}", broker.router.node());
-                test_store_access(store, &key)
-                    .await
-                    .map_err(|error| error.to_string())
-            }
-        };
-        is_probed = result.is_ok();
-        let is_store_verified = marker.is_some() && result.is_ok();
+        let result = check(broker, options, &mut probed_at).await;
+        let is_store_verified = result == Ok(true);
+        probed_at = probed_at.filter(|_| result.is_ok());
         state.is_store_verified.store(is_store_verified, Relaxed);
         state.checks.record(result.err());
         sleep(if is_store_verified {
@@ -52,13 +45,46 @@ pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
     }
 }
 
+/// Returns whether this node may upload and delete objects. Only the prefix's owner writes a marker or a probe.
+async fn check(
+    broker: &Broker,
+    options: &TierOptions,
+    probed_at: &mut Option<Instant>,
+) -> Result<bool, String> {
+    let (store, cluster) = (&*options.store, format!("{:016x}", broker.cluster()));
+    if let Some(key) = key(broker) {
+        check_marker(store, &key).await?;
+        return owner::check(broker, options).await;
+    }
+    let has_data = has_data_to_tier(broker);
+    // Without data, the check continues at the usual interval, so that the owner can reject a takeover.
+    let is_idle = !has_data && probed_at.is_some_and(|at| at.elapsed() < MARKER_CHECK_INTERVAL);
+    if is_idle || !owner::check(broker, options).await? {
+        return Ok(false);
+    }
+    if has_data {
+        create_marker(broker, store, &cluster).await?;
+    } else if probed_at.replace(Instant::now()).is_none() {
+        let key = format!("{cluster}/probe-{}", broker.router.node());
+        let probed = test_store_access(store, &key).await;
+        probed.map_err(|error| error.to_string())?;
+    }
+    Ok(false)
+}
+
+/// The key of the cluster's marker object, if it has one.
+pub(super) fn key(broker: &Broker) -> Option<String> {
+    let (key, _) = broker.value(MARKER_KIND, &format!("{:016x}", broker.cluster()))?;
+    Some(String::from_utf8_lossy(&key).into_owned())
+}
+
 /// Whether the cluster has data to tier. No marker is written before that, so the operator can still change the store.
 fn has_data_to_tier(broker: &Broker) -> bool {
     let status = broker.tiering_status();
     status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
 }
 
-async fn check_marker(store: &dyn TierStore, key: &str) -> Result<(), String> {
+pub(super) async fn check_marker(store: &dyn TierStore, key: &str) -> Result<(), String> {
     read(store, key).await.map_err(|error| match error.cause {
         StoreError::NotFound => format!(
             "{error}. The cluster's objects are in another bucket or prefix: correct tiering.url, or copy them here. \
@@ -77,8 +103,8 @@ async fn create_marker(
     let unrecorded = |cause: &str| {
         format!("failed to record the tiered storage location in the catalog: {cause}")
     };
-    // After a restart, the local catalog may not show an existing marker yet. Catch up first, so that no second marker
-    // is written to a different store.
+    // The local catalog may not show an existing marker yet. Catch up first, so that no second marker is written to a
+    // different store.
     broker
         .catch_up_catalog()
         .await

@@ -7,6 +7,7 @@
 mod delete;
 mod limit;
 mod marker;
+mod owner;
 mod plan;
 mod reupload;
 mod schedule;
@@ -30,9 +31,9 @@ pub async fn run_tiering(broker: Broker) {
     if let Some(options) = &broker.router.records().tier.options {
         futures::join!(
             limit::run(&broker, options),
-            marker::run(&broker, &*options.store),
+            marker::run(&broker, options),
             upload::run(&broker, options),
-            delete::run(&broker, &*options.store),
+            delete::run(&broker, options),
         );
     }
 }

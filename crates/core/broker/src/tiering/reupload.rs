@@ -16,7 +16,7 @@ use levada_types::{PartitionId, QueueId};
 use prost::Message as _;
 use tokio::sync::oneshot;
 
-use super::delete::delete;
+use super::delete::delete_recreated;
 use crate::broker::Broker;
 
 /// Requests the repair of an object from its partition's leader.
@@ -87,13 +87,11 @@ async fn reupload(broker: &Broker, group: &Group, object: TieredObject) -> Resul
     }
     let is_store_verified = broker.state.tiering.is_store_verified.load(Relaxed);
     let options = reader.tier.options.as_ref().filter(|_| is_store_verified);
-    let store = &*options
-        .ok_or("the partition's leader cannot use tiered storage")?
-        .store;
-    let mut result = tier::upload(store, &object, bytes).await;
-    // If the object has expired meanwhile, the upload may have recreated it after its deletion, so delete it again.
+    let options = options.ok_or("the partition's leader cannot use tiered storage")?;
+    let mut result = tier::upload(&*options.store, &object, bytes).await;
+    // The object may have expired meanwhile.
     if group.read(|p| p.tiered_object(log, object.first)) != Some(object) {
-        result = delete(store, &object.key()).await;
+        result = delete_recreated(group, options, &object).await;
     }
     result.map(|()| true).map_err(|error| error.to_string())
 }

@@ -28,6 +28,8 @@ pub struct TieringStatus {
     pub url: Option<String>,
     /// Whether the cluster's format allows tiering.
     pub is_supported: bool,
+    /// The term of the prefix's owner record, if the node holds it; otherwise 0.
+    pub owner_term: u64,
     /// Why uploads or deletions are failing.
     pub error: Option<String>,
     /// The error of a recent read of a missing, truncated or corrupt object.
@@ -81,6 +83,7 @@ impl Broker {
                 .or_else(|| {
                     has_panicked.then(|| "its task panicked; see the node's log".to_owned())
                 }),
+            owner_term: state.owner_term.load(Relaxed),
             damage: damage.map(|(_, error)| error.to_string()),
             local_bytes: state.local_bytes.load(Relaxed),
             local_bytes_limit: options.and_then(|options| options.local_bytes),

@@ -18,7 +18,7 @@ use levada_router::tier::{self, TierOptions};
 use levada_types::LogId;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::delete::delete;
+use super::delete::delete_recreated;
 use super::limit::{self, LocalShard};
 use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_TARGET_BYTES};
 use super::schedule::UploadSchedule;
@@ -199,11 +199,10 @@ impl<'a> Upload<'a> {
         if self.commit(command::Kind::CompleteUpload(complete)).await? {
             return Ok(object.bytes.into());
         }
-        // Unless another leader completed the object, it was abandoned. The upload may have recreated it after its
-        // deletion, so delete it again.
+        // Unless another leader completed the object, it was abandoned.
         let in_use = group.read(|p| [p.pending_upload(log), p.tiered_object(log, object.first)]);
         if !in_use.contains(&Some(object)) {
-            delete(store, &object.key())
+            delete_recreated(group, self.options, &object)
                 .await
                 .map_err(|error| error.to_string())?;
         }

@@ -3,11 +3,13 @@
 //! The broker's tiering worker decides what to upload and delete.
 
 mod cache;
+mod directory;
 mod objects;
 mod reader;
 mod section;
 mod store;
 
+pub use directory::DirectoryIdentity;
 pub use objects::{TRANSFER_TIMEOUT, pack, unpack, upload, verify};
 pub use reader::{ReadStats, Tier, TierOptions};
 pub use store::{StoreError, TierError, TierStore, request};

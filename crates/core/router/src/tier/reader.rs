@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::cache::Cache;
+use super::directory::DirectoryIdentity;
 use super::objects::{TRANSFER_TIMEOUT, verified_chunks};
 use super::section::{DecodedSection, Section, Span};
 use super::store::{StoreError, TierError, TierStore};
@@ -43,6 +44,10 @@ pub struct TierOptions {
     pub local_bytes: Option<u64>,
     /// The size of the read cache.
     pub cache_bytes: usize,
+    /// How long an object stays in the store after its records have expired or were deleted.
+    pub delete_delay: Duration,
+    /// Inspects this node's data directory.
+    pub directory: Arc<dyn Fn() -> std::io::Result<DirectoryIdentity> + Send + Sync>,
     /// Selects the shards that are tiered.
     pub applies_to: fn(&StreamRow, &ShardRow) -> bool,
 }

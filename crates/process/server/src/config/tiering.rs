@@ -1,5 +1,7 @@
 //! `[tiering]`: the bucket that old blocks of streams move to, and when they move.
 
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::tier::TierOptions;
@@ -9,10 +11,12 @@ use serde::de::{Deserialize, Deserializer, Error as _};
 use super::values::{self, ParseResult};
 use super::variables::Variables;
 use super::{ConfigError, S3, Secret};
-use crate::tiering::{applies_to, open_tier_store, parse_url};
+use crate::tiering::{applies_to, directory, open_tier_store, parse_url};
 
 /// Kinesis's default retention, so that only streams with extended retention are tiered.
 const LOCAL_SECS_DEFAULT: u32 = 86_400;
+/// Three days, so that a mistake can be found after a weekend.
+const DELETE_DELAY_SECS_DEFAULT: u32 = 3 * 86_400;
 const CACHE_BYTES_DEFAULT: u64 = 128 << 20;
 /// The cache must hold the largest record.
 const CACHE_BYTES_MIN: u64 = 16 << 20;
@@ -31,8 +35,10 @@ pub(super) struct Table {
     region: Option<Region>,
     access_key: Option<String>,
     secret_key: Option<String>,
-    #[serde(deserialize_with = "local_secs")]
+    #[serde(deserialize_with = "seconds")]
     local_secs: Option<u32>,
+    #[serde(deserialize_with = "seconds")]
+    delete_delay_secs: Option<u32>,
     #[serde(deserialize_with = "bytes")]
     local_bytes: Option<u64>,
     #[serde(deserialize_with = "cache_bytes")]
@@ -48,6 +54,8 @@ pub struct Tiering {
     pub store: S3,
     /// Blocks older than this are uploaded.
     pub local_secs: u32,
+    /// How long an object stays in the store after its records have expired or were deleted.
+    pub delete_delay_secs: u32,
     /// Blocks are uploaded while the node has more bytes of them than this.
     pub local_bytes: Option<u64>,
     /// The size of the read cache.
@@ -59,7 +67,8 @@ impl Tiering {
     ///
     /// # Errors
     /// The endpoint or the credentials are missing.
-    pub fn open(&self, s3: &S3) -> Result<TierOptions, String> {
+    pub fn open(&self, s3: &S3, data_dir: &Path) -> Result<TierOptions, String> {
+        let data_dir = data_dir.to_owned();
         let fallback = |name: &str| s3.variable(name, |name| std::env::var(name).ok());
         Ok(TierOptions {
             store: open_tier_store(&self.url, |name| self.store.variable(name, fallback))
@@ -67,6 +76,8 @@ impl Tiering {
             local_age: Duration::from_secs(self.local_secs.into()),
             local_bytes: self.local_bytes,
             cache_bytes: usize::try_from(self.cache_bytes).unwrap_or(usize::MAX),
+            delete_delay: Duration::from_secs(self.delete_delay_secs.into()),
+            directory: Arc::new(move || directory::identity(&data_dir)),
             applies_to: |stream, shard| applies_to(&stream.region, shard.number),
         })
     }
@@ -115,6 +126,11 @@ pub(super) fn overlay(table: &mut Table, variables: &Variables<'_>) -> Result<()
         &mut table.local_secs,
         values::within(0, u32::MAX),
     )?;
+    variables.set(
+        "LEVADA_TIERING_DELETE_DELAY_SECS",
+        &mut table.delete_delay_secs,
+        values::within(0, u32::MAX),
+    )?;
     variables.set("LEVADA_TIERING_LOCAL_BYTES", &mut table.local_bytes, size)?;
     variables.set(
         "LEVADA_TIERING_CACHE_BYTES",
@@ -135,8 +151,8 @@ pub(super) fn complete(table: Table) -> Result<Option<Tiering>, ConfigError> {
         ..S3::default()
     };
     let Some(url) = table.url else {
-        let has_limits =
-            (table.local_secs, table.local_bytes, table.cache_bytes) != (None, None, None);
+        let has_limits = table.local_secs.or(table.delete_delay_secs).is_some()
+            || table.local_bytes.or(table.cache_bytes).is_some();
         if has_limits || store != S3::default() {
             return invalid(
                 "the [tiering] settings require tiering.url, such as s3://bucket/prefix",
@@ -148,6 +164,7 @@ pub(super) fn complete(table: Table) -> Result<Option<Tiering>, ConfigError> {
         url,
         store,
         local_secs: table.local_secs.unwrap_or(LOCAL_SECS_DEFAULT),
+        delete_delay_secs: table.delete_delay_secs.unwrap_or(DELETE_DELAY_SECS_DEFAULT),
         local_bytes: table.local_bytes,
         cache_bytes: table.cache_bytes.unwrap_or(CACHE_BYTES_DEFAULT),
     }))
@@ -202,7 +219,7 @@ fn region<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Region>, D::Error> {
     parsed(d, values::region)
 }
 
-fn local_secs<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> {
+fn seconds<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> {
     parsed(d, values::within(0, u32::MAX))
 }
 
@@ -222,7 +239,7 @@ mod tests {
     #[test]
     fn the_file_and_the_variables_are_equivalent() {
         let file = "[tiering]\nurl = 's3://b/p'\nendpoint = 'http://a'\nregion = 'r'\naccess_key = 'k'\nsecret_key = 's'\n\
-                    local_secs = 5\nlocal_bytes = 2_000_000_000\ncache_bytes = '32MiB'";
+                    local_secs = 5\ndelete_delay_secs = 6\nlocal_bytes = 2_000_000_000\ncache_bytes = '32MiB'";
         let variables = [
             ("LEVADA_TIERING_URL", " S3://b/p/"),
             ("LEVADA_TIERING_ENDPOINT", "http://a/"),
@@ -230,6 +247,7 @@ mod tests {
             ("LEVADA_TIERING_ACCESS_KEY", "k"),
             ("LEVADA_TIERING_SECRET_KEY", "s"),
             ("LEVADA_TIERING_LOCAL_SECS", "5"),
+            ("LEVADA_TIERING_DELETE_DELAY_SECS", "6"),
             ("LEVADA_TIERING_LOCAL_BYTES", "2 gb"),
             ("LEVADA_TIERING_CACHE_BYTES", "33554432"),
         ];

@@ -1,5 +1,6 @@
-//! Tiered storage in the server: its S3 client, the shards that it applies to, its admin route and its metrics.
+//! Tiered storage in the server: its S3 client, the shards that it applies to, its admin routes and its metrics.
 
+pub(crate) mod directory;
 mod s3;
 
 use levada_admin_model::node_names::NodeNames;
@@ -49,6 +50,17 @@ pub(crate) async fn status(broker: Option<Broker>) -> AdminResponse {
         });
     }
     AdminResponse::json(200, &json!(tiering))
+}
+
+/// Handles `tiering/adopt`.
+pub(crate) async fn adopt(broker: Option<Broker>) -> AdminResponse {
+    let Some(broker) = broker else {
+        return AdminResponse::no_cluster_yet();
+    };
+    match broker.adopt_tiering_prefix().await {
+        Ok(()) => AdminResponse::json(200, &json!({})),
+        Err(reason) => AdminResponse::failed(409, &reason),
+    }
 }
 
 pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {

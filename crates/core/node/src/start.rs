@@ -309,6 +309,7 @@ async fn open_node(
         blocking,
         tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
         failed_reads: FailedReads::default(),
+        has_repaired_block: false.into(),
     });
     // Checked before the replica is opened: without a stored catalog replica, the cluster is new to this node.
     let is_new = !replicas.has_replica(PartitionId::CATALOG);

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -37,6 +38,8 @@ pub struct Records {
     pub tier: Arc<Tier>,
     /// The blocks that no replica could read.
     pub failed_reads: FailedReads,
+    /// Set before a block is first replaced by a peer's, which may have been compacted for a later state.
+    pub has_repaired_block: AtomicBool,
 }
 
 /// A block that is being read.
@@ -181,6 +184,7 @@ impl Records {
             // Store the block under the replica's lock, so that it is skipped if it was tiered meanwhile.
             group.read(|p| {
                 if p.tiered_object(QueueId(id.log), id.first).is_none() {
+                    self.has_repaired_block.store(true, Ordering::SeqCst);
                     self.blocks.put(id, records.clone());
                 }
             });

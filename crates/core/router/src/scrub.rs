@@ -136,6 +136,7 @@ impl Router {
         // Store the block under the replica's lock, so that it is skipped if it was removed meanwhile.
         group.read(|state| {
             if refers_to(state, id) {
+                (self.records().has_repaired_block).store(true, Ordering::SeqCst);
                 blocks.put(id, records);
             }
         });

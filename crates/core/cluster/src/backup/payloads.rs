@@ -4,6 +4,7 @@
 //! position, and one record at [`PIECE_POSITION`]. An empty record means that the object expired during the backup.
 //! A piece that could not be read has the reason as its record, at [`GAP_POSITION`].
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -60,6 +61,8 @@ pub(super) struct Payloads {
     frozen: Arc<FrozenState>,
     /// The object that was downloaded last.
     last_download: Mutex<Option<(TieredObject, DownloadResult)>>,
+    /// The snapshot's decoded state, once it has been needed to verify a block.
+    state: Mutex<Option<Partition>>,
     /// The object store's outage error, if any. `None` if the client does not accept missing objects, in which case an
     /// unreadable object fails the backup.
     outage: Option<StoreOutage>,
@@ -83,6 +86,7 @@ impl Payloads {
             ids: blocks.chain(pieces).collect(),
             frozen: frozen.clone(),
             last_download: Mutex::default(),
+            state: Mutex::default(),
             outage,
         }
     }
@@ -95,7 +99,7 @@ impl Payloads {
         id: PayloadId,
     ) -> Result<proto::Block, String> {
         let records = match id.piece {
-            0 => read_block(router, group, &self.frozen, id).await,
+            0 => self.read_verified_block(router, group, id).await,
             _ => match self.read_piece(router, group, id).await {
                 Err(reason) if self.outage.is_some() => {
                     Ok(Arc::from([(GAP_POSITION, reason.into())]))
@@ -114,6 +118,34 @@ impl Payloads {
                 .map(|(position, record)| proto::BlockRecord { position, record })
                 .collect(),
         })
+    }
+
+    /// Any request or the scrubber may have repaired the block since the snapshot was taken.
+    async fn read_verified_block(
+        &self,
+        router: &Router,
+        group: &Group,
+        id: PayloadId,
+    ) -> Result<Arc<[(u64, Bytes)]>, String> {
+        let id = BlockId {
+            partition: group.id(),
+            log: id.log,
+            first: id.first,
+        };
+        let block = read_block(router, group, id).await?;
+        if !router.records().has_repaired_block.load(Ordering::SeqCst) {
+            return Ok(block);
+        }
+        let mut cached = self.state.lock().await;
+        let (state, frozen, records) = (cached.take(), self.frozen.clone(), block.clone());
+        let verify = move || {
+            let decode = || Partition::restore(id.partition, frozen.rows.clone());
+            let mut state = state.map_or_else(decode, Ok).map_err(|e| e.to_string())?;
+            verify_repaired_block(&mut state, id, &records).map(|()| state)
+        };
+        let verified = router.records().blocking.run(verify).await;
+        *cached = Some(verified.map_err(|error| error.to_string())??);
+        Ok(block)
     }
 
     async fn read_piece(
@@ -198,15 +230,9 @@ async fn download(
 async fn read_block(
     router: &Router,
     group: &Group,
-    frozen: &Arc<FrozenState>,
-    id: PayloadId,
+    id: BlockId,
 ) -> Result<Arc<[(u64, Bytes)]>, String> {
     let records = router.records();
-    let id = BlockId {
-        partition: group.id(),
-        log: id.log,
-        first: id.first,
-    };
     let read = || {
         let blocks = records.blocks.clone();
         records.blocking.run(move || blocks.read_block(id))
@@ -219,24 +245,15 @@ async fn read_block(
         .read_block_from(group, records.start_read(id), 0)
         .await;
     let block = read().await.map_err(|error| error.to_string())?;
-    let block =
-        block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))?;
-    let frozen = frozen.clone();
-    let verify = move || verify_repaired_block(frozen.rows.clone(), id, &block).map(|()| block);
-    records
-        .blocking
-        .run(verify)
-        .await
-        .map_err(|error| error.to_string())?
+    block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))
 }
 
 /// Fails if a peer's block lacks blobs of the captured state, because the peer compacted it for a later state.
 pub(super) fn verify_repaired_block(
-    rows: Vec<(Bytes, Bytes)>,
+    state: &mut Partition,
     id: BlockId,
     records: &[(u64, Bytes)],
 ) -> Result<(), String> {
-    let mut state = Partition::restore(id.partition, rows).map_err(|error| error.to_string())?;
     let block = BlockRef {
         queue: QueueId(id.log),
         first: id.first,

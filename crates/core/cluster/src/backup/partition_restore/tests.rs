@@ -79,11 +79,8 @@ fn restore_counts_blobs_missing_from_a_compacted_block_as_lost() {
 
 #[test]
 fn backup_rejects_a_repaired_block_that_lacks_blobs() {
-    let (source, id, records) = partition_with_nine_blobs();
-    assert_eq!(
-        verify_repaired_block(source.snapshot(), id, &records),
-        Ok(())
-    );
-    let error = verify_repaired_block(source.snapshot(), id, &records[..2]).unwrap_err();
+    let (mut source, id, records) = partition_with_nine_blobs();
+    assert_eq!(verify_repaired_block(&mut source, id, &records), Ok(()));
+    let error = verify_repaired_block(&mut source, id, &records[..2]).unwrap_err();
     assert!(error.contains("removed 7 items"), "{error}");
 }

@@ -22,6 +22,7 @@ pub mod doctor;
 mod files;
 mod function_host;
 mod greeting;
+mod hidden_buckets;
 mod in_process;
 mod lag;
 mod logs;

@@ -366,12 +366,14 @@ pub(crate) async fn run(
     let certificates = pages.certificates.get().cloned().unwrap_or_default();
     // A strong reference would form a cycle through the host's broker.
     let handle = host.handle();
+    let store_source = crate::hidden_buckets::inferred_source(config);
     node.report_notices(Box::new(move || {
-        let auth = handle
-            .upgrade()
-            .into_iter()
-            .flat_map(|host| auth::notices(&host));
-        certificates.notices().chain(auth).collect()
+        let mut notices: Vec<_> = certificates.notices().collect();
+        if let Some(host) = handle.upgrade() {
+            notices.extend(auth::notices(&host));
+            notices.extend(crate::hidden_buckets::notice(store_source, host.broker()));
+        }
+        notices
     }));
     let may_work = if config.pause_workers {
         warn!("service workers are paused; restart without pause_workers to resume deliveries");

@@ -111,20 +111,7 @@ fn analytics(setup: &mut Setup<'_>) -> Arc<dyn Service> {
 
 fn s3(setup: &mut Setup<'_>) -> Arc<dyn Service> {
     let config = setup.config;
-    let listeners: Vec<_> = config
-        .tls
-        .iter()
-        .map(|tls| tls.listen)
-        .chain([config.http_listen])
-        .collect();
-    let members = config.peers.as_ref().map(|peers| peers.members.as_slice());
-    let source = config.s3.external_source(
-        &|name| std::env::var(name).ok(),
-        &listeners,
-        members.unwrap_or_default(),
-        config.public_url.as_deref(),
-    );
-    let external = source.map(|source| -> Box<dyn ExternalStore> {
+    let external = config.external_store_source().map(|source| -> Box<dyn ExternalStore> {
         tracing::info!("{source} selects an external object store; to use built-in buckets instead, set s3.built_in = true");
         Box::new(External(stores(config.s3.clone())))
     });

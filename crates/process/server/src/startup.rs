@@ -1,4 +1,4 @@
-//! Creates the configured resources before the node reports ready.
+//! Checks the stored buckets and creates the configured resources before the node reports ready.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::dev::init_scripts;
 use crate::function_host::connect_address;
 use crate::pages::Pages;
-use crate::templates;
+use crate::{hidden_buckets, templates};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -20,7 +20,7 @@ pub(crate) fn pending_step(config: &Config) -> Option<&'static str> {
     match config.template {
         _ if config.dev.is_enabled() => Some("creating the configured resources"),
         Some(_) => Some("deploying the startup template"),
-        None => None,
+        None => hidden_buckets::inferred_source(config).map(|_| "checking for built-in buckets"),
     }
 }
 
@@ -31,6 +31,12 @@ pub(crate) async fn run(
     config: &Config,
     http: SocketAddr,
 ) -> Result<(), String> {
+    if let Some(source) = hidden_buckets::inferred_source(config) {
+        while host.broker().catch_up_catalog().await.is_err() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        hidden_buckets::check(source, host.broker())?;
+    }
     templates::deploy(stacks, host, pages, config, http).await?;
     if config.dev.is_enabled() || !config.queues.is_empty() {
         // This depends on the cluster, but not on the startup steps of any node.

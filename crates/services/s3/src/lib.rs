@@ -27,4 +27,4 @@ pub use fuzzing::fuzz_parsers;
 pub use normalize::{StoreEvents, normalize};
 pub use resource_types::RESOURCE_TYPES;
 pub use service::API;
-pub use state::{ExternalStore, S3};
+pub use state::{ExternalStore, S3, bucket_count};

@@ -6,9 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_broker::Broker;
 use levada_host::buckets::ObjectLocation;
 use tokio::sync::Notify;
 
+use crate::storage::bucket::Bucket;
 use crate::storage::capacity::Capacity;
 use crate::transfer_slots::TransferSlots;
 
@@ -42,6 +44,11 @@ impl S3 {
             notifications: Arc::default(),
         }
     }
+}
+
+/// The number of built-in buckets of all accounts, according to the local catalog.
+pub fn bucket_count(broker: &Broker) -> usize {
+    Bucket::all(broker).len()
 }
 
 /// The names of the buckets that have new notifications.

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use levada_host::auth::buckets::BucketRules;
 use levada_host::web::hostnames::host_of;
 
-use super::{ConfigError, Secret, file};
+use super::{Config, ConfigError, Secret, file};
 
 const MAX_BYTES_DEFAULT: u64 = 10 << 30;
 
@@ -67,11 +67,26 @@ fn is_own_url(url: &str, listeners: &[SocketAddr], members: &[String]) -> bool {
     })
 }
 
+impl Config {
+    /// The setting or variable of this process that selects an external store; None if the node serves built-in buckets.
+    pub(crate) fn external_store_source(&self) -> Option<&'static str> {
+        let tls = self.tls.iter().map(|tls| tls.listen);
+        let listeners: Vec<_> = tls.chain([self.http_listen]).collect();
+        let members = self.peers.as_ref().map(|peers| peers.members.as_slice());
+        self.s3.external_source(
+            &|name| std::env::var(name).ok(),
+            &listeners,
+            members.unwrap_or_default(),
+            self.public_url.as_deref(),
+        )
+    }
+}
+
 impl S3 {
     /// The setting or variable that selects an external store; None if the node serves built-in buckets.
     ///
     /// A shell that is set up for Levada's clients selects none: its endpoint is the node itself, or its keys are placeholders.
-    pub(crate) fn external_source(
+    fn external_source(
         &self,
         variable: &dyn Fn(&str) -> Option<String>,
         listeners: &[SocketAddr],

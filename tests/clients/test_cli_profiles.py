@@ -37,7 +37,7 @@ COMMANDS = {
     "auth mode": "enforce",
     "auth revoke-root-keys --account 999988887777": "root sessions of account 999988887777",
     "auth root-key --account 111122223333": "export AWS_ACCESS_KEY_ID",
-    "backup copy": "is complete",
+    "backup copy --allow-plaintext-secrets": "is complete",
     "bench --messages 1 --connections 1": "receive and delete",
     "cluster add nope": "is not a host and a port",
     "cluster cancel": "no membership change",
@@ -293,7 +293,7 @@ def test_outbox_follow(shell, node):
 def test_restore(shell):
     with Store() as store:
         shell.configure(f"{KEYS}services = own\n[services own]\ns3 =\n  endpoint_url = {store.endpoint}\n")
-        assert "is complete" in shell.run("backup s3://backups/profile")
+        assert "is complete" in shell.run("backup s3://backups/profile --allow-plaintext-secrets")
         assert "of the new cluster" in shell.run("restore s3://backups/profile --data restored")
 
 

@@ -250,9 +250,9 @@ def test_tiered_objects_may_be_deleted_during_a_backup(s3, tmp_path):
         assert not any(map(is_data_object, s3.objects("expired/")))
 
 
-def commands(page, s3):
-    """A page's shell blocks, for the test's bucket."""
-    text = (ROOT / "docs/operations" / page).read_text()
+def commands(page, s3, safe):
+    """A page's shell blocks, for the test's bucket and the directory of its key."""
+    text = (ROOT / "docs/operations" / page).read_text().replace("/safe/", f"{safe}/")
     text = text.replace("https://s3.example.com", s3.endpoint).replace("s3://backups/", f"s3://{BUCKET}/")
     # Doctor may warn about the machine's free space.
     text = re.sub(r"^(levada doctor.*)", r"\1 || [ $? = 3 ]", text, flags=re.MULTILINE)
@@ -276,17 +276,18 @@ def shell(script, directory, s3, endpoint):
 
 def test_the_backups_page(s3, node, tmp_path):
     data = Dataset(node, "queue").add(node, 10)
-    with shell("".join(commands("backups.md", s3)), tmp_path, s3, node.endpoint) as program:
+    with shell("".join(commands("backups.md", s3, tmp_path)), tmp_path, s3, node.endpoint) as program:
         assert "backup 1 contains all data" in program.log()
-    with restored(f"s3://{BUCKET}/nightly", environment=s3.environment) as new:
+    with restored(f"s3://{BUCKET}/nightly", "--key-file", tmp_path / "backup.key", environment=s3.environment) as new:
         data.check(new)
 
 
 def test_the_lost_site_runbook(s3, tmp_path):
-    prepare, *procedure = commands("lost-site.md", s3)
+    prepare, *procedure = commands("lost-site.md", s3, tmp_path)
     with small_cluster(3) as site:
         node = site.nodes[0]
         datasets = [Dataset(node, kind).add(node, 80) for kind in ("queue", "fifo", "stream", "table")]
+        client("s3", node.endpoint).create_bucket(Bucket="documents")
         with shell(prepare, tmp_path / "old", s3, node.endpoint) as program:
             eventually(lambda: "is complete" in program.log())
     ports = dict(zip(("4566", "4567", "4568", "7101", "7102", "7103"), free_ports(6), strict=True))
@@ -297,3 +298,4 @@ def test_the_lost_site_runbook(s3, tmp_path):
         assert len(status(third)["members"]) == 3
         for data in datasets:
             data.check(third)
+        client("s3", third.endpoint).head_bucket(Bucket="documents")

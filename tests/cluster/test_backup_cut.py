@@ -1,19 +1,14 @@
 """A backup is the state of all partitions at one instant, however long it takes to copy."""
 
-import json
 import time
 
 import pytest
 from support import firehose, relay
-from support.aws import client, eventually
-from support.backups import Dataset, back_up, restored, small_cluster
+from support.aws import client
+from support.backups import restored, small_cluster
 from support.buckets import keys, read
-from support.kinesis import iterator
-from support.kinesis import read as read_records
 from support.operate import levada
-from support.s3_server import S3Server
 from support.store import BUCKET, Store
-from support.tiering import Stream, TieredCluster, numbers
 
 LOCATION = f"s3://{BUCKET}/cut"
 KINDS = pytest.mark.parametrize("flags", [[], ["--incremental"]], ids=["full", "incremental"])
@@ -62,31 +57,3 @@ def test_messages_that_an_application_moves_during_a_backup_are_restored(store, 
     store.door = lambda _: None
     with restored(LOCATION, environment=store.environment) as copy:
         assert relay.Clients(copy.endpoint).violations(acknowledged) == []
-
-
-@KINDS
-def test_an_unreadable_tiered_object_is_a_reported_gap(tmp_path, flags):
-    with S3Server() as s3, TieredCluster(s3) as cluster:
-        [node] = cluster.nodes
-        stream, queue = Stream(node), Dataset(node, "queue").add(node, 20)
-        stream.put(1)
-        cluster.wait_tiered(1)
-        [key] = cluster.objects()
-        stream.put(1)
-        cluster.wait_tiered(2)
-        contents = s3.get(key)
-        s3.delete(key)
-
-        done = levada("backup", tmp_path / "backup", "--json", *flags, endpoint=node.endpoint)
-        assert json.loads(done.stdout)["gaps"] == 1 and key in done.stderr
-        assert "lacks 1 unreadable" in levada("doctor", endpoint=node.endpoint, check=False).stdout
-        assert "except" in levada("restore", tmp_path / "backup", "--data", tmp_path / "data").stderr
-        with restored(tmp_path / "backup") as copy:
-            queue.check(copy)
-            kinesis = client("kinesis", copy.endpoint)
-            assert numbers(read_records(kinesis, iterator(kinesis, stream.name), 1)[0]) == [1]
-        if flags:
-            s3.put(key, contents)
-            eventually(lambda: back_up(node, tmp_path / "backup")["gaps"] == 0)
-            with restored(tmp_path / "backup") as copy:
-                stream.check(copy)

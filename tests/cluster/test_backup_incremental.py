@@ -76,7 +76,7 @@ def test_retention_and_choosing_a_backup(node, location, tmp_path):
     assert size(location) < full_size / 10
     assert not any(path.stat().st_mode & 0o077 for path in location.rglob("*"))
     for unknown in ("3", "6", "", "../4"):
-        assert "has the backups 4 to 5" in refused("restore", location, "--backup", unknown, "--data", tmp_path / "no")
+        assert f'has no backup "{unknown}"' in refused("restore", location, "--backup", unknown, "--data", tmp_path / "no")
     with restored(location, "--backup", 4) as new:
         table.check(new, 15)
 
@@ -277,7 +277,7 @@ def test_full_backups_work_across_releases(released_node, released_binary, tmp_p
     def back_up_with_both(directory):
         command = [released_binary, "backup", directory / "old-command", "--endpoint", released_node.endpoint]
         subprocess.run(command, check=True, capture_output=True)
-        stderr = levada("backup", directory / "new-command", endpoint=released_node.endpoint).stderr
+        stderr = levada("backup", directory / "new-command", "--allow-plaintext-secrets", endpoint=released_node.endpoint).stderr
         assert stderr.count("levada:") == stderr.count("copied at different times") == int(released_node.binary is not None)
 
     data = Dataset(released_node, "stream").add(released_node, 200)

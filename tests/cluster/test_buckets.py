@@ -54,7 +54,7 @@ def test_objects_and_pending_notifications_survive_failures_and_restores(tmp_pat
             if victim is nodes[-1]:
                 victim.wipe()
             cluster.start()
-        levada("backup", tmp_path / "full", endpoint=nodes[-1].endpoint, environment=KEYS)
+        levada("backup", tmp_path / "full", "--allow-plaintext-secrets", endpoint=nodes[-1].endpoint, environment=KEYS)
         back_up(nodes[0], tmp_path / "incremental", environment=KEYS)
         verify(nodes[-1])
     for kind in ("full", "incremental"):

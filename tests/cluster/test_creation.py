@@ -103,7 +103,7 @@ def test_rejoined_restored_and_recovered_nodes_enforce(tmp_path):
         node.environment |= weak
         assert_enforces([node.launch()])
 
-        levada("backup", tmp_path / "backup", endpoint=node.endpoint, environment={"LEVADA_DATA_DIR": str(node.data_dir)})
+        levada("backup", tmp_path / "backup", "--allow-plaintext-secrets", endpoint=node.endpoint, environment={"LEVADA_DATA_DIR": str(node.data_dir)})
         for member in cluster.nodes:
             member.kill()
         for command, source in (("restore", tmp_path / "backup"), ("recover", node.data_dir)):

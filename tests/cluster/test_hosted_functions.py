@@ -69,7 +69,7 @@ def test_functions_survive_a_node_failure_and_a_restore(tmp_path):
             assert {message["Body"] for message in receive_all(sqs, target, 2, 120)} == {"before", "after"}
             eventually(lambda: "after\n" in log_messages(logs, f"/aws/lambda/{name}"))
         name = deploy(api, returning("os.getpid(), os.getppid()"), Role=role)
-        levada("backup", tmp_path / "backup", endpoint=last.endpoint, environment=KEYS)
+        levada("backup", tmp_path / "backup", "--allow-plaintext-secrets", endpoint=last.endpoint, environment=KEYS)
 
     # A sandbox would have its own process IDs.
     with restored(tmp_path / "backup", environment=ENFORCE | RUN_FUNCTIONS | {"LEVADA_FUNCTION_SANDBOX": "off"}) as node:

@@ -123,6 +123,13 @@ def test_values_reused_from_an_older_release_still_render(tmp_path):
     assert reused == default
 
 
+@pytest.mark.parametrize("values", [{}, {"allowPlaintextSecrets": True}])
+def test_backups_may_contain_plaintext_secrets_only_on_request(values):
+    resources = render({"backup": {"enabled": True, "volumeClaim": "backups", "continuous": CONTINUOUS} | values})
+    for workload in (resources["Deployment"], resources["CronJob"]["spec"]["jobTemplate"]):
+        assert ("--allow-plaintext-secrets" in workload["spec"]["template"]["spec"]["containers"][0]["args"]) == bool(values)
+
+
 def test_backup_pod_can_reach_only_the_client_port():
     resources = render({"backup": {"continuous": CONTINUOUS}, "networkPolicy": {"clients": [], "monitoring": []}})
     labels = resources["Deployment"]["spec"]["template"]["metadata"]["labels"].items()

@@ -18,6 +18,8 @@ from support.programs import Program, eventually
 Environment = dict[str, str] | None
 Location = str | Path
 PLAINTEXT = "customer-data"
+# Allows a backup of a cluster that has secrets but no master key.
+ALLOW_PLAINTEXT = "--allow-plaintext-secrets"
 RETRIES = {"total_max_attempts": 8, "mode": "standard"}
 
 
@@ -30,10 +32,9 @@ def small_cluster(count: int = 1, environment: Environment = None) -> Cluster:
 
 
 def back_up(node: Node, location: Location, *flags: object, environment: Environment = None) -> Any:
-    """Takes an incremental backup; returns its summary, with the standard error as `stderr`."""
-    done = levada(
-        "backup", location, "--incremental", "--json", *flags, endpoint=node.endpoint, environment=environment
-    )
+    """Takes an incremental backup, which may have secrets in plaintext; returns its summary, with the standard error as `stderr`."""
+    words = ("backup", location, "--incremental", "--json", ALLOW_PLAINTEXT, *flags)
+    done = levada(*words, endpoint=node.endpoint, environment=environment)
     return json.loads(done.stdout) | {"stderr": done.stderr}
 
 
@@ -43,11 +44,12 @@ def listed(location: Location, environment: Environment = None) -> Any:
 
 
 @contextlib.contextmanager
-def restored(location: Location, *flags: object, environment: Environment = None) -> Iterator[Node]:
+def restored(location: Location, *flags: object, environment: Environment = None, has_gaps: bool = False) -> Iterator[Node]:
     """A running node that was restored from a backup."""
     cluster = small_cluster(1, environment)
     with contextlib.closing(cluster):
-        levada("restore", location, "--data", cluster.nodes[0].data_dir, *flags, environment=environment)
+        done = levada("restore", location, "--data", cluster.nodes[0].data_dir, *flags, environment=environment, check=False)
+        assert (done.returncode, "is incomplete: it lacks" in done.stderr) == (int(has_gaps), has_gaps), done.stderr
         with cluster:
             yield cluster.nodes[0]
 

@@ -186,6 +186,9 @@ backup:
   # Name of the Secret with the backup credentials. Defaults to <fullname>-backup. See docs/operations/kubernetes.md for
   # its keys.
   secret: ""
+  # Allows backups that contain access keys in plaintext. Otherwise, backups fail unless that Secret has
+  # LEVADA_BACKUP_KEY or the nodes have a master key.
+  allowPlaintextSecrets: false
   resources:
     requests:
       cpu: 50m

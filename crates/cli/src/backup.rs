@@ -1,7 +1,9 @@
 //! `levada backup` and `levada restore`.
 
 mod incremental;
+mod key;
 mod restore;
+mod retention;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -42,6 +44,9 @@ const CATALOG: u32 = 0;
 #[command(after_help = "Examples:
   levada backup /backups/2026-11-24
 
+  # Encrypt the backup with your own key
+  levada backup /backups/2026-11-24 --key-file /safe/backup.key
+
   # Back up to a bucket
   AWS_ENDPOINT_URL=https://s3.example.com AWS_REGION=eu-west-1 AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=... \\
     levada backup s3://backups/levada/2026-11-24
@@ -56,7 +61,9 @@ const CATALOG: u32 = 0;
   levada backup s3://backups/site-a --continuous
 
 The backup contains all data that was acknowledged before it started. The cluster keeps serving requests.
-If the nodes encrypt their data, the backup is encrypted too, and `levada restore` needs their master key.
+If a tiered object is unreadable, the backup is written without it, and the command exits with status 1.
+The backup is encrypted with your key, or else with the nodes' master key, and `levada restore` needs the same key.
+Without either, the command fails if the cluster stores secrets, such as access keys.
 Run this command on a node, or set LEVADA_ADMIN_BACKUP_TOKEN to the node's backup token to run it remotely.
 The command uploads to the object store itself, so the nodes need no S3 credentials.")]
 #[command(group(clap::ArgGroup::new("incremental_mode").multiple(true)))]
@@ -94,6 +101,12 @@ pub(crate) struct BackupOptions {
         requires = "incremental_mode"
     )]
     cache_mib: u32,
+    #[command(flatten)]
+    key: key::KeyArgs,
+    /// Write the backup even if it is not encrypted and contains secrets. Anyone who can read it can
+    /// then use the cluster's access keys.
+    #[arg(long)]
+    allow_plaintext_secrets: bool,
     /// Instead of taking a backup, clear the cluster's record of its last backups, so that a
     /// discontinued backup is no longer reported as overdue. Deletes no backup.
     #[arg(long, conflicts_with_all = ["place", "to", "keep", "incremental_mode"])]
@@ -129,8 +142,9 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         .clone()
         .or(options.to.clone())
         .unwrap_or_default();
+    let key = options.key.load()?;
     if options.incremental || options.continuous {
-        return incremental::run(&options, &named).await;
+        return incremental::run(&options, &named, key).await;
     }
     let name = options
         .keep
@@ -146,32 +160,56 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         )),
         other => other,
     })?;
+    let manifest = write_full_backup(&options, &destination, key).await?;
+    let (partitions, gaps) = (manifest.partitions.len(), manifest.gaps());
+    let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
+    print(&if options.common.json {
+        let document = json!({ "partitions": partitions, "bytes": bytes, "began_ms": manifest.started_ms, "gaps": gaps });
+        format!("{document:#}\n")
+    } else {
+        format!(
+            "{partitions} partitions, {bytes} bytes: backup to {destination} is {}\n",
+            completeness(gaps)
+        )
+    })?;
+    if let Some(keep) = options.keep {
+        let all = BackupLocation::new(&named, &options.common.node.aws).await?;
+        retention::delete_old(&all, keep).await.map_err(|error| {
+            Error::Message(format!(
+                "the backup was written, but older backups could not be deleted: {error}"
+            ))
+        })?;
+    }
+    expect_complete(gaps)
+}
+
+/// Copies the cluster to an empty destination, and reports the backup to the cluster.
+async fn write_full_backup(
+    options: &BackupOptions,
+    destination: &BackupLocation,
+    key: Option<MasterKeys>,
+) -> Result<Manifest, Error> {
     let client = connect(&options.common.node).await?;
     let (started, started_ms) = (Instant::now(), now_ms());
-    let begin_response: Begin = parse(&match client
-        .admin("backup/begin", &json!({ "with_cut": true }))
-        .await
-    {
-        // A 0.2.0 node rejects unknown fields.
-        Err(error) if error.status() == Some(400) => {
-            client.admin("backup/begin", &json!({})).await?
-        }
-        response => response?,
-    })?;
+    let allows_secrets = key.is_some() || options.allow_plaintext_secrets;
+    let begin_response = begin(&client, allows_secrets).await?;
     if begin_response.cut.is_none() {
         warn(NO_CONSISTENT_CUT_WARNING);
     }
-    let (cipher, wrapped) = begin_response
-        .encryption
-        .map(cipher_for)
-        .transpose()?
-        .unzip();
+    let (cipher, wrapped) = match (key, begin_response.encryption) {
+        (Some(key), _) => {
+            let (data_key, wrapped) = key.generate().map_err(|e| Error::Message(e.to_string()))?;
+            Some((Arc::new(Cipher::new(&data_key)), wrapped))
+        }
+        (None, from_node) => from_node.map(cipher_for).transpose()?,
+    }
+    .unzip();
     let before = begin_response.partitions.into_iter();
     let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
     let mut captures = Captures::new(before);
     let files = fetch_all(
         &client,
-        &destination,
+        destination,
         begin_response.cut,
         &mut captures,
         cipher.as_ref(),
@@ -183,40 +221,47 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     let mut manifest = Manifest::new(begin_response.cluster, started_ms, wrapped);
     manifest.partitions = files?.into_values().collect();
     destination.write_manifest(&manifest).await?;
-    let gaps = manifest.gaps();
-    record(&client, Kind::Full, started, None, gaps).await;
-    let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
-    let words = format!(
-        "{} partitions, {bytes} bytes: backup to {destination} is {}\n",
-        manifest.partitions.len(),
-        completeness(gaps)
-    );
-    let document = json!({ "partitions": manifest.partitions.len(), "bytes": bytes, "began_ms": started_ms, "gaps": gaps });
-    let said = if options.common.json {
-        format!("{document:#}\n")
-    } else {
-        words
-    };
-    print(&said)?;
-    if options.keep.is_some() && gaps > 0 {
-        warn(
-            "older backups were not deleted, because they may contain the data that this one lacks",
-        );
-    } else if let Some(keep) = options.keep {
-        let all = BackupLocation::new(&named, &options.common.node.aws).await?;
-        delete_old(&all, keep).await.map_err(|error| {
-            Error::Message(format!(
-                "the backup succeeded, but older backups could not be deleted: {error}"
-            ))
-        })?;
+    record(&client, Kind::Full, started, None, manifest.gaps()).await;
+    Ok(manifest)
+}
+
+/// Starts a full backup. Older nodes reject the fields that they do not know.
+async fn begin(client: &Client, allows_secrets: bool) -> Result<Begin, Error> {
+    let request = json!({ "with_cut": true, "allows_secrets": allows_secrets });
+    match client.admin("backup/begin", &request).await {
+        Err(error) if error.status() == Some(400) => {}
+        response => return parse(&response?),
     }
-    Ok(())
+    let started: Begin = parse(&match client
+        .admin("backup/begin", &json!({ "with_cut": true }))
+        .await
+    {
+        Err(error) if error.status() == Some(400) => {
+            client.admin("backup/begin", &json!({})).await?
+        }
+        response => response?,
+    })?;
+    if !allows_secrets && started.encryption.is_none() {
+        return Err(BackupError::unchecked_secrets().into());
+    }
+    Ok(started)
 }
 
 fn completeness(gaps: u64) -> String {
     match gaps {
         0 => "complete".to_owned(),
-        _ => format!("complete except for {gaps} unreadable tiered objects"),
+        _ => format!("incomplete ({gaps} unreadable tiered objects)"),
+    }
+}
+
+/// Fails if a backup that was written has gaps.
+fn expect_complete(gaps: u64) -> Result<(), Error> {
+    match gaps {
+        0 => Ok(()),
+        _ => Err(Error::Message(format!(
+            "the backup was written, but is incomplete: it lacks {gaps} unreadable tiered objects; \
+             run `levada doctor`, repair the tiering store and back up again"
+        ))),
     }
 }
 
@@ -229,7 +274,7 @@ async fn connect(node: &NodeArgs) -> Result<Client, Error> {
     }
 }
 
-/// Reports a complete backup to the cluster, for its metrics. The backup is valid even if this fails.
+/// Reports a backup to the cluster, for its metrics. The backup is valid even if this fails.
 async fn record(
     client: &Client,
     kind: Kind,
@@ -249,7 +294,7 @@ async fn record(
         && !matches!(error.status(), Some(400 | 404))
     {
         warn(&format!(
-            "the backup is complete, but the cluster's backup age was not updated: {error}"
+            "the backup was written, but the cluster's backup age was not updated: {error}"
         ));
     }
 }
@@ -300,41 +345,6 @@ async fn hold_acks(client: &Client, hold: bool) {
     let _ = client
         .admin::<Value>("backup/hold", &json!({ "hold": hold }))
         .await;
-}
-
-/// Whether a name has the form that `--keep` gives to a full backup.
-fn is_timestamp_name(name: &str) -> bool {
-    let is_fit = |(index, b): (usize, u8)| match index {
-        8 => b == b'T',
-        15 => b == b'Z',
-        _ => b.is_ascii_digit(),
-    };
-    name.len() == 16 && name.bytes().enumerate().all(is_fit)
-}
-
-/// Deletes the backups that are older than the last `keep` complete ones. Names that are not timestamps are ignored.
-async fn delete_old(all: &BackupLocation, keep: u32) -> Result<(), Error> {
-    for name in expired_backups(&all.backups().await?, keep) {
-        all.delete(name).await?;
-        log(&format!("deleted old backup {name}"));
-    }
-    Ok(())
-}
-
-/// The backups that are older than the last `keep` complete ones. Incomplete ones don't count, but are deleted like
-/// others of their age.
-fn expired_backups(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
-    let mut whole = 0;
-    let newest_first = backups
-        .iter()
-        .rev()
-        .filter(|(name, _)| is_timestamp_name(name));
-    let old = newest_first.filter(|(_, is_whole)| {
-        let is_old = whole >= keep;
-        whole += u32::from(**is_whole);
-        is_old
-    });
-    old.map(|(name, _)| name.as_str()).collect()
 }
 
 /// Builds the backup's cipher and wrapped key from the data key that an encrypting node returned.
@@ -416,25 +426,6 @@ fn now_ms() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn retention_preserves_latest_complete_backups() {
-        let backups = [
-            ("20261201T000000Z", true),
-            ("20261202T000000Z", false),
-            ("20261203T000000Z", true),
-            ("20261204T000000Z", false),
-            ("20261205T000000Z", true),
-            ("2026-11-24", true),
-            ("notes", false),
-        ];
-        let backups = backups
-            .map(|(name, is_whole)| (name.to_owned(), is_whole))
-            .into();
-        let first_two = ["20261202T000000Z", "20261201T000000Z"];
-        assert_eq!(expired_backups(&backups, 2), first_two);
-        assert!(expired_backups(&backups, 3).is_empty());
-    }
 
     #[test]
     fn transfer_watermarks_are_decoded() {

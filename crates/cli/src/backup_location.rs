@@ -16,6 +16,31 @@ use crate::connection::ProfileArgs;
 use crate::error::Error;
 use crate::s3::{Bucket, Upload};
 
+/// The file that marks a full backup with gaps. Retention cannot use the manifest, because it needs no permission to read.
+const INCOMPLETE_FILE: &str = "INCOMPLETE";
+const INCOMPLETE_TEXT: &str = "This backup lacks tiered objects that could not be read.\n";
+
+/// The state of a full backup, according to the names of its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BackupStatus {
+    /// It has no manifest, and cannot be restored.
+    Unfinished,
+    /// It has gaps.
+    Incomplete,
+    /// It has all data.
+    Complete,
+}
+
+impl BackupStatus {
+    fn from_files(has_file: impl Fn(&str) -> bool) -> Self {
+        match (has_file(MANIFEST_FILE), has_file(INCOMPLETE_FILE)) {
+            (false, _) => Self::Unfinished,
+            (true, true) => Self::Incomplete,
+            (true, false) => Self::Complete,
+        }
+    }
+}
+
 /// A directory or a bucket.
 pub(crate) enum BackupLocation {
     /// A directory.
@@ -85,25 +110,41 @@ impl BackupLocation {
         })
     }
 
-    /// Writes the manifest, which makes the backup complete.
+    /// Writes the manifest, which finishes the backup.
     pub(crate) async fn write_manifest(&self, manifest: &Manifest) -> Result<(), Error> {
+        if manifest.gaps() > 0 {
+            match self {
+                Self::Dir(dir) => std::fs::write(dir.join(INCOMPLETE_FILE), INCOMPLETE_TEXT)?,
+                Self::Bucket(bucket) => {
+                    bucket
+                        .put_file(INCOMPLETE_FILE, INCOMPLETE_TEXT.into())
+                        .await?
+                }
+            }
+        }
         match self {
             Self::Dir(dir) => Ok(manifest.write(dir)?),
-            Self::Bucket(bucket) => bucket.put_manifest(manifest.to_json()?).await,
+            Self::Bucket(bucket) => bucket.put_file(MANIFEST_FILE, manifest.to_json()?).await,
         }
     }
 
-    /// The names at this location, and whether each is a complete backup.
-    pub(crate) async fn backups(&self) -> Result<BTreeMap<String, bool>, Error> {
+    /// The names at this location, and the state of each as a backup.
+    pub(crate) async fn backups(&self) -> Result<BTreeMap<String, BackupStatus>, Error> {
         let dir = match self {
-            Self::Bucket(bucket) => return bucket.backups().await,
+            Self::Bucket(bucket) => {
+                let folders = bucket.folders().await?.into_iter();
+                let backups = folders.map(|(name, files)| {
+                    (name, BackupStatus::from_files(|file| files.contains(file)))
+                });
+                return Ok(backups.collect());
+            }
             Self::Dir(dir) => dir,
         };
         let mut found = BTreeMap::new();
         for entry in std::fs::read_dir(dir)? {
             let entry = entry?;
-            let is_whole = entry.path().join(MANIFEST_FILE).exists();
-            found.insert(entry.file_name().to_string_lossy().into_owned(), is_whole);
+            let status = BackupStatus::from_files(|file| entry.path().join(file).exists());
+            found.insert(entry.file_name().to_string_lossy().into_owned(), status);
         }
         Ok(found)
     }

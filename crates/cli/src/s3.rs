@@ -8,7 +8,7 @@
 mod backup_set;
 mod transport;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -168,22 +168,22 @@ impl Bucket {
         }
     }
 
-    /// Writes the manifest, which makes the backup complete.
-    pub(crate) async fn put_manifest(&self, text: Vec<u8>) -> Result<(), Error> {
-        let put = self.store.put(&self.key(MANIFEST_FILE), text.into()).await;
+    /// Writes a small file of a full backup.
+    pub(crate) async fn put_file(&self, name: &str, text: Vec<u8>) -> Result<(), Error> {
+        let put = self.store.put(&self.key(name), text.into()).await;
         put.map(|_| ()).map_err(|e| self.location.failed(&e))
     }
 
-    /// The next path components under the prefix, and whether each is a complete backup.
-    pub(crate) async fn backups(&self) -> Result<BTreeMap<String, bool>, Error> {
-        let mut found = BTreeMap::new();
+    /// The next path components under the prefix, each with the components that follow it.
+    pub(crate) async fn folders(&self) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
+        let mut found = BTreeMap::<_, BTreeSet<_>>::new();
         let mut listed = self.store.list(Some(&self.prefix));
         while let Some(object) = listed.next().await {
             let location = object.map_err(|e| self.location.failed(&e))?.location;
             let mut parts = location.prefix_match(&self.prefix).into_iter().flatten();
             if let (Some(name), Some(file)) = (parts.next(), parts.next()) {
-                let is_manifest = file.as_ref() == MANIFEST_FILE;
-                *found.entry(name.as_ref().to_owned()).or_default() |= is_manifest;
+                let files = found.entry(name.as_ref().to_owned()).or_default();
+                files.insert(file.as_ref().to_owned());
             }
         }
         Ok(found)
@@ -503,7 +503,10 @@ mod tests {
             AmazonS3Builder::new(),
         )
         .unwrap();
-        bucket.put_manifest(b"{}".to_vec()).await.unwrap();
+        bucket
+            .put_file(MANIFEST_FILE, b"{}".to_vec())
+            .await
+            .unwrap();
         let requests = served.await.unwrap();
         assert!(requests.starts_with("PUT /b/1/"), "{requests}");
     }

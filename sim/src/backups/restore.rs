@@ -85,6 +85,7 @@ fn start_restored_node(world: &mut World, backup: &Backup) -> io::Result<()> {
         dir: &machine.dir,
         peers_address: &address(MACHINE).to_string(),
         keys: None,
+        backup_key: None,
         tier: None,
         progress: &|_| {},
     };

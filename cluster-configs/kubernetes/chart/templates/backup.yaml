@@ -34,6 +34,9 @@ spec:
                 - backup
                 - {{ $place | quote }}
                 - --keep={{ .Values.backup.keep }}
+                {{- if .Values.backup.allowPlaintextSecrets }}
+                - --allow-plaintext-secrets
+                {{- end }}
                 {{- include "levada.clientArgs" . | nindent 16 }}
               envFrom:
                 - secretRef:

@@ -39,6 +39,9 @@ spec:
             - backup
             - {{ $backup.place | quote }}
             - --continuous
+            {{- if .Values.backup.allowPlaintextSecrets }}
+            - --allow-plaintext-secrets
+            {{- end }}
             {{- range $flag, $value := dict "interval" $backup.intervalSeconds "keep" $backup.keep "cache-mib" $backup.cacheMib }}
             {{- if not (kindIs "invalid" $value) }}
             - --{{ $flag }}={{ int64 $value }}

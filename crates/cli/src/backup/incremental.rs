@@ -3,19 +3,24 @@
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use levada_client::Client;
 use levada_server::backup::incremental::{Context, NodeClient, Options, Summary, Writer};
-use levada_server::backup::{BackupError, Kind};
+use levada_server::backup::{BackupError, Kind, PLAINTEXT_SECRETS_STATUS};
+use levada_server::master::MasterKeys;
 use levada_types::Backoff;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
 
-use super::{BackupOptions, completeness, connect, format_time, log, now_ms, record, warn};
+use super::{
+    BackupOptions, completeness, connect, expect_complete, format_time, log, now_ms, record, warn,
+};
 use crate::backup_location::BackupLocation;
 use crate::display::{format_bytes, format_duration, print};
 use crate::error::Error;
@@ -37,7 +42,7 @@ impl NodeClient for AdminApi {
         };
         let message = error.with_node_hint();
         Err(match error.status() {
-            Some(401 | 403) => BackupError::Incompatible(message),
+            Some(401 | 403 | PLAINTEXT_SECRETS_STATUS) => BackupError::Incompatible(message),
             Some(400 | 404) => BackupError::Incompatible(format!(
                 "{message}; upgrade the nodes to this command's version for incremental backups"
             )),
@@ -50,26 +55,36 @@ struct Job<'a> {
     options: &'a BackupOptions,
     place: BackupLocation,
     writer: Writer,
+    /// The number of gaps in the last backup.
+    gaps: Arc<AtomicU64>,
 }
 
-/// Takes one backup, or with `--continuous` one in each interval.
-pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(), Error> {
+/// Takes one backup, or with `--continuous` one in each interval. A continuous backup outlives incomplete backups,
+/// because stopping would leave all other data unprotected.
+pub(super) async fn run(
+    options: &BackupOptions,
+    destination: &Path,
+    key: Option<MasterKeys>,
+) -> Result<(), Error> {
     let aws = &options.common.node.aws;
     let mut job = Job {
         options,
+        gaps: Arc::default(),
         place: BackupLocation::new(destination, aws).await?,
         writer: Writer::new(Options {
             keep: options.keep,
             cache_bytes: (options.cache_mib as usize) << 20,
             verify: options.verify,
+            key,
+            allows_plaintext_secrets: options.allow_plaintext_secrets,
         }),
     };
     if !options.continuous {
         job.back_up(Kind::Incremental, None).await?;
         while job.collect_garbage()? {}
-        return Ok(());
+        return expect_complete(job.gaps.load(Ordering::SeqCst));
     }
-    exit_on_signal()?;
+    exit_on_signal(&job.gaps)?;
     let interval = Duration::from_secs(options.interval.into());
     log(&format!(
         "backing up to {} every {} s; press Ctrl-C to stop",
@@ -83,6 +98,9 @@ pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(
             Ok(()) => {
                 has_succeeded = true;
                 backoff.reset();
+                if let Err(error) = expect_complete(job.gaps.load(Ordering::SeqCst)) {
+                    warn(&error.to_string());
+                }
                 while job
                     .collect_garbage()
                     .inspect_err(|error| warn(&error.to_string()))
@@ -133,6 +151,7 @@ impl Job<'_> {
             warn: &warn,
         };
         let summary = block_in_place(|| self.writer.back_up(&context, started_ms))?;
+        self.gaps.store(summary.gaps, Ordering::SeqCst);
         record(&node.0, kind, started, interval, summary.gaps).await;
         let line = self.describe(summary, started_ms, started.elapsed().as_millis() as u64);
         if let Err(error) = print(&line) {
@@ -170,7 +189,7 @@ impl Job<'_> {
     fn collect_garbage(&mut self) -> Result<bool, Error> {
         block_in_place(|| self.writer.collect_garbage(self.place.store())).map_err(|error| {
             Error::Message(format!(
-                "the backup succeeded, but older backups could not be deleted: {error}"
+                "the backup was written, but older backups could not be deleted: {error}"
             ))
         })
     }
@@ -190,13 +209,14 @@ fn is_misconfiguration(error: &BackupError) -> bool {
     }
 }
 
-/// A backup may be abandoned at any point, so there is nothing to wait for.
-fn exit_on_signal() -> io::Result<()> {
+/// A backup may be abandoned at any point, so there is nothing to wait for. The exit status is 1 if the last backup had
+/// gaps.
+fn exit_on_signal(gaps: &Arc<AtomicU64>) -> io::Result<()> {
     for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
-        let mut signal = signal(kind)?;
+        let (mut signal, gaps) = (signal(kind)?, gaps.clone());
         tokio::spawn(async move {
             signal.recv().await;
-            std::process::exit(0)
+            std::process::exit(i32::from(gaps.load(Ordering::SeqCst) > 0))
         });
     }
     Ok(())

@@ -9,8 +9,10 @@ use levada_server::config::Config;
 use serde_json::json;
 use tokio::task::block_in_place;
 
-use super::{format_time, is_timestamp_name, log, peers_address};
-use crate::backup_location::BackupLocation;
+use super::key::KeyArgs;
+use super::retention::is_timestamp_name;
+use super::{format_time, log, peers_address};
+use crate::backup_location::{BackupLocation, BackupStatus};
 use crate::connection::{ProfileArgs, variable};
 use crate::display::{format_bytes, print};
 use crate::error::Error;
@@ -29,13 +31,17 @@ use crate::master_keys::{encryption, master_keys};
   levada restore s3://backups/site-a --list
   levada restore s3://backups/site-a --backup 41 --data ./levada-data
 
-  # Restore an encrypted backup
+  # Restore a backup that was encrypted with your key
+  levada restore /backups/2026-11-24 --data ./levada-data --key-file /safe/backup.key
+
+  # Restore a backup that was encrypted with the nodes' master key, which also encrypts the new directory
   LEVADA_ENCRYPTION_KEY_FILE=/safe/master.key levada restore /backups/2026-11-24 --data ./levada-data
 
   # Restore the first node of a new cluster; add more nodes with `levada cluster add`
   levada restore /backups/2026-11-24 --data /data --peers-address 10.0.0.1:7100
 
-If the location holds several backups, the newest complete one is restored.
+If the location holds several backups, the newest is restored.
+If the backup is incomplete, its data is restored, and the command exits with status 1.
 Tiered stream data is restored to the bucket in LEVADA_TIERING_URL, or to the data directory if that is not set.")]
 pub(crate) struct RestoreOptions {
     /// Backup to restore: a directory or s3://bucket/prefix.
@@ -47,7 +53,7 @@ pub(crate) struct RestoreOptions {
     /// Data directory to create; it must be new or empty.
     #[arg(long, value_name = "NEWDIR", required_unless_present = "list")]
     data: Option<PathBuf>,
-    /// ID of the backup to restore, as shown by --list [default: the newest complete backup]
+    /// ID of the backup to restore, as shown by --list [default: the newest backup]
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
     /// List the backups at the location instead of restoring one.
@@ -60,14 +66,16 @@ pub(crate) struct RestoreOptions {
     #[arg(long, value_name = "HOST:PORT", value_parser = peers_address)]
     peers_address: Option<String>,
     #[command(flatten)]
+    key: KeyArgs,
+    #[command(flatten)]
     aws: ProfileArgs,
 }
 
 /// The contents of a location.
 enum Layout {
-    /// One full backup, which may be incomplete.
+    /// One full backup, which may be unfinished.
     Single,
-    /// The names of the complete backups that `--keep` wrote, oldest first. Never empty.
+    /// The names of the finished backups that `--keep` wrote, oldest first. Never empty.
     Timestamped(Vec<String>),
     /// An incremental backup set.
     Set,
@@ -104,10 +112,12 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
         .as_ref()
         .map(|tiering| tiering.open(&config.s3, &data));
     let keys = master_keys(encryption()?.as_ref())?;
+    let backup_key = options.key.load()?;
     let target = RestoreTarget {
         dir: &data,
         peers_address: options.peers_address.as_deref().unwrap_or_default(),
         keys: keys.as_ref(),
+        backup_key: backup_key.as_ref(),
         tier: tier
             .transpose()
             .map_err(Error::Message)?
@@ -119,13 +129,6 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             .map(|(id, restored)| (Some(id.to_string()), restored)),
         _ => restore(from.store(), &target).map(|restored| (id, restored)),
     })?;
-    if restored.lost_blobs > 0 {
-        log(&format!(
-            "warning: the backup lacks {} schedules, S3 objects or similar items that were replaced or deleted while it ran; \
-             restore another backup if you need them",
-            restored.lost_blobs
-        ));
-    }
     if options.json {
         let document = json!({
             "id": id,
@@ -138,19 +141,41 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             "lost_items": restored.lost_blobs,
             "may_reuse_sequence_numbers": false,
         });
-        return Ok(print(&format!("{document:#}\n"))?);
+        print(&format!("{document:#}\n"))?;
+    } else {
+        print_restored(&data, target.peers_address, &restored)?;
     }
     let name = id.map_or_else(|| "the backup".to_owned(), |id| format!("backup {id}"));
-    let exception = match (restored.gaps, restored.lost_blobs) {
-        (0, 0) => String::new(),
-        (gaps, 0) => format!(", except for {gaps} tiered objects"),
-        _ => ", except for the data in the warnings above".to_owned(),
-    };
-    log(&format!(
-        "{name} contains all data that was acknowledged before {}{exception}",
-        format_time(restored.started_ms)
-    ));
-    print_restored(&data, target.peers_address, &restored)
+    report_completeness(&name, &restored, options.json)
+}
+
+/// Fails if the restored backup lacks data.
+fn report_completeness(name: &str, restored: &RestoreSummary, is_quiet: bool) -> Result<(), Error> {
+    let started = format_time(restored.started_ms);
+    let lacking = [
+        (restored.gaps, "tiered objects"),
+        (
+            restored.lost_blobs,
+            "schedules, S3 objects or similar items that changed while it ran",
+        ),
+    ];
+    let lacking = lacking.into_iter().filter(|(count, _)| *count > 0);
+    let lacking: Vec<_> = lacking
+        .map(|(count, what)| format!("{count} {what}"))
+        .collect();
+    if !lacking.is_empty() {
+        return Err(Error::Message(format!(
+            "{name} of {started} is incomplete: it lacks {}. The rest was restored, and the directory can be used; \
+             to restore a complete backup instead, find one with --list and specify it with --backup",
+            lacking.join(" and ")
+        )));
+    }
+    if !is_quiet {
+        log(&format!(
+            "{name} contains all data that was acknowledged before {started}"
+        ));
+    }
+    Ok(())
 }
 
 /// The node settings that select the bucket for tiered data.
@@ -179,7 +204,7 @@ async fn layout(place: &BackupLocation) -> Result<Layout, Error> {
         }
         other => other?,
     };
-    backups.retain(|name, is_complete| *is_complete && is_timestamp_name(name));
+    backups.retain(|name, status| *status != BackupStatus::Unfinished && is_timestamp_name(name));
     Ok(match backups.is_empty() {
         true => Layout::Single,
         false => Layout::Timestamped(backups.into_keys().collect()),

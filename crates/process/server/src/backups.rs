@@ -1,29 +1,59 @@
 //! The admin operations of incremental backups, and the metrics of all backups.
 
+pub(crate) mod secrets;
+
 use levada_admin_model::report::LastBackup;
-use levada_cluster::backup::incremental::StartResponse;
+use levada_cluster::backup::incremental::{Fetch, StartResponse};
 use levada_cluster::master::{MasterKeyError, MasterKeys};
 use levada_cluster::{OperationError, Operator};
 use levada_gateway::AdminResponse;
+use levada_host::Host;
 use levada_host::prometheus::Page;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+
+/// The body of a `backup/start` request.
+#[derive(Deserialize)]
+struct StartRequest {
+    /// Whether the command encrypts the backup, or the operator has allowed secrets in plaintext.
+    #[serde(default)]
+    allows_secrets: bool,
+}
 
 /// Executes an operation; `None` if it belongs to another module.
 pub(crate) async fn operate(
     operator: &Operator,
+    host: &Host,
     master_keys: Option<&MasterKeys>,
     name: &str,
     body: &[u8],
 ) -> Result<Option<AdminResponse>, OperationError> {
     let mut document = json!({});
     match name {
-        "backup/start" => document = json!(start(operator, master_keys).await?),
+        "backup/start" => {
+            let request: StartRequest = parse(name, body)?;
+            if master_keys.is_none()
+                && !request.allows_secrets
+                && let Some(error) = secrets::reject_if_stored(host).await
+            {
+                return Ok(Some(error));
+            }
+            document = json!(start(operator, master_keys).await?);
+        }
         "backup/fetch" => {
+            let fetch: Fetch = parse(name, body)?;
+            // A secret may have been stored between `backup/start` and the cut. The catalog is opened last.
+            if master_keys.is_none()
+                && fetch.opens_catalog_in_plaintext()
+                && let Some(error) = secrets::reject_if_stored(host).await
+            {
+                return Ok(Some(error));
+            }
             return Ok(Some(AdminResponse {
                 status: 200,
                 content_type: "application/octet-stream",
-                body: operator.backup_fetch(parse(name, body)?).await?,
+                body: operator.backup_fetch(fetch).await?,
             }));
         }
         // Sent by 0.2.0 clients. A cut needs no hold.
@@ -81,7 +111,7 @@ async fn with_keys<T: Send + 'static>(
         .map_err(|error| failed(error.to_string()))
 }
 
-/// The last complete backup of each kind.
+/// The last complete backup of each kind, followed by any later incomplete one.
 pub(crate) fn last(operator: &Operator) -> Vec<LastBackup> {
     let backups = operator
         .last_backups()
@@ -100,7 +130,7 @@ pub(crate) fn write_metrics(page: &mut Page, backups: &[LastBackup]) {
     const GAPS: &str = "levada_backup_gaps";
     const INTERVAL: &str = "levada_backup_interval_seconds";
     page.family(AGE, "gauge", "Time since the last complete backup started, in seconds, by kind: full, incremental or continuous");
-    for backup in backups {
+    for backup in backups.iter().filter(|backup| backup.gaps == 0) {
         page.line(AGE, &[("kind", &backup.kind)], backup.age_ms as f64 / 1e3);
     }
     page.family(
@@ -108,7 +138,8 @@ pub(crate) fn write_metrics(page: &mut Page, backups: &[LastBackup]) {
         "gauge",
         "Tiered objects that the last backup could not read, by kind",
     );
-    for backup in backups {
+    let by_kind = backups.chunk_by(|a, b| a.kind == b.kind);
+    for backup in by_kind.filter_map(<[_]>::last) {
         page.line(GAPS, &[("kind", &backup.kind)], backup.gaps);
     }
     page.family(

@@ -1,6 +1,8 @@
 //! `POST /_levada/...`: the JSON requests and responses of cluster operations. The cluster crate implements the
 //! operations.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::{backup, cluster, report};
@@ -8,6 +10,7 @@ use levada_cluster::backup::TransferWatermarks;
 use levada_cluster::master::MasterKeys;
 use levada_cluster::{ClusterReport, NodeReport, OperationError, Operator, PartitionReport};
 use levada_gateway::{AdminResponse, Operation};
+use levada_host::Host;
 use levada_node::ClusterStatus;
 use levada_types::PartitionId;
 use serde::Deserialize;
@@ -30,6 +33,7 @@ struct Request {
     session: Option<u32>,
     cancel: bool,
     with_cut: bool,
+    allows_secrets: bool,
     cut: Option<u64>,
     rows_from: Option<usize>,
     blocks_from: Option<usize>,
@@ -38,16 +42,17 @@ struct Request {
 /// Executes the operation `name`, if the node has joined its cluster.
 pub(crate) fn operate(
     node: Option<(Operator, ClusterStatus)>,
+    host: Option<Arc<Host>>,
     master_keys: Option<MasterKeys>,
     name: &str,
     body: Bytes,
 ) -> Operation {
     let name = name.to_owned();
     Box::pin(async move {
-        let Some((operator, status)) = node else {
+        let Some(((operator, status), host)) = node.zip(host) else {
             return AdminResponse::no_cluster_yet();
         };
-        match backups::operate(&operator, master_keys.as_ref(), &name, &body).await {
+        match backups::operate(&operator, &host, master_keys.as_ref(), &name, &body).await {
             Ok(Some(response)) => return response,
             Ok(None) => {}
             Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
@@ -65,7 +70,7 @@ pub(crate) fn operate(
             return read(&operator, &request).await;
         }
         if name == "backup/begin" {
-            return begin_backup(&operator, &status, master_keys, request.with_cut).await;
+            return begin_backup(&operator, &host, &status, master_keys, &request).await;
         }
         let names = NodeNames::new(status.members.iter().map(|m| (m.node, &m.peer_address)));
         for node in [&mut request.node, &mut request.to].into_iter().flatten() {
@@ -91,10 +96,16 @@ pub(crate) fn operate(
 
 async fn begin_backup(
     operator: &Operator,
+    host: &Host,
     status: &ClusterStatus,
     master_keys: Option<MasterKeys>,
-    with_cut: bool,
+    request: &Request,
 ) -> AdminResponse {
+    let is_plaintext = master_keys.is_none() && !request.allows_secrets;
+    // Before the cut, which pauses writes and can evict the cut of another backup.
+    if is_plaintext && let Some(error) = backups::secrets::reject_if_stored(host).await {
+        return error;
+    }
     let partitions = match operator.read_transfer_watermarks().await {
         Ok(partitions) => partitions.into_iter(),
         Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
@@ -111,10 +122,14 @@ async fn begin_backup(
             Err(why) => return AdminResponse::failed(503, &why),
         }
     }
-    let taken = match with_cut {
+    let taken = match request.with_cut {
         true => operator.backup_cut().await.map(|cut| begin.cut = cut),
         false => operator.take_cut_for_legacy_client().await,
     };
+    // A secret may have been stored just before the cut.
+    if is_plaintext && let Some(error) = backups::secrets::reject_if_stored(host).await {
+        return error;
+    }
     match taken {
         Ok(()) => AdminResponse::json(200, &json!(begin)),
         Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),

@@ -248,7 +248,13 @@ impl Admin for Pages {
             return auth::operate(host, self.account, name, body);
         }
         let operator = self.with_node(|node| (node.operator(), node.status()));
-        operations::operate(operator, self.master_keys.clone(), name, body)
+        operations::operate(
+            operator,
+            self.host().cloned(),
+            self.master_keys.clone(),
+            name,
+            body,
+        )
     }
 
     fn ready(&self) -> Result<(), String> {

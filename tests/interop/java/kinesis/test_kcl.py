@@ -234,7 +234,7 @@ def test_a_checkpoint_from_before_a_restore_skips_no_new_record(tmp_path, line, 
         wait_active(kinesis, "events")
         consume("first", put(5)[-1])
         keys = {"AWS_ACCESS_KEY_ID": ROOT[0], "AWS_SECRET_ACCESS_KEY": ROOT[1]}
-        levada("backup", tmp_path / "backup", endpoint=node.endpoint, environment=keys)
+        levada("backup", tmp_path / "backup", "--allow-plaintext-secrets", endpoint=node.endpoint, environment=keys)
         lost = put(10)
         node.kill()
         node.wipe()

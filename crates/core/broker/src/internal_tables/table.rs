@@ -22,11 +22,15 @@ const NAME_ATTRIBUTE: &str = "name";
 const VALUE_ATTRIBUTE: &str = "value";
 /// Maximum size of a page of results, and of a single value.
 const PAGE_BYTES_MAX: u64 = 1024 * 1024;
+const SCAN_PAGE_ROWS: u64 = 1_000;
 /// Writes up to this size are accepted even on a nearly full disk. A worker that cannot store its checkpoint stops, and
 /// its records would expire undelivered.
 const SMALL_WRITE_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of attempts to create a table that other nodes may be creating concurrently.
 const CREATE_ATTEMPTS_MAX: usize = 4;
+
+/// A test of a stored value.
+type ValuePredicate = fn(&[u8]) -> bool;
 
 /// The condition that the stored value must meet for a write to be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +161,30 @@ impl<'a> InternalTable<'a> {
     #[boxed]
     pub async fn last(&self, kind: &str) -> Result<Option<(String, Bytes)>, RouteError> {
         Ok(self.query(kind, None, true, 1).await?.into_iter().next())
+    }
+
+    /// Whether any value of any kind matches. Scans the table until it finds one.
+    #[boxed]
+    pub async fn any(&self, matches: ValuePredicate) -> Result<bool, RouteError> {
+        let mut scan = QueryTable {
+            table: self.table.row.table,
+            version: self.table.row.config_version,
+            rows_max: SCAN_PAGE_ROWS,
+            bytes_max: PAGE_BYTES_MAX,
+            ..QueryTable::default()
+        };
+        loop {
+            let page = self.broker.query_table(&self.table, &scan).await?;
+            for item in &page.items {
+                if matches(&decode_entry(item)?.1) {
+                    return Ok(true);
+                }
+            }
+            if page.last.is_empty() {
+                return Ok(false);
+            }
+            scan.after = page.last;
+        }
     }
 
     /// The number of values and their total size.

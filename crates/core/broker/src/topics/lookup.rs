@@ -124,6 +124,17 @@ impl Broker {
             .await
     }
 
+    /// Whether any subscription of any account matches, according to the local catalog.
+    pub fn any_subscription(&self, matches: &dyn Fn(&Row) -> bool) -> bool {
+        let topics: Vec<_> =
+            (self.router.catalog()).read(|catalog| catalog.topics().map(|row| row.topic).collect());
+        let subscriptions = |topic| self.subscriptions_of_topic(topic, 0, usize::MAX);
+        topics
+            .into_iter()
+            .flat_map(subscriptions)
+            .any(|row| matches(&row))
+    }
+
     /// Lists up to `max` subscriptions of a topic whose IDs follow `after`, including unconfirmed ones, ordered by ID.
     pub fn subscriptions_of_topic(&self, topic: u64, after: u64, max: usize) -> Vec<Arc<Row>> {
         self.router.catalog().read(|catalog| {

@@ -1,4 +1,5 @@
-//! Backup metadata in the catalog: the last complete backup of each kind, and the key of incremental backups.
+//! Backup metadata in the catalog: the last complete backup of each kind, any later incomplete one, and the key of
+//! incremental backups.
 
 use bytes::Bytes;
 use levada_engine::Catalog;
@@ -36,9 +37,14 @@ impl Kind {
             Self::Continuous => "continuous",
         }
     }
+
+    /// The name of the catalog value for this mode's last backup with gaps.
+    fn incomplete_name(self) -> String {
+        format!("{}/incomplete", self.name())
+    }
 }
 
-/// The record of a completed backup. It has an age instead of a start time, so that the clock of the host that runs
+/// The record of a finished backup. It has an age instead of a start time, so that the clock of the host that runs
 /// `levada backup` does not matter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CompletedBackup {
@@ -64,21 +70,34 @@ struct StoredBackupRecord {
 }
 
 impl Operator {
-    /// The last complete backup of each kind, from the local catalog.
+    /// The last complete backup of each kind, followed by any later one with gaps, from the local catalog.
     pub fn last_backups(&self) -> Vec<CompletedBackup> {
         let last = |kind: Kind| {
-            let stored: StoredBackupRecord = self.backup_value(kind.name())?;
-            Some(CompletedBackup {
-                kind,
-                age_ms: self.backup_clock_ms().saturating_sub(stored.started_ms),
-                interval_ms: stored.interval_ms,
-                gaps: stored.gaps,
-            })
+            let read = |name: &str| self.backup_value::<StoredBackupRecord>(name);
+            let (mut complete, mut incomplete) = (read(kind.name()), read(&kind.incomplete_name()));
+            // Version 0.4.0 stores both in the first record, and never deletes the second.
+            incomplete.take_if(|old| {
+                (complete.as_ref()).is_some_and(|new| new.started_ms > old.started_ms)
+            });
+            let incomplete = complete
+                .take_if(|stored| stored.gaps > 0)
+                .into_iter()
+                .chain(incomplete)
+                .last();
+            complete
+                .into_iter()
+                .chain(incomplete)
+                .map(move |stored| CompletedBackup {
+                    kind,
+                    age_ms: self.backup_clock_ms().saturating_sub(stored.started_ms),
+                    interval_ms: stored.interval_ms,
+                    gaps: stored.gaps,
+                })
         };
-        BACKUP_KINDS.into_iter().filter_map(last).collect()
+        BACKUP_KINDS.into_iter().flat_map(last).collect()
     }
 
-    /// Records a complete backup.
+    /// Records a backup. One with gaps does not replace the record of the last complete one.
     #[boxed]
     pub async fn record_backup(&self, completion: CompletedBackup) -> Result<(), OperationError> {
         let stored = StoredBackupRecord {
@@ -86,22 +105,24 @@ impl Operator {
             interval_ms: completion.interval_ms,
             gaps: completion.gaps,
         };
-        self.set_backup_values(vec![catalog_value_write(
-            completion.kind.name(),
-            encode(&stored),
-        )])
+        let (kind, incomplete) = (completion.kind, completion.kind.incomplete_name());
+        self.set_backup_values(match completion.gaps {
+            0 => vec![
+                catalog_value_write(kind.name(), encode(&stored)),
+                catalog_value_write(&incomplete, None),
+            ],
+            _ => vec![catalog_value_write(&incomplete, encode(&stored))],
+        })
         .await
     }
 
-    /// Deletes the records of complete backups.
+    /// Deletes the records of the last backups.
     #[boxed]
     pub async fn clear_backup_history(&self) -> Result<(), OperationError> {
-        self.set_backup_values(
-            BACKUP_KINDS
-                .map(|kind| catalog_value_write(kind.name(), None))
-                .into(),
-        )
-        .await
+        let names = BACKUP_KINDS.map(|kind| [kind.name().to_owned(), kind.incomplete_name()]);
+        let names = names.as_flattened().iter();
+        self.set_backup_values(names.map(|name| catalog_value_write(name, None)).collect())
+            .await
     }
 
     /// The wrapped data key of incremental backups for the master key `master`. It is stored in the catalog, and never

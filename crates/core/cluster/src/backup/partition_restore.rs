@@ -9,8 +9,9 @@ use levada_engine::proto::TieredObject;
 use levada_engine::{BlockRef, Partition};
 use levada_replica::proto;
 use levada_router::tier::{self, TierStore};
-use levada_storage::MasterKeys;
 use levada_storage::blocks::BlockId;
+use levada_storage::master::MasterKeyError;
+use levada_storage::{Cipher, MasterKeys, WrappedKey};
 use levada_types::{NodeId, PartitionId, QueueId};
 use tokio::runtime::Handle;
 
@@ -25,8 +26,10 @@ pub struct RestoreTarget<'a> {
     pub dir: &'a Path,
     /// The node's address for its peers; empty for a standalone node.
     pub peers_address: &'a str,
-    /// The master keys, which decrypt the backup and encrypt the new directory.
+    /// The master keys, which encrypt the new directory. They also decrypt a backup that they encrypted.
     pub keys: Option<&'a MasterKeys>,
+    /// The key that the operator supplied for the backup.
+    pub backup_key: Option<&'a MasterKeys>,
     /// The object store to which tiered objects are restored. Without one, they become local blocks. Needs a Tokio
     /// runtime.
     pub tier: Option<Arc<dyn TierStore>>,
@@ -54,6 +57,29 @@ pub struct RestoreSummary {
 }
 
 impl RestoreTarget<'_> {
+    /// The cipher of the backup at `location`, whose data key is `wrapped`; `None` if it is not encrypted.
+    pub(super) fn cipher(
+        &self,
+        location: &Path,
+        wrapped: Option<&WrappedKey>,
+    ) -> Result<Option<Arc<Cipher>>, BackupError> {
+        let name = wrapped.map(|wrapped| wrapped.master.as_str());
+        let backup_key = self
+            .backup_key
+            .filter(|key| Some(key.current.name()) == name);
+        MasterKeys::cipher(backup_key.or(self.keys), wrapped).map_err(|error| {
+            let location = location.display();
+            BackupError::Failed(match error {
+                MasterKeyError::Missing(name) | MasterKeyError::WrongKey { required: name, .. } => format!(
+                    "{location} is encrypted with the master key or backup key {name}, which was not supplied; \
+                     specify a backup key with --key-file, or a master key with LEVADA_ENCRYPTION_KEY_FILE \
+                     (after a rotation, LEVADA_ENCRYPTION_OLD_KEY_FILE)"
+                ),
+                other => format!("{location}: {other}"),
+            })
+        })
+    }
+
     /// Creates the directory, calling `restore` with the number of each partition.
     pub(super) fn create(
         &self,

@@ -1,6 +1,5 @@
 //! Restores a full backup.
 
-use levada_storage::MasterKeys;
 use levada_types::PartitionId;
 
 use super::files::{BackupError, Manifest, PartitionReader, Source};
@@ -12,8 +11,7 @@ pub fn restore(
     target: &RestoreTarget<'_>,
 ) -> Result<RestoreSummary, BackupError> {
     let manifest = Manifest::read(from)?;
-    let cipher = MasterKeys::cipher(target.keys, manifest.encryption.as_ref())
-        .map_err(|e| BackupError::Failed(format!("{}: {e}", from.location().display())))?;
+    let cipher = target.cipher(&from.location(), manifest.encryption.as_ref())?;
     target.create(
         manifest.partitions.len(),
         manifest.started_ms,
@@ -58,6 +56,7 @@ mod tests {
             dir,
             peers_address: "",
             keys: None,
+            backup_key: None,
             tier: None,
             progress: &|_| {},
         };

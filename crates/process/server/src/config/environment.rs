@@ -10,7 +10,8 @@ use super::{
 };
 
 /// Variables that commands read, and that are not node settings.
-const COMMAND_VARIABLES: [&str; 4] = [
+const COMMAND_VARIABLES: [&str; 5] = [
+    "LEVADA_BACKUP_KEY",
     "LEVADA_ENDPOINT",
     "LEVADA_KUBERNETES_SERVICE",
     "LEVADA_KUBERNETES_DOMAIN",

@@ -1,4 +1,4 @@
-//! Findings about the age of backups.
+//! Findings about the age and completeness of backups.
 
 use levada_admin_model::report::LastBackup;
 use levada_cluster::Finding;
@@ -15,6 +15,11 @@ pub(super) fn check(backup: &LastBackup) -> Finding {
         seconds => format!("{} h", seconds / 3_600),
     };
     match backup.interval_ms {
+        _ if backup.gaps > 0 => Finding::problem(format!(
+            "the last {} backup, which started {age} ago, is incomplete: it lacks {} unreadable tiered objects, which its output names; \
+             repair the tiering store and back up again",
+            backup.kind, backup.gaps
+        )),
         Some(interval_ms)
             if backup.age_ms
                 > interval_ms
@@ -27,10 +32,9 @@ pub(super) fn check(backup: &LastBackup) -> Finding {
                 interval_ms / 1_000
             ))
         }
-        _ if backup.gaps > 0 => Finding::warning(format!(
-            "the last {} backup, which started {age} ago, lacks {} unreadable tiered objects; its output names them",
-            backup.kind, backup.gaps
+        _ => Finding::ok(format!(
+            "the last complete {} backup started {age} ago",
+            backup.kind
         )),
-        _ => Finding::ok(format!("the last {} backup started {age} ago", backup.kind)),
     }
 }

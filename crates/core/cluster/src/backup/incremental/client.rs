@@ -28,8 +28,12 @@ pub(super) fn invalid_response(reason: impl std::fmt::Display) -> BackupError {
     ))
 }
 
-pub(super) fn start(node: &dyn NodeClient) -> Result<StartResponse, BackupError> {
-    serde_json::from_slice(&node.call("backup/start", &json!({}))?).map_err(invalid_response)
+pub(super) fn start(
+    node: &dyn NodeClient,
+    allows_secrets: bool,
+) -> Result<StartResponse, BackupError> {
+    let request = json!({ "allows_secrets": allows_secrets });
+    serde_json::from_slice(&node.call("backup/start", &request)?).map_err(invalid_response)
 }
 
 /// Aborts an unfinished backup, so that the nodes release the state that they retain for it. If this request fails,
@@ -40,6 +44,7 @@ pub(super) fn abort(node: &dyn NodeClient, run: u64) {
         run,
         partition: 0,
         holder: None,
+        allows_secrets: false,
     }
     .fetch(FetchAction::Abort);
 }
@@ -50,6 +55,7 @@ pub(super) struct Snapshot<'a> {
     run: u64,
     partition: u32,
     holder: Option<u64>,
+    allows_secrets: bool,
 }
 
 impl<'a> Snapshot<'a> {
@@ -58,12 +64,14 @@ impl<'a> Snapshot<'a> {
         run: u64,
         partition: u32,
         unless_index: Option<u64>,
+        allows_secrets: bool,
     ) -> Result<(Self, OpenResponse), BackupError> {
         let mut snapshot = Self {
             node,
             run,
             partition,
             holder: None,
+            allows_secrets,
         };
         let response = snapshot.fetch(FetchAction::Open { unless_index })?;
         let opened: OpenResponse = serde_json::from_slice(&response).map_err(invalid_response)?;
@@ -79,6 +87,7 @@ impl<'a> Snapshot<'a> {
             step,
             allows_gaps: true,
             has_cut: false,
+            allows_secrets: self.allows_secrets,
         };
         self.node.call("backup/fetch", &json!(request))
     }

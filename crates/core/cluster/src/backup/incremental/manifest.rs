@@ -18,7 +18,7 @@ pub(super) struct Manifest {
     /// The backup's ID. Backups are numbered consecutively from 1.
     #[prost(uint64, tag = "3")]
     pub(super) id: u64,
-    /// The ID of the oldest retained backup. It never decreases from one manifest to the next.
+    /// The ID of the oldest retained backup, apart from `last_complete`. It never decreases from one manifest to the next.
     #[prost(uint64, tag = "4")]
     pub(super) oldest: u64,
     /// The number of backups to retain, for later backup commands that run without `--keep`.
@@ -40,6 +40,10 @@ pub(super) struct Manifest {
     /// Whether all partitions were captured at one instant. Releases up to 0.3.0 do not record it.
     #[prost(bool, tag = "11")]
     pub(super) is_cut: bool,
+    /// The ID of the newest backup without gaps, which is retained even if it precedes `oldest`; 0 if there is none.
+    /// Releases up to 0.4.0 do not record it.
+    #[prost(uint64, optional, tag = "12")]
+    pub(super) last_complete: Option<u64>,
 }
 
 /// The deltas that produce a partition's state when applied in order to an empty byte string.

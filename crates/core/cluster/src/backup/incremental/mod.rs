@@ -11,6 +11,7 @@ mod chain;
 mod client;
 mod delta;
 mod directory;
+mod encryption;
 mod image;
 mod manifest;
 mod node;

@@ -146,6 +146,7 @@ impl Operator {
             run,
             partitions,
             encryption: None,
+            checks_secrets: true,
         })
     }
 

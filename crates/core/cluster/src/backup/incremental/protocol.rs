@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_storage::WrappedKey;
+use levada_types::PartitionId;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::TransferWatermarks;
@@ -19,6 +20,9 @@ pub struct StartResponse {
     pub(super) partitions: BTreeMap<u32, TransferWatermarks>,
     /// The backup's data key, both in plaintext (hexadecimal) and wrapped by the master key.
     pub encryption: Option<(String, WrappedKey)>,
+    /// Whether the node rejects a backup that would contain secrets in plaintext. Releases up to 0.4.0 do not.
+    #[serde(default)]
+    pub(super) checks_secrets: bool,
 }
 
 /// The body of a `backup/fetch` request.
@@ -35,6 +39,18 @@ pub struct Fetch {
     /// Set by the coordinator if the backup has a consistent cut. The cut's ID is `run`.
     #[serde(default)]
     pub(super) has_cut: bool,
+    /// Whether the command encrypts the backup, or the operator has allowed secrets in plaintext.
+    #[serde(default)]
+    pub(super) allows_secrets: bool,
+}
+
+impl Fetch {
+    /// Whether this request opens the catalog for a backup that must not contain secrets.
+    pub fn opens_catalog_in_plaintext(&self) -> bool {
+        !self.allows_secrets
+            && self.partition == PartitionId::CATALOG.0
+            && matches!(self.step, FetchAction::Open { .. })
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,7 +1,6 @@
 //! Lists and restores the backups of a set.
 
 use levada_replica::proto::Block;
-use levada_storage::MasterKeys;
 use levada_types::PartitionId;
 use prost::Message as _;
 use serde::Serialize;
@@ -34,23 +33,24 @@ pub struct BackupListEntry {
     pub error: Option<String>,
 }
 
-/// The IDs of the backups that have not expired, oldest first, including those whose manifest is missing.
+/// The IDs of the backups that have not expired, oldest first, including those whose manifest is missing. A
+/// concurrent writer may delete the objects of other backups at any time.
 fn retained_backup_ids(set: BackupSet<'_>) -> Result<Vec<u64>, BackupError> {
     let mut ids = set.backup_ids()?;
-    let oldest = match ids.last().map(|newest| set.manifest(*newest)) {
-        None | Some(Err(BackupError::Damaged { .. })) => 0,
+    match ids.last().map(|newest| set.manifest(*newest)) {
+        None | Some(Err(BackupError::Damaged { .. })) => {}
         Some(newest) => {
-            let Manifest { id, oldest, .. } = newest?;
+            let Manifest {
+                id,
+                oldest,
+                last_complete,
+                ..
+            } = newest?;
             ids.extend(oldest.max(id.saturating_sub(MISSING_MANIFESTS_MAX))..id);
-            oldest
+            ids.retain(|id| *id >= oldest || Some(*id) == last_complete);
         }
-    };
-    Ok(ids.range(oldest..).copied().collect())
-}
-
-/// The ID of the oldest retained backup. A concurrent writer may delete the objects of older backups at any time.
-fn oldest_retained_id(set: BackupSet<'_>) -> Result<u64, BackupError> {
-    Ok(retained_backup_ids(set)?.first().copied().unwrap_or(0))
+    }
+    Ok(ids.into_iter().collect())
 }
 
 /// The backups of a set, oldest first.
@@ -79,8 +79,12 @@ pub fn list(store: &dyn Store) -> Result<Vec<BackupListEntry>, BackupError> {
         Ok(listed)
     })?;
     if backups.iter().any(|backup| backup.error.is_some()) {
-        let oldest = oldest_retained_id(set)?;
-        backups.drain(..ids.partition_point(|id| *id < oldest));
+        let retained = retained_backup_ids(set)?;
+        let mut ids = ids.iter();
+        backups.retain(|_| {
+            ids.next()
+                .is_some_and(|id| retained.binary_search(id).is_ok())
+        });
     }
     Ok(backups)
 }
@@ -94,19 +98,18 @@ pub fn restore(
 ) -> Result<(u64, RestoreSummary), BackupError> {
     let set = BackupSet(store);
     let ids = retained_backup_ids(set)?;
-    let (oldest, newest) = ids
-        .first()
-        .zip(ids.last())
+    let newest = ids
+        .last()
         .ok_or_else(|| set.incompatible("has no complete backup yet"))?;
     let id = match id {
         None => *newest,
         Some(text) => text
             .parse()
             .ok()
-            .filter(|id| (oldest..=newest).contains(&id))
+            .filter(|id| ids.contains(id))
             .ok_or_else(|| {
                 set.incompatible(&format!(
-                    "has no backup {text:?}; it has the backups {oldest} to {newest}"
+                    "has no backup {text:?}; --list shows the available backups"
                 ))
             })?,
     };
@@ -124,7 +127,7 @@ pub fn restore(
     }
     match restore_backup(set, id, target) {
         Err(BackupError::Damaged { path, .. })
-            if oldest_retained_id(set).is_ok_and(|first| id < first) =>
+            if retained_backup_ids(set).is_ok_and(|ids| !ids.contains(&id)) =>
         {
             Err(BackupError::Failed(format!(
                 "failed to read {}: backup {id} expired during the restore; stop the backup command or increase its --keep, then restore a newer backup",
@@ -141,8 +144,7 @@ fn restore_backup(
     target: &RestoreTarget<'_>,
 ) -> Result<RestoreSummary, BackupError> {
     let (manifest, name) = (set.manifest(id)?, manifest_name(id));
-    let cipher = MasterKeys::cipher(target.keys, manifest.key().as_ref())
-        .map_err(|error| BackupError::Failed(format!("{}: {error}", set.0.location().display())))?;
+    let cipher = target.cipher(&set.0.location(), manifest.key().as_ref())?;
     let packs = Packs::new(manifest.packs, cipher);
     if let Some(error) = packs.check_listing(set, &set.packs()?).pop() {
         return Err(error);

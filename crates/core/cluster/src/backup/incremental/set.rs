@@ -216,6 +216,21 @@ impl BackupSet<'_> {
         }
     }
 
+    /// The ID of the newest backup without gaps, up to the one of `manifest`; 0 if there is none.
+    pub(super) fn last_complete(self, manifest: &Manifest) -> Result<u64, BackupError> {
+        if let Some(id) = manifest.last_complete {
+            return Ok(id);
+        }
+        for id in (manifest.oldest..=manifest.id).rev() {
+            match self.manifest(id) {
+                Ok(earlier) if earlier.gaps() == 0 => return Ok(id),
+                Ok(_) | Err(BackupError::Damaged { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(0)
+    }
+
     /// Completes a backup by writing its manifest. Returns false if another writer used the backup's ID first.
     pub(super) fn commit(self, manifest: &Manifest) -> Result<bool, BackupError> {
         let (name, bytes) = (manifest_name(manifest.id), manifest.to_bytes());
@@ -249,15 +264,23 @@ impl BackupSet<'_> {
         if manifest_ids(&manifests).last() != Some(&newest.id) {
             return Ok(false);
         }
+        let last_complete = newest
+            .last_complete
+            .filter(|id| (1..oldest.id).contains(id));
+        let last_complete_packs = match last_complete.map(|id| self.manifest(id)) {
+            None | Some(Err(BackupError::Damaged { .. })) => BTreeMap::new(),
+            Some(manifest) => manifest?.packs,
+        };
         let needed: BTreeSet<_> = oldest
             .packs
             .iter()
             .chain(&newest.packs)
+            .chain(&last_complete_packs)
             .map(|(id, pack)| pack_name(*id, pack))
             .collect();
-        let expired = manifests
-            .keys()
-            .filter(|name| backup_id_from_name(name).is_some_and(|id| id < oldest.id));
+        let expired = manifests.keys().filter(|name| {
+            backup_id_from_name(name).is_some_and(|id| id < oldest.id && Some(id) != last_complete)
+        });
         let unused = packs.keys().filter(|name| {
             backup_id_from_name(name).is_some_and(|id| id <= oldest.id || id == newest.id)
                 && !needed.contains(*name)

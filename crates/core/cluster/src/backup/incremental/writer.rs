@@ -13,6 +13,7 @@ use prost::Message as _;
 
 use super::chain::{self, PartitionState};
 use super::client::{self, NodeClient, Snapshot, invalid_response};
+use super::encryption;
 use super::image::Image;
 use super::manifest::{Blob, Chain, ChainLink, Manifest, SET_FORMAT_VERSION};
 use super::packs::{PackUsage, Packs};
@@ -27,7 +28,7 @@ const RETAINED_BACKUPS_DEFAULT: u32 = 240;
 const BACKUP_ATTEMPTS_MAX: usize = 5;
 
 /// A writer's settings.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The number of backups to retain; by default the set's previous setting.
     pub keep: Option<u32>,
@@ -35,6 +36,10 @@ pub struct Options {
     pub cache_bytes: usize,
     /// Download and check every pack before the first backup.
     pub verify: bool,
+    /// The operator's key, which encrypts the backups instead of the node's master key.
+    pub key: Option<MasterKeys>,
+    /// Whether a backup without encryption may contain secrets.
+    pub allows_plaintext_secrets: bool,
 }
 
 /// The source, destination and output of a backup.
@@ -67,7 +72,7 @@ impl Context<'_> {
     }
 }
 
-/// A backup that was completed.
+/// A backup that was written.
 #[derive(Clone, Copy, Debug)]
 pub struct Summary {
     /// The backup's ID in the backup set.
@@ -158,13 +163,25 @@ impl Writer {
             .is_ok_and(|ids| ids.last() > Some(&self.base.id))
     }
 
+    fn allows_secrets(&self) -> bool {
+        self.options.key.is_some() || self.options.allows_plaintext_secrets
+    }
+
+    fn start(&self, cx: &Context<'_>) -> Result<StartResponse, BackupError> {
+        let started = client::start(cx.node, self.allows_secrets())?;
+        if !self.allows_secrets() && started.encryption.is_none() && !started.checks_secrets {
+            return Err(BackupError::unchecked_secrets());
+        }
+        Ok(started)
+    }
+
     /// Makes one attempt at a backup. Returns `None` if the backup must start over.
     fn try_back_up(
         &mut self,
         cx: &Context<'_>,
         started_ms: u64,
     ) -> Result<Option<Summary>, BackupError> {
-        let mut started = client::start(cx.node)?;
+        let mut started = self.start(cx)?;
         self.load_base_manifest(cx, &started)?;
         self.pack_listing = cx.set().packs()?;
         let damage = self.packs.check_listing(cx.set(), &self.pack_listing);
@@ -183,7 +200,7 @@ impl Writer {
         }
         if self.read_chains(cx)? {
             // The backup session may have expired during the downloads, so start a new one.
-            started = client::start(cx.node)?;
+            started = self.start(cx)?;
             cx.set().check_owner(self.base.cluster, started.cluster)?;
         }
         self.packs_being_compacted = self.packs.packs_to_compact(&self.usage());
@@ -222,10 +239,13 @@ impl Writer {
         if self.base.cluster != started.cluster || base.id == 0 {
             set.create_or_check_owner(started.cluster)?;
         }
-        let (key, wrapped) = started.encryption.clone().unzip();
+        base.last_complete = Some(set.last_complete(&base)?);
+        let operator_key = self.options.key.as_ref();
+        let (key, wrapped) =
+            encryption::data_key(operator_key, started, [&base, &self.base])?.unzip();
         if wrapped.is_none() && base.key().is_some() {
             return Err(set.incompatible(
-                "is encrypted, but the node has no master key; back up through a node that has one",
+                "is encrypted, but the node has no master key; specify the backup key with --key-file, or back up through a node that has one",
             ));
         }
         let newest = ids.last().copied().unwrap_or(0);
@@ -238,13 +258,9 @@ impl Writer {
                 wrapped.map(|w| (w.master, w.key)).unwrap_or_default();
         }
         if base != self.base {
-            let key = key.map(|hex| {
-                MasterKeys::data_key(&hex)
-                    .ok_or_else(|| invalid_response("malformed encryption key"))
-            });
             self.packs.reset(
                 base.packs.clone(),
-                key.transpose()?.map(|key| Arc::new(Cipher::new(&key))),
+                key.map(|key| Arc::new(Cipher::new(&key))),
             );
             let mut previous = std::mem::take(&mut self.partitions);
             for (number, chain) in (0..).zip(base.partitions.iter().cloned()) {
@@ -381,6 +397,7 @@ impl Writer {
         number: u32,
     ) -> Result<Option<OpenResponse>, BackupError> {
         (cx.progress)(&format!("copying partition {number}"));
+        let allows_secrets = self.allows_secrets();
         let tracked = self.partitions.entry(number).or_default();
         let is_usable =
             |pack: &u64| self.packs.contains(*pack) && !self.packs_being_compacted.contains(pack);
@@ -392,8 +409,13 @@ impl Writer {
                 .as_ref()
                 .is_some_and(|usage| usage.keys().all(is_usable));
         let index = tracked.chain.applied_index;
-        let (snapshot, opened) =
-            Snapshot::open(cx.node, run, number, is_reusable.then_some(index))?;
+        let (snapshot, opened) = Snapshot::open(
+            cx.node,
+            run,
+            number,
+            is_reusable.then_some(index),
+            allows_secrets,
+        )?;
         if opened.applied_index < index {
             // The cluster's data was rolled back, so it may have reused payload IDs for other content.
             (cx.warn)(
@@ -502,6 +524,10 @@ impl Writer {
             .unwrap_or(RETAINED_BACKUPS_DEFAULT)
             .max(1);
         let id = self.base.id + 1;
+        let is_complete = self
+            .partitions
+            .values()
+            .all(|tracked| tracked.chain.gaps == 0);
         let manifest = Manifest {
             format: SET_FORMAT_VERSION,
             cluster: self.base.cluster,
@@ -518,6 +544,7 @@ impl Writer {
                 .collect(),
             packs: self.packs.stored.clone(),
             is_cut,
+            last_complete: is_complete.then_some(id).or(self.base.last_complete),
         };
         // Committing expires older backups, so first check that none of this backup's packs has disappeared meanwhile.
         self.pack_listing = cx.set().packs()?;

@@ -59,6 +59,7 @@ fn restore_blobs(present: usize) -> RestoreSummary {
         dir: dir.path(),
         peers_address: "",
         keys: None,
+        backup_key: None,
         tier: None,
         progress: &|_| {},
     };

@@ -1,6 +1,7 @@
 """An operator can always recover or revoke an account's root keys."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import boto3
 import pytest
@@ -25,8 +26,12 @@ def client(node, service, key):
     return boto3.client(service, endpoint_url=node.endpoint, region_name="us-east-1", **dict(zip(names, key, strict=False)))
 
 
+def as_operator(node):
+    return {"endpoint": node.endpoint, "environment": {"LEVADA_DATA_DIR": str(node.data_dir)}}
+
+
 def root_key(node, account, *flags):
-    key = json.loads(levada("auth", "root-key", "--account", account, "--json", *flags, endpoint=node.endpoint).stdout)
+    key = json.loads(levada("auth", "root-key", "--account", account, "--json", *flags, **as_operator(node)).stdout)
     return key["access_key_id"], key["secret_access_key"]
 
 
@@ -47,11 +52,13 @@ def works(node, keys):
 
 
 def test_lost_keys_do_not_prevent_a_new_one(node):
-    keys = [root_key(node, OTHER) for _ in range(10)]
+    # Each change waits for the leases of other nodes to expire.
+    with ThreadPoolExecutor(10) as pool:
+        keys = list(pool.map(lambda _: root_key(node, OTHER), range(10)))
     assert works(node, keys) == {True}
     with pytest.raises(ClientError, match="AccessKeysPerUser"):
         client(node, "iam", keys[0]).create_access_key()
-    assert "--replace" in refused("auth", "root-key", "--account", OTHER, endpoint=node.endpoint)
+    assert "--replace" in refused("auth", "root-key", "--account", OTHER, **as_operator(node))
     old = with_sessions(node, keys[0]) + keys
     assert works(node, with_sessions(node, root_key(node, OTHER, "--replace"))) == {True}
     assert works(node, old) == {False}
@@ -67,15 +74,15 @@ def test_revocation_ends_the_sessions_of_one_root_despite_a_full_quota(node):
     revoked = with_sessions(node, root) + with_sessions(node, deleted)[1:]
     iam.delete_access_key(AccessKeyId=deleted[0])
     assert works(node, revoked) == {True}
-    levada("quotas", "set", TEAM, "--metadata-bytes", "1", endpoint=node.endpoint)
+    levada("quotas", "set", TEAM, "--metadata-bytes", "1", **as_operator(node))
 
-    assert root[0] in levada("auth", "revoke-root-keys", "--account", TEAM, endpoint=node.endpoint).stderr
+    assert root[0] in levada("auth", "revoke-root-keys", "--account", TEAM, **as_operator(node)).stderr
     assert (works(node, revoked), works(node, unaffected)) == ({False}, {True})
     assert (works(node, with_sessions(node, root_key(node, TEAM))), works(node, revoked)) == ({True}, {False})
 
 
 def test_a_restart_creates_no_key_after_a_revocation_and_a_configured_key_is_reported(node):
-    levada("auth", "revoke-root-keys", "--account", OPERATOR, endpoint=node.endpoint)
+    levada("auth", "revoke-root-keys", "--account", OPERATOR, **as_operator(node))
     (node.data_dir / "root-key").unlink()
     node.upgrade()
     assert not (node.data_dir / "root-key").exists()
@@ -85,5 +92,5 @@ def test_a_restart_creates_no_key_after_a_revocation_and_a_configured_key_is_rep
     node.upgrade()
     sessions = with_sessions(node, configured)[1:]
     assert works(node, sessions) == {True}
-    assert f"{configured[0]} is still valid" in refused("auth", "revoke-root-keys", "--account", OPERATOR, endpoint=node.endpoint)
+    assert f"{configured[0]} is still valid" in refused("auth", "revoke-root-keys", "--account", OPERATOR, **as_operator(node))
     assert works(node, sessions) == {False}

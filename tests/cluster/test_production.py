@@ -13,9 +13,13 @@ TEAM = "444455556666"
 ENVIRONMENT = "machines,release-build,file-system,disk-latency"
 
 
+def as_operator(node):
+    return {"endpoint": node.endpoint, "environment": {"LEVADA_DATA_DIR": str(node.data_dir)}}
+
+
 def doctor(node, *flags):
     """The exit code, and the texts of the warnings and problems."""
-    done = levada("doctor", "--production", "--json", *flags, endpoint=node.endpoint, check=False)
+    done = levada("doctor", "--production", "--json", *flags, **as_operator(node), check=False)
     findings = json.loads(done.stdout)["findings"]
     return done.returncode, [f["text"] for f in findings if f["severity"] in ("warning", "problem")]
 
@@ -51,7 +55,7 @@ def test_a_cluster_passes_only_if_all_members_and_accounts_do(tmp_path):
     first, _, last = cluster.nodes
     audit = {"LEVADA_AUDIT_FILE": last.environment.pop("LEVADA_AUDIT_FILE")}
     with cluster:
-        key = json.loads(levada("auth", "root-key", "--account", TEAM, "--json", endpoint=first.endpoint).stdout)
+        key = json.loads(levada("auth", "root-key", "--account", TEAM, "--json", **as_operator(first)).stdout)
         sqs = client(first, "sqs", (key["access_key_id"], key["secret_access_key"]))
         orders, dead = (sqs.create_queue(QueueName=name)["QueueUrl"] for name in ("orders", "dead"))
         assert failed_checks(first) >= {"root-key-file", "audit-log", "quotas", "dead-letters", "continuous-backup", "daily-backup"}
@@ -63,11 +67,12 @@ def test_a_cluster_passes_only_if_all_members_and_accounts_do(tmp_path):
         last.start()
         for node in cluster.nodes:
             (node.data_dir / "root-key").unlink(missing_ok=True)
-        levada("quotas", "set", "default", "--stored-bytes", "1GiB", endpoint=first.endpoint)
+        levada("quotas", "set", "default", "--stored-bytes", "1GiB", **as_operator(first))
         redrive = {"deadLetterTargetArn": f"arn:aws:sqs:us-east-1:{TEAM}:dead", "maxReceiveCount": 3}
         sqs.set_queue_attributes(QueueUrl=orders, Attributes={"RedrivePolicy": json.dumps(redrive)})
-        back_up(first, tmp_path / "daily")
-        with continuous(first, tmp_path / "continuous", tmp_path / "log"):
+        environment = as_operator(first)["environment"]
+        back_up(first, tmp_path / "daily", environment=environment)
+        with continuous(first, tmp_path / "continuous", tmp_path / "log", environment=environment):
             eventually(lambda: doctor(first, "--skip", ENVIRONMENT) == (0, []), said=lambda: doctor(first, "--skip", ENVIRONMENT))
             sqs.send_message(QueueUrl=dead, MessageBody="failed")
             code, texts = doctor(first, "--skip", ENVIRONMENT)

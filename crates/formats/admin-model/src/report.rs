@@ -100,7 +100,7 @@ pub struct Health {
     pub deployment: Option<Deployment>,
 }
 
-/// The facts about a member that the production checklist asks for. The default of each flag fails its check.
+/// The facts about a member that the production checklist requires. The default of each flag fails its check.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Deployment {

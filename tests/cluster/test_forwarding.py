@@ -76,11 +76,29 @@ def test_a_message_arrives_unchanged(pair, route):
         ends[1] = central_arn(topic)
     create_pipe(edge.aws("pipes"), *ends)
     for text in ('{ "a": "<é>&" }\r\n', '"' * (250_000 if route == "to a topic" else 1_048_000)):
-        ids = {"MessageGroupId": "group", "MessageDeduplicationId": fresh()}
-        source.call("send_message", MessageBody=text, MessageAttributes=ATTRIBUTES, **ids)
+        source.call("send_message", MessageBody=text, MessageAttributes=ATTRIBUTES, MessageGroupId="group", MessageDeduplicationId=fresh())
         [message] = messages(target)
-        assert (message["Body"], message["MessageAttributes"]) == (text, ATTRIBUTES) and ids.items() <= message["Attributes"].items()
+        assert (message["Body"], message["MessageAttributes"], message["Attributes"]["MessageGroupId"]) == (text, ATTRIBUTES, "group")
     eventually(lambda: size(source) == 0)
+
+
+@pytest.mark.parametrize("is_drained", [False, True])
+def test_every_message_that_a_fifo_source_accepted_arrives(pair, is_drained):
+    def fifo(site, **attributes):
+        queue = site.queue(fresh() + ".fifo")
+        queue.call("set_queue_attributes", Attributes={"ContentBasedDeduplication": "true"} | attributes)
+        return queue
+
+    edge, central = pair
+    source_site, target_site = pair[::-1] if is_drained else pair
+    sources, target = [fifo(source_site, DeduplicationScope="messageGroup") for _ in range(2)], fifo(target_site)
+    for source in sources:
+        # The last message is a producer's retry, which the source discards.
+        for group in "abb":
+            source.call("send_message", MessageBody="equal", MessageGroupId=group)
+        create_pipe(edge.aws("pipes"), *[central_arn(queue.arn) if queue.account is central else queue.arn for queue in (source, target)])
+    eventually(lambda: not any(map(size, sources)))
+    assert size(target) == 4
 
 
 def test_a_record_keeps_its_bytes_and_partition_key(pair):

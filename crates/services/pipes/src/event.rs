@@ -34,7 +34,6 @@ pub(crate) struct Event {
     pub(crate) key: Option<String>,
     /// Whether the event must be delivered after earlier events with the same key.
     pub(crate) is_ordered: bool,
-    pub(crate) deduplication_id: Option<String>,
     /// The storage quota that is freed when the event is deleted from its source in this cluster.
     pub(crate) credit: Credit,
     pub(crate) trace: String,
@@ -54,7 +53,6 @@ impl Event {
                 .collect(),
             key: message.attributes.remove("MessageGroupId"),
             is_ordered: row.settings.source.ends_with(".fifo"),
-            deduplication_id: message.attributes.remove("MessageDeduplicationId"),
             trace: message
                 .attributes
                 .remove("AWSTraceHeader")

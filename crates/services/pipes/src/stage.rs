@@ -123,7 +123,8 @@ impl Stage {
         self.parameters != PipeTargetParameters::default()
     }
 
-    /// Gives a record an ID by which a FIFO target detects retries.
+    /// Gives a record an ID by which a FIFO target detects the pipe's retries. The producer's own ID is unsuitable: it is
+    /// unique only within the source's deduplication scope and for five minutes, and a backlog spans more than that.
     fn set_deduplication_id(
         &self,
         row: &PipeRow,
@@ -131,9 +132,7 @@ impl Stage {
         record: &mut Record,
         parameters: &mut Parameters,
     ) {
-        let original = event.deduplication_id.clone().filter(|_| self.forwards);
-        let id =
-            original.unwrap_or_else(|| sha256_hex(format!("{} {}", row.uuid, event.id).as_bytes()));
+        let id = sha256_hex(format!("{} {}", row.uuid, event.id).as_bytes());
         // Content-based deduplication takes precedence only for transformed events. Other events contain their own ID,
         // so no two are equal, and a new receipt handle would make a retry look like a new message.
         let is_transformed = self.template.is_some() || row.settings.enrichment.is_some();

@@ -13,6 +13,7 @@ mod kinesis;
 mod lag;
 mod lambda;
 mod logs;
+mod missed_schedules;
 mod pipes;
 mod resource_checks;
 mod schedule_views;

@@ -6,6 +6,9 @@ use prost::Message as _;
 use crate::model::Progress;
 use crate::timetable::{FIXED_RULES, Timetable};
 
+/// The occurrences that one call of [`Progress::skip_expired`] examines, which bounds its CPU time.
+const SKIPPED_MAX: u64 = 500;
+
 /// The only field of [`Progress`] that a scan needs.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct Rules {
@@ -73,7 +76,7 @@ impl Progress {
         if self.failures > 0 || scheduled_ms == Some(self.scheduled_ms()) {
             return false;
         }
-        // Times that the new rules have moved into the past were not missed in an outage, so each of them fires.
+        // A time that the new rules have moved into the past is due at once.
         self.postponed_to_ms = self.due_ms(timetable).min(now_ms);
         self.schedule(timetable, scheduled_ms);
         true
@@ -86,18 +89,38 @@ impl Progress {
         }
     }
 
-    /// Moves to the next occurrence, and skips those within `missed_ms` of the current one.
-    pub(crate) fn advance(&mut self, timetable: &Timetable, missed_ms: u64, now_ms: u64) {
-        let mut next = match self.cursor {
+    /// Whether the pending occurrence was never attempted, and was due more than `age_max_ms` ago. A one-time schedule never
+    /// expires, because it may have been created for a time in the past.
+    pub(crate) fn is_expired(&self, timetable: &Timetable, age_max_ms: u64, now_ms: u64) -> bool {
+        self.failures == 0
+            && !self.is_complete()
+            && !timetable.is_one_time()
+            && self.scheduled_ms() + timetable.offset_ms + age_max_ms < now_ms
+    }
+
+    /// Moves past a batch of expired occurrences, and returns their number.
+    pub(crate) fn skip_expired(
+        &mut self,
+        timetable: &Timetable,
+        age_max_ms: u64,
+        now_ms: u64,
+    ) -> u64 {
+        let mut count = 0;
+        while count < SKIPPED_MAX && self.is_expired(timetable, age_max_ms, now_ms) {
+            self.start(timetable);
+            self.advance(timetable, now_ms);
+            count += 1;
+        }
+        count
+    }
+
+    /// Moves to the next occurrence.
+    pub(crate) fn advance(&mut self, timetable: &Timetable, now_ms: u64) {
+        let next = match self.cursor {
             _ if timetable.is_one_time() => None,
             Some(cursor) => timetable.resume(cursor),
             None => timetable.next(self.scheduled_ms()),
         };
-        let skipped_to_ms = self.scheduled_ms() + missed_ms;
-        if missed_ms > 0 && next.is_some_and(|next_ms| next_ms <= skipped_to_ms) {
-            self.cursor = timetable.cursor(skipped_to_ms, true);
-            next = timetable.next(skipped_to_ms);
-        }
         self.schedule(timetable, next);
         let is_overdue = next.is_some_and(|next_ms| next_ms + timetable.offset_ms < now_ms);
         self.postponed_to_ms = if is_overdue { now_ms } else { 0 };

@@ -1,4 +1,7 @@
 //! Invokes the target of a due schedule. A retry is another due time of the same timer, so invocations stay in order.
+//!
+//! After an outage, the missed occurrences fire one after another. Those beyond the target's maximum age go to its dead-letter
+//! queue, or are counted as dropped.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,19 +14,20 @@ use levada_host::{Caller, Host, clock};
 use levada_wire::message::MessageAttributeValue;
 use levada_worker::{Disposition, Failures, NextTimer, RetryPolicy, Settled, Timer, TimerHandler};
 use prost::Message as _;
+use tracing::warn;
 
 use crate::failures::{LastAttempt, update_index};
 use crate::limits::{ENTRIES_MAX, EVENT_AGE_SECS_MAX, INPUT_BYTES_MAX, RETRIES_MAX};
 use crate::model::{GroupKey, Progress, SERVICE, Schedule, TIMER_KIND};
-use crate::shapes::ActionAfterCompletion;
+use crate::shapes::{ActionAfterCompletion, Target};
 use crate::target::Invocation;
 use crate::timetable::Timetable;
 
 /// The backoff between retries. With it, the default number of retries lasts slightly longer than the default maximum
 /// age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
-/// After an outage, every missed invocation within this period is made. Older ones are merged into one.
-const CATCH_UP_WINDOW_MS: u64 = 300_000;
+/// The error in the dead letter of an occurrence that was missed.
+const NOT_ATTEMPTED: &str = "The invocation exceeded its maximum age before its first attempt.";
 /// The factor by which context attributes can enlarge an input.
 const INPUT_GROWTH_MAX: usize = 8;
 
@@ -56,19 +60,28 @@ impl TimerHandler for Schedules {
         {
             return Ok(next_timer(&schedule, &timetable, &progress));
         }
+        let age_max_ms = age_max(&schedule.settings.target).as_millis() as u64;
+        let is_expired = progress.is_expired(&timetable, age_max_ms, now_ms);
+        let invocation = Invocation::pending(group, &schedule, &progress);
+        if is_expired && invocation.dead_letter_arn().is_none() {
+            let count = progress.skip_expired(&timetable, age_max_ms, now_ms);
+            self.drop_missed(&invocation, count);
+            return Ok(next_timer(&schedule, &timetable, &progress));
+        }
         progress.start(&timetable);
         let due_ms = progress.scheduled_ms() + timetable.offset_ms;
         let delay_ms = now_ms.saturating_sub(due_ms.max(progress.postponed_to_ms));
-        // The time for which the cluster was unavailable does not count toward the maximum age.
-        progress.since_ms = progress.since_ms.max(due_ms) + delay_ms;
+        // Downtime does not shorten the retries of an invocation that has not expired.
+        progress.since_ms = progress.since_ms.max(due_ms) + if is_expired { 0 } else { delay_ms };
         let (broker, had_failed) = (self.0.broker(), progress.has_failed());
-        let disposition = self.attempt(group, &schedule, &mut progress).await;
+        let disposition = self
+            .attempt(group, &schedule, &mut progress, is_expired)
+            .await;
         let next = if let Disposition::RetryAfter(delay) = disposition {
             progress.postponed_to_ms = now_ms + delay.as_millis() as u64;
             NextTimer::At(progress.postponed_to_ms, progress.encode_to_vec().into())
         } else {
-            let missed_ms = (progress.since_ms - due_ms).saturating_sub(CATCH_UP_WINDOW_MS);
-            progress.advance(&timetable, missed_ms, now_ms);
+            progress.advance(&timetable, now_ms);
             next_timer(&schedule, &timetable, &progress)
         };
         update_index(broker, (group, &schedule), had_failed, &progress, &next).await;
@@ -112,11 +125,25 @@ impl Schedules {
         Ok((schedule, timetable, progress))
     }
 
+    /// Counts and logs `count` occurrences, of which `first` is the earliest.
+    fn drop_missed(&self, first: &Invocation<'_>, count: u64) {
+        let broker = self.0.broker();
+        broker.count_dropped(SERVICE, &first.group_arn, DropReason::Expired, count);
+        warn!(
+            schedule = first.schedule_arn,
+            count,
+            first = clock::iso(first.scheduled_ms),
+            "dropped occurrences of a schedule that were missed by more than MaximumEventAgeInSeconds"
+        );
+    }
+
+    /// Invokes the target. An expired invocation goes directly to the dead-letter queue.
     async fn attempt(
         &self,
         group: GroupKey<'_>,
         schedule: &Schedule,
         progress: &mut Progress,
+        is_expired: bool,
     ) -> Disposition {
         let (host, invocation) = (&self.0, Invocation::pending(group, schedule, progress));
         let span = host.tracer.sample(
@@ -131,7 +158,12 @@ impl Schedules {
                 .detail(&format!("The schedule {} is due.", schedule.settings.name))
                 .record()
         });
-        let Err(error) = self.deliver(&invocation, span, progress).await else {
+        let result = if is_expired {
+            Err(ErrorKind::Unavailable.error(NOT_ATTEMPTED))
+        } else {
+            self.deliver(&invocation, span, progress).await
+        };
+        let Err(error) = result else {
             progress.last_attempt = Some(LastAttempt::delivered(host.now_ms()));
             return Disposition::Settled(Settled::confirmed());
         };
@@ -225,12 +257,15 @@ impl Schedules {
 fn retry_policy(invocation: &Invocation<'_>, error: ErrorKind) -> RetryPolicy {
     let policy = invocation.target.retry_policy.clone().unwrap_or_default();
     let is_counted = !matches!(error, ErrorKind::Unavailable | ErrorKind::QuotaExceeded);
-    let age_secs = policy.maximum_event_age_in_seconds;
     RETRY
         .with_retries(is_counted.then(|| policy.maximum_retry_attempts.unwrap_or(RETRIES_MAX)))
-        .with_age(Duration::from_secs(
-            age_secs.unwrap_or(EVENT_AGE_SECS_MAX).into(),
-        ))
+        .with_age(age_max(invocation.target))
+}
+
+fn age_max(target: &Target) -> Duration {
+    let policy = target.retry_policy.as_ref();
+    let secs = policy.and_then(|policy| policy.maximum_event_age_in_seconds);
+    Duration::from_secs(secs.unwrap_or(EVENT_AGE_SECS_MAX).into())
 }
 
 /// The input, with the attributes of "Configuring a schedule's dead-letter queue in EventBridge Scheduler".

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
 use levada_host::delivery::{self, Credit, ErrorKind, Permit, Record, RouteKind};
@@ -13,6 +14,7 @@ use levada_host::quotas::Reservation;
 use levada_host::{Caller, Host};
 use levada_types::AccountId;
 use tokio::time::timeout;
+use tracing::warn;
 
 use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::delivery::record::record;
@@ -163,6 +165,38 @@ impl Dispatcher {
             result = result.and(finished);
         }
         result
+    }
+
+    /// Like [`Self::trigger`], for an occurrence of a schedule, which can be late. If it exceeds a target's maximum age, it
+    /// is stored without an attempt, and the target's retry worker dead-letters or drops it.
+    pub(crate) async fn trigger_scheduled(
+        &self,
+        host: &Host,
+        rule: &CompiledRule,
+        event: Event,
+    ) -> Result<(), RouteError> {
+        self.counters.increment(Counter::Triggered, &rule.arn);
+        let (age_ms, event) = (
+            host.now_ms().saturating_sub(event.time_ms),
+            &Arc::new(event),
+        );
+        let deliveries = rule.targets(host).iter().map(|target| async move {
+            if age_ms <= target.row.settings.age_max().as_millis() as u64 {
+                return self.deliver_or_store(host, target, event).await;
+            }
+            warn!(
+                rule = &*rule.arn,
+                target = target.row.settings.arn,
+                "an occurrence of a schedule was missed by more than MaximumEventAgeInSeconds; it is dead-lettered or dropped"
+            );
+            let expired = Event {
+                ingested_ms: event.time_ms,
+                ..Event::clone(event)
+            };
+            let error = ErrorCode::NotAttempted.error(NOT_ATTEMPTED);
+            retry_queue::store(host.broker(), target, &expired, error).await
+        });
+        join_all(deliveries).await.into_iter().collect()
     }
 
     async fn deliver_or_store(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
@@ -13,6 +14,7 @@ use levada_types::QueueArn;
 use levada_types::json::compact;
 
 use crate::event::Event;
+use crate::limits::EVENT_AGE_SECS_MAX;
 use crate::model::{BusKey, PRINCIPAL, RuleKey, SERVICE, TargetRow};
 use crate::rules::template::Template;
 use crate::shapes::Target;
@@ -33,6 +35,15 @@ pub(crate) struct CompiledTarget {
     authorization: AuthorizationCache,
     /// Until this time, this node stores events without attempting a delivery.
     pub(crate) suspended_until_ms: AtomicU64,
+}
+
+impl Target {
+    /// The age at which an undelivered event expires.
+    pub(crate) fn age_max(&self) -> Duration {
+        let policy = self.retry_policy.as_ref();
+        let secs = policy.and_then(|policy| policy.maximum_event_age_in_seconds);
+        Duration::from_secs(secs.unwrap_or(EVENT_AGE_SECS_MAX).into())
+    }
 }
 
 impl PartialEq for CompiledTarget {

@@ -24,7 +24,7 @@ use crate::delivery::dispatcher::Dispatcher;
 use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::delivery::retry_queue::FailedDelivery;
 use crate::event::Event;
-use crate::limits::{EVENT_AGE_SECS_MAX, RETRIES_MAX};
+use crate::limits::RETRIES_MAX;
 use crate::metrics::Counter;
 use crate::model::SERVICE;
 use crate::rules::target::{CompiledTarget, Destination};
@@ -238,18 +238,12 @@ fn retries_max(target: &Target) -> u32 {
 
 /// The retry policy for a target after an error. A failure of the cluster does not exhaust the retries.
 fn policy(target: &Target, code: ErrorCode) -> RetryPolicy {
-    let age_secs = target
-        .retry_policy
-        .as_ref()
-        .and_then(|policy| policy.maximum_event_age_in_seconds);
     RETRY
         .with_retries(
             (!matches!(code, ErrorCode::Internal | ErrorCode::NotAttempted))
                 .then(|| retries_max(target)),
         )
-        .with_age(Duration::from_secs(
-            age_secs.unwrap_or(EVENT_AGE_SECS_MAX).into(),
-        ))
+        .with_age(target.age_max())
 }
 
 fn is_permanent(target: &Target, code: ErrorCode) -> bool {
@@ -309,6 +303,7 @@ fn dead_letter(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::EVENT_AGE_SECS_MAX;
 
     #[test]
     fn only_the_maximum_age_stops_retries_after_a_cluster_failure() {

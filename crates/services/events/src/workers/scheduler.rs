@@ -3,14 +3,17 @@
 //! A node claims an occurrence with a conditional write, delivers it, and records its completion. Two nodes that both consider
 //! themselves the leader therefore cannot both fire. If the node fails in between, the claim expires and the occurrence is
 //! delivered again, with the same event id.
+//!
+//! After an outage, the missed occurrences fire one after another. Those that no target or dead-letter queue would accept
+//! because of their age are counted as dropped, in batches.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Precondition, PutResult, QuotaMode, RouteError};
-use levada_host::Host;
+use levada_broker::{Broker, DropReason, Precondition, PutResult, QuotaMode, RouteError};
 use levada_host::quotas::Reservation;
+use levada_host::{Host, clock};
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 use levada_worker::{NextTimer, Timer, TimerHandler, Timers};
@@ -20,15 +23,16 @@ use tracing::{error, warn};
 
 use crate::delivery::dispatcher::Dispatcher;
 use crate::event::{Event, NewEvent};
-use crate::model::{BusKey, DEFAULT_BUS, RuleKey};
+use crate::limits::EVENT_AGE_SECS_MAX;
+use crate::model::{BusKey, DEFAULT_BUS, RuleKey, SERVICE};
 use crate::rules::compiled::CompiledRule;
 
 /// The kind of the [`Progress`] rows in the shared store.
 const KIND: &str = "events/schedule";
 /// How long a claim excludes other nodes.
 const CLAIM_TTL_MS: u64 = 30_000;
-/// After an outage, each occurrence that was missed within this period fires. All older ones fire as one.
-const CATCH_UP_WINDOW_MS: u64 = 300_000;
+/// The expired occurrences that are dropped in one step, which bounds its CPU time.
+const DROPPED_MAX: usize = 500;
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often a paused schedule checks whether its account is still over its storage quota.
@@ -96,7 +100,7 @@ pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
     }
 }
 
-/// Fires at most one occurrence, and returns when to check again.
+/// Fires one occurrence or drops a batch of expired ones, and returns when to check again.
 async fn fire_if_due(
     host: &Host,
     dispatcher: &Dispatcher,
@@ -128,6 +132,10 @@ async fn fire_if_due(
     if now_ms < progress.claimed_until_ms {
         return Ok(progress.claimed_until_ms);
     }
+    let unchanged = stored.map_or(Precondition::Absent, Precondition::Value);
+    if drop_expired(host, &rule, due_ms, &unchanged).await? {
+        return Ok(0);
+    }
     let (event, rules) = (scheduled_event(&rule, due_ms, now_ms), [rule]);
     let _reservation = match reserve_quota(host, dispatcher, &rules, event.as_ref()).await {
         Ok(reservation) => reservation,
@@ -142,12 +150,7 @@ async fn fire_if_due(
     };
     let claim = Bytes::from(claim.encode_to_vec());
     match broker
-        .put_shared(
-            KIND,
-            &name,
-            claim.clone(),
-            &stored.map_or(Precondition::Absent, Precondition::Value),
-        )
+        .put_shared(KIND, &name, claim.clone(), &unchanged)
         .await?
     {
         PutResult::Done => {}
@@ -155,10 +158,10 @@ async fn fire_if_due(
         PutResult::Full => return Err(RouteError::DiskFull),
     }
     if let Some(event) = event {
-        dispatcher.trigger(host, &rules, event).await?;
+        dispatcher.trigger_scheduled(host, &rules[0], event).await?;
     }
     let completed = Progress {
-        completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_WINDOW_MS)),
+        completed_ms: due_ms,
         claimed_until_ms: 0,
     };
     let claim = Precondition::Value(claim);
@@ -172,6 +175,47 @@ async fn fire_if_due(
         sleep(RETRY_DELAY).await;
     }
     Ok(0)
+}
+
+/// Drops the occurrences from `due_ms` on that exceed the maximum age of every target. Returns whether there were any. If a
+/// target has a dead-letter queue, each occurrence must be dispatched instead.
+async fn drop_expired(
+    host: &Host,
+    rule: &CompiledRule,
+    due_ms: u64,
+    unchanged: &Precondition,
+) -> Result<bool, RouteError> {
+    let (broker, targets) = (host.broker(), rule.targets(host));
+    let settings = || targets.iter().map(|target| &target.row.settings);
+    if settings().any(|target| target.dead_letter_config.is_some()) {
+        return Ok(false);
+    }
+    let age_max = settings().map(|target| target.age_max()).max();
+    let age_max = age_max.unwrap_or(Duration::from_secs(EVENT_AGE_SECS_MAX.into()));
+    let oldest_ms = broker.now_ms().saturating_sub(age_max.as_millis() as u64);
+    let next = |at_ms: &u64| rule.schedule.as_ref()?.next(rule.schedule_start_ms, *at_ms);
+    let expired = std::iter::successors(Some(due_ms), next).take_while(|at_ms| *at_ms < oldest_ms);
+    let Some((count, last_ms)) = (1_u64..).zip(expired.take(DROPPED_MAX)).last() else {
+        return Ok(false);
+    };
+    let progress = Progress {
+        completed_ms: last_ms,
+        claimed_until_ms: 0,
+    };
+    // Counting precedes the write, because a write that reports an error may still take effect.
+    let events = count * targets.len() as u64;
+    broker.count_dropped(SERVICE, &rule.arn, DropReason::Expired, events);
+    warn!(
+        rule = &*rule.arn,
+        count,
+        first = clock::iso(due_ms),
+        "dropped occurrences of a schedule that were missed by more than MaximumEventAgeInSeconds"
+    );
+    let (name, progress) = (rule.key.row_name(), progress.encode_to_vec().into());
+    match broker.put_shared(KIND, &name, progress, unchanged).await? {
+        PutResult::Done | PutResult::Changed => Ok(true),
+        PutResult::Full => Err(RouteError::DiskFull),
+    }
 }
 
 fn report_paused(host: &Host, rule: &CompiledRule, reason: &str) {

@@ -37,7 +37,7 @@ fn simulate_leader(
         let now_ms = progress.due_ms(timetable).max(period[0]);
         progress.start(timetable);
         fired.push(progress.clone());
-        progress.advance(timetable, 0, now_ms);
+        progress.advance(timetable, now_ms);
     }
     fired
 }

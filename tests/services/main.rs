@@ -20,6 +20,7 @@ mod schedule_views;
 mod schedules;
 mod sns;
 mod sqs;
+mod table_expiry;
 mod table_streams;
 mod traces;
 mod web_identity;

@@ -17,7 +17,7 @@ fn call<'a>(node: &'a Node, target: String, input: &Value) -> Response<'a> {
     node.call("dynamodb", request, input.to_string())
 }
 
-fn tables<'a>(node: &'a Node, action: &str, table: &str, input: Value) -> Response<'a> {
+pub(crate) fn tables<'a>(node: &'a Node, action: &str, table: &str, input: Value) -> Response<'a> {
     let input = merged(input, &json!({"TableName": table}));
     call(node, format!("DynamoDB_20120810.{action}"), &input)
 }
@@ -32,7 +32,7 @@ fn stream_setting(is_enabled: bool) -> Value {
 }
 
 /// Returns the description of a new table with a stream.
-async fn create_table(node: &Node, name: &str) -> TestResult<Value> {
+pub(crate) async fn create_table(node: &Node, name: &str) -> TestResult<Value> {
     let key = json!([{"AttributeName": "id", "KeyType": "HASH"}]);
     let input = json!({
         "KeySchema": key, "BillingMode": "PAY_PER_REQUEST",
@@ -53,7 +53,12 @@ async fn shard(node: &Node, arn: &Value) -> TestResult<Value> {
     Ok(described["StreamDescription"]["Shards"][0].take())
 }
 
-async fn read(node: &Node, arn: &Value, kind: &str, members: Value) -> TestResult<Vec<Value>> {
+pub(crate) async fn read(
+    node: &Node,
+    arn: &Value,
+    kind: &str,
+    members: Value,
+) -> TestResult<Vec<Value>> {
     let id = shard(node, arn).await?["ShardId"].take();
     let start = json!({"StreamArn": arn, "ShardId": id, "ShardIteratorType": kind});
     let iterator = streams(node, "GetShardIterator", &merged(start, &members)).await?;

@@ -11,7 +11,7 @@ use levada_types::{AccountId, Region, SpanContext};
 use levada_wire::dynamodb::value::EncodedItem;
 use levada_wire::message::deduplication::hash;
 use prost::Message as _;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::auth::resource::Arn;
 use crate::clock;
@@ -26,15 +26,21 @@ pub const SENDER: Sender = Sender {
 /// The size of an encoded [`SpanContext`].
 const SPAN_BYTES: usize = 24;
 
-/// What caused a change. A feed stores it as the span, or zeros, followed by the header.
+/// What caused a change. A feed stores it as the span, or zeros, followed by the header; or as [`Cause::EXPIRY`].
 pub struct Cause<'a> {
     /// Set if the change is traced.
     pub span: Option<SpanContext>,
     /// The trace header of a function's request, which has its hop counts. Empty for any other request.
     pub trace: &'a str,
+    /// Whether the table's time to live deleted the item.
+    pub is_expiry: bool,
 }
 
 impl<'a> Cause<'a> {
+    /// The `trace` field of a write that deletes expired items. It is shorter than a span, so no request can produce it,
+    /// and version 0.4.0 reads it as an untraced change.
+    pub const EXPIRY: &'static [u8] = b"ttl";
+
     /// The cause of a record of any stream.
     pub fn from_record(record: &'a Record) -> Self {
         let (span, trace) = record
@@ -44,6 +50,7 @@ impl<'a> Cause<'a> {
         Self {
             span: SpanContext::decode(span),
             trace: str::from_utf8(trace).unwrap_or_default(),
+            is_expiry: record.message_id == Self::EXPIRY,
         }
     }
 
@@ -187,7 +194,19 @@ impl TableStream {
     }
 
     /// The event for a stored record.
-    pub fn event(&self, position: u64, at_ms: u64, payload: &bytes::Bytes) -> ChangeEvent<'_> {
+    pub fn event(&self, record: &Record) -> ChangeEvent<'_> {
+        let is_expiry = Cause::from_record(record).is_expiry;
+        self.event_from_fields(record.position, record.sent_at, &record.payload, is_expiry)
+    }
+
+    /// Like [`Self::event`], for a reader that retains only these fields of the record.
+    pub fn event_from_fields(
+        &self,
+        position: u64,
+        at_ms: u64,
+        payload: &Bytes,
+        is_expiry: bool,
+    ) -> ChangeEvent<'_> {
         // The engine has encoded the payload, and checksums protect it.
         let change = ItemChange::decode(payload.clone()).unwrap_or_default();
         let (arn, number) = (self.arn(), self.sequence_number(position));
@@ -218,6 +237,7 @@ impl TableStream {
                 sequence_number: number,
                 stream_view_type: self.view_type(),
             },
+            user_identity: is_expiry.then_some(UserIdentity::IN_EVENTS),
             event_source_arn: arn,
         }
     }
@@ -235,8 +255,27 @@ pub struct ChangeEvent<'a> {
     pub event_source: &'a str,
     pub aws_region: &'a str,
     pub dynamodb: StreamRecord,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_identity: Option<UserIdentity>,
     #[serde(rename = "eventSourceARN")]
     event_source_arn: String,
+}
+
+/// The `userIdentity` of a deletion by time to live. AWS spells its members in two ways.
+#[derive(Clone, Copy)]
+pub struct UserIdentity([&'static str; 2]);
+
+impl UserIdentity {
+    /// The form that functions, pipes and Kinesis destinations receive.
+    pub const IN_EVENTS: Self = Self(["type", "principalId"]);
+    /// The form in a response of `GetRecords`.
+    pub const IN_API: Self = Self(["Type", "PrincipalId"]);
+}
+
+impl Serialize for UserIdentity {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().zip(["Service", "dynamodb.amazonaws.com"]))
+    }
 }
 
 /// The `dynamodb` member of an event.

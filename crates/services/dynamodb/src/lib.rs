@@ -7,6 +7,7 @@ mod actions;
 mod admin;
 mod authorization;
 pub mod codec;
+mod expiry;
 mod resource_types;
 mod service;
 mod tagging;

@@ -1,5 +1,8 @@
 //! Connects Amazon DynamoDB to the node.
 
+use std::convert::Infallible;
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::{Arn, Resource};
@@ -10,7 +13,7 @@ use levada_wire::{Api, ApiRequest};
 
 use crate::authorization::authorize_account_action;
 use crate::tagging::Tagging;
-use crate::{actions, admin, codec, topology};
+use crate::{actions, admin, codec, expiry, topology};
 
 pub use codec::API;
 
@@ -60,6 +63,10 @@ impl Service for DynamoDb {
 
     fn admin<'a>(&'a self, call: AdminCall<'a>) -> BoxFuture<'a, AdminResult> {
         Box::pin(admin::execute(call))
+    }
+
+    fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
+        Box::pin(expiry::run(host.broker()))
     }
 
     fn topology(&self) -> Option<&dyn Topology> {

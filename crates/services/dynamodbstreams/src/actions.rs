@@ -6,7 +6,7 @@ use levada_engine::CLAIM_RELEASE_FORMAT;
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::resource::Arn;
 use levada_host::signed_tokens::{Fields, Kind};
-use levada_host::table_streams::{ChangeEvent, TableStream};
+use levada_host::table_streams::{ChangeEvent, TableStream, UserIdentity};
 use levada_host::{Context, Failure};
 use levada_wire::{AwsError, Encoded};
 use serde::Serialize;
@@ -332,7 +332,11 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
         records: read
             .records
             .iter()
-            .map(|record| stream.event(record.position, record.sent_at, &record.payload))
+            .map(|record| {
+                let mut event = stream.event(record);
+                event.user_identity = event.user_identity.and(Some(UserIdentity::IN_API));
+                event
+            })
             .collect(),
         next_shard_iterator: (!read.at_end).then(|| iterator(cx, &stream, read.next)),
     };

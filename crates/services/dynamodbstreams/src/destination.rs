@@ -9,7 +9,7 @@ use levada_broker::{CatalogChanges, DropReason, RouteError, RowKey};
 use levada_engine::proto::{self, ChangeFeed, ShardRow};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, Record, Route, RouteKind};
-use levada_host::table_streams::{Cause, Images, SENDER, TableStream};
+use levada_host::table_streams::{Cause, Images, SENDER, TableStream, UserIdentity};
 use levada_types::PartitionId;
 use levada_worker::{
     BatchLimit, ConfigSource, Disposition, Pending, Position, RouteWatch, Routes, RowReader,
@@ -32,7 +32,7 @@ struct KinesisChange<'a> {
     #[serde(rename = "eventID")]
     event_id: String,
     event_name: &'a str,
-    user_identity: (),
+    user_identity: Option<UserIdentity>,
     record_format: &'a str,
     table_name: &'a str,
     dynamodb: TimestampedImages,
@@ -136,9 +136,7 @@ impl Destination {
     }
 
     fn record(&self, feed: &ChangeFeed, record: &proto::Record) -> Record {
-        let event = self
-            .stream
-            .event(record.position, record.sent_at, &record.payload);
+        let event = self.stream.event(record);
         let (per_ms, precision) = if feed.has_microseconds {
             (1_000, "MICROSECOND")
         } else {
@@ -148,7 +146,7 @@ impl Destination {
             aws_region: event.aws_region,
             event_id: event.event_id,
             event_name: event.event_name,
-            user_identity: (),
+            user_identity: event.user_identity,
             record_format: "application/json",
             table_name: &self.stream.table,
             dynamodb: TimestampedImages {

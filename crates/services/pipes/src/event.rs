@@ -76,7 +76,7 @@ impl Event {
             ..Self::default()
         };
         if let Some(table) = table {
-            let event = table.event(record.position, record.sent_at, &record.payload);
+            let event = table.event(record);
             return Self {
                 json: serde_json::to_string(&event).unwrap_or_default(),
                 id: event.event_id,

@@ -56,6 +56,12 @@ impl Broker {
         self.state.tables.get(self.router.catalog(), &key, read)
     }
 
+    /// The user table with this ID, according to the local catalog.
+    pub fn table_with_id(&self, id: u64) -> Option<Table> {
+        let row = self.router.catalog().read(|c| c.table(id).cloned())?;
+        Table::from_row(row).filter(|table| !is_internal(&table.row.name))
+    }
+
     /// Lists up to `max` tables of an account and region whose names follow `after`, ordered by name. Internal tables
     /// are omitted.
     pub fn tables(

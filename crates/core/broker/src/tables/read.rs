@@ -65,6 +65,20 @@ impl Broker {
         }
         Err(RouteError::Unavailable)
     }
+
+    /// Like [`Self::query_table`], from the local replica. Returns `None` unless this node is the leader and has the table.
+    /// The page may be stale.
+    pub fn query_table_if_leader(&self, table: &Table, query: &QueryTable) -> Option<TablePage> {
+        let group = self.router.leader_group_by_watch(table.partition())?;
+        let page = group.read(|partition| partition.query_table(query));
+        page.unavailable.is_none().then_some(page)
+    }
+
+    /// A counter that increases with each write to the table, if this node is the leader. It restarts with the replica.
+    pub fn table_writes_if_leader(&self, table: &Table) -> Option<u64> {
+        let group = self.router.leader_group_by_watch(table.partition())?;
+        group.read(|partition| partition.table_writes(QueueId(table.row.table)))
+    }
 }
 
 pub(super) async fn size(broker: &Broker, table: &Table) -> Result<TableSizeReply, RouteError> {

@@ -147,6 +147,11 @@ impl Partition {
         Some(self.tables.get(&table)?.config.version)
     }
 
+    /// A counter that increases with each write to a table. It is not stored, and differs between replicas.
+    pub fn table_writes(&self, table: QueueId) -> Option<u64> {
+        Some(self.tables.get(&table)?.local_writes)
+    }
+
     /// The IDs of all tables in this partition, in order.
     pub fn tables(&self) -> impl Iterator<Item = QueueId> + '_ {
         self.tables.keys().copied()

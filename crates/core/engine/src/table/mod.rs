@@ -43,6 +43,8 @@ pub(crate) struct Table {
     indexes: Vec<BTreeMap<Key, Key>>,
     /// The total size of the items, as DynamoDB counts it.
     bytes: u64,
+    /// The writes since this replica loaded the table. It differs between replicas, so no command may depend on it.
+    pub(crate) local_writes: u64,
 }
 
 #[derive(Clone)]
@@ -133,6 +135,7 @@ impl Table {
             rows: BTreeMap::new(),
             indexes: Vec::new(),
             bytes: 0,
+            local_writes: 0,
         };
         table.apply_config(config);
         table
@@ -280,6 +283,7 @@ impl Table {
         if change.is_condition_check {
             return;
         }
+        self.local_writes += 1;
         let row_key: Key = change.key.into();
         let has_indexes = !self.indexes.is_empty();
         let indexed = |row: &Option<Row>| row.as_ref().filter(|_| has_indexes).map(Row::read);

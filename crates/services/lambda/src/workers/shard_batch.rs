@@ -57,6 +57,8 @@ pub(crate) struct Record {
     pub(crate) span: Option<SpanContext>,
     /// The trace header of the function that changed a table, or empty.
     trace: String,
+    /// Whether a table's time to live deleted the item.
+    is_expiry: bool,
     /// Whether this is the first user record of its stream record. Only a KPL aggregate has more than one.
     is_first: bool,
 }
@@ -69,7 +71,12 @@ impl Record {
         shard: &str,
     ) -> SourceRecord<'a> {
         match &config.table {
-            Some(table) => SourceRecord::Table(table.event(self.position, self.at_ms, &self.data)),
+            Some(table) => SourceRecord::Table(table.event_from_fields(
+                self.position,
+                self.at_ms,
+                &self.data,
+                self.is_expiry,
+            )),
             None => {
                 SourceRecord::Stream(self.event_with_content(config, shard, &self.key, &self.data))
             }
@@ -154,7 +161,8 @@ impl Batcher {
                 let (position, at_ms) = (record.position, record.sent_at);
                 // Only the first user record of an aggregate is traced.
                 let cause = Cause::from_record(&record);
-                let (mut span, trace) = (cause.span, cause.trace.to_owned());
+                let (mut span, trace, is_expiry) =
+                    (cause.span, cause.trace.to_owned(), cause.is_expiry);
                 let number: Arc<str> = match &table {
                     Some(table) => table.sequence_number(position).into(),
                     None => levada_host::sequence_number(&row, position)
@@ -178,6 +186,7 @@ impl Batcher {
                         at_ms,
                         span: span.take(),
                         trace: trace.clone(),
+                        is_expiry,
                     },
                 )
             });

@@ -1,6 +1,7 @@
 """`levada agent` against a node: what is written to files arrives, in order, whatever happens to the files, the agent and
 the broker."""
 
+import gzip
 import json
 import os
 import signal
@@ -273,6 +274,30 @@ def test_a_queue_gets_messages(tmp_path, endpoint, sqs, queue):
     with Agent(tmp_path, config(endpoint, tmp_path / "*.txt", f'queue = "{queue.rsplit("/", 1)[1]}"')):
         received = receive_all(sqs, queue, 1_001, timeout_s=ARRIVE_TIMEOUT_S)
     assert Counter(message["Body"] for message in received) == Counter([*lines, "??!"])
+
+
+def test_a_queue_gets_decoded_text_and_replacements_name_their_file(tmp_path, endpoint, sqs, queue):
+    for encoding in ("utf-8-sig", "utf-16", "cp1252"):
+        (tmp_path / f"{encoding}.txt").write_bytes(f"Müller {encoding}\r\n".encode(encoding))
+    with Agent(tmp_path, config(endpoint, tmp_path / "*.txt", f'queue = "{queue.rsplit("/", 1)[1]}"')) as agent:
+        received = receive_all(sqs, queue, 3, timeout_s=ARRIVE_TIMEOUT_S)
+        agent.stop()
+    assert {message["Body"] for message in received} == {"Müller utf-8-sig", "Müller utf-16", "M?ller cp1252"}
+    assert f"at byte 0 of {tmp_path}/cp1252.txt" in agent.said() and ", 1 with replaced characters" in agent.said()
+
+
+def test_a_log_that_was_rotated_and_compressed_during_a_stop_is_finished(tmp_path, endpoint, stream, reader):
+    log, lines = tmp_path / "app.txt", [f"line {number}" for number in range(22)]
+    append(log, "line 0\n")
+    with Agent(tmp_path, config(endpoint, log, f'stream = "{stream}"')) as agent:
+        reader.count(1)
+        agent.stop()
+        append(log, "\n".join(lines[1:21]) + "\n")
+        (tmp_path / "app.txt.1.gz").write_bytes(gzip.compress(log.read_bytes()))
+        log.unlink()
+        append(log, "line 21\n")
+        agent.start()
+        assert reader.until(lambda records: "line 21" in records) == lines
 
 
 def test_a_fifo_queue_keeps_the_order_of_a_file_and_drops_what_is_sent_again(tmp_path, endpoint, sqs, fifo):

@@ -41,6 +41,9 @@ pub(crate) struct FilePosition {
     pub(crate) head: HeadChecksum,
     /// Everything before this was sent and acknowledged.
     pub(crate) offset: u64,
+    /// The checksum of the bytes before `offset`, which distinguishes files with a long common header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tail: Option<HeadChecksum>,
     /// How often the file was truncated.
     pub(crate) generation: u32,
     /// The last modification, in nanoseconds since 1970.
@@ -48,6 +51,9 @@ pub(crate) struct FilePosition {
     /// The rotated file that must be read to its end before this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_on: Option<FileId>,
+    /// The file was rotated or deleted, and all of it was acknowledged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_finished: bool,
 }
 
 /// A checkpoint that cannot be used.
@@ -190,8 +196,10 @@ mod tests {
             },
             head: HeadChecksum::of(b"head"),
             offset,
+            tail: None,
             generation: 3,
             modified_ns: -1,
+            is_finished: waits,
             waits_on: waits.then_some(FileId {
                 device: 1,
                 inode: 2,

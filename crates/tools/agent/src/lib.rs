@@ -5,7 +5,7 @@
 //! its end before the one that took its place. Memory is bounded by `limits.rs`: a slow broker slows reading.
 //!
 //! - `tailer` finds files and reads them; it is synchronous, and given the time.
-//! - `split` and `convert` turn bytes into records. Pure.
+//! - `text`, `split` and `convert` turn bytes into records. Pure.
 //! - `send` sends a batch to the broker, and retries until it is accepted.
 //! - `flow` connects `tailer` and `send`; `checkpoint` stores what was acknowledged.
 //!
@@ -15,6 +15,7 @@
     reason = "the agent runs only its own user's patterns"
 )]
 
+mod archive;
 mod batch;
 mod checkpoint;
 pub mod config;
@@ -29,6 +30,7 @@ mod series;
 mod split;
 mod status;
 mod tailer;
+mod text;
 
 pub use config::{Config, ConfigError};
 pub use run::{RunError, run};

@@ -59,6 +59,8 @@ pub(crate) const LINE_WAIT_MAX: Duration = Duration::from_secs(24 * 3600);
 /// A rotated file that is unchanged for this long is complete, and its successor is read. A program that was signaled
 /// to reopen its log does so within this time.
 pub(crate) const ROTATED_QUIET: Duration = Duration::from_secs(1);
+/// A compressed file can seem older than its original by this much, because some tools store only whole seconds.
+pub(crate) const ARCHIVE_TIME_SLACK_NS: i64 = 2_000_000_000;
 /// The next file waits no longer than this, even if the rotated one is still written to.
 pub(crate) const ROTATED_WAIT_MAX: Duration = Duration::from_secs(30);
 /// A deleted file that is unchanged for this long is closed, which frees its disk space.

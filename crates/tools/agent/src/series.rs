@@ -6,7 +6,7 @@
 /// What separates a name from the number or date that a rotation adds.
 const SEPARATORS: &[char] = &['.', '-', '_', 'T', ':'];
 const WORDS: &[&str] = &["~", ".old", ".bak"];
-/// Endings of compressed files, which are not read: rotation compresses old files.
+/// Endings of compressed files. They are never followed, and only a rotated `.gz` file is read.
 const COMPRESSED: &[&str] = &[
     ".gz", ".bz2", ".xz", ".zst", ".zip", ".Z", ".lz4", ".lzo", ".tgz", ".7z",
 ];
@@ -30,9 +30,31 @@ pub(crate) fn series(name: &str) -> &str {
     }
 }
 
-/// Whether a name is that of a compressed file.
-pub(crate) fn is_compressed_name(name: &str) -> bool {
-    COMPRESSED.iter().any(|ending| name.ends_with(ending))
+/// Whether a file, which may be compressed, belongs to the series of `log`. Logging libraries put the date before the
+/// extension, as in `app-2026-01-31.0.log.gz`. That form counts only if it is compressed and has a year, because `app-2.log`
+/// and its archive can belong to another log.
+pub(crate) fn is_rotation_of(name: &str, log: &str) -> bool {
+    let Some(name) = uncompressed_name(name) else {
+        return series(name) == series(log);
+    };
+    let has_inner_date = || {
+        let (stem, extension) = log.rsplit_once('.')?;
+        let dated = name.strip_suffix(extension)?.strip_suffix('.')?;
+        let date = dated.strip_prefix(stem)?.strip_prefix(SEPARATORS)?;
+        let has_year = date
+            .get(..4)?
+            .parse::<u16>()
+            .is_ok_and(|year| (2000..2200).contains(&year));
+        Some(has_year && date.len() >= "20260131".len() && series(dated) == series(stem))
+    };
+    series(name) == series(log) || has_inner_date() == Some(true)
+}
+
+/// The name that a compressed file had before. `None` for any other file.
+pub(crate) fn uncompressed_name(name: &str) -> Option<&str> {
+    COMPRESSED
+        .iter()
+        .find_map(|ending| name.strip_suffix(ending))
 }
 
 /// Whether a file's first bytes are those of a compressed format.
@@ -77,8 +99,29 @@ mod tests {
     }
 
     #[test]
+    fn archives_belong_to_their_log() {
+        for name in [
+            "app.log.gz",
+            "app.log.1.xz",
+            "app.log-20260131.gz",
+            "app.2026-01-31.0.log.gz",
+        ] {
+            assert!(is_rotation_of(name, "app.log"), "{name}");
+        }
+        for name in [
+            "app-2.log.gz",
+            "app-2080.log.gz",
+            "app-2026-01-31.log",
+            "app-b.log.1.gz",
+        ] {
+            assert!(!is_rotation_of(name, "app.log"), "{name}");
+        }
+    }
+
+    #[test]
     fn compressed_files_are_detected_by_name_and_magic_bytes() {
-        assert!(is_compressed_name("app.log.2.gz") && !is_compressed_name("app.log"));
+        assert_eq!(uncompressed_name("app.log.2.gz"), Some("app.log.2"));
+        assert_eq!(uncompressed_name("app.log"), None);
         assert!(is_compressed_head(b"\x1f\x8b\x08\x00") && !is_compressed_head(b"2026"));
     }
 }

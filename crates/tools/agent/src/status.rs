@@ -15,6 +15,14 @@ pub(crate) struct Counters {
     pub(crate) unfit: AtomicU64,
     /// Records that were cut because they are too long.
     pub(crate) pieces: AtomicU64,
+    /// Records in which malformed or forbidden characters were replaced.
+    pub(crate) replaced: AtomicU64,
+    /// CSV records that had more values than names.
+    pub(crate) extra_values: AtomicU64,
+    /// Empty records, which a queue does not accept.
+    pub(crate) empty: AtomicU64,
+    /// Files that could not be read to their end.
+    pub(crate) lost_files: AtomicU64,
     /// Files that are followed now.
     pub(crate) files: AtomicU64,
     /// Unacknowledged bytes in the followed files.
@@ -41,6 +49,10 @@ impl Counters {
             (&self.retried, "retried"),
             (&self.unfit, "not converted"),
             (&self.pieces, "split"),
+            (&self.replaced, "with replaced characters"),
+            (&self.extra_values, "with omitted CSV values"),
+            (&self.empty, "empty lines skipped"),
+            (&self.lost_files, "files not read to their end"),
         ] {
             let count = read(counter);
             if count > 0 {

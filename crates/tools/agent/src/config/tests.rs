@@ -192,7 +192,7 @@ fn amazon_agent_json_is_parsed() {
     assert_eq!((&one.key, &two.key), (&KeyRule::Random, &KeyRule::Record));
     let start = one.splitter.start.as_ref().unwrap();
     assert!(start.is_match(b"1 a") && !start.is_match(b"a 1"));
-    let converted = crate::convert::convert(&one.conversions, b"1\t2");
+    let converted = crate::convert::convert(&one.conversions, b"1\t2").map(|record| record.data);
     assert_eq!(converted.unwrap(), &br#"{"a":"1","b":"2"}"#[..]);
 }
 

@@ -21,17 +21,19 @@ impl Csv {
         }
     }
 
-    /// A JSON object of strings.
-    pub(super) fn to_json(&self, text: &str) -> String {
+    /// A JSON object of strings, and whether it omits a value that is not empty.
+    pub(super) fn to_json(&self, text: &str) -> (String, bool) {
         let mut rest = Some(text);
-        object(self.names.iter().map(|name| {
+        let json = object(self.names.iter().map(|name| {
             let value = rest.map(|text| {
                 let (value, after) = self.value(text);
                 rest = after;
                 value
             });
             (name.as_str(), value)
-        }))
+        }));
+        let is_blank = |rest: &str| rest.split(&self.delimiter).all(str::is_empty);
+        (json, !rest.is_none_or(is_blank))
     }
 
     /// The first value, and what follows its delimiter.
@@ -77,7 +79,7 @@ mod tests {
 
     fn json(text: &str, delimiter: &str) -> Value {
         let names = ["a", "b", "c"].map(str::to_owned).to_vec();
-        serde_json::from_str(&Csv::new(names, delimiter).to_json(text)).unwrap()
+        serde_json::from_str(&Csv::new(names, delimiter).to_json(text).0).unwrap()
     }
 
     #[test]

@@ -24,22 +24,37 @@ pub(crate) enum Conversion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FormatMismatch;
 
+/// A converted record.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Converted<'a> {
+    pub(crate) data: Cow<'a, [u8]>,
+    /// Whether CSV values were omitted because they have no name.
+    pub(crate) has_extra_values: bool,
+}
+
 /// Applies all conversions in order.
 pub(crate) fn convert<'a>(
     steps: &[Conversion],
     record: &'a [u8],
-) -> Result<Cow<'a, [u8]>, FormatMismatch> {
-    let mut record = Cow::Borrowed(record);
+) -> Result<Converted<'a>, FormatMismatch> {
+    let (mut record, mut has_extra_values) = (Cow::Borrowed(record), false);
     for step in steps {
         let text = std::str::from_utf8(&record).map_err(|_| FormatMismatch)?;
         let converted = match step {
             Conversion::SingleLine => text.lines().map(str::trim).collect(),
-            Conversion::Csv(csv) => csv.to_json(text),
+            Conversion::Csv(csv) => {
+                let (json, has_extra) = csv.to_json(text);
+                has_extra_values |= has_extra;
+                json
+            }
             Conversion::Log(pattern) => pattern.to_json(text).ok_or(FormatMismatch)?,
         };
         record = Cow::Owned(converted.into_bytes());
     }
-    Ok(record)
+    Ok(Converted {
+        data: record,
+        has_extra_values,
+    })
 }
 
 /// A JSON object with its members in this order.
@@ -68,13 +83,13 @@ mod tests {
     #[test]
     fn conversions_are_applied_in_order() {
         let steps = [Conversion::SingleLine, csv()];
-        let record = convert(&steps, b"  1,\n  2  \n").unwrap();
+        let record = convert(&steps, b"  1,\n  2  \n").unwrap().data;
         assert_eq!(record, &br#"{"a":"1","b":"2"}"#[..]);
     }
 
     #[test]
     fn record_is_unchanged_without_conversions() {
-        assert_eq!(convert(&[], b"\xff\n").unwrap(), &b"\xff\n"[..]);
+        assert_eq!(convert(&[], b"\xff\n").unwrap().data, &b"\xff\n"[..]);
         assert_eq!(convert(&[csv()], b"\xff"), Err(FormatMismatch));
     }
 }

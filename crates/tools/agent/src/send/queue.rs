@@ -63,7 +63,8 @@ pub(super) async fn send(
 ) -> Result<Option<Rejected>, Error> {
     let entries = records.iter().enumerate().map(|(index, record)| Entry {
         id: index.to_string(),
-        message_body: body(&record.data),
+        // The tailer has replaced and counted invalid bytes.
+        message_body: String::from_utf8_lossy(&record.data),
         message_group_id: record.key.as_deref(),
         message_deduplication_id: record.deduplication_id.as_deref(),
     });
@@ -106,34 +107,8 @@ pub(super) async fn send(
     }))
 }
 
-/// The record as a message's body: Unicode without control characters. Anything else becomes a question mark, so that
-/// the body is never longer than the record.
-fn body(data: &[u8]) -> Cow<'_, str> {
-    let is_fit = |c: char| matches!(c, '\t' | '\n' | '\r' | '\u{20}'..='\u{D7FF}' | '\u{E000}'..='\u{FFFD}' | '\u{10000}'..);
-    if let Ok(text) = std::str::from_utf8(data)
-        && text.chars().all(is_fit)
-    {
-        return Cow::Borrowed(text);
-    }
-    let mut text = String::with_capacity(data.len());
-    for chunk in data.utf8_chunks() {
-        text.extend(
-            chunk
-                .valid()
-                .chars()
-                .map(|c| if is_fit(c) { c } else { '?' }),
-        );
-        if !chunk.invalid().is_empty() {
-            text.push('?');
-        }
-    }
-    Cow::Owned(text)
-}
-
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     fn records(sizes: &[usize]) -> Vec<Record> {
@@ -151,19 +126,5 @@ mod tests {
         assert_eq!(batch_len(&records(&[400_000; 5])), 2);
         assert_eq!(batch_len(&records(&[2_000_000, 1])), 1);
         assert_eq!(batch_len(&records(&[1])), 1);
-    }
-
-    #[test]
-    fn invalid_characters_become_question_marks() {
-        assert_eq!(body("ä\t\n".as_bytes()), "ä\t\n");
-        assert_eq!(body(b"a\x00b\xffc\xe2\x82"), "a?b?c?");
-        assert_eq!(body("\u{FFFF}".as_bytes()), "?");
-    }
-
-    proptest! {
-        #[test]
-        fn a_body_is_never_longer_than_its_record(data in prop::collection::vec(any::<u8>(), 0..40)) {
-            prop_assert!(body(&data).len() <= data.len());
-        }
     }
 }

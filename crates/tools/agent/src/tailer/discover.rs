@@ -6,6 +6,8 @@
 //!   (`copytruncate`), or rewritten. The copy is found by its first bytes, and read on from the same offset.
 //! - A new file is the beginning of another one: a copy is being made. It is ignored until the other one is truncated.
 //! - A file has no name any more: it was deleted, and is read to its end.
+//!
+//! A copy, or a file between two others, can be compressed with gzip.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -13,13 +15,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use tracing::{info, warn};
+use tracing::info;
 
 use super::Tailer;
 use super::listing::{self, ListedFile};
 use super::source::{Change, Source, Wait, WaitRule};
 use crate::batch::SourceKey;
 use crate::identity::{self, FileId};
+use crate::text::FileEncoding;
 use crate::{limits, series};
 
 impl Tailer {
@@ -83,11 +86,13 @@ impl Tailer {
     /// Where the last line begins if it is incomplete, else where it ends.
     fn last_line(&self, index: usize) -> io::Result<u64> {
         let source = &self.sources[index];
-        let len_max = self.flow.splitter.record_bytes_max as u64;
+        let encoding = FileEncoding::of(&source.head);
+        let len_max = (self.flow.splitter.record_bytes_max * encoding.unit_bytes()) as u64;
         let from = source.size.saturating_sub(len_max);
-        let mut bytes = vec![0; usize::try_from(source.size - from).unwrap_or(0)];
+        let from = from + encoding.padding(from) as u64;
+        let mut bytes = vec![0; usize::try_from(source.size.saturating_sub(from)).unwrap_or(0)];
         let count = identity::read_at(&source.file, &mut bytes, from)?;
-        let end = memchr::memrchr(b'\n', &bytes[..count]).map_or(0, |at| at + 1);
+        let end = encoding.last_line_end(&bytes[..count]).unwrap_or(0);
         Ok(from + end as u64)
     }
 
@@ -153,6 +158,20 @@ impl Tailer {
         self.sources.iter().any(|source| source.id == id)
     }
 
+    /// Whether a rotated file is neither followed, nor the archive of a file that is followed or still exists.
+    fn is_new(&self, found: &ListedFile, log_path: &Path) -> bool {
+        let is_archive_of_known = || {
+            let head = found.head().unwrap_or_default();
+            let mut sources = self
+                .sources
+                .iter()
+                .filter(|source| source.log_path == log_path);
+            sources.any(|source| source.is_original_of(&head, found.modified_ns))
+        };
+        let is_duplicate = || found.has_original(log_path) || is_archive_of_known();
+        !(self.is_known(found.id) || found.is_archive() && is_duplicate())
+    }
+
     /// Begins to follow a file that has taken over the path of another one.
     fn follow_successor(&mut self, found: &ListedFile, now: Instant) {
         if self.is_known(found.id) {
@@ -192,7 +211,7 @@ impl Tailer {
         between.retain(|sibling| {
             sibling.modified_ns >= since_ns
                 && last.as_ref().is_none_or(|last| by_age(sibling) < *last)
-                && !self.is_known(sibling.id)
+                && self.is_new(sibling, log_path)
         });
         between.sort_by_cached_key(by_age);
         for next in between {
@@ -241,11 +260,7 @@ impl Tailer {
             return None;
         }
         let key = self.next_key;
-        let opened = found.open().and_then(|file| match file {
-            Some(file) => Source::new(key, log_path.to_owned(), file, offset, now).map(Some),
-            None => Ok(None),
-        });
-        match opened {
+        match self.open_source(found, log_path, offset, now) {
             Ok(Some(source)) if !series::is_compressed_head(&source.head) => {
                 self.next_key += 1;
                 self.sources.push(source);
@@ -258,6 +273,29 @@ impl Tailer {
                 None
             }
         }
+    }
+
+    fn open_source(
+        &self,
+        found: &ListedFile,
+        log_path: &Path,
+        offset: u64,
+        now: Instant,
+    ) -> io::Result<Option<Source>> {
+        let Some(file) = found.open()? else {
+            return Ok(None);
+        };
+        let mut source = Source::new(self.next_key, log_path.to_owned(), file, offset, now)?;
+        if found.is_archive()
+            && let Some(error) = source.decompress()?
+        {
+            let cause = format!(
+                "is damaged ({error}); only its first {} bytes can be read",
+                source.size
+            );
+            self.report_loss(&found.path, &cause);
+        }
+        Ok(Some(source))
     }
 
     /// Whether a new file is a prefix of a followed file that still has its path, and so a complete or partial copy.
@@ -280,7 +318,7 @@ impl Tailer {
         let source = &self.sources[index];
         let log_path = source.log_path.clone();
         // The copy may be shorter than the known first bytes, or longer.
-        let copy = self.find_copy(&log_path, |head| {
+        let copy = self.find_copy(&log_path, source.modified_ns, &|head| {
             let common = head.len().min(source.head.len());
             common > 0 && head[..common] == source.head[..common]
         });
@@ -314,11 +352,13 @@ impl Tailer {
                     copy.path.display()
                 );
             }
-            None if lost => warn!(
-                "{path} was truncated with {} bytes unread, and no rotated copy was found; those \
-                 bytes will not be sent",
-                size - offset
-            ),
+            None if lost => {
+                let cause = format!(
+                    "was truncated with {} bytes unread, and no rotated copy was found; those bytes will not be sent",
+                    size - offset
+                );
+                self.report_loss(&log_path, &cause);
+            }
             None => info!("{path} was truncated"),
         }
         let since_ns = copy.as_ref().map_or(modified_ns, |copy| copy.modified_ns);
@@ -359,21 +399,24 @@ impl Tailer {
         Some(key)
     }
 
-    /// The latest unknown file of the same log whose first bytes satisfy the predicate.
+    /// The copy of a file that was last modified at `modified_ns`: a new file of the same log whose first bytes match. If
+    /// several have the same header, it is the first that is not older than the file.
     pub(super) fn find_copy(
         &self,
         log_path: &Path,
-        matches_head: impl Fn(&[u8]) -> bool,
+        modified_ns: i64,
+        matches_head: &dyn Fn(&[u8]) -> bool,
     ) -> Option<ListedFile> {
+        let oldest_archive_ns = modified_ns.saturating_sub(limits::ARCHIVE_TIME_SLACK_NS);
         let fits = |found: &ListedFile| {
-            let file = found.open().ok().flatten();
-            let head = file.and_then(|file| identity::head(&file).ok());
-            head.is_some_and(|head| matches_head(&head))
+            (!found.is_archive() || found.modified_ns >= oldest_archive_ns)
+                && self.is_new(found, log_path)
+                && found.head().is_some_and(|head| matches_head(&head))
         };
-        listing::siblings(log_path)
-            .into_iter()
-            .filter(|found| !self.is_known(found.id) && fits(found))
-            .max_by_key(|found| found.modified_ns)
+        let mut copies = Vec::from_iter(listing::siblings(log_path).into_iter().filter(fits));
+        copies.sort_by_cached_key(by_age);
+        let first = copies.iter().find(|found| found.modified_ns >= modified_ns);
+        first.or(copies.last()).cloned()
     }
 }
 

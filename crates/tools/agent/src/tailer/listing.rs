@@ -4,8 +4,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::archive::Archive;
 use crate::glob::Glob;
-use crate::identity::{FileId, modified_ns};
+use crate::identity::{self, FileId, modified_ns};
 use crate::series;
 
 /// A file at a path.
@@ -13,7 +14,6 @@ use crate::series;
 pub(super) struct ListedFile {
     pub(super) path: PathBuf,
     pub(super) id: FileId,
-    pub(super) size: u64,
     pub(super) modified_ns: i64,
 }
 
@@ -23,7 +23,6 @@ impl ListedFile {
         Some(Self {
             path: path.to_owned(),
             id: FileId::of(&metadata),
-            size: metadata.len(),
             modified_ns: modified_ns(&metadata),
         })
     }
@@ -38,6 +37,37 @@ impl ListedFile {
         let id = FileId::of(&file.metadata()?);
         Ok((id == self.id).then_some(file))
     }
+
+    /// Whether the file is compressed with gzip.
+    pub(super) fn is_archive(&self) -> bool {
+        name(&self.path).ends_with(".gz")
+    }
+
+    /// Whether the file is compressed in a format that the agent cannot read.
+    pub(super) fn is_unsupported(&self) -> bool {
+        series::uncompressed_name(name(&self.path)).is_some() && !self.is_archive()
+    }
+
+    /// The first bytes of the file's content.
+    pub(super) fn head(&self) -> Option<Vec<u8>> {
+        let file = self.open().ok()??;
+        if self.is_archive() {
+            Some(Archive::new(&file).ok()?.head())
+        } else {
+            identity::head(&file).ok()
+        }
+    }
+
+    /// Whether this is an archive whose original still exists, as it does while the archive is being written.
+    pub(super) fn has_original(&self, log_path: &Path) -> bool {
+        let original = self.path.with_extension("");
+        let is_same = |(original, own): (Vec<u8>, Vec<u8>)| original.starts_with(&own);
+        self.is_archive()
+            && original != log_path
+            && Self::stat(&original)
+                .and_then(|original| original.head().zip(self.head()))
+                .is_some_and(is_same)
+    }
 }
 
 /// The files that match, each once, without compressed ones.
@@ -49,7 +79,7 @@ pub(super) fn list(globs: &[Glob], problem: &mut dyn FnMut(&Path, io::Error)) ->
     let mut found: Vec<ListedFile> = Vec::new();
     let mut seen = std::collections::HashSet::new();
     for path in paths {
-        if !series::is_compressed_name(name(&path))
+        if series::uncompressed_name(name(&path)).is_none()
             && let Some(one) = ListedFile::stat(&path)
             && seen.insert(one.id)
         {
@@ -59,10 +89,16 @@ pub(super) fn list(globs: &[Glob], problem: &mut dyn FnMut(&Path, io::Error)) ->
     found
 }
 
+/// The rotated files of the log at `path` that the agent can read.
+pub(super) fn siblings(path: &Path) -> Vec<ListedFile> {
+    let mut found = all_siblings(path);
+    found.retain(|sibling| !sibling.is_unsupported());
+    found
+}
+
 /// Files of the same log in the same directory, without the one at `path`. If that is a symbolic link, also those
 /// beside its target.
-pub(super) fn siblings(path: &Path) -> Vec<ListedFile> {
-    let own_series = series::series(name(path));
+pub(super) fn all_siblings(path: &Path) -> Vec<ListedFile> {
     let mut directories = vec![path.parent().unwrap_or(Path::new("/")).to_owned()];
     if let Ok(target) = fs::canonicalize(path)
         && let Some(parent) = target.parent()
@@ -77,9 +113,7 @@ pub(super) fn siblings(path: &Path) -> Vec<ListedFile> {
         };
         for entry in entries.flatten() {
             let sibling = entry.path();
-            let is_of_series = series::series(name(&sibling)) == own_series
-                && !series::is_compressed_name(name(&sibling));
-            if is_of_series && sibling != path {
+            if series::is_rotation_of(name(&sibling), name(path)) && sibling != path {
                 found.extend(ListedFile::stat(&sibling));
             }
         }

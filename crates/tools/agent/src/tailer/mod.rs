@@ -8,11 +8,13 @@
 //! - `listing` lists the files that exist.
 //! - `discover` compares the two: new files, renamed ones, copies, truncated ones.
 //! - `restore` resumes from a checkpoint.
+//! - `records` turns the bytes that were read into records.
 //!
 //! `flow` calls [`Tailer::open`], [`Tailer::fill`], [`Tailer::commit`] and [`Tailer::save_if_due`].
 
 mod discover;
 mod listing;
+mod records;
 mod restore;
 mod source;
 #[cfg(test)]
@@ -25,17 +27,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use tracing::{error, warn};
 
-use crate::batch::{Batch, Record, SourceKey};
+use crate::batch::{Batch, SourceKey};
 use crate::checkpoint::{Checkpoint, CheckpointError, FilePosition, Store};
-use crate::config::{FlowConfig, KeyRule, Target};
-use crate::convert::convert;
-use crate::identity::{self, HeadChecksum};
+use crate::config::FlowConfig;
+use crate::identity::HeadChecksum;
 use crate::limits;
-use crate::split::Ending;
 use crate::status::Counters;
+use crate::text::FileEncoding;
 use source::{Change, Source, WaitRule};
 
 /// Maximum number of paths whose failures are logged. Each path is logged once.
@@ -179,18 +179,21 @@ impl Tailer {
     }
 
     fn save(&mut self) -> Result<(), CheckpointError> {
+        let tails = Vec::from_iter(self.sources.iter_mut().map(Source::tail));
         let id_of = |key| self.sources.iter().find(|s| s.key == key).map(|s| s.id);
         // In the order of keys, so that of several files that were found at one path the latest comes last.
-        let mut sources: Vec<&Source> = self.sources.iter().collect();
-        sources.sort_by_key(|source| source.key);
-        let files = sources.into_iter().map(|source| FilePosition {
+        let mut sources = Vec::from_iter(self.sources.iter().zip(tails));
+        sources.sort_by_key(|(source, _)| source.key);
+        let files = sources.into_iter().map(|(source, tail)| FilePosition {
             path: source.log_path.clone(),
             id: source.id,
             head: HeadChecksum::of(&source.head),
             offset: source.acked,
+            tail,
             generation: source.generation,
             modified_ns: source.modified_ns,
             waits_on: source.waits.and_then(|wait| id_of(wait.on)),
+            is_finished: source.is_finished(),
         });
         self.store.save(&Checkpoint {
             flow: self.flow.title.clone(),
@@ -249,22 +252,22 @@ impl Tailer {
         let mut want = limits::READ_BYTES;
         loop {
             let source = &mut self.sources[index];
-            let mut bytes = vec![0; want];
-            let count = identity::read_at(&source.file, &mut bytes, source.offset)?;
+            let bytes = source.read(want)?;
             // Checked after reading, so that bytes of replaced content are never used.
             if source.check(now)? == Change::Rewritten {
                 return Ok(None);
             }
-            bytes.truncate(count);
-            let is_at_end = count < want && source.offset + count as u64 >= source.size;
+            let is_at_end = bytes.len() < want && source.offset + bytes.len() as u64 >= source.size;
+            // One character more than the longest record. Another one can be incomplete.
+            let want_max = (record_bytes_max + 2) * FileEncoding::of(&source.head).unit_bytes() + 2;
             let Some(taken) = self.take(index, &bytes, is_at_end, batch, now) else {
                 return Ok(Some(Read::BatchFull));
             };
             return Ok(Some(match (taken, is_at_end) {
                 (_, true) => Read::AtEnd,
-                (0, false) if want <= record_bytes_max => {
+                (0, false) if want < want_max => {
                     // The record is longer than what was read.
-                    want = record_bytes_max + 2;
+                    want = want_max;
                     continue;
                 }
                 _ => Read::Some,
@@ -272,128 +275,10 @@ impl Tailer {
         }
     }
 
-    /// Adds the records of some bytes to the batch. Returns how many bytes they took, `None` if the batch is full.
-    fn take(
-        &mut self,
-        index: usize,
-        bytes: &[u8],
-        is_at_end: bool,
-        batch: &mut Batch,
-        now: Instant,
-    ) -> Option<usize> {
-        let source = &self.sources[index];
-        let quiet = source.quiet(now);
-        let ending = if !is_at_end {
-            Ending::Open
-        } else if source.is_final(now) || quiet >= self.flow.torn_line_wait {
-            Ending::Final
-        } else if quiet >= self.flow.multiline_wait {
-            Ending::Lines
-        } else {
-            Ending::Open
-        };
-        let mut taken = 0;
-        if source.offset == 0 && self.flow.skip_header_lines > 0 {
-            match after_lines(bytes, self.flow.skip_header_lines) {
-                Some(after) => taken = after,
-                // The header is not complete yet. If it were longer than this read, it would be no header.
-                None if is_at_end => return Some(0),
-                None => {}
-            }
-            self.advance(index, taken, batch);
-        }
-        while let Some(cut) = self.flow.splitter.next(&bytes[taken..], ending) {
-            let whole = &bytes[taken..taken + cut.len];
-            if let Some(record) = self.record(index, whole, cut.body.clone(), cut.is_piece)
-                && batch.add(record, now).is_err()
-            {
-                return None;
-            }
-            taken += cut.len;
-            self.advance(index, cut.len, batch);
-            if batch.is_full() {
-                return None;
-            }
-        }
-        Some(taken)
-    }
-
-    fn advance(&mut self, index: usize, bytes: usize, batch: &mut Batch) {
-        let source = &mut self.sources[index];
-        source.offset += bytes as u64;
-        batch.set_end(source.key, source.offset);
-    }
-
-    /// Builds the record to send. Returns `None` for an empty message, which queues reject.
-    fn record(
-        &self,
-        index: usize,
-        whole: &[u8],
-        body: std::ops::Range<usize>,
-        is_piece: bool,
-    ) -> Option<Record> {
-        let source = &self.sources[index];
-        let raw = &whole[body];
-        if is_piece {
-            Counters::add(&self.counters.pieces, 1);
-        }
-        let mut data = match convert(&self.flow.conversions, raw) {
-            Ok(data) if data.len() <= self.flow.splitter.record_bytes_max => data.into_owned(),
-            _ => {
-                Counters::add(&self.counters.unfit, 1);
-                raw.to_vec()
-            }
-        };
-        let is_queue = matches!(self.flow.target, Target::Queue(_));
-        if is_queue && data.is_empty() {
-            return None;
-        }
-        let key = self.key(source, &data);
-        if self.flow.includes_line_ends && whole.ends_with(b"\n") {
-            data.push(b'\n');
-        }
-        let deduplication_id = self.flow.target.is_fifo().then(|| {
-            let place = format!(
-                "{} {} {} {} ",
-                source.id.device, source.id.inode, source.generation, source.offset
-            );
-            sha256_hex(&[place.as_bytes(), &data].concat())
-        });
-        Some(Record {
-            data,
-            key,
-            deduplication_id,
-        })
-    }
-
-    fn key(&self, source: &Source, data: &[u8]) -> Option<String> {
-        let of_file = || {
-            let path = source.log_path.to_string_lossy();
-            // A message group's id can't have every character of a path.
-            let is_group = matches!(self.flow.target, Target::Queue(_));
-            if is_group || path.chars().count() > limits::PARTITION_KEY_CHARS_MAX {
-                sha256_hex(path.as_bytes())
-            } else {
-                path.into_owned()
-            }
-        };
-        match &self.flow.key {
-            KeyRule::Absent => None,
-            KeyRule::Random => Some(format!("{:016x}", rand::random::<u64>())),
-            KeyRule::File => Some(of_file()),
-            KeyRule::Record => Some(sha256_hex(data)),
-            KeyRule::Field(name) => Some(field(data, name).map_or_else(of_file, |value| {
-                // A value that not every service accepts as a key is hashed.
-                let is_plain = !value.is_empty()
-                    && value.len() <= 128
-                    && value.chars().all(|c| c.is_ascii_graphic());
-                if is_plain {
-                    value
-                } else {
-                    sha256_hex(value.as_bytes())
-                }
-            })),
-        }
+    /// Counts and logs a file that cannot be read to its end.
+    fn report_loss(&self, path: &Path, cause: &str) {
+        Counters::add(&self.counters.lost_files, 1);
+        warn!("{}: {} {cause}", self.flow.title, path.display());
     }
 
     fn log_error(&mut self, path: &Path, what: &str, error: &io::Error) {
@@ -405,24 +290,4 @@ impl Tailer {
             );
         }
     }
-}
-
-/// The offset after the first `count` lines.
-fn after_lines(bytes: &[u8], count: u32) -> Option<usize> {
-    let last = usize::try_from(count).ok()?.checked_sub(1)?;
-    memchr::memchr_iter(b'\n', bytes).nth(last).map(|at| at + 1)
-}
-
-/// A member of a record that is a JSON object.
-fn field(data: &[u8], name: &str) -> Option<String> {
-    let record: Value = serde_json::from_slice(data).ok()?;
-    match record.get(name)? {
-        Value::Null => None,
-        Value::String(text) => Some(text.clone()),
-        other => Some(other.to_string()),
-    }
-}
-
-fn sha256_hex(bytes: &[u8]) -> String {
-    levada_types::hex(ring::digest::digest(&ring::digest::SHA256, bytes).as_ref())
 }

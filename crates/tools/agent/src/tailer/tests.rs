@@ -1,5 +1,7 @@
 //! Tests of what is read, and in which order, as files are written, rotated, truncated and deleted in simulated time.
 
+mod archives;
+mod encodings;
 mod order;
 
 use std::fs::{self, File, OpenOptions};
@@ -44,13 +46,13 @@ impl Harness {
         self.root.path().join(name)
     }
 
-    fn append(&self, name: &str, text: &str) -> File {
+    fn append(&self, name: &str, text: impl AsRef<[u8]>) -> File {
         let options = OpenOptions::new()
             .append(true)
             .create(true)
             .open(self.path(name));
         let mut file = options.unwrap();
-        file.write_all(text.as_bytes()).unwrap();
+        file.write_all(text.as_ref()).unwrap();
         file
     }
 
@@ -86,6 +88,10 @@ impl Harness {
         self.tailer = None;
         let tailer = Tailer::open(self.flow(), poll, store, counters, self.now);
         self.tailer = Some(tailer.unwrap());
+    }
+
+    fn status(&mut self) -> String {
+        self.tailer().counters.line()
     }
 
     fn pass(&mut self, time: Duration) {
@@ -462,7 +468,7 @@ impl Log {
                 for _ in 0..count {
                     self.written += 1;
                     self.harness
-                        .append("a.log", &format!("line {}\n", self.written));
+                        .append("a.log", format!("line {}\n", self.written));
                 }
             }
             Step::Copy if self.is_seen => {

@@ -1,8 +1,10 @@
 """How `levada sql` declares the tables of streams, and what it says where it can't. No Flink is needed."""
 
+import http.server
 import json
 import os
 import subprocess
+import threading
 
 import pytest
 from support.nodes import binary
@@ -36,6 +38,27 @@ def filled(kinesis, make_stream):
         return name
 
     return filled
+
+
+@pytest.fixture
+def gateway():
+    """The URL of a SQL gateway that opens sessions, and never finishes a statement."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def respond(self):
+            self.rfile.read(int(self.headers.get("content-length", 0)))
+            body = json.dumps({"sessionHandle": "s", "operationHandle": "o", "status": "RUNNING", "resultType": "NOT_READY"}).encode()
+            self.send_response(200)
+            self.send_header("content-length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_GET = do_POST = do_DELETE = respond
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
 
 
 def test_columns_are_what_the_records_say(sql, filled):
@@ -97,3 +120,18 @@ def test_values_behind_the_sample_widen_a_column_or_are_reported(sql, kinesis, s
         assert column in printed
     reported = [name for name, value in odd.items() if f'the value {json.dumps(value)} of "{name}"' in said]
     assert reported == ["count", "paid", "ratio", "at"]
+    assert "levada:" not in said
+
+
+def test_a_value_that_the_query_would_change_stops_it(sql, kinesis, stream, gateway):
+    usual = {"n": 1, "price": 1, "paid": True, "unused": 1, "item": {"id": 1}, "at": 1_700_000_000}
+    harmless = {"n": "2", "paid": "false", "unused": "many", "item": {"id": 2, "new": 1}, "at": 1_699_999_980}
+    rows = [*map(json.dumps, [usual] * 100 + [usual | harmless]), "no json", json.dumps(usual | {"price": "free"})]
+    kinesis.put_records(StreamName=stream, Records=[{"Data": row, "PartitionKey": "k"} for row in rows])
+    _, said = sql("--cluster", gateway, "-e", f"SELECT rowtime, n, paid, item, price FROM {stream}")
+    assert f'levada: {stream}: the value "free" of "price" does not fit the inferred type BIGINT' in said
+    assert f"{stream}: 1 late records were up to 20 s behind" in said
+    assert f"{stream}: skipped 1 records that were not JSON objects" in said
+
+    _, said = sql("--cluster", gateway, "-e", f"INSERT INTO totals SELECT `at`, price FROM {stream}")
+    assert f'levada: {stream}: "price" is inferred as BIGINT, and a job on a cluster would' in said

@@ -1,10 +1,14 @@
 """Queries by `levada sql`, in a Flink on this machine: what they count is what the streams hold."""
 
 import json
+import os
+import signal
 from collections import Counter
+from pathlib import Path
 
 from conftest import START_S
 from streams import BEGIN_MS, close_windows, come, make, put
+from support.programs import eventually
 from support.rust_library import aggregate
 
 TRUCKS = 12
@@ -84,11 +88,34 @@ def test_mistakes_are_told_with_their_place(sql, kinesis, tmp_path):
     assert "\tat org.apache" not in query.log()
 
 
-def test_fractions_are_kept_or_reported(sql, kinesis):
+def test_a_fraction_is_kept_or_stops_the_query(sql, kinesis):
     make(kinesis, "sales", 1)
     put(kinesis, "sales", [{"truck": "a", "n": n, "price": 10 if n < 100 else 9.99} for n in range(101)])
-    query = sql("-e", "SELECT n, price FROM sales WHERE n >= 100 LIMIT 2")
+    query = sql("-e", "SELECT n, price FROM sales WHERE n >= 100")
     query.shows('{"n":100,')
     assert '{"n":100,"price":9.99}' in query.log()
     put(kinesis, "sales", [{"truck": "a", "n": 101.5, "price": 1}])
-    query.shows('the value 101.5 of "n" does not fit the inferred type BIGINT')
+    query.shows('levada: sales: the value 101.5 of "n" does not fit the inferred type BIGINT')
+    assert query.process.wait(START_S) == 1
+
+
+def test_a_window_waits_for_stragglers_and_later_records_are_counted(sql, kinesis, tmp_path):
+    def sell(*sales: tuple[int, float]) -> None:
+        put(kinesis, "sales", [{"truck": "a", "time": BEGIN_MS + 1_000 * at, "price": price} for at, price in sales])
+
+    make(kinesis, "sales", 1)
+    sell((-15, 0.25), (0, 10), (1, 10), (2, 10), (3, 9.5), (12, 1))
+    windows = "TABLE(TUMBLE(TABLE sales, DESCRIPTOR(rowtime), INTERVAL '10' SECOND))"
+    query = sql("-e", f"SELECT COUNT(*) AS n, SUM(price) AS total FROM {windows} GROUP BY window_start, window_end")
+    query.shows('{"n":1,"total":0.25}')
+    sell((9, 10), (21, 1))
+    query.shows('{"n":5,"total":49.5}')
+    sell((8, 10))
+    query.shows("sales: so far, 1 late records were up to 13 s behind")
+
+    # A crash of the JVM leaves no report in the working directory.
+    tasks = Path(f"/proc/{query.process.pid}/task").iterdir()
+    [java] = [int(child) for task in tasks for child in (task / "children").read_text().split()]
+    os.kill(java, signal.SIGSEGV)
+    eventually(lambda: query.process.poll() is not None, START_S)
+    assert "warning: sales: 1 late records" in query.log() and not list(tmp_path.glob("hs_err*"))

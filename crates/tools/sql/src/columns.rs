@@ -111,6 +111,31 @@ impl Type {
         }
     }
 
+    /// Whether Flink reads the value as another value, or as NULL. Unlike [`Self::holds`], it permits a field that a row lacks,
+    /// and a string that Flink parses.
+    pub(crate) fn changes(&self, value: &Value) -> bool {
+        match (self, value) {
+            (Self::Array(of), Value::Array(items)) => items.iter().any(|item| of.changes(item)),
+            (Self::Row(columns), Value::Object(members)) => members
+                .iter()
+                .any(|(name, value)| columns.get(name).is_some_and(|of| of.changes(value))),
+            (Self::Integer, Value::String(text)) => text.parse::<i64>().is_err(),
+            (Self::Double | Self::Boolean, Value::String(text)) => !serde_json::from_str(text)
+                .is_ok_and(|parsed: Value| !parsed.is_string() && self.holds(&parsed)),
+            _ => !self.holds(value),
+        }
+    }
+
+    /// Whether Flink turns a value that does not fit into one that does, as 9.99 into 9 or "yes" into false.
+    pub(crate) fn can_truncate(&self) -> bool {
+        match self {
+            Self::Integer | Self::Boolean => true,
+            Self::Array(of) => of.can_truncate(),
+            Self::Row(columns) => columns.iter().any(|(_, of)| of.can_truncate()),
+            Self::Unknown | Self::Double | Self::Text => false,
+        }
+    }
+
     fn widen(&mut self, value: &Value) {
         let fits = self.holds(value);
         match (self, value) {

@@ -17,6 +17,11 @@ pub enum SqlError {
     /// The file has no statement.
     #[error("no SQL statement to run; start a query with SELECT or INSERT INTO")]
     Empty,
+    /// The query would change a value, because its table was inferred.
+    #[error(
+        "{0}; declare the table yourself before the query (--declare prints a declaration to edit)"
+    )]
+    InferredType(String),
     /// Flink is not on this machine, or does not start.
     #[error(transparent)]
     Local(#[from] LocalError),

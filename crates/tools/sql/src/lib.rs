@@ -6,6 +6,7 @@
 //!
 //! - `tokens` and `names` find a statement's tables; `edited` maps Flink's error positions to the user's file.
 //! - `stream` samples a stream; `columns`, `time` and `watermark` infer its table; `declare` generates the declaration.
+//! - `scan` reads the stream again, so that `type_check` can stop a query that would change a value in its `used_columns`.
 //! - `reference` provides the tables of CSV files, which `csv_table` parses.
 //! - `local` starts Flink; `prepare` rewrites statements and `run` runs them; `jobs` manages `INSERT` jobs; `show`
 //!   displays results.
@@ -19,6 +20,7 @@ mod delivery_stream;
 mod edited;
 mod error;
 mod jobs;
+mod late;
 mod limits;
 mod local;
 mod log;
@@ -36,6 +38,7 @@ mod stream;
 mod time;
 mod tokens;
 mod type_check;
+mod used_columns;
 mod watermark;
 
 pub use self::declare::{Access, From};

@@ -26,6 +26,8 @@ use crate::log::Log;
 pub const POM: &str = include_str!("pom.xml");
 /// How often a starting Flink is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The report of a JVM crash, which Java would otherwise write to the working directory.
+const CRASH_REPORT: &str = "hs_err.log";
 /// Substrings of the names of the required JARs.
 const REQUIRED_JARS: [&str; 2] = ["flink-sql-gateway", "connector-kinesis"];
 /// The JDK packages that Flink accesses by reflection to serialize objects.
@@ -222,6 +224,7 @@ impl FlinkInstallation {
             share,
             "-XX:+UseSerialGC".into(),
         ]);
+        words.extend(crash_options(&directory.0));
         if is_brief {
             words.push("-XX:TieredStopAtLevel=1".into());
         }
@@ -274,6 +277,19 @@ impl FlinkInstallation {
             since: Instant::now(),
         })
     }
+}
+
+/// Makes a crashing JVM write its files to `directory`.
+fn crash_options(directory: &Path) -> [OsString; 2] {
+    [
+        ("-XX:ErrorFile=", CRASH_REPORT),
+        ("-XX:ReplayDataFile=", "replay.log"),
+    ]
+    .map(|(option, name)| {
+        let mut option = OsString::from(option);
+        option.push(directory.join(name));
+        option
+    })
 }
 
 /// Writes certificates as a JKS key store, since Java reads no PEM bundle, and returns the options that make Java trust them.
@@ -346,7 +362,10 @@ impl Local {
             kill_process(id.ok_or(io::ErrorKind::NotFound)?, Signal::TERM)?;
             self.child.wait().await
         };
-        if let Ok(Ok(_)) = timeout(END_MAX, ended).await {
+        // The JVM can crash while it writes the archive, which is then incomplete.
+        if let Ok(Ok(_)) = timeout(END_MAX, ended).await
+            && !self.scratch().join(CRASH_REPORT).exists()
+        {
             // Another command may have done the same meanwhile.
             let _ = fs::rename(&classes.written, &classes.archive_path);
         }

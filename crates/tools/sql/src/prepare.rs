@@ -150,7 +150,7 @@ impl<'a> Run<'a> {
 
     pub(crate) async fn source(&self, name: &str) -> Result<String, SqlError> {
         let how = (&self.query.access, &self.query.from, self.parallelism());
-        Ok(self.sources.declare(self.broker, name, how).await?)
+        self.sources.declare(self.broker, name, how).await
     }
 
     /// Declares a statement's tables, and returns the statement with their names quoted.

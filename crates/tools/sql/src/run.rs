@@ -25,6 +25,7 @@ use crate::show::{Form, Show};
 use crate::stream::now_ms;
 use crate::tokens::{text, tokens};
 use crate::type_check::TypeChecks;
+use crate::used_columns::UsedColumns;
 
 /// How often new rows are polled.
 const ROWS_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -61,9 +62,17 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
     let mut signals = Signals::new()?;
     let mut started = Started::default();
     let (mut run, mut checks) = checked_run(query, broker);
-    let outcome = tokio::select! {
+    run.sources.used = UsedColumns::of(&query.text);
+    run.sources.is_detached = matches!(query.engine, Engine::Cluster(_))
+        && statements(&query.text)
+            .iter()
+            .any(|statement| writes(statement.text));
+    let mut outcome = tokio::select! {
         outcome = execute(query, broker, &mut run, &mut started, out) => outcome,
-        never = checks.run(broker) => match never {},
+        error = checks.run(broker) => {
+            clear();
+            Err(error)
+        }
         () = signals.end() => {
             clear();
             Ok(())
@@ -72,6 +81,10 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
     if let (Some(session), Engine::Cluster(_)) = (&started.session, &query.engine) {
         // On a cluster, queries end with their session, and `INSERT` jobs continue.
         let _ = session.close().await;
+    }
+    // This precedes the savepoints, whose state must not include a changed value.
+    if outcome.is_ok() {
+        outcome = checks.finish(broker).await;
     }
     if let Some(local) = started.local.as_ref().filter(|_| outcome.is_ok()) {
         let stopping = async {
@@ -84,14 +97,8 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
             () = signals.end() => {}
         }
     }
-    if started.ran || outcome.is_ok() {
-        checks.finish(broker).await;
-    }
-    for (stream, count) in started.local.iter().flat_map(|local| local.log.skipped()) {
-        print_status(&format!(
-            "{stream}: skipped {count} records that were not JSON objects"
-        ));
-    }
+    let skipped = started.local.as_ref().map(|local| local.log.skipped());
+    checks.print_totals(skipped.unwrap_or_default());
     if let Some(local) = started
         .local
         .filter(|local| started.ran && local.writes_class_archive())
@@ -114,7 +121,7 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
 /// A stream is missing, or the broker is unreachable.
 pub async fn declare(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<(), SqlError> {
     let found = statements(&query.text);
-    let (mut run, checks) = checked_run(query, broker);
+    let (mut run, mut checks) = checked_run(query, broker);
     run.inspect(&found).await?;
     for statement in &found {
         for named in names(statement.text) {
@@ -130,7 +137,8 @@ pub async fn declare(query: &Query, broker: &Client, out: &mut dyn Write) -> Res
             }
         }
     }
-    checks.finish(broker).await;
+    checks.finish(broker).await?;
+    checks.print_totals(BTreeMap::new());
     Ok(())
 }
 
@@ -244,9 +252,7 @@ async fn execute(
             })?;
             continue;
         }
-        let writes = names(statement.text)
-            .iter()
-            .any(|named| named.how == Use::Write);
+        let writes = writes(statement.text);
         let mut port = None;
         if writes {
             run.modes(&session, false).await?;
@@ -268,7 +274,7 @@ async fn execute(
                  --cluster URL --stop {job}`"
             ));
             print_status(
-                "inferred types are not checked after this command exits: declare a table yourself if its types can vary",
+                "records are not checked after this command exits; monitor Flink's metric numLateRecordsDropped, and its log for skipped records",
             );
         } else if page.columns.len() > 1
             || page.columns.iter().any(|column| column.name != "result")
@@ -350,6 +356,11 @@ fn is_query(statement: &str) -> bool {
             .iter()
             .any(|word| token.is(word))
     })
+}
+
+/// Whether a statement inserts into a table.
+fn writes(statement: &str) -> bool {
+    names(statement).iter().any(|named| named.how == Use::Write)
 }
 
 /// A query's row limit, which applies if its rows are never updated.

@@ -13,7 +13,7 @@ use crate::time::iso_ms;
 
 /// A position in each shard of a stream.
 pub(crate) struct Scan {
-    stream: String,
+    pub(crate) stream: String,
     start_ms: i64,
     /// In the order in which they are read next.
     cursors: VecDeque<Cursor>,
@@ -24,6 +24,14 @@ pub(crate) struct Scan {
     pub(crate) bytes: usize,
     /// Records that have data after their first JSON object.
     pub(crate) truncated: u64,
+    /// Records that are not JSON objects.
+    pub(crate) skipped: u64,
+}
+
+/// The JSON objects in a page of one shard.
+pub(crate) struct ShardRecords {
+    pub(crate) shard: String,
+    pub(crate) records: Vec<Members>,
 }
 
 #[derive(Default)]
@@ -63,6 +71,7 @@ impl Scan {
             behind: 0,
             bytes: 0,
             truncated: 0,
+            skipped: 0,
         };
         stream
             .shards
@@ -87,11 +96,12 @@ impl Scan {
     }
 
     /// The JSON objects of the next page; None at the end of a pass. It may be cancelled, and retried after an error.
-    pub(crate) async fn next(&mut self, broker: &Client) -> Result<Option<Vec<Members>>, Error> {
+    pub(crate) async fn next(&mut self, broker: &Client) -> Result<Option<ShardRecords>, Error> {
         let Some(cursor) = self.cursors.front_mut().filter(|_| self.behind > 0) else {
             return Ok(None);
         };
         let page = cursor.read(broker, &self.stream, self.start_ms).await?;
+        let shard = cursor.shard.clone();
         if cursor.iterator.is_none() {
             self.cursors.pop_front();
             self.behind -= 1;
@@ -109,10 +119,15 @@ impl Scan {
             .iter()
             .filter_map(|record| record["Data"].as_str());
         self.bytes += data.map(str::len).sum::<usize>();
-        let records = page.records.iter().flat_map(unpacked).flatten();
-        let records =
-            records.inspect(|record| self.truncated += u64::from(record.has_trailing_data));
-        Ok(Some(records.map(|record| record.members).collect()))
+        let mut records = Vec::new();
+        for record in page.records.iter().flat_map(unpacked) {
+            self.skipped += u64::from(record.is_none());
+            if let Some(record) = record {
+                self.truncated += u64::from(record.has_trailing_data);
+                records.push(record.members);
+            }
+        }
+        Ok(Some(ShardRecords { shard, records }))
     }
 }
 

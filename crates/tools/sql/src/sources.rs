@@ -11,12 +11,15 @@ use tokio::time::sleep;
 use crate::columns::Columns;
 use crate::declare::{Access, From, Time};
 use crate::delivery_stream::readable_stream;
+use crate::error::SqlError;
+use crate::late::LateRecords;
 use crate::limits::WIDENING_BYTES_MAX;
 use crate::print_status::{print_status, with_progress};
 use crate::scan::Scan;
 use crate::stream::Stream;
 use crate::time::{Form, time_column};
 use crate::type_check::TypeCheck;
+use crate::used_columns::UsedColumns;
 use crate::watermark::{has_task_per_shard, parallelism, wait};
 
 /// How often an empty stream is polled.
@@ -30,6 +33,10 @@ pub(crate) struct Sources {
     streams: Vec<Stream>,
     /// Receives one check for each declared table.
     pub(crate) checks: Option<UnboundedSender<TypeCheck>>,
+    /// The columns in which a changed value stops the query. There are none if no query runs.
+    pub(crate) used: UsedColumns,
+    /// Whether a job will outlive the command, and with it the checks.
+    pub(crate) is_detached: bool,
 }
 
 impl Sources {
@@ -88,9 +95,9 @@ impl Sources {
         broker: &Client,
         name: &str,
         (access, from, parallelism): (&Access, &From, usize),
-    ) -> Result<String, Error> {
+    ) -> Result<String, SqlError> {
         let Some(stream) = self.streams.iter().find(|stream| stream.table == name) else {
-            return Err(Error::Invalid(format!("stream {name} does not exist")));
+            return Err(Error::Invalid(format!("stream {name} does not exist")).into());
         };
         let mut columns = Columns::default();
         stream
@@ -99,13 +106,16 @@ impl Sources {
         let mut backlog = Scan::new(stream, from);
         // If a read fails, such as by throttling, the type check reports what this missed.
         while backlog.bytes < WIDENING_BYTES_MAX
-            && let Ok(Some(records)) = backlog.next(broker).await
+            && let Ok(Some(page)) = backlog.next(broker).await
         {
-            for (name, value) in records.iter().flat_map(|record| &record.0) {
+            for (name, value) in page.records.iter().flat_map(|record| &record.0) {
                 columns.widen(name, value);
             }
         }
         let said_by = time_column(stream.records().map(|record| &record.members));
+        if self.is_detached {
+            self.reject_unchecked(name, &columns, said_by)?;
+        }
         let is_free = |known: &&&str| !columns.has(known);
         let time_name = TIME_NAMES.iter().find(is_free).unwrap_or(&TIME_NAMES[0]);
         let mut wait = wait(stream, said_by);
@@ -134,9 +144,31 @@ impl Sources {
                 time: said_by.map(|(column, form)| (column.to_owned(), form)),
                 scan: Scan::new(stream, from),
                 mismatches: BTreeMap::new(),
+                used: self.used.clone(),
+                uses_time: self.used.names(time_name),
+                late: LateRecords::new(wait),
             });
         }
         Ok(declaration)
+    }
+
+    /// Rejects a table in which Flink could truncate a value after the command has exited.
+    fn reject_unchecked(
+        &self,
+        table: &str,
+        columns: &Columns,
+        time: Option<(&str, Form)>,
+    ) -> Result<(), SqlError> {
+        let is_time = |name| time.is_some_and(|(time, _)| time == name);
+        let mut used = columns
+            .iter()
+            .filter(|(name, _)| self.used.contains(name) && !is_time(*name));
+        match used.find(|(_, of)| of.can_truncate()) {
+            Some((name, of)) => Err(SqlError::InferredType(format!(
+                "{table}: {name:?} is inferred as {of}, and a job on a cluster would silently change later values that do not fit"
+            ))),
+            None => Ok(()),
+        }
     }
 }
 

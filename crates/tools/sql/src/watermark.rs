@@ -11,8 +11,8 @@ use crate::limits::PARALLELISM_MAX;
 use crate::stream::Stream;
 use crate::time::Form;
 
-/// The minimum delay for producer timestamps, which allows for clock skew.
-const WAIT_MIN: Duration = Duration::from_secs(1);
+/// The minimum delay, which allows for producers' retries, buffers and clock skew.
+const WAIT_MIN: Duration = Duration::from_secs(10);
 
 /// The parallelism that minimizes shared tasks, and tasks that wait on empty shards.
 pub(crate) fn parallelism(streams: &[Stream]) -> usize {
@@ -49,9 +49,13 @@ pub(crate) fn has_task_per_shard(stream: &Stream, parallelism: usize) -> bool {
 
 /// The watermark delay: twice the largest disorder observed within a shard.
 pub(crate) fn wait(stream: &Stream, time: Option<(&str, Form)>) -> Duration {
-    // Arrival times are always in order.
     let Some((name, form)) = time else {
-        return Duration::ZERO;
+        // Arrival times are in order within a shard. A shard that was idle can be polled after the others have advanced.
+        return if stream.shards.len() > 1 {
+            WAIT_MIN
+        } else {
+            Duration::ZERO
+        };
     };
     let mut worst = 0;
     for shard in &stream.shards {
@@ -123,11 +127,11 @@ mod tests {
 
     #[test]
     fn watermark_delay_covers_out_of_order_records() {
-        let stream = stream(&[&[10_000, 7_500, 11_000], &[1_000, 2_000]]);
+        let stream = stream(&[&[10_000, 2_500, 11_000], &[1_000, 2_000]]);
         assert_eq!(
             wait(&stream, Some(("at", Form::Number(1_000)))),
-            Duration::from_secs(5)
+            Duration::from_secs(15)
         );
-        assert_eq!(wait(&stream, None), Duration::ZERO);
+        assert_eq!(wait(&stream, None), WAIT_MIN);
     }
 }

@@ -41,7 +41,8 @@ pub fn unpack(data: &Bytes, range: HashRange) -> Option<Vec<UserRecord>> {
     if message.records.len() > UNPACKED_RECORDS_MAX {
         return None;
     }
-    let mut records = Vec::with_capacity(message.records.len());
+    let total = message.records.len();
+    let mut records = Vec::with_capacity(total);
     for (number, record) in message.records.into_iter().enumerate() {
         let partition_key = entry(&message.partition_key_table, record.partition_key_index)?;
         let explicit_hash_key = match record.explicit_hash_key_index {
@@ -60,6 +61,12 @@ pub fn unpack(data: &Bytes, range: HashRange) -> Option<Vec<UserRecord>> {
                 data: record.data,
             });
         }
+    }
+    if records.len() < total {
+        tracing::warn!(
+            count = total - records.len(),
+            "skipped user records that belong to another shard; their producer resends them"
+        );
     }
     Some(records)
 }

@@ -8,6 +8,7 @@ pub(crate) const STATUS: &str = "status";
 pub(crate) const NODE_OPERATIONS: &[AdminOperation] = &[
     change("auth/issuer"),
     change("auth/mode"),
+    account_change("auth/revoke-root-keys"),
     account_change("auth/root-key"),
     change("backup/begin"),
     change("backup/close"),
@@ -33,6 +34,7 @@ pub(crate) const NODE_OPERATIONS: &[AdminOperation] = &[
     view("report"),
     change("scrub/start"),
     view("scrub/status"),
+    change("tiering/adopt"),
     view("tiering/status"),
     change("upgrade/finalize"),
     change("upgrade/hold"),

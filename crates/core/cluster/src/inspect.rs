@@ -33,7 +33,7 @@ pub const SYNC_LATENCY_WARNING: Duration = Duration::from_millis(20);
 const SYNC_LATENCY_PROBLEM: Duration = Duration::from_millis(200);
 
 /// The notice for unencrypted data. Without it, the encryption attributes in AWS API responses would be misleading.
-pub const UNENCRYPTED_NOTICE: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file or use an encrypted disk";
+pub const UNENCRYPTED_NOTICE: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file, or use an encrypted disk and set encryption.disk";
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

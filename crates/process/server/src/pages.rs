@@ -39,6 +39,7 @@ pub(crate) struct Pages {
     account: AccountId,
     /// The master keys that encrypt backups, if there are any.
     master_keys: Option<MasterKeys>,
+    is_encrypted_at_rest: bool,
     /// Set once they are loaded.
     pub(crate) certificates: OnceLock<Certificates>,
     started: Instant,
@@ -63,6 +64,7 @@ impl Pages {
             was_ready: AtomicBool::new(false),
             requests,
             account: config.account,
+            is_encrypted_at_rest: master_keys.is_some() || config.has_encrypted_disk,
             master_keys,
             certificates: OnceLock::new(),
             started: Instant::now(),
@@ -189,7 +191,7 @@ impl Pages {
             cluster,
             self.readiness(),
             self.mode(),
-            self.master_keys.is_some(),
+            self.is_encrypted_at_rest,
             peer_tls.is_some_and(TlsTransport::allows_plaintext),
         ))
     }

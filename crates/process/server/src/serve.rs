@@ -361,9 +361,9 @@ pub(crate) async fn run(
     );
     host.tracer.set_first_run(node.is_first_run());
     crate::route_memory::add_to_reports(&node, &host);
-    doctor::add_to_reports(&node, &host, config);
     time_zones.attach(&node, &host);
     let certificates = pages.certificates.get().cloned().unwrap_or_default();
+    doctor::add_to_reports(&node, &host, config, certificates.peers.clone());
     // A strong reference would form a cycle through the host's broker.
     let handle = host.handle();
     let store_source = crate::hidden_buckets::inferred_source(config);
@@ -511,7 +511,7 @@ async fn wait_until_ready(
     while pages.ready().is_err() || broker.catch_up_catalog().await.is_err() {
         tokio::time::sleep(READY_POLL_INTERVAL).await;
     }
-    if config.encryption.is_none() {
+    if !config.is_encrypted_at_rest() {
         info!("{}", doctor::UNENCRYPTED_NOTICE);
     }
     info!(

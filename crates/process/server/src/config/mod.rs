@@ -273,6 +273,11 @@ impl Config {
         dev::complete(layered(path, &variable, options)?, &variable)
     }
 
+    /// Whether the node or its disk encrypts the data.
+    pub(crate) const fn is_encrypted_at_rest(&self) -> bool {
+        self.encryption.is_some() || self.has_encrypted_disk
+    }
+
     /// The directory for keys and caches, which a reset retains.
     pub(crate) fn persistent_dir(&self) -> &Path {
         self.dev.directory.as_ref().unwrap_or(&self.data_dir)

@@ -10,7 +10,8 @@ use levada_host::auth::buckets::BucketRules;
 use levada_node::Node;
 
 use crate::auth::ROOT_KEY_FILE;
-use crate::config::{Config, Peers};
+use crate::config::Config;
+use crate::peer_tls::TlsTransport;
 
 /// The values of `f_type` for ext4 and XFS. Source: statfs(2).
 const SUPPORTED_FILE_SYSTEMS: [i128; 2] = [0xef53, 0x5846_5342];
@@ -18,7 +19,12 @@ const SUPPORTED_FILE_SYSTEMS: [i128; 2] = [0xef53, 0x5846_5342];
 const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Adds the facts to this node's part of the cluster report.
-pub(crate) fn add_to_reports(node: &Node, host: &Arc<Host>, config: &Config) {
+pub(crate) fn add_to_reports(
+    node: &Node,
+    host: &Arc<Host>,
+    config: &Config,
+    peer_tls: Option<TlsTransport>,
+) {
     let stores = levada_cluster::DataDir::store_dirs(&config.data_dir);
     let fixed = Deployment {
         boot_id: std::fs::read_to_string(BOOT_ID_FILE)
@@ -31,12 +37,12 @@ pub(crate) fn add_to_reports(node: &Node, host: &Arc<Host>, config: &Config) {
         built_in_buckets: config.s3.built_in,
         has_bucket_rules: config.s3.buckets != BucketRules::default(),
         has_client_tls: config.tls.is_some(),
-        authenticates_peers: config.peers.as_ref().is_none_or(authenticates_peers),
-        encrypts_data: encrypts_data(config),
+        encrypts_data: config.is_encrypted_at_rest(),
         isolates_functions: !config.run_functions && !config.dev.is_enabled(),
         has_audit_log: config.audit_file.is_some() || config.audit_stream.is_some(),
         ..Deployment::default()
     };
+    let has_peers = config.peers.is_some();
     let root_key_file = config.data_dir.join(ROOT_KEY_FILE);
     // A strong reference would form a cycle through the host's broker.
     let host = Arc::downgrade(host);
@@ -45,21 +51,13 @@ pub(crate) fn add_to_reports(node: &Node, host: &Arc<Host>, config: &Config) {
         let deployment = Deployment {
             sync_latency_us: u64::try_from(sync_latency.as_micros()).unwrap_or(u64::MAX),
             enforces_auth: mode == Some(AuthMode::Enforce),
+            authenticates_peers: !has_peers
+                || peer_tls.as_ref().is_some_and(|tls| !tls.allows_plaintext()),
             lacks_root_key_file: matches!(root_key_file.try_exists(), Ok(false)),
             ..fixed.clone()
         };
         serde_json::to_vec(&deployment).unwrap_or_default()
     });
-}
-
-/// Whether the peer port rejects every connection that is not authenticated.
-fn authenticates_peers(peers: &Peers) -> bool {
-    peers.tls.as_ref().is_some_and(|tls| !tls.allow_plain)
-}
-
-/// Whether the data is encrypted at rest.
-fn encrypts_data(config: &Config) -> bool {
-    config.encryption.is_some()
 }
 
 fn is_on_supported_file_system(dir: &Path) -> bool {

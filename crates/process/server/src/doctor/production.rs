@@ -107,12 +107,12 @@ const ITEMS: &[Item] = &[
     Item {
         name: "peer-auth", requirement: "nodes authenticate each other",
         test: Test::EachMember(|node| node.authenticates_peers, "the peer port accepts unauthenticated connections"),
-        remedy: "set peers.tls without allow_plain",
+        remedy: "set peers.secret_file or peers.tls on every node",
     },
     Item {
         name: "encryption", requirement: "data at rest is encrypted",
         test: Test::EachMember(|node| node.encrypts_data, "data at rest is not encrypted"),
-        remedy: "set encryption.key_file",
+        remedy: "set encryption.key_file, or use an encrypted disk and set encryption.disk",
     },
     Item {
         name: "root-key-file", requirement: "no data directory contains a root-key file",

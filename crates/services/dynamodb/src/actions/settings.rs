@@ -1,5 +1,5 @@
-//! Tags, backup settings and time to live. They are stored in the table's row and returned, but no backups are taken
-//! and no items expire.
+//! Tags, backup settings and time to live. They are stored in the table's row and returned, but no backups are taken.
+//! The `expiry` module deletes expired items.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,10 @@
 """Who may have a node use its object store key, and for which buckets."""
 
+import json
+from operator import itemgetter
+
 import pytest
+from botocore.exceptions import ClientError
 from support.guarded import (
     ACCOUNT,
     ROLE,
@@ -13,6 +17,7 @@ from support.guarded import (
     policy,
 )
 from support.keys import client
+from support.operate import levada
 
 MANAGE = may("kinesisanalytics:*", "iam:PassRole")
 
@@ -65,3 +70,20 @@ def test_an_account_is_limited_to_its_buckets(node):
             DestinationId="destinationId-000000000001",
             ExtendedS3DestinationUpdate=theirs,
         )
+
+
+def test_an_external_store_is_reserved_for_the_operator_account_by_default():
+    with guarded_cluster(LEVADA_S3_BUILT_IN="false") as cluster:
+        [node] = cluster.nodes
+        created = levada("auth", "root-key", "--account", "444455556666", "--json", endpoint=node.endpoint, environment={"LEVADA_DATA_DIR": str(node.data_dir)})
+        key = itemgetter("access_key_id", "secret_access_key")(json.loads(created.stdout))
+        role = ROLE.replace(ACCOUNT, "444455556666")
+        destination = {"RoleARN": role, "BucketARN": "arn:aws:s3:::backups"}
+        with denied("s3.buckets"):
+            client(node, "firehose", key).create_delivery_stream(DeliveryStreamName="overwrite", ExtendedS3DestinationConfiguration=destination)
+        with denied("s3.buckets"):
+            create(client(node, "kinesisanalyticsv2", key), "backups", role=role)
+        with pytest.raises(ClientError, match=r"s3\.buckets"):
+            code = {"S3Bucket": "backups", "S3Key": "manifest"}
+            client(node, "lambda", key).create_function(FunctionName="read", Runtime="python3.14", Handler="a.b", Role=role, Code=code)
+        client(node, "firehose").create_delivery_stream(DeliveryStreamName="own", ExtendedS3DestinationConfiguration=destination | {"RoleARN": ROLE})

@@ -115,7 +115,6 @@ pub struct Deployment {
     pub sync_latency_us: u64,
     /// The setting `s3.built_in`.
     pub built_in_buckets: Option<bool>,
-    pub has_bucket_rules: bool,
     pub enforces_auth: bool,
     pub has_client_tls: bool,
     pub authenticates_peers: bool,

@@ -57,7 +57,7 @@ impl Buckets for S3 {
     ) -> Pending<'a, ()> {
         Box::pin(async move {
             let arn = bucket_arn(&caller.region, bucket);
-            host.options.buckets.permit(caller.account, &arn)?;
+            host.permit_bucket(caller.account, &arn)?;
             if !self.is_built_in() {
                 return Ok(());
             }
@@ -123,9 +123,7 @@ async fn get(
     }
     if let Some(store) = &service.external {
         let caller = caller_for_actor(host, actor);
-        host.options
-            .buckets
-            .permit(caller.account, &bucket_arn(&caller.region, location.bucket))?;
+        host.permit_bucket(caller.account, &bucket_arn(&caller.region, location.bucket))?;
         return store
             .get(location, bytes_max)
             .await

@@ -3,10 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use levada_identity::AuthMode;
 use levada_types::AccountId;
 use levada_wire::AwsError;
 
-/// The setting `s3.buckets`. Without rules, every account may use every bucket.
+use crate::host::Host;
+
+/// The setting `s3.buckets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BucketRules(BTreeMap<AccountId, Vec<String>>);
 
@@ -42,15 +45,33 @@ impl BucketRules {
         Ok(parsed)
     }
 
-    /// Rejects a bucket that no rule grants to the account.
-    pub fn permit(&self, account: AccountId, bucket_arn: &str) -> Result<(), AwsError> {
+    fn grants(&self, account: AccountId, bucket_arn: &str) -> bool {
         let bucket = bucket_arn.splitn(6, ':').nth(5).unwrap_or_default();
         let matches = |pattern: &String| match pattern.strip_suffix('*') {
             Some(prefix) => bucket.starts_with(prefix),
             None => bucket == pattern,
         };
         let mut patterns = self.0.get(&account).into_iter().flatten();
-        if self.0.is_empty() || (is_bucket_name(bucket) && patterns.any(matches)) {
+        is_bucket_name(bucket) && patterns.any(matches)
+    }
+}
+
+impl Host {
+    /// Rejects a bucket that the account may not use. Without rules, built-in buckets rely on their own policies, and under
+    /// `enforce` an external store is reserved for the operator account.
+    ///
+    /// # Errors
+    /// `AccessDenied`, which names the setting.
+    pub fn permit_bucket(&self, account: AccountId, bucket_arn: &str) -> Result<(), AwsError> {
+        let rules = &self.options.buckets;
+        let is_permitted = if rules.0.is_empty() {
+            account == self.options.default_account
+                || self.built_in_buckets().is_some()
+                || self.identity().mode() != AuthMode::Enforce
+        } else {
+            rules.grants(account, bucket_arn)
+        };
+        if is_permitted {
             return Ok(());
         }
         Err(AwsError::access_denied(format!(

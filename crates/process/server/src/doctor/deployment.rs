@@ -6,7 +6,6 @@ use std::sync::Arc;
 use levada_admin_model::report::Deployment;
 use levada_gateway::AuthMode;
 use levada_host::Host;
-use levada_host::auth::buckets::BucketRules;
 use levada_node::Node;
 
 use crate::auth::ROOT_KEY_FILE;
@@ -35,7 +34,6 @@ pub(crate) fn add_to_reports(
         is_release_build: !cfg!(debug_assertions),
         has_supported_file_system: stores.iter().all(|dir| is_on_supported_file_system(dir)),
         built_in_buckets: config.s3.built_in,
-        has_bucket_rules: config.s3.buckets != BucketRules::default(),
         has_client_tls: config.tls.is_some(),
         encrypts_data: config.is_encrypted_at_rest(),
         isolates_functions: !config.run_functions && !config.dev.is_enabled(),

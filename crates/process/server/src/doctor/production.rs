@@ -85,9 +85,9 @@ const ITEMS: &[Item] = &[
         remedy: "use a faster disk, and measure it with `levada doctor --data DIR`",
     },
     Item {
-        name: "buckets", requirement: "all members use the same kind of buckets, and accounts share no external bucket",
-        test: Test::Cluster(buckets),
-        remedy: "set s3.built_in to the same value on every node; with an external object store and several accounts, also set s3.buckets",
+        name: "buckets", requirement: "all members use the same kind of buckets",
+        test: Test::Cluster(|all| same_setting(all, "s3.built_in", |node| Some(node.built_in_buckets?.to_string()))),
+        remedy: "set s3.built_in to the same value on every node",
     },
     Item {
         name: "quotas", requirement: "every account except the operator's has a storage quota",
@@ -300,22 +300,6 @@ fn same_setting(
         )
     });
     unset.into_iter().chain(differs).collect()
-}
-
-fn buckets(all: &Documents) -> Vec<String> {
-    let mut failures = same_setting(all, "s3.built_in", |node| {
-        Some(node.built_in_buckets?.to_string())
-    });
-    let has_teams = team_accounts(all).next().is_some();
-    let is_shared = |node: &Deployment| {
-        has_teams && node.built_in_buckets == Some(false) && !node.has_bucket_rules
-    };
-    failures.extend(on_members(
-        all,
-        "every account can use every external bucket",
-        &is_shared,
-    ));
-    failures
 }
 
 /// With an `https://` URL and no TLS listener, TLS ends at the load balancer.

@@ -51,10 +51,7 @@ fn permit_identity(
             ErrorKind::InvalidArgument.error("BucketARN must have the form arn:aws:s3:::BUCKET.")
         );
     }
-    let permitted = host
-        .options
-        .buckets
-        .permit(caller.account, &location.bucket_arn);
+    let permitted = host.permit_bucket(caller.account, &location.bucket_arn);
     permitted.map_err(|error| ErrorKind::AccessDenied.error(error.message))?;
     // The store's client drops empty path segments, so policies must see the key without them.
     let segments: Vec<&str> = location

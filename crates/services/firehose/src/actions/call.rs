@@ -198,12 +198,13 @@ impl<'a> Call<'a> {
             &settings.s3_backup_description,
         ];
         let nested = || nested.into_iter().flatten();
-        let rules = &self.host.options.buckets;
         for arn in nested()
             .flat_map(|bucket| &bucket.bucket_arn)
             .chain(&settings.bucket_arn)
         {
-            rules.permit(self.caller.account, arn).map_err(denied)?;
+            self.host
+                .permit_bucket(self.caller.account, arn)
+                .map_err(denied)?;
         }
         let conversion = settings.data_format_conversion_configuration.iter();
         let schema = conversion.flat_map(|conversion| &conversion.schema_configuration);

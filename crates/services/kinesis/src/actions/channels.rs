@@ -129,7 +129,7 @@ fn authorize_delivery(
     let data = s3.storage_configuration.iter().map(|data| &data.bucket_arn);
     let errors = s3.dead_letters.iter().map(|errors| &errors.bucket_arn);
     for arn in data.chain(errors).flatten() {
-        cx.host.options.buckets.permit(cx.caller.account, arn)?;
+        cx.host.permit_bucket(cx.caller.account, arn)?;
     }
     behalf.read_stream(stream)
 }

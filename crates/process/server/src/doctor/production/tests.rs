@@ -9,7 +9,7 @@ fn compliant() -> Value {
         let deployment = json!({
             "boot_id": node, "operator_account": "0", "public_url": "https://levada.test", "sync_latency_us": 500,
             "is_release_build": true, "has_supported_file_system": true, "built_in_buckets": false,
-            "has_bucket_rules": true, "enforces_auth": true, "authenticates_peers": true, "encrypts_data": true,
+            "enforces_auth": true, "authenticates_peers": true, "encrypts_data": true,
             "lacks_root_key_file": true, "isolates_functions": true, "has_audit_log": true,
         });
         json!({ "node": node, "zone": node, "version": "1", "holds": true, "deployment": deployment })
@@ -52,7 +52,6 @@ fn each_departure_fails_its_check() {
     let mut cases = all_last(&[
         ("is_release_build", "release-build"),
         ("has_supported_file_system", "file-system"),
-        ("has_bucket_rules", "buckets"),
         ("enforces_auth", "auth"),
         ("authenticates_peers", "peer-auth"),
         ("encrypts_data", "encryption"),

@@ -2,6 +2,8 @@
 
 import configparser
 import tarfile
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
 
 import pytest
 from support import operate
@@ -62,6 +64,10 @@ def test_a_node_behind_a_proxy_enforces(node):
     with refused("InvalidClientTokenId", status=403):
         sqs_client(node.endpoint).create_queue(QueueName="unsigned")
     assert sqs_client(node.endpoint, *first_key(node)).create_queue(QueueName="signed")["QueueUrl"].startswith("https://queues.example.com/")
+    for path in ("/metrics", "/_levada/status"):
+        assert node.status(path) == 200
+        with pytest.raises(HTTPError, match="403"):
+            urlopen(Request(node.endpoint + path, headers={"Host": "Queues.example.com:443"}))
 
 
 def test_a_node_does_not_start_in_a_weaker_mode_than_its_setting(node):

@@ -18,10 +18,12 @@ use levada_wire::AwsError;
 
 use crate::admin::AdminResponse;
 use crate::admin_dispatch::OperationRequest;
+use crate::browsers::is_loopback;
 use crate::front::Gateway;
 use crate::options::{AdminCallers, GatewayOptions};
 use levada_host::Caller;
 use levada_host::auth::secrets::constant_time_eq;
+use levada_host::web::hostnames::host_of;
 use levada_host::web::response::{self, HttpResponse};
 
 const PREFIX: &str = "/_levada/";
@@ -231,7 +233,8 @@ async fn check_read_access(
     source: Source,
     head: &Parts,
 ) -> Option<HttpResponse> {
-    let is_here = check_source(AdminCallers::Loopback, source.0, &head.headers).is_none();
+    let is_here = check_source(AdminCallers::Loopback, source.0, &head.headers).is_none()
+        && !names_public_host(gateway, head);
     let token = gateway.options.metrics_token.as_ref();
     let is_token = token.is_some_and(|token| {
         has_token(
@@ -247,6 +250,27 @@ async fn check_read_access(
     operator(gateway, source, head, &Bytes::new(), name)
         .await
         .err()
+}
+
+/// Whether the request is addressed to the host in `public_url`. A proxy on this machine must pass that host on for signatures
+/// to match, even if it adds no header of its own.
+fn names_public_host(gateway: &Gateway, head: &Parts) -> bool {
+    let Some((_, public)) =
+        (gateway.options.shared.public_url.as_deref()).and_then(|url| url.split_once("://"))
+    else {
+        return false;
+    };
+    let header = head
+        .headers
+        .get(header::HOST)
+        .and_then(|host| host.to_str().ok());
+    let named = head
+        .uri
+        .authority()
+        .map(|authority| authority.as_str())
+        .or(header);
+    let public = host_of(public);
+    !is_loopback(&public) && named.is_some_and(|named| host_of(named) == public)
 }
 
 /// Converts an operation's response to HTTP.

@@ -239,7 +239,7 @@ pub(crate) fn add_cors_headers(response: &mut HttpResponse, origin: HeaderValue)
     headers.insert(header::VARY, HeaderValue::from_static("origin"));
 }
 
-fn is_loopback(host: &str) -> bool {
+pub(crate) fn is_loopback(host: &str) -> bool {
     let is_address = |address: IpAddr| address.to_canonical().is_loopback();
     host == "localhost" || host.ends_with(".localhost") || host.parse().is_ok_and(is_address)
 }

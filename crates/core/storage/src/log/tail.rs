@@ -72,9 +72,14 @@ pub fn newest_file(dir: &Path) -> io::Result<Option<(std::path::PathBuf, usize)>
     Ok(Some((path, end)))
 }
 
-/// The header of a file. It has no checksum, and the alignment is always 0.
+/// The header of a file. It has no checksum, and the alignment, which the plain version lacks, is always 0.
 pub(super) fn file_header(version: u64) -> Vec<u8> {
-    [MAGIC, &version.to_be_bytes(), &[0; 8]].concat()
+    let alignment: &[u8] = if version == VERSION_PLAIN_CRC {
+        &[]
+    } else {
+        &[0; 8]
+    };
+    [MAGIC, &version.to_be_bytes(), alignment].concat()
 }
 
 pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
@@ -89,10 +94,12 @@ pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
 /// intact batch follows, which means corruption.
 pub(super) fn find_valid_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
     let mut at = 0;
-    let is_unsigned = bytes.starts_with(&file_header(VERSION_PLAIN_CRC));
-    let signature = if is_unsigned { 0 } else { signature };
-    if is_unsigned || bytes.starts_with(&file_header(VERSION_NUMBERED_CRC)) {
-        at = FILE_HEADER_LEN;
+    let (header, signature) = match file_header(VERSION_PLAIN_CRC) {
+        plain if bytes.starts_with(&plain) => (plain, 0),
+        _ => (file_header(VERSION_NUMBERED_CRC), signature),
+    };
+    if bytes.starts_with(&header) {
+        at = header.len();
         while let Some(batch) = Batch::at(bytes, at, signature) {
             // Check the entries separately, because a torn write can leave the footer intact.
             if !batch.entries_intact(bytes) {
@@ -216,6 +223,21 @@ mod tests {
             let log = LogStore::open(&dir.path().join("log"), options()).unwrap();
             assert_eq!(log.bounds(P0), (len > 40).then_some((1, 1)));
         }
+    }
+
+    #[test]
+    fn file_with_a_replaced_header_is_checked_like_any_other() {
+        let (dir, path, _, _) = log_with_three_batches();
+        let open = || LogStore::open(&dir.path().join("log"), options());
+        std::fs::write(&path, [0; 4_096]).unwrap();
+        super::super::accept_loss(&dir.path().join("log"), &RealDisk).unwrap();
+        for index in 1..=3 {
+            let log = open().unwrap();
+            wait(|done| log.append(P0, vec![entry(index, 300)], done)).unwrap();
+        }
+        assert_eq!(open().unwrap().bounds(P0), Some((1, 3)));
+        crate::fault::flip_bit(&path, 200 * 8).unwrap();
+        assert!(matches!(open(), Err(LogOpenError::Damaged { .. })));
     }
 
     #[test]

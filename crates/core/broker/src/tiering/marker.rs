@@ -3,16 +3,11 @@
 //! The first node with data to upload writes a marker object and records its key in the catalog. A node that cannot read
 //! the marker neither uploads nor deletes, so different settings cannot scatter a stream over several buckets.
 
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
-
 use bytes::Bytes;
 use levada_engine::proto::{CatalogError, ValueWrite};
-use levada_router::tier::{StoreError, TierError, TierOptions, TierStore, request};
-use tokio::time::{Instant, sleep};
+use levada_router::tier::{StoreError, TierError, TierStore, request};
 
-use super::owner;
-use super::timing::{POLL_INTERVAL, REQUEST_TIMEOUT};
+use super::timing::REQUEST_TIMEOUT;
 use crate::broker::Broker;
 
 /// The kind of the catalog value that stores the marker's key. The value is named after the cluster's ID, so a restored
@@ -20,68 +15,11 @@ use crate::broker::Broker;
 pub(super) const MARKER_KIND: &str = "tiering-marker";
 const MARKER_CONTENT: &[u8] =
     b"This prefix holds stream data of a Levada cluster. Do not delete or modify its objects.\n";
-/// The interval at which the marker is read again after a successful check.
-const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-pub(super) async fn run(broker: &Broker, options: &TierOptions) {
-    let state = &broker.state.tiering;
-    // After a restart, the local catalog may not show the marker yet.
-    while broker.catch_up_catalog().await.is_err() {
-        sleep(POLL_INTERVAL).await;
-    }
-    let mut probed_at = None;
-    loop {
-        let result = check(broker, options, &mut probed_at).await;
-        let is_store_verified = result == Ok(true);
-        probed_at = probed_at.filter(|_| result.is_ok());
-        state.is_store_verified.store(is_store_verified, Relaxed);
-        state.checks.record(result.err());
-        sleep(if is_store_verified {
-            MARKER_CHECK_INTERVAL
-        } else {
-            POLL_INTERVAL
-        })
-        .await;
-    }
-}
-
-/// Returns whether this node may upload and delete objects. Only the prefix's owner writes a marker or a probe.
-async fn check(
-    broker: &Broker,
-    options: &TierOptions,
-    probed_at: &mut Option<Instant>,
-) -> Result<bool, String> {
-    let (store, cluster) = (&*options.store, format!("{:016x}", broker.cluster()));
-    if let Some(key) = key(broker) {
-        check_marker(store, &key).await?;
-        return owner::check(broker, options).await;
-    }
-    let has_data = has_data_to_tier(broker);
-    // Without data, the check continues at the usual interval, so that the owner can reject a takeover.
-    let is_idle = !has_data && probed_at.is_some_and(|at| at.elapsed() < MARKER_CHECK_INTERVAL);
-    if is_idle || !owner::check(broker, options).await? {
-        return Ok(false);
-    }
-    if has_data {
-        create_marker(broker, store, &cluster).await?;
-    } else if probed_at.replace(Instant::now()).is_none() {
-        let key = format!("{cluster}/probe-{}", broker.router.node());
-        let probed = test_store_access(store, &key).await;
-        probed.map_err(|error| error.to_string())?;
-    }
-    Ok(false)
-}
 
 /// The key of the cluster's marker object, if it has one.
 pub(super) fn key(broker: &Broker) -> Option<String> {
     let (key, _) = broker.value(MARKER_KIND, &format!("{:016x}", broker.cluster()))?;
     Some(String::from_utf8_lossy(&key).into_owned())
-}
-
-/// Whether the cluster has data to tier. No marker is written before that, so the operator can still change the store.
-fn has_data_to_tier(broker: &Broker) -> bool {
-    let status = broker.tiering_status();
-    status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
 }
 
 pub(super) async fn check_marker(store: &dyn TierStore, key: &str) -> Result<(), String> {
@@ -94,7 +32,7 @@ pub(super) async fn check_marker(store: &dyn TierStore, key: &str) -> Result<(),
     })
 }
 
-async fn create_marker(
+pub(super) async fn create_marker(
     broker: &Broker,
     store: &dyn TierStore,
     cluster: &str,
@@ -166,7 +104,7 @@ async fn check_existing_objects(
 }
 
 /// Writes, reads and deletes a probe object, to test the store's settings and permissions before there is data to tier.
-async fn test_store_access(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
+pub(super) async fn test_store_access(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
     write_marker_object(store, key).await?;
     read(store, key).await?;
     super::delete::delete(store, key).await

@@ -13,6 +13,7 @@ mod reupload;
 mod schedule;
 mod scrub;
 mod status;
+mod store_check;
 mod timing;
 mod upload;
 
@@ -31,7 +32,7 @@ pub async fn run_tiering(broker: Broker) {
     if let Some(options) = &broker.router.records().tier.options {
         futures::join!(
             limit::run(&broker, options),
-            marker::run(&broker, options),
+            store_check::run(&broker, options),
             upload::run(&broker, options),
             delete::run(&broker, options),
         );

@@ -7,7 +7,7 @@ use levada_broker::RouteError;
 use levada_policy::iam::{Denial, RESOURCE_ALIAS};
 use levada_types::{AccountId, Region, boxed};
 
-use super::operation::Grant;
+use super::Grant;
 use super::{AdminCall, ViewError};
 use crate::auth::access::{AccessRequest, denial};
 use crate::auth::caller::Caller;

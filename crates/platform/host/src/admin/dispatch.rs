@@ -7,8 +7,8 @@ use levada_types::{AccountId, Region, boxed};
 use serde::Deserialize;
 
 use super::decision::ALL_RESOURCES;
-use super::operation::{AdminOperation, Grant, Target};
 use super::{AdminCall, AdminResult, ViewError};
+use super::{AdminOperation, Grant, Target};
 use crate::auth::caller::Caller;
 use crate::host::Host;
 

@@ -1,6 +1,8 @@
-//! Authorizes a caller who configures a worker that will use a built-in bucket.
+//! Authorizes a caller who configures a worker that will use a bucket.
 
-use levada_types::boxed;
+use levada_identity::AuthMode;
+use levada_types::{AccountId, boxed};
+use levada_wire::AwsError;
 
 use crate::auth::caller::Caller;
 use crate::failure::Failure;
@@ -23,6 +25,28 @@ pub struct BucketAccess<'a> {
 }
 
 impl Host {
+    /// Rejects a bucket that the account may not use. Without rules, built-in buckets rely on their own policies, and under
+    /// `enforce` an external store is reserved for the operator account.
+    ///
+    /// # Errors
+    /// `AccessDenied`, which names the setting.
+    pub fn permit_bucket(&self, account: AccountId, bucket_arn: &str) -> Result<(), AwsError> {
+        let rules = &self.options.buckets;
+        let is_permitted = if rules.is_empty() {
+            account == self.options.default_account
+                || self.built_in_buckets().is_some()
+                || self.identity().mode() != AuthMode::Enforce
+        } else {
+            rules.grants(account, bucket_arn)
+        };
+        if is_permitted {
+            return Ok(());
+        }
+        Err(AwsError::access_denied(format!(
+            "Account {account} is not allowed to use {bucket_arn}. Ask the operator to add the bucket to the setting s3.buckets."
+        )))
+    }
+
     /// The buckets, unless the node uses an external object store.
     pub fn built_in_buckets(&self) -> Option<&dyn Buckets> {
         self.ports

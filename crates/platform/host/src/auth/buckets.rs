@@ -3,11 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_identity::AuthMode;
 use levada_types::AccountId;
-use levada_wire::AwsError;
-
-use crate::host::Host;
 
 /// The setting `s3.buckets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,7 +41,11 @@ impl BucketRules {
         Ok(parsed)
     }
 
-    fn grants(&self, account: AccountId, bucket_arn: &str) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn grants(&self, account: AccountId, bucket_arn: &str) -> bool {
         let bucket = bucket_arn.splitn(6, ':').nth(5).unwrap_or_default();
         let matches = |pattern: &String| match pattern.strip_suffix('*') {
             Some(prefix) => bucket.starts_with(prefix),
@@ -53,29 +53,5 @@ impl BucketRules {
         };
         let mut patterns = self.0.get(&account).into_iter().flatten();
         is_bucket_name(bucket) && patterns.any(matches)
-    }
-}
-
-impl Host {
-    /// Rejects a bucket that the account may not use. Without rules, built-in buckets rely on their own policies, and under
-    /// `enforce` an external store is reserved for the operator account.
-    ///
-    /// # Errors
-    /// `AccessDenied`, which names the setting.
-    pub fn permit_bucket(&self, account: AccountId, bucket_arn: &str) -> Result<(), AwsError> {
-        let rules = &self.options.buckets;
-        let is_permitted = if rules.0.is_empty() {
-            account == self.options.default_account
-                || self.built_in_buckets().is_some()
-                || self.identity().mode() != AuthMode::Enforce
-        } else {
-            rules.grants(account, bucket_arn)
-        };
-        if is_permitted {
-            return Ok(());
-        }
-        Err(AwsError::access_denied(format!(
-            "Account {account} is not allowed to use {bucket_arn}. Ask the operator to add the bucket to the setting s3.buckets."
-        )))
     }
 }

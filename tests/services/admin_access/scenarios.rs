@@ -54,12 +54,12 @@ fn a_queue_policy_can_deny_admin_access_but_not_grant_it() {
         let world = World::empty(node, OPERATOR).await?;
         create_queue(&world, json!({})).await?;
         let viewer = User::create(node, "viewer", "levada:queues/*", "*").await?;
-        let nobody = User::create(node, "nobody", "sqs:ListQueues", "*").await?;
+        let outsider = User::create(node, "outsider", "sqs:ListQueues", "*").await?;
         let set = async |effect, action| {
             let document = policy(
                 effect,
                 action,
-                json!({"Principal": {"AWS": [&viewer.arn, &nobody.arn]}}),
+                json!({"Principal": {"AWS": [&viewer.arn, &outsider.arn]}}),
             );
             world
                 .queue(
@@ -70,7 +70,9 @@ fn a_queue_policy_can_deny_admin_access_but_not_grant_it() {
                 .await
         };
         set("Allow", "*").await?;
-        assert!(can_read(&viewer.client, &world).await && !can_read(&nobody.client, &world).await);
+        assert!(
+            can_read(&viewer.client, &world).await && !can_read(&outsider.client, &world).await
+        );
         for (action, is_listed) in [
             ("*", false),
             ("levada:*", false),

@@ -253,7 +253,7 @@ async fn idle_connections_do_not_lock_out_members() {
     }
     let member = transport(None, Some(OLD)).connect(&address).await;
     assert!(is_echoed(&mut member.unwrap()).await);
-    // The oldest made room. Had the member waited for a timeout, the newest would be closed too.
+    // The oldest was aborted. Had the member waited for a timeout, the newest would be closed too.
     assert!(idle[0].read_u8().await.is_err());
     let newest = transport(None, Some(OLD)).identities()[0]
         .connect(idle.pop().unwrap())

@@ -65,7 +65,7 @@ pub(super) fn read(broker: &Broker, table: &Table, after: Bytes) -> Option<Page>
                 expired.push(encode_item(&item));
             }
             Some(AttributeValue::N(expiry)) => {
-                next_expiry = next_expiry.into_iter().chain([expiry.clone()]).min();
+                next_expiry = next_expiry.into_iter().chain([*expiry]).min();
             }
             _ => {}
         }
@@ -129,7 +129,7 @@ fn path(attribute: &str) -> AttributePath {
 /// Holds if the attribute is a number in the range. It fails for every other type.
 fn between(attribute: &str, low: &Number, high: &Number) -> ConditionStep {
     let operand = |kind| Some(Operand { kind: Some(kind) });
-    let value = |number: &Number| operand::Kind::Value(AttributeValue::N(number.clone()).encode());
+    let value = |number: &Number| operand::Kind::Value(AttributeValue::N(*number).encode());
     ConditionStep {
         kind: Some(condition_step::Kind::Between(Between {
             operand: operand(operand::Kind::Path(path(attribute))),

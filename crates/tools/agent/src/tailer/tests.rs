@@ -342,11 +342,11 @@ fn multiline_record_waits_for_next_record_or_timeout() {
 fn a_line_that_is_longer_than_a_read_is_one_record() {
     let mut harness = Harness::new("a.log", "");
     let long = "x".repeat(limits::READ_BYTES * 3);
-    harness.append("a.log", &format!("{long}\nshort\n"));
+    harness.append("a.log", format!("{long}\nshort\n"));
     harness.start();
     assert_eq!(harness.read(), [long.as_str(), "short"]);
     let mut harness = Harness::new("a.log", "max_record_bytes = 100000");
-    harness.append("a.log", &format!("{long}\nshort\n"));
+    harness.append("a.log", format!("{long}\nshort\n"));
     harness.start();
     let lengths: Vec<usize> = harness.read().iter().map(String::len).collect();
     assert_eq!(lengths, [100_000, limits::READ_BYTES * 3 - 100_000, 5]);
@@ -373,7 +373,7 @@ fn header_lines_are_skipped_in_each_file() {
 fn files_are_read_round_robin() {
     let mut harness = Harness::new("*.log", "max_buffer_records = 10");
     for name in ["a.log", "b.log", "c.log"] {
-        harness.append(name, &format!("{name}\n").repeat(10_000));
+        harness.append(name, format!("{name}\n").repeat(10_000));
     }
     harness.start();
     let (now, bounds) = (harness.now, harness.tailer().flow.buffer);

@@ -7,7 +7,9 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
-use crate::harness::{ExpectError as _, Node, Response, TestResult, URL, run, sleep_secs};
+use crate::harness::{
+    ExpectError as _, Node, Response, TestResult, URL, run, run_with, sleep_secs,
+};
 
 const HOST: &str = "destination.invalid";
 const INVALID: &str = "InvalidIdentityToken";
@@ -249,6 +251,66 @@ fn trust_policies_read_claims_and_fail_closed_without_them() {
             key.assume_with(node, claims)
                 .await
                 .expect_error("AccessDenied");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn session_tags_and_source_identity_need_permission_and_apply() {
+    const TAGS: &str = "https://aws.amazon.com/tags";
+    const SOURCE: &str = "https://aws.amazon.com/source_identity";
+    run_with(&[("LEVADA_AUTH", "enforce")], async |node| {
+        let key = set_up(node, &allow_ann()).await?;
+        let restricted = [
+            json!({TAGS: {"principal_tags": {"team": ["guests"]}, "transitive_tag_keys": ["team"]}}),
+            json!({format!("{TAGS}/principal_tags/team"): "guests"}),
+            json!({SOURCE: "guests"}),
+        ];
+        for claims in restricted.clone() {
+            key.assume_with(node, claims)
+                .await
+                .expect_error("AccessDenied");
+        }
+        let document =
+            |statements| json!({"Version": "2012-10-17", "Statement": statements}).to_string();
+        let provider = format!("arn:aws:iam::000000000000:oidc-provider/{HOST}");
+        let trust = document(
+            json!([{"Effect": "Allow", "Action": "sts:*", "Principal": {"Federated": provider}}]),
+        );
+        node.iam(
+            "UpdateAssumeRolePolicy",
+            json!({"RoleName": "app", "PolicyDocument": trust}),
+        )
+        .await?;
+        let deny = |key: &str| json!({"Effect": "Deny", "Action": "*", "Resource": "*", "Condition": {"StringEquals": {key: "guests"}}});
+        let allow = json!({"Effect": "Allow", "Action": "*", "Resource": "*"});
+        let policy = document(json!([
+            allow,
+            deny("aws:PrincipalTag/team"),
+            deny("aws:SourceIdentity")
+        ]));
+        node.iam(
+            "PutRolePolicy",
+            json!({"RoleName": "app", "PolicyName": "p", "PolicyDocument": policy}),
+        )
+        .await?;
+
+        let may_list = async |claims| -> TestResult<bool> {
+            let session = node.with_session(&key.assume_with(node, claims).await?["Credentials"]);
+            Ok(session.sqs("ListQueues", json!({})).await.is_ok())
+        };
+        assert!(
+            may_list(json!({TAGS: {"principal_tags": {"team": ["staff"]}}, SOURCE: "ann"})).await?
+        );
+        for claims in restricted {
+            assert!(!may_list(claims).await?);
+        }
+        for claims in [
+            json!({TAGS: {"principal_tags": {"team": ["staff", "guests"]}}}),
+            json!({SOURCE: 7}),
+        ] {
+            key.assume_with(node, claims).await.expect_error(INVALID);
         }
         Ok(())
     });

@@ -31,6 +31,7 @@ mod rows;
 mod secrets;
 mod service_roles;
 mod service_sessions;
+mod session_claims;
 mod sessions;
 mod tags;
 mod transaction;

@@ -29,10 +29,10 @@ const SESSION_SECS_DEFAULT: u32 = 3_600;
 
 /// The actions for assuming a role and for tagging the session.
 const ASSUME: &str = "sts:AssumeRole";
-const TAG: &str = "sts:TagSession";
+pub(crate) const TAG: &str = "sts:TagSession";
 /// The permission to give a session a source identity, and the condition key that then holds it.
-const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
-const SOURCE_IDENTITY: &str = "aws:SourceIdentity";
+pub(crate) const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
+pub(crate) const SOURCE_IDENTITY: &str = "aws:SourceIdentity";
 
 /// The policy of a session without permissions. It allows only what every caller may do. A `Deny` would also override
 /// resource policies that name the session.

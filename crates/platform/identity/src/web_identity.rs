@@ -10,7 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::error::{IdentityError, Kind};
 use crate::providers::{name_of, provider_arn};
 use crate::rows::{Provider, Role};
-use crate::sessions::{Session, SessionRequest, add_role_keys, parse_role_arn};
+use crate::session_claims::SessionClaims;
+use crate::sessions::{
+    SET_SOURCE_IDENTITY, SOURCE_IDENTITY, Session, SessionRequest, TAG, add_role_keys,
+    parse_role_arn,
+};
 use crate::transaction::Transaction;
 use crate::web_tokens::{self, Claims, TokenError};
 
@@ -60,6 +64,7 @@ pub struct WebIdentity {
     pub audience: String,
     partition: &'static str,
     claims: Claims,
+    session_claims: SessionClaims,
     /// A trust policy may name an issuer with or without its trailing slash.
     issuer_spellings: Vec<String>,
 }
@@ -178,6 +183,9 @@ impl<'a> WebToken<'a> {
         web_tokens::verify(self.text, keys, now_ms)?;
         let claims = self.claims.clone();
         let audience = client_id(&claims, provider)?;
+        let session_claims = SessionClaims::parse(&claims.others).ok_or_else(|| {
+            invalid("The token's session tags or source identity are malformed or too large. Each tag must have one string value.")
+        })?;
         let issuer = name_of(&claims.iss);
         let mut issuer_spellings = vec![issuer.to_owned()];
         if provider.has_trailing_slash || claims.iss.ends_with('/') {
@@ -198,6 +206,7 @@ impl<'a> WebToken<'a> {
             audience,
             partition,
             issuer_spellings,
+            session_claims,
             claims,
         })
     }
@@ -207,6 +216,11 @@ impl WebIdentity {
     /// The whole `sub` claim.
     pub fn subject(&self) -> &str {
         &self.claims.sub
+    }
+
+    /// The source identity that the token gives its sessions.
+    pub fn source_identity(&self) -> Option<&str> {
+        self.session_claims.source_identity.as_deref()
     }
 
     /// The condition keys of every request in a session.
@@ -234,21 +248,44 @@ impl WebIdentity {
         for (key, value) in self.session_keys() {
             context.set(&key, vec![value]);
         }
+        let SessionClaims {
+            tags,
+            transitive,
+            source_identity,
+        } = &self.session_claims;
+        for (key, value) in tags {
+            context.insert(&format!("aws:RequestTag/{key}"), value);
+            context.insert("aws:TagKeys", key);
+        }
+        for key in transitive {
+            context.insert("sts:TransitiveTagKeys", key);
+        }
+        if let Some(name) = source_identity {
+            context.insert("sts:SourceIdentity", name);
+        }
         add_role_keys(&mut context, self.account, role);
         let Ok(trust) = iam::Policy::parse(&role.trust) else {
             return false;
         };
-        let evaluate = |issuer: &String| {
+        let evaluate = |issuer: &String, action| {
             let request = iam::Request {
                 caller: iam::Caller::Federated(&provider_arn(self.partition, self.account, issuer)),
-                action: "sts:AssumeRoleWithWebIdentity",
+                action,
                 resource: role_arn,
                 context: &context,
             };
             trust.evaluate(&request).outcome
         };
-        let outcomes: Vec<_> = self.issuer_spellings.iter().map(evaluate).collect();
-        outcomes.contains(&Outcome::Allow) && !outcomes.contains(&Outcome::Deny)
+        let tagging = (!tags.is_empty()).then_some(TAG);
+        let identifying = source_identity.as_ref().map(|_| SET_SOURCE_IDENTITY);
+        let mut actions = std::iter::once("sts:AssumeRoleWithWebIdentity")
+            .chain(tagging)
+            .chain(identifying);
+        actions.all(|action| {
+            let spellings = self.issuer_spellings.iter();
+            let outcomes: Vec<_> = spellings.map(|issuer| evaluate(issuer, action)).collect();
+            outcomes.contains(&Outcome::Allow) && !outcomes.contains(&Outcome::Deny)
+        })
     }
 }
 
@@ -301,9 +338,13 @@ impl Transaction<'_> {
         let role = role.ok_or_else(denied)?;
         let request = SessionRequest {
             web_user: Some(&identity.user),
+            tags: &identity.session_claims.tags,
+            transitive: &identity.session_claims.transitive,
             ..request
         };
-        let (secs_max, keys) = (role.session_secs_max, identity.session_keys());
+        let (secs_max, mut keys) = (role.session_secs_max, identity.session_keys());
+        let source_identity = identity.session_claims.source_identity.clone();
+        keys.extend(source_identity.map(|name| (SOURCE_IDENTITY.to_owned(), name)));
         let session = self.create_role_session(&role, account, secs_max, request, keys)?;
         Ok((role, session))
     }

@@ -33,7 +33,7 @@ pub(crate) struct Claims {
     nbf: u64,
     /// Their names are the provider's choice.
     #[serde(flatten)]
-    others: BTreeMap<String, Value>,
+    pub(crate) others: BTreeMap<String, Value>,
 }
 
 impl Claims {

@@ -86,8 +86,9 @@ pub struct AssumeRoleWithWebIdentityResponse {
     pub packed_policy_size: Option<u32>,
     pub provider: Option<String>,
     pub audience: Option<String>,
+    pub source_identity: Option<String>,
 }
-structure!(AssumeRoleWithWebIdentityResponse { credentials "Credentials" subject_from_web_identity_token "SubjectFromWebIdentityToken" assumed_role_user "AssumedRoleUser" packed_policy_size "PackedPolicySize" provider "Provider" audience "Audience" });
+structure!(AssumeRoleWithWebIdentityResponse { credentials "Credentials" subject_from_web_identity_token "SubjectFromWebIdentityToken" assumed_role_user "AssumedRoleUser" packed_policy_size "PackedPolicySize" provider "Provider" audience "Audience" source_identity "SourceIdentity" });
 impl Eq for AssumeRoleWithWebIdentityResponse {}
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]

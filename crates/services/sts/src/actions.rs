@@ -207,6 +207,7 @@ async fn assume_role_with_web_identity(
         subject_from_web_identity_token: Some(identity.subject().to_owned()),
         assumed_role_user: Some(assumed_role_user(cx, identity.account, &actor)),
         packed_policy_size: packed_policy_size(request),
+        source_identity: identity.source_identity().map(str::to_owned),
         provider: Some(identity.user.provider),
         audience: Some(identity.audience),
     })

@@ -128,7 +128,7 @@ COMMANDS = {
 }
 # Each of these has a test named after it.
 WITH_OWN_TEST = {"agent", "functions host", "functions run", "kubernetes members", "outbox follow", "restore", "video put"}
-OFFLINE = {"agent check", "certs create", "cluster readdress", "completions", "recover", "serve", "stacks check", "version"}
+OFFLINE = {"agent check", "certs create", "certs secret", "cluster readdress", "completions", "recover", "serve", "stacks check", "version"}
 
 
 def aws(node, service):

@@ -304,7 +304,10 @@ async fn sending_redirects_unless_submitted_from_the_form_page() {
 
 #[tokio::test]
 async fn redrive_forms_accept_plain_message_ids() {
-    for url in ["/dead-letters/x", "/queues/x/messages/1:2"] {
+    for (url, form) in [
+        ("/dead-letters/x", "do=some&id=abc"),
+        ("/queues/x/messages/1:2", "do=send&id=abc"),
+    ] {
         let (console, documents) = (Console::new(true), FixedDocuments::new());
         let message =
             json!({ "partition": 1, "position": 2, "message_id": "abc", "receive_count": 1 });
@@ -313,9 +316,7 @@ async fn redrive_forms_accept_plain_message_ids() {
             "queues/redrive-messages",
             json!({ "removed": 1, "missing": 0 }),
         );
-        let response = console
-            .handle(&request(url, Some("do=some&id=abc")), &documents)
-            .await;
+        let response = console.handle(&request(url, Some(form)), &documents).await;
         assert_eq!(response.status, 303, "{url}");
         let requests = documents.recorded.lock().unwrap();
         assert!(

@@ -241,7 +241,12 @@ const fn pair_count(bench: &Bench) -> usize {
 async fn compare_interleaved(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
     let run = async |plan: &Plan| match plan.receivers {
         0 => send::run(plan).await,
-        _ => steady::run(plan).await,
+        _ => {
+            let report = steady::run(plan).await;
+            // The messages that were in flight would otherwise become a backlog for the next round.
+            steady::consume(plan, u64::MAX).await;
+            report
+        }
     };
     let mut pairs = Vec::new();
     for pair in 0..pair_count(bench) {

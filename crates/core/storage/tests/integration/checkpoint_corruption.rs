@@ -41,9 +41,24 @@ fn assert_loads(store: &CheckpointStore, id: PartitionId, index: u64) {
     assert_eq!(checkpoint.rows, rows(index));
 }
 
+/// Creates a store with corruption that sled's recovery does not notice.
+///
+/// In about one run of 500, sled's segment cleaner moves a marked page into the latest segment. Recovery verifies that
+/// segment and rejects the whole store, which is not the case under test.
+fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
+    for _ in 0..5 {
+        write_and_corrupt(dir, corrupt);
+        if CheckpointStore::open(dir).is_ok() {
+            return;
+        }
+        fs::remove_dir_all(dir).unwrap();
+    }
+    panic!("sled's recovery detected the corruption in every attempt");
+}
+
 /// Saves checkpoints 1 and 2 of one partition and checkpoint 3 of another, and flips bits in the pages of those listed
 /// in `corrupt`.
-fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
+fn write_and_corrupt(dir: &Path, corrupt: &[u64]) {
     let store = CheckpointStore::open(dir).unwrap();
     for (id, index) in [(PARTITION, 1), (PARTITION, 2), (OTHER_PARTITION, 3)] {
         save(&store, id, index).unwrap();

@@ -43,15 +43,16 @@ fn assert_loads(store: &CheckpointStore, id: PartitionId, index: u64) {
 
 /// Creates a store with corruption that sled's recovery does not notice.
 ///
-/// In about one run of 500, sled's segment cleaner moves a marked page into the latest segment. Recovery verifies that
-/// segment and rejects the whole store, which is not the case under test.
+/// sled occasionally relocates a marked page to the latest segment. Recovery verifies that segment and rejects the whole
+/// store. These tests need a store that opens, so a rejected one is created again.
 fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
     for _ in 0..5 {
         write_and_corrupt(dir, corrupt);
-        if CheckpointStore::open(dir).is_ok() {
-            return;
+        match CheckpointStore::open(dir) {
+            Ok(_) => return,
+            Err(CheckpointError::Unusable { .. }) => fs::remove_dir_all(dir).unwrap(),
+            Err(error) => panic!("{error}"),
         }
-        fs::remove_dir_all(dir).unwrap();
     }
     panic!("sled's recovery detected the corruption in every attempt");
 }

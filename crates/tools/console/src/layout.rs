@@ -1,7 +1,7 @@
 //! The layout of all pages: navigation, finding counts, data age and the equivalent command.
 
 use bytes::Bytes;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::assets::{FORMS, ICON, SCRIPT, STYLE};
 use crate::notice::Notice;
@@ -21,7 +21,7 @@ pub(crate) struct Page {
     pub(crate) commands: Vec<String>,
     /// Whether the page refreshes every few seconds.
     pub(crate) is_live: bool,
-    pub(crate) body: Markup,
+    pub(crate) body: Html,
 }
 
 /// The counts of problems and warnings that every page shows, and when they were computed.
@@ -110,7 +110,7 @@ pub(crate) fn render_page(
     html_response(status, markup)
 }
 
-fn finding_badges(bar: FindingCounts) -> Markup {
+fn finding_badges(bar: FindingCounts) -> Html {
     html! {
         @if bar.problems > 0 {
             " " span.pill.problem title=(words::of(bar.problems as u64, "problem", "problems")) { (bar.problems) span.unseen { " problems" } }
@@ -120,7 +120,7 @@ fn finding_badges(bar: FindingCounts) -> Markup {
     }
 }
 
-fn stale(view: &View<'_>) -> Markup {
+fn stale(view: &View<'_>) -> Html {
     html! {
         @if let Some((at_ms, why)) = view.stale() {
             p.stale role="status" {
@@ -132,7 +132,7 @@ fn stale(view: &View<'_>) -> Markup {
 }
 
 /// Hidden inputs that preserve the selected account and region.
-pub(crate) fn scope_inputs(view: &View<'_>) -> Markup {
+pub(crate) fn scope_inputs(view: &View<'_>) -> Html {
     let own = &view.request.scope;
     html! {
         @if view.scope.account != own.account { input type="hidden" name="account" value=(view.scope.account); }
@@ -141,24 +141,24 @@ pub(crate) fn scope_inputs(view: &View<'_>) -> Markup {
 }
 
 /// The hidden input with the CSRF token.
-pub(crate) fn token(view: &View<'_>) -> Markup {
+pub(crate) fn token(view: &View<'_>) -> Html {
     html! { input type="hidden" name="token" value=(view.request.token); }
 }
 
 /// A machine-readable `time` element.
-pub(crate) fn time(at_ms: u64) -> Markup {
+pub(crate) fn time(at_ms: u64) -> Html {
     html! { time datetime=(words::iso(at_ms)) { (words::time(at_ms)) } }
 }
 
 /// A command with a button that copies it.
-pub(crate) fn copyable_command(command: &str) -> Markup {
+pub(crate) fn copyable_command(command: &str) -> Html {
     html! {
         span.command { code { (command) } button type="button" data-copy hidden { "Copy" } }
     }
 }
 
 /// The placeholder for an empty list, with suggested commands.
-pub(crate) fn empty(said: &str, commands: &[String]) -> Markup {
+pub(crate) fn empty(said: &str, commands: &[String]) -> Html {
     html! {
         div.empty {
             p { (said) }
@@ -231,12 +231,11 @@ pub(crate) fn sign_in(view: &View<'_>) -> PageResponse {
     html_response(401, markup)
 }
 
-fn html_response(status: u16, markup: Markup) -> PageResponse {
-    let PreEscaped(text) = markup;
+fn html_response(status: u16, markup: Html) -> PageResponse {
     PageResponse {
         status,
         content_type: HTML,
-        body: Bytes::from(text),
+        body: Bytes::from(markup.into_string()),
         location: None,
         is_constant: false,
     }

@@ -1,6 +1,6 @@
 //! The grouped sidebar, the breadcrumbs, and the region and account switch.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::view::View;
 
@@ -73,7 +73,7 @@ pub(crate) fn section_of(path: &str) -> &'static str {
 }
 
 /// On narrow screens the sidebar is a popover, which the Menu button opens. `badge` follows the overview's label.
-pub(crate) fn sidebar(view: &View<'_>, current: &str, badge: &Markup) -> Markup {
+pub(crate) fn sidebar(view: &View<'_>, current: &str, badge: &Html) -> Html {
     html! {
         nav.sidebar id="menu" popover aria-label="Pages" {
             @for (group, sections) in GROUPS {
@@ -100,7 +100,7 @@ pub(crate) fn qualifiers<'v>(view: &'v View<'_>) -> Vec<(&'v str, &'v str)> {
 }
 
 /// Links to a list and, optionally, to a resource in it.
-pub(crate) fn breadcrumbs(view: &View<'_>, list: &str, name: Option<&str>) -> Markup {
+pub(crate) fn breadcrumbs(view: &View<'_>, list: &str, name: Option<&str>) -> Html {
     let bus = view.query.get("bus").unwrap_or_default();
     html! {
         nav.breadcrumbs aria-label="Breadcrumbs" {
@@ -111,7 +111,7 @@ pub(crate) fn breadcrumbs(view: &View<'_>, list: &str, name: Option<&str>) -> Ma
 }
 
 /// The script replaces the link with the list of regions when the menu is opened, so that no page waits for that list.
-pub(crate) fn scope_switch(view: &View<'_>, section: &str) -> Markup {
+pub(crate) fn scope_switch(view: &View<'_>, section: &str) -> Html {
     let section = section_of(section);
     let is_other_account = view.scope.account != view.request.scope.account;
     html! {

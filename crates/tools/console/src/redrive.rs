@@ -3,7 +3,7 @@
 //! A move is atomic. An edited message is sent before its original is deleted, so a failure in between duplicates it.
 
 use levada_admin_model::queues::{Message, Removed};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Map, Value, json};
 
 use crate::documents::PageError;
@@ -30,18 +30,6 @@ impl<'a> Submission<'a> {
         }
     }
 
-    /// Replaces plain message IDs, which earlier releases' forms submit, with the selectors of these messages.
-    pub(crate) fn resolve_ids(&mut self, messages: &[Message]) {
-        for id in &mut self.selected {
-            let found = messages
-                .iter()
-                .find(|message| message.message_id.as_deref() == Some(id.as_str()));
-            if let Some(message) = found {
-                *id = selector(message);
-            }
-        }
-    }
-
     /// The name of the destination queue. None selects each message's source queue.
     pub(crate) fn destination(&self) -> Option<&str> {
         self.form
@@ -58,7 +46,7 @@ impl<'a> Submission<'a> {
     }
 
     /// The error, if one of these buttons caused it.
-    pub(crate) fn error(&self, buttons: &[&str]) -> Markup {
+    pub(crate) fn error(&self, buttons: &[&str]) -> Html {
         html! {
             @if let Some(error) = self.error.filter(|_| self.is_from(buttons)) {
                 p.field-error role="alert" tabindex="-1" autofocus { bdi { (words::capital(&words::truncate_line(&error.why, 1_000))) } }
@@ -67,7 +55,7 @@ impl<'a> Submission<'a> {
     }
 
     /// The destination field. It is required unless a `default` exists.
-    pub(crate) fn destination_field(&self, default: Option<&str>) -> Markup {
+    pub(crate) fn destination_field(&self, default: Option<&str>) -> Html {
         html! {
             label {
                 span { "Destination queue" }
@@ -156,7 +144,7 @@ async fn delete(view: &View<'_>, queue: &str, messages: &[String]) -> Result<Rem
 }
 
 /// The result of the previous request, which the URL carries.
-pub(crate) fn confirmation(view: &View<'_>) -> Markup {
+pub(crate) fn confirmation(view: &View<'_>) -> Html {
     let outcomes = [
         ("sent", "redriven"),
         ("deleted", "deleted"),

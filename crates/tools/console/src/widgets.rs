@@ -4,7 +4,7 @@ pub(crate) mod payload;
 
 use levada_admin_model::endpoints::Remote;
 use levada_admin_model::topology::{self, Node};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::api::Attributes;
 use crate::documents::PageError;
@@ -21,7 +21,7 @@ use crate::words;
 const DOCUMENT_CHARS_MAX: usize = 100_000;
 
 impl Page {
-    pub(crate) fn new(title: &str, section: &'static str, command: String, body: Markup) -> Self {
+    pub(crate) fn new(title: &str, section: &'static str, command: String, body: Html) -> Self {
         Self {
             title: title.to_owned(),
             section,
@@ -43,13 +43,13 @@ impl Page {
 /// A table, or a placeholder if there are no rows. A column without a heading contains actions.
 pub(crate) fn table<const N: usize>(
     headings: [&str; N],
-    rows: impl Iterator<Item = [Markup; N]>,
+    rows: impl Iterator<Item = [Html; N]>,
     placeholder: &str,
-) -> Markup {
+) -> Html {
     render_table(&headings, &rows.flatten().collect::<Vec<_>>(), placeholder)
 }
 
-fn render_table(headings: &[&str], cells: &[Markup], placeholder: &str) -> Markup {
+fn render_table(headings: &[&str], cells: &[Html], placeholder: &str) -> Html {
     html! {
         @if cells.is_empty() { div.empty { p { (placeholder) } } } @else {
             div.table { table.list {
@@ -65,11 +65,7 @@ fn render_table(headings: &[&str], cells: &[Markup], placeholder: &str) -> Marku
 }
 
 /// A section of a page. An error in its content does not fail the page.
-pub(crate) fn section(
-    heading: &str,
-    actions: &Markup,
-    content: Result<Markup, PageError>,
-) -> Markup {
+pub(crate) fn section(heading: &str, actions: &Html, content: Result<Html, PageError>) -> Html {
     html! {
         section {
             div.head { h2 { (heading) } div.toolbar { (actions) } }
@@ -82,16 +78,16 @@ pub(crate) fn section(
 }
 
 /// A user's text, or a dash if it is empty.
-pub(crate) fn text(value: &str) -> Markup {
+pub(crate) fn text(value: &str) -> Html {
     html! { @if value.is_empty() { span.soft { "–" } } @else { bdi { (value) } } }
 }
 
-pub(crate) fn link(url: &str, label: &str) -> Markup {
+pub(crate) fn link(url: &str, label: &str) -> Html {
     html! { a href=(url) { bdi { (label) } } }
 }
 
 /// A link to the resource's page, or the plain ARN if it has no page in this account and region.
-pub(crate) fn arn_link(view: &View<'_>, arn: &str) -> Markup {
+pub(crate) fn arn_link(view: &View<'_>, arn: &str) -> Html {
     match RESOURCE_TYPES
         .into_iter()
         .find_map(|kind| Some((kind, kind.name(view, arn)?)))
@@ -115,12 +111,12 @@ fn has_endpoint_page(view: &View<'_>, arn: &str) -> bool {
 }
 
 /// An ISO 8601 time in UTC, to the second.
-pub(crate) fn timestamp(iso: &str) -> Markup {
+pub(crate) fn timestamp(iso: &str) -> Html {
     html! { @if let Some(seconds) = iso.get(..19) { time datetime=(iso) { (seconds.replace('T', " ")) " UTC" } } }
 }
 
 /// Preformatted text. JSON is highlighted, and indented unless that would cut it short.
-pub(crate) fn document(content: &str) -> Markup {
+pub(crate) fn document(content: &str) -> Html {
     let json = Some(content)
         .filter(|content| content.len() <= DOCUMENT_CHARS_MAX)
         .and_then(indented)
@@ -139,7 +135,7 @@ fn form_url(view: &View<'_>, path: &[&str], action: &str, item: &str) -> String 
 }
 
 /// A button that opens a form.
-pub(crate) fn button(view: &View<'_>, path: &[&str], action: &str, label: &str) -> Markup {
+pub(crate) fn button(view: &View<'_>, path: &[&str], action: &str, label: &str) -> Html {
     let is_primary = matches!(action, "create" | "publish" | "put" | "invoke" | "upload")
         || (action == "send" && path.len() > 1);
     html! { a.button.main[is_primary].harm[matches!(action, "delete" | "purge")] href=(form_url(view, path, action, "")) { (label) } }
@@ -152,7 +148,7 @@ pub(crate) fn item_action(
     action: &str,
     item: &str,
     label: &str,
-) -> Markup {
+) -> Html {
     html! { a href=(form_url(view, path, action, item)) { (label) } " " }
 }
 
@@ -162,7 +158,7 @@ pub(crate) fn pagination(
     path: &[&str],
     query: &[(&str, &str)],
     next: Option<&str>,
-) -> Markup {
+) -> Html {
     let is_first = view.query.get("after").is_none();
     let url = |token: &str| {
         let mut query = query.to_vec();
@@ -180,7 +176,7 @@ pub(crate) fn pagination(
 }
 
 /// A form that filters a list by the query parameter `q` and by further controls.
-pub(crate) fn filter(view: &View<'_>, path: &[&str], label: &str, controls: &Markup) -> Markup {
+pub(crate) fn filter(view: &View<'_>, path: &[&str], label: &str, controls: &Html) -> Html {
     html! {
         form.toolbar.filters action=(view.link(path, &[])) {
             (scope_inputs(view))
@@ -192,7 +188,7 @@ pub(crate) fn filter(view: &View<'_>, path: &[&str], label: &str, controls: &Mar
 }
 
 /// The stored values of fields, as the entries of a description list.
-pub(crate) fn settings(fields: &[Field], stored: &Attributes) -> Markup {
+pub(crate) fn settings(fields: &[Field], stored: &Attributes) -> Html {
     html! {
         @for field in fields {
             dt { (field.label) }
@@ -201,7 +197,7 @@ pub(crate) fn settings(fields: &[Field], stored: &Attributes) -> Markup {
     }
 }
 
-fn setting(field: &Field, value: &str) -> Markup {
+fn setting(field: &Field, value: &str) -> Html {
     match (field.kind, value.parse::<u64>()) {
         _ if matches!(value, "" | "[]") => text(""),
         (Kind::Json, _) => document(value),

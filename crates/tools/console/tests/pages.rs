@@ -303,31 +303,6 @@ async fn sending_redirects_unless_submitted_from_the_form_page() {
 }
 
 #[tokio::test]
-async fn redrive_forms_accept_plain_message_ids() {
-    for (url, form) in [
-        ("/dead-letters/x", "do=some&id=abc"),
-        ("/queues/x/messages/1:2", "do=send&id=abc"),
-    ] {
-        let (console, documents) = (Console::new(true), FixedDocuments::new());
-        let message =
-            json!({ "partition": 1, "position": 2, "message_id": "abc", "receive_count": 1 });
-        documents.put("queues/peek", json!({ "messages": [message] }));
-        documents.put(
-            "queues/redrive-messages",
-            json!({ "removed": 1, "missing": 0 }),
-        );
-        let response = console.handle(&request(url, Some(form)), &documents).await;
-        assert_eq!(response.status, 303, "{url}");
-        let requests = documents.recorded.lock().unwrap();
-        assert!(
-            requests
-                .iter()
-                .any(|(_, body)| body["messages"] == json!(["1:2:abc"]))
-        );
-    }
-}
-
-#[tokio::test]
 async fn signed_out_viewer_gets_only_sign_in_form() {
     let documents = FixedDocuments::new();
     let stranger = Request {

@@ -1,7 +1,7 @@
 //! An alarm's description, and the chart of its metric or expression with the threshold.
 
 use levada_admin_model::metrics::MetricList;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -36,7 +36,7 @@ struct Definition {
     datapoints_to_alarm: Option<u64>,
 }
 
-pub(crate) async fn section(view: &View<'_>, name: &str) -> Result<Markup, PageError> {
+pub(crate) async fn section(view: &View<'_>, name: &str) -> Result<Html, PageError> {
     let request = json!({ "AlarmNames": [name], "AlarmTypes": ["MetricAlarm", "CompositeAlarm"] });
     let mut response: Response = parse(
         view.call("GraniteServiceVersion20100801.DescribeAlarms", request)
@@ -57,7 +57,7 @@ pub(crate) async fn section(view: &View<'_>, name: &str) -> Result<Markup, PageE
     })
 }
 
-async fn chart(view: &View<'_>, alarm: &Definition) -> Markup {
+async fn chart(view: &View<'_>, alarm: &Definition) -> Html {
     let mut queries = alarm.metrics.clone();
     let mut chart = Chart {
         title: "Metric math".to_owned(),

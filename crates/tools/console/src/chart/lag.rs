@@ -1,7 +1,7 @@
 //! The charts of a stream's consumer lag, with one line for each consumer.
 
 use levada_admin_model::streams::ConsumerLag;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::query::{Dimension, Metric, Query, fetch};
 use super::range::Window;
@@ -14,7 +14,7 @@ const LINES_MAX: usize = 5;
 const METRICS: [&str; 2] = ["ConsumerLagMilliseconds", "ConsumerLagRecords"];
 
 /// Draws the first of `consumers`. The page's Monitoring section selects the range and loads the scripts.
-pub(crate) async fn charts(view: &View<'_>, stream: &str, consumers: &[ConsumerLag]) -> Markup {
+pub(crate) async fn charts(view: &View<'_>, stream: &str, consumers: &[ConsumerLag]) -> Html {
     if consumers.is_empty() {
         return html! {};
     }

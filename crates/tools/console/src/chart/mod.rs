@@ -6,7 +6,7 @@ pub(crate) mod query;
 pub(crate) mod range;
 pub(crate) mod resource;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::assets::{CHARTS, UPLOT, UPLOT_STYLE};
@@ -32,7 +32,7 @@ pub(crate) struct Series {
 }
 
 /// Loads the chart library. A live page must include it even while it has no chart, because a refresh runs no new scripts.
-pub(crate) fn scripts() -> Markup {
+pub(crate) fn scripts() -> Html {
     html! {
         link rel="stylesheet" href=(UPLOT_STYLE.address());
         script src=(UPLOT.address()) defer {}
@@ -41,7 +41,7 @@ pub(crate) fn scripts() -> Markup {
 }
 
 impl Chart {
-    pub(crate) fn render(&self) -> Markup {
+    pub(crate) fn render(&self) -> Html {
         let latest = |series: &Series| series.values.iter().rev().find_map(|value| *value);
         html! {
             figure.plot data-chart=(serde_json::to_string(self).unwrap_or_default()) {

@@ -1,6 +1,6 @@
 //! The time range of a page's charts, selected by the query parameter `range`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::view::View;
 
@@ -71,7 +71,7 @@ fn selected(view: &View<'_>) -> (&'static str, u64, u64) {
 }
 
 /// The heading of a page's charts, with the range selector.
-pub(crate) fn heading(view: &View<'_>, title: &str) -> Markup {
+pub(crate) fn heading(view: &View<'_>, title: &str) -> Html {
     html! {
         (super::scripts())
         div.section-head {
@@ -88,7 +88,7 @@ pub(crate) fn choices(
     name: &str,
     values: &[&str],
     current: &str,
-) -> Markup {
+) -> Html {
     let link = |value: &str| {
         let others = form_urlencoded::parse(view.request.query.as_bytes())
             .filter(|(key, _)| ![name, "notice"].contains(&&**key));

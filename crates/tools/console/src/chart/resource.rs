@@ -1,7 +1,7 @@
 //! The standard charts of each type of resource.
 
 use levada_admin_model::topology::{Kind, Node};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::query::{Dimension, Metric, Query, fetch};
 use super::range::{Window, heading};
@@ -120,7 +120,7 @@ impl Dashboard {
 }
 
 /// The Monitoring section of a resource's page.
-pub(crate) async fn section(view: &View<'_>, kind: Kind, name: &str) -> Markup {
+pub(crate) async fn section(view: &View<'_>, kind: Kind, name: &str) -> Html {
     let Some(dashboard) = Dashboard::of(kind) else {
         return html! {};
     };

@@ -10,7 +10,7 @@
 mod field;
 mod render;
 
-use maud::Markup;
+use maud::Html;
 
 pub(crate) use self::field::{Field, Kind, Row, decode_rows, encode_rows};
 use crate::api::Attributes;
@@ -29,9 +29,9 @@ pub(crate) type FormResult = Result<Outcome, Stop>;
 pub(crate) enum Outcome {
     Redirect(String),
     /// Shows a result above the form, which can be submitted again.
-    Repeatable(Markup),
+    Repeatable(Html),
     /// Shows a result instead of the form.
-    Final(Markup),
+    Final(Html),
 }
 
 /// The reason why a form's function returned early.

@@ -1,6 +1,6 @@
 //! Renders a form. Each hint and error is associated with its control, and the first invalid control receives the focus.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Control, Form, Kind, Row, decode_rows};
 use crate::documents::PageError;
@@ -16,7 +16,7 @@ impl Form<'_> {
     }
 
     /// Renders the form after a failed API call.
-    pub(crate) fn render_failure(&mut self, failure: &PageError) -> Markup {
+    pub(crate) fn render_failure(&mut self, failure: &PageError) -> Html {
         let message = words::capital(&words::truncate_line(&failure.why, ERROR_CHARS_MAX));
         if let Some(name) = self.field_of(failure) {
             self.reject(name, message);
@@ -32,7 +32,7 @@ impl Form<'_> {
         }
     }
 
-    pub(crate) fn render(&self) -> Markup {
+    pub(crate) fn render(&self) -> Html {
         let invalid = self.controls.iter().find(|control| control.error.is_some());
         let first = self.controls.first().filter(|_| self.input.is_none());
         let focused = invalid.or(first).map(|control| control.field.name);
@@ -74,7 +74,7 @@ impl Form<'_> {
     }
 }
 
-fn read_only() -> Markup {
+fn read_only() -> Html {
     html! {
         div.stale role="status" {
             p { strong { "The console is read-only." } " To allow changes, set " code { "console.changes = true" } " or restart the node with this option:" }
@@ -84,7 +84,7 @@ fn read_only() -> Markup {
 }
 
 impl Control {
-    fn markup(&self, focused: Option<&str>) -> Markup {
+    fn markup(&self, focused: Option<&str>) -> Html {
         let field = &self.field;
         let id = format!("field-{}", field.name);
         let input = self.input(&id, focused == Some(field.name));
@@ -107,7 +107,7 @@ impl Control {
         }
     }
 
-    fn input(&self, id: &str, is_focused: bool) -> Markup {
+    fn input(&self, id: &str, is_focused: bool) -> Html {
         let (name, value, is_required) =
             (self.field.name, self.value.as_str(), self.field.is_required);
         let help = format!("{id}-help");
@@ -160,7 +160,7 @@ impl Control {
     }
 }
 
-fn row_inputs(name: &str, label: &str, types: &[&str], row: &Row, is_focused: bool) -> Markup {
+fn row_inputs(name: &str, label: &str, types: &[&str], row: &Row, is_focused: bool) -> Html {
     html! {
         div.row {
             input type="text" name={ (name) ".name" } value=(row.name) placeholder="Name" aria-label={ (label) " name" } autocomplete="off" autocapitalize="off" spellcheck="false" autofocus[is_focused];

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http::{Method, Response, StatusCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Map, json};
 
 use crate::api::{self, Params};
@@ -54,7 +54,7 @@ pub(super) async fn invoke(form: &mut Form<'_>, name: &str) -> FormResult {
     Ok(Outcome::Repeatable(invocation_result(&response)))
 }
 
-fn invocation_result(response: &Response<Bytes>) -> Markup {
+fn invocation_result(response: &Response<Bytes>) -> Html {
     if response.status() == StatusCode::ACCEPTED {
         return html! { p.done role="status" { "The event was queued." } };
     }

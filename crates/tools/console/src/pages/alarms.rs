@@ -1,7 +1,7 @@
 //! The list of alarms, firing ones first, and an alarm's state, reason and history.
 
 use levada_admin_model::alarms::{Alarm, AlarmDetails, AlarmList};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::topics::next_page_link;
@@ -53,7 +53,7 @@ fn order(alarm: &Alarm) -> u8 {
     }
 }
 
-fn state(alarm: &Alarm) -> Markup {
+fn state(alarm: &Alarm) -> Html {
     html! {
         @match alarm.state.as_str() {
             "ALARM" => span.dead { "ALARM" },

@@ -56,7 +56,7 @@ fn state(one: &Application) -> String {
     one.status.to_lowercase().replace('_', " ")
 }
 
-fn since(view: &View<'_>, one: &Application) -> maud::Markup {
+fn since(view: &View<'_>, one: &Application) -> maud::Html {
     let since = one.since_ms;
     age(since.map(|since_ms| view.now_ms.saturating_sub(since_ms)))
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::header::{CONTENT_RANGE, CONTENT_TYPE, ETAG, LAST_MODIFIED, RANGE};
 use http::{HeaderName, Method, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
@@ -155,7 +155,7 @@ pub(crate) async fn one(view: &View<'_>, bucket: &str) -> Result<Page, PageError
 }
 
 /// Links to a folder and its ancestors.
-fn folder_links(view: &View<'_>, bucket: &str, folder: &str) -> Markup {
+fn folder_links(view: &View<'_>, bucket: &str, folder: &str) -> Html {
     /// Each link repeats the path of its ancestors, so the size of the page is quadratic in this depth.
     const DEPTH_MAX: usize = 32;
     html! {
@@ -303,7 +303,7 @@ struct FilterRule {
     value: String,
 }
 
-fn notification_table(view: &View<'_>, all: &Notifications) -> Markup {
+fn notification_table(view: &View<'_>, all: &Notifications) -> Html {
     let notifications = all
         .queue_configuration
         .iter()

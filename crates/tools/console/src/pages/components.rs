@@ -1,13 +1,13 @@
 //! Components that several pages share.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::documents::PageError;
 use crate::view::View;
 use crate::words;
 
 /// A count, or a placeholder if its partition's leader did not respond.
-pub(crate) fn count_or_unknown(value: Option<u64>) -> Markup {
+pub(crate) fn count_or_unknown(value: Option<u64>) -> Html {
     html! {
         @match value {
             Some(value) => { (words::count(value)) }
@@ -17,17 +17,17 @@ pub(crate) fn count_or_unknown(value: Option<u64>) -> Markup {
 }
 
 /// An age, if there is one.
-pub(crate) fn age(ms: Option<u64>) -> Markup {
+pub(crate) fn age(ms: Option<u64>) -> Html {
     html! { @match ms { Some(ms) => { (words::age(ms)) } None => { span.soft { "–" } } } }
 }
 
 /// A large number with its label.
-pub(crate) fn tile(name: &str, value: &Markup, more: &Markup) -> Markup {
+pub(crate) fn tile(name: &str, value: &Html, more: &Html) -> Html {
     html! { div.tile { dt { (name) } dd { (value) } dd.soft { (more) } } }
 }
 
 /// The error that replaces a section that failed to load.
-pub(crate) fn section_error(what: &str, error: &PageError) -> Markup {
+pub(crate) fn section_error(what: &str, error: &PageError) -> Html {
     html! { p.refused { strong { (what) " could not be loaded: " } (error.why) } }
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn pager(
     path: &[&str],
     query: &[(&str, &str)],
     (page, pages): (usize, usize),
-) -> Markup {
+) -> Html {
     let link = |page: usize| {
         let page = page.to_string();
         let mut query = query.to_vec();
@@ -56,7 +56,7 @@ pub(crate) fn pager(
 }
 
 /// The header of a sortable column.
-pub(crate) fn sort_header(name: &str, link: &str, is_it: bool) -> Markup {
+pub(crate) fn sort_header(name: &str, link: &str, is_it: bool) -> Html {
     html! {
         th.number aria-sort=[is_it.then_some("descending")] {
             a href=(link) { (name) @if is_it { span aria-hidden="true" { " ↓" } } }
@@ -65,7 +65,7 @@ pub(crate) fn sort_header(name: &str, link: &str, is_it: bool) -> Markup {
 }
 
 /// Reports that data from the server's topology cache is old or incomplete.
-pub(crate) fn freshness(view: &View<'_>, at_ms: u64, is_incomplete: bool) -> Markup {
+pub(crate) fn freshness(view: &View<'_>, at_ms: u64, is_incomplete: bool) -> Html {
     let age_ms = view.now_ms.saturating_sub(at_ms);
     html! {
         div {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use levada_admin_model::functions::FunctionList;
 use levada_admin_model::queues::{Message, Peek, QueueDetails};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -69,7 +69,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn names(view: &View<'_>, names: &[String]) -> Markup {
+fn names(view: &View<'_>, names: &[String]) -> Html {
     const SHOWN_MAX: usize = 4;
     html! {
         @for (n, name) in names.iter().take(SHOWN_MAX).enumerate() {
@@ -165,7 +165,7 @@ pub(crate) async fn page(
 }
 
 /// The errors of the functions that consume the source queues.
-fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]) -> Vec<Markup> {
+fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]) -> Vec<Html> {
     let mut said = Vec::new();
     for function in functions
         .into_iter()
@@ -188,7 +188,7 @@ fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]
     said
 }
 
-fn send_all(view: &View<'_>, name: &str, input: &Submission<'_>) -> Markup {
+fn send_all(view: &View<'_>, name: &str, input: &Submission<'_>) -> Html {
     html! {
         @if view.may_change {
             form.actions method="post" {
@@ -227,7 +227,7 @@ struct MoveTask {
 }
 
 /// The progress or result of a redrive task.
-fn progress(view: &View<'_>, task: &MoveTask) -> Markup {
+fn progress(view: &View<'_>, task: &MoveTask) -> Html {
     let moved = task.approximate_number_of_messages_moved;
     let whole = task.approximate_number_of_messages_to_move.max(moved);
     let (status, started) = (&task.status, task.started_timestamp);
@@ -262,7 +262,7 @@ fn grouped(
     peeked: &Peek,
     count: Option<u64>,
     input: &Submission<'_>,
-) -> Markup {
+) -> Html {
     let groups = groups(peeked);
     let peeked_count = peeked.messages.len() as u64;
     let after = &peeked.after;
@@ -311,12 +311,7 @@ fn grouped(
     }
 }
 
-fn message_table(
-    view: &View<'_>,
-    queue: &str,
-    selected: &[String],
-    messages: &[&Message],
-) -> Markup {
+fn message_table(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Message]) -> Html {
     html! {
         div.table { table.messages {
             thead { tr {
@@ -343,13 +338,7 @@ fn message_table(
 
 /// Executes a form of this page, and returns the redirect URL.
 pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, PageError> {
-    let mut input = Submission::new(view, None);
-    if input.selected.iter().any(|id| !id.contains(':')) {
-        let request =
-            json!({ "name": name, "count": PEEK_COUNT, "after": view.query.get("after") });
-        let page: Peek = view.fetch("queues/peek", request).await?;
-        input.resolve_ids(&page.messages);
-    }
+    let input = Submission::new(view, None);
     let form = &input.form;
     match form.get("do") {
         Some("all") => redrive::all(view, name, input.destination(), form.number("rate")).await?,

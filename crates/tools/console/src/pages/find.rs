@@ -3,7 +3,7 @@
 //! Each request runs one step and links to the next. `find.js` follows those links and collects the rows.
 
 use levada_admin_model::search::{Match, SearchStep};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use crate::assets::FIND;
@@ -94,7 +94,7 @@ pub(crate) async fn page(view: &View<'_>, source: Source, name: &str) -> Result<
 }
 
 /// The search form, which resource pages also show.
-pub(crate) fn form(view: &View<'_>, source: Source, name: &str) -> Markup {
+pub(crate) fn form(view: &View<'_>, source: Source, name: &str) -> Html {
     let mut limits = std::collections::BTreeSet::from(LIMITS);
     limits.insert(limit(view));
     html! {
@@ -116,7 +116,7 @@ fn status(
     name: &str,
     step: &SearchStep,
     progress: &Progress,
-) -> Markup {
+) -> Html {
     let Progress {
         scanned,
         found,
@@ -167,7 +167,7 @@ fn status(
     }
 }
 
-fn table(view: &View<'_>, source: Source, name: &str, matches: &[Match]) -> Markup {
+fn table(view: &View<'_>, source: Source, name: &str, matches: &[Match]) -> Html {
     let link = |found: &Match| {
         if source == QUEUE {
             view.link(

@@ -4,7 +4,7 @@ use levada_admin_model::doctor::{Diagnosis, Finding};
 use levada_admin_model::similar;
 use levada_admin_model::status::{Member, Status};
 use levada_admin_model::topology::{self, Check, Kind, Node};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::topology::links;
 use crate::view::View;
@@ -44,7 +44,7 @@ pub(crate) struct DisplayedFinding {
     /// Orders findings of equal severity; higher is worse.
     pub(crate) weight: u64,
     pub(crate) similarity: Similarity,
-    pub(crate) what: Markup,
+    pub(crate) what: Html,
     pub(crate) why: String,
     /// The label and URL of the next step.
     pub(crate) next: (String, String),
@@ -132,7 +132,7 @@ pub(crate) fn member_findings(
 }
 
 /// Renders a sentence, with the text between backticks as code.
-pub(crate) fn render_code_spans(said: &str) -> Markup {
+pub(crate) fn render_code_spans(said: &str) -> Html {
     html! { @for (n, part) in said.split('`').enumerate() { @if n % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::functions::{EventSource, Function, FunctionDetails, FunctionList, Logs};
 use levada_admin_model::topology::Kind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::components::{count_or_unknown, section_error, tile};
@@ -59,7 +59,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn state(function: &Function) -> Markup {
+fn state(function: &Function) -> Html {
     let sources = || function.sources.iter();
     html! {
         @if sources().any(|source| source.error().is_some()) { span.refused { "event source error" } }
@@ -128,7 +128,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     })
 }
 
-fn event_source_row(view: &View<'_>, source: &EventSource) -> Markup {
+fn event_source_row(view: &View<'_>, source: &EventSource) -> Html {
     let arn = &source.arn;
     let name = arn.rsplit([':', '/']).next().unwrap_or_default();
     let section = if arn.contains(":sqs:") {

@@ -1,6 +1,6 @@
 //! The heading, buttons and tabs that the pages of a resource share.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::trace;
 use crate::navigation::breadcrumbs;
@@ -72,11 +72,11 @@ fn traced_arn(view: &View<'_>, list: &str, name: &str) -> Option<String> {
 }
 
 /// The heading of a list, with a button that creates a resource.
-pub(crate) fn list(view: &View<'_>, list: &str, title: &str, create: &str) -> Markup {
+pub(crate) fn list(view: &View<'_>, list: &str, title: &str, create: &str) -> Html {
     html! { div.head { h1 { (title) } (button(view, &[list], "create", create)) } }
 }
 
-pub(crate) fn resource(view: &View<'_>, list: &str, name: &str, summary: &Markup) -> Markup {
+pub(crate) fn resource(view: &View<'_>, list: &str, name: &str, summary: &Html) -> Html {
     let (buttons, tabs) = links(list);
     let current = segments(&view.request.path)
         .into_iter()

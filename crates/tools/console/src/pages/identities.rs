@@ -1,6 +1,6 @@
 //! IAM users, groups, roles and managed policies.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use super::header;
@@ -15,7 +15,7 @@ use crate::widgets::{
 };
 use crate::words;
 
-fn list_header(view: &View<'_>, list: &str, noun: &str) -> Markup {
+fn list_header(view: &View<'_>, list: &str, noun: &str) -> Html {
     html! {
         (header::list(view, list, "Users and roles", &format!("Create {noun}")))
         @if view.user().is_none() {
@@ -29,7 +29,7 @@ fn list_header(view: &View<'_>, list: &str, noun: &str) -> Markup {
     }
 }
 
-fn entity_link(view: &View<'_>, list: &str, entity: &Entity) -> Markup {
+fn entity_link(view: &View<'_>, list: &str, entity: &Entity) -> Html {
     let arn = if list == "policies" {
         entity.arn.as_str()
     } else {
@@ -123,7 +123,7 @@ pub(crate) async fn one(
     ))
 }
 
-async fn permissions(view: &View<'_>, kind: IdentityType, name: &str) -> Result<Markup, PageError> {
+async fn permissions(view: &View<'_>, kind: IdentityType, name: &str) -> Result<Html, PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct InlinePolicies {
@@ -162,7 +162,7 @@ async fn permissions(view: &View<'_>, kind: IdentityType, name: &str) -> Result<
     ))
 }
 
-async fn access_keys(view: &View<'_>, user: &str) -> Result<Markup, PageError> {
+async fn access_keys(view: &View<'_>, user: &str) -> Result<Html, PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Keys {
@@ -194,7 +194,7 @@ async fn access_keys(view: &View<'_>, user: &str) -> Result<Markup, PageError> {
     ))
 }
 
-async fn groups(view: &View<'_>, user: &str) -> Result<Markup, PageError> {
+async fn groups(view: &View<'_>, user: &str) -> Result<Html, PageError> {
     let groups: Entities = IAM
         .call(view, "ListGroupsForUser", USER.named(user))
         .await?;
@@ -207,7 +207,7 @@ async fn groups(view: &View<'_>, user: &str) -> Result<Markup, PageError> {
     Ok(table(["Group", ""], rows, "No groups."))
 }
 
-async fn members(view: &View<'_>, group: &str) -> Result<Markup, PageError> {
+async fn members(view: &View<'_>, group: &str) -> Result<Html, PageError> {
     let users: Entities = IAM
         .call(
             view,
@@ -229,7 +229,7 @@ async fn members(view: &View<'_>, group: &str) -> Result<Markup, PageError> {
     })
 }
 
-async fn simulate(view: &View<'_>, params: Params) -> Markup {
+async fn simulate(view: &View<'_>, params: Params) -> Html {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Simulation {
@@ -257,7 +257,7 @@ async fn simulate(view: &View<'_>, params: Params) -> Markup {
     }
 }
 
-async fn simulator(view: &View<'_>, path: &[&str], arn: &str) -> Markup {
+async fn simulator(view: &View<'_>, path: &[&str], arn: &str) -> Html {
     let (action, resource) = (view.query.get("permission"), view.query.get("resource"));
     let params = Params::of("PolicySourceArn", arn)
         .optional("ResourceArns.member.1", resource.map(str::trim));

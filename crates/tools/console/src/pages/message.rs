@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::queues::{Message, Peek};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::queue::{position_segment, state, times};
@@ -113,7 +113,7 @@ pub(crate) async fn page(
 }
 
 /// Explains why the message is in a dead-letter queue.
-fn why(view: &View<'_>, message: &Message, source: &str, handler_error: Option<String>) -> Markup {
+fn why(view: &View<'_>, message: &Message, source: &str, handler_error: Option<String>) -> Html {
     html! {
         div.reason {
             @match handler_error.map_or_else(|| reason::of(message), Reason::Said) {
@@ -128,7 +128,7 @@ fn why(view: &View<'_>, message: &Message, source: &str, handler_error: Option<S
     }
 }
 
-fn actions(view: &View<'_>, message: &Message, input: &Submission<'_>) -> Markup {
+fn actions(view: &View<'_>, message: &Message, input: &Submission<'_>) -> Html {
     let (source, original) = (
         source_of(message),
         message.body.as_deref().unwrap_or_default(),
@@ -162,8 +162,7 @@ fn actions(view: &View<'_>, message: &Message, input: &Submission<'_>) -> Markup
 
 /// Executes the form, and returns the URL of the next page.
 pub(crate) async fn change(view: &View<'_>, queue: &str, at: &str) -> Result<String, PageError> {
-    let (mut input, message) = (Submission::new(view, None), find(view, queue, at).await?);
-    input.resolve_ids(std::slice::from_ref(&message));
+    let (input, message) = (Submission::new(view, None), find(view, queue, at).await?);
     let (section, original) = (
         section_of(&message),
         message.body.as_deref().unwrap_or_default(),
@@ -185,7 +184,7 @@ pub(crate) async fn change(view: &View<'_>, queue: &str, at: &str) -> Result<Str
     }
 }
 
-fn attributes(message: &Message) -> Markup {
+fn attributes(message: &Message) -> Html {
     html! {
         @if let Some(attributes) = &message.attributes {
             div.table { table {
@@ -203,7 +202,7 @@ fn attributes(message: &Message) -> Markup {
 }
 
 /// Renders the body in the selected format.
-fn render_body(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
+fn render_body(view: &View<'_>, queue: &str, at: &str, body: &str) -> Html {
     let (envelope, json) = (Envelope::parse(body), indented(body));
     let forms = [
         ("payload", "SNS payload", envelope.is_some()),

@@ -1,7 +1,7 @@
 //! The metric browser: a searchable list, and the chart of one metric.
 
 use levada_admin_model::metrics::{self as model, MetricList, PAGE};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::components::pager;
@@ -38,7 +38,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-async fn list(view: &View<'_>) -> Result<Markup, PageError> {
+async fn list(view: &View<'_>) -> Result<Html, PageError> {
     let (namespace, text) = (
         view.query.get("namespace"),
         view.query.get("q").unwrap_or_default(),
@@ -81,7 +81,7 @@ async fn list(view: &View<'_>) -> Result<Markup, PageError> {
     })
 }
 
-fn row(view: &View<'_>, metric: &model::Metric) -> Markup {
+fn row(view: &View<'_>, metric: &model::Metric) -> Html {
     let dimensions = json!(metric.dimensions).to_string();
     let is_counter = metric.unit == "Count" && !metric.name.starts_with("Approximate");
     let query: [(&str, &str); 5] = [
@@ -101,7 +101,7 @@ fn row(view: &View<'_>, metric: &model::Metric) -> Markup {
     }
 }
 
-async fn chart(view: &View<'_>, name: &str) -> Result<Markup, PageError> {
+async fn chart(view: &View<'_>, name: &str) -> Result<Html, PageError> {
     let namespace = view.query.get("namespace").unwrap_or_default();
     let statistic = view.query.get("stat").unwrap_or(STATISTICS[0]);
     let dimensions: Vec<(String, String)> =

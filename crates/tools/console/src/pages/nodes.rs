@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use levada_admin_model::doctor::Diagnosis;
 use levada_admin_model::report::{Health, Report};
 use levada_admin_model::status::{Partition, Status};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::components::section_error;
@@ -60,7 +60,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
+fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Html {
     let names = status.names();
     let has_zones = status.members.iter().any(|member| !member.zone.is_empty());
     html! {
@@ -87,14 +87,14 @@ fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
     }
 }
 
-fn disk(free: u64, total: u64) -> Markup {
+fn disk(free: u64, total: u64) -> Html {
     html! {
         (words::bytes(free))
         @if let Some(percent) = (free * 100).checked_div(total) { " " span.soft { (percent) " %" } }
     }
 }
 
-fn partitions(status: &Status) -> Markup {
+fn partitions(status: &Status) -> Html {
     let names = status.names();
     let all = &status.partitions;
     let lag = |partition: &Partition| {

@@ -4,7 +4,7 @@ use levada_admin_model::doctor::Diagnosis;
 use levada_admin_model::similar;
 use levada_admin_model::status::Status;
 use levada_admin_model::topology::{Checks, QueueTotals};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::components::{age, count_or_unknown, section_error, tile};
@@ -30,7 +30,7 @@ pub(crate) async fn page(view: &View<'_>) -> (Page, FindingCounts) {
         view.or_cached("checks", checks)
     );
     let mut found: Vec<DisplayedFinding> = Vec::new();
-    let mut silent: Vec<Markup> = Vec::new();
+    let mut silent: Vec<Html> = Vec::new();
     match &doctor {
         Ok(findings) => found.extend(findings::cluster_findings(view, findings)),
         Err(error) if error.status == 403 => {
@@ -119,7 +119,7 @@ fn headline(bar: FindingCounts, is_all_known: bool) -> String {
 }
 
 /// Each group shows its first finding, and the others on request.
-fn grouped(troubles: &[DisplayedFinding]) -> Markup {
+fn grouped(troubles: &[DisplayedFinding]) -> Html {
     let groups = similar::group(troubles, GROUP_MIN, |trouble| {
         (trouble.severity, trouble.similarity.clone())
     });
@@ -128,7 +128,7 @@ fn grouped(troubles: &[DisplayedFinding]) -> Markup {
     }
 }
 
-fn one(trouble: &DisplayedFinding, others: &[&DisplayedFinding]) -> Markup {
+fn one(trouble: &DisplayedFinding, others: &[&DisplayedFinding]) -> Html {
     let class = match trouble.severity {
         Severity::Problem => "problem",
         Severity::Warning => "warning",
@@ -159,7 +159,7 @@ fn one(trouble: &DisplayedFinding, others: &[&DisplayedFinding]) -> Markup {
 }
 
 /// Summary statistics, which are shown with or without findings.
-fn summary_tiles(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status>) -> Markup {
+fn summary_tiles(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status>) -> Html {
     let members = status
         .map(|status| status.members.len())
         .unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The list of pipes, and a pipe's backlog, last error and settings.
 
 use levada_admin_model::pipes::{Pipe, PipeDetails, PipeList, State};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::{header, schedule_pipe_shared};
@@ -15,11 +15,11 @@ use crate::words;
 /// The characters of an error in a list.
 const ERROR_CHARS_MAX: usize = 120;
 
-fn badge(state: State) -> Markup {
+fn badge(state: State) -> Html {
     html! { span.badge.good[state == State::Running].refused[state == State::Failing] { (state.label()) } }
 }
 
-fn row(view: &View<'_>, pipe: &Pipe) -> [Markup; 6] {
+fn row(view: &View<'_>, pipe: &Pipe) -> [Html; 6] {
     [
         link(&view.link(&["pipes", &pipe.name], &[]), &pipe.name),
         badge(pipe.state),
@@ -94,7 +94,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     Ok(Page::new(name, "pipes", command, body).live())
 }
 
-fn backlog(details: &PipeDetails) -> Markup {
+fn backlog(details: &PipeDetails) -> Html {
     html! {
         @match details.pipe.backlog {
             None => "Unknown: the source is remote, missing or unavailable",

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_types::calendar::days_since_epoch;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Map, Value, json};
 
 use super::components::section_error;
@@ -67,7 +67,7 @@ pub(crate) async fn page(view: &View<'_>, stream: &str) -> Result<Page, PageErro
 }
 
 /// Renders the result as a section of another page.
-pub(crate) async fn section(view: &View<'_>, stream: &str) -> Markup {
+pub(crate) async fn section(view: &View<'_>, stream: &str) -> Html {
     let Found {
         rows,
         others,
@@ -266,7 +266,7 @@ impl LiveResult {
     }
 }
 
-fn drawing(view: &View<'_>, stream: &str, result: &LiveResult) -> Markup {
+fn drawing(view: &View<'_>, stream: &str, result: &LiveResult) -> Html {
     let times = result
         .lines
         .iter()
@@ -311,7 +311,7 @@ fn format_cell(value: &Value) -> String {
     }
 }
 
-fn table(result: &LiveResult) -> Markup {
+fn table(result: &LiveResult) -> Html {
     let is_numeric = |name: &String| result.numeric_columns.contains(name);
     html! {
         @if !result.latest.is_empty() {

@@ -2,7 +2,7 @@
 
 use levada_admin_model::queues::{Message, Peek, QueueDetails, State};
 use levada_admin_model::topology::Kind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::components::{age, count_or_unknown, section_error, tile};
@@ -92,7 +92,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError>
     })
 }
 
-fn messages(view: &View<'_>, queue: &str, peeked: &Peek) -> Markup {
+fn messages(view: &View<'_>, queue: &str, peeked: &Peek) -> Html {
     let silent = peeked.unavailable_partitions.len();
     let after = &peeked.after;
     let has_messages = !peeked.messages.is_empty();
@@ -115,7 +115,7 @@ pub(crate) fn table<'m>(
     queue: &str,
     messages: impl Iterator<Item = &'m Message>,
     at_ms: u64,
-) -> Markup {
+) -> Html {
     html! {
         div.table {
             table.messages {
@@ -143,7 +143,7 @@ pub(crate) fn table<'m>(
 }
 
 /// The state and deadline of a message that is not available.
-pub(crate) fn state(view: &View<'_>, queue: &str, message: &Message) -> Markup {
+pub(crate) fn state(view: &View<'_>, queue: &str, message: &Message) -> Html {
     html! {
         @if let Some(state) = message.state {
             span.badge { (state.label()) @if let Some(at) = message.visible_at_ms { " for another " (words::age(at.saturating_sub(view.now_ms))) } } " "
@@ -166,7 +166,7 @@ pub(crate) fn position_segment(message: &Message) -> String {
     format!("{}:{}", message.partition, message.position)
 }
 
-fn settings(queue: &QueueDetails) -> Markup {
+fn settings(queue: &QueueDetails) -> Html {
     let tags = &queue.tags;
     html! {
         details id="settings" {

@@ -1,7 +1,7 @@
 //! The list of queues, sortable by the age of the oldest message or by growth rate.
 
 use levada_admin_model::topology::Node;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{age, count_or_unknown, freshness, pager, sort_header};
 use crate::documents::PageError;
@@ -43,7 +43,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> Markup {
+fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> Html {
     let by = |name: &str, key: &str| {
         sort_header(
             name,
@@ -86,7 +86,7 @@ fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> M
 }
 
 /// How fast a queue grows or shrinks.
-pub(crate) fn growth(queue: &Node) -> Markup {
+pub(crate) fn growth(queue: &Node) -> Html {
     html! {
         @match queue.growth {
             Some(growth) if growth >= 0.005 => span.grows { "+" (words::rate(growth)) },
@@ -97,7 +97,7 @@ pub(crate) fn growth(queue: &Node) -> Markup {
     }
 }
 
-fn dead_letter_cell(view: &View<'_>, row: &QueueRow) -> Markup {
+fn dead_letter_cell(view: &View<'_>, row: &QueueRow) -> Html {
     html! {
         @match &row.dead_letters {
             None => span.soft { "–" },

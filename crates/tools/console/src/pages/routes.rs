@@ -3,7 +3,7 @@
 use levada_admin_model::endpoints::Remote;
 use levada_admin_model::routes::{Route, Switch, Usage};
 use levada_admin_model::topology::Node;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -51,7 +51,7 @@ pub(super) fn placeholder<'t>(view: &View<'_>, text: &'t str) -> &'t str {
 pub(super) fn list_page(
     view: &View<'_>,
     (list, title): (&'static str, &str),
-    rows: &Markup,
+    rows: &Html,
     next: Option<&str>,
 ) -> Page {
     let query = [("q", view.query.get("q").unwrap_or_default())];
@@ -64,16 +64,16 @@ pub(super) fn list_page(
     Page::new(title, list, view.scoped_command(&[list, "list"]), body).live()
 }
 
-pub(super) fn badge(state: &str) -> Markup {
+pub(super) fn badge(state: &str) -> Html {
     html! { span.badge.good[state == "running"].refused[matches!(state, "failing" | "inactive")] { (state) } }
 }
 
-pub(super) fn backlog(count: Option<u64>) -> Markup {
+pub(super) fn backlog(count: Option<u64>) -> Html {
     text(&count.map(words::count).unwrap_or_default())
 }
 
 /// The heading of a resource, with the buttons that apply to its routes.
-pub(super) fn heading(view: &View<'_>, path: [&str; 2], summary: &Markup, usage: &Usage) -> Markup {
+pub(super) fn heading(view: &View<'_>, path: [&str; 2], summary: &Html, usage: &Usage) -> Html {
     let [list, name] = path;
     let suffix = if list == "tables" { " consumers" } else { "" };
     html! {
@@ -90,7 +90,7 @@ pub(super) fn heading(view: &View<'_>, path: [&str; 2], summary: &Markup, usage:
 }
 
 /// The number of routes, and their backlog.
-pub(super) fn tiles(label: &str, usage: &Usage) -> Markup {
+pub(super) fn tiles(label: &str, usage: &Usage) -> Html {
     html! {
         (tile(label, &html! { (words::count(usage.total as u64)) }, &html! {
             @if usage.failing > 0 { span.refused { (usage.failing) " failing" } } @else { "none failing" }
@@ -100,7 +100,7 @@ pub(super) fn tiles(label: &str, usage: &Usage) -> Markup {
     }
 }
 
-pub(super) fn last_error(view: &View<'_>, usage: &Usage) -> Markup {
+pub(super) fn last_error(view: &View<'_>, usage: &Usage) -> Html {
     let errors = usage.routes.iter();
     let errors = errors.filter_map(|route| Some((route, route.last_error.as_ref()?)));
     html! {
@@ -113,7 +113,7 @@ pub(super) fn last_error(view: &View<'_>, usage: &Usage) -> Markup {
     }
 }
 
-fn name(view: &View<'_>, route: &Route) -> Markup {
+fn name(view: &View<'_>, route: &Route) -> Html {
     let node = Node::new(route.kind, route.arn.clone(), &route.region, &route.name);
     html! {
         span.soft { (route.kind.noun()) } " " (link(&links::resource(view, &node), &route.name))
@@ -125,7 +125,7 @@ fn name(view: &View<'_>, route: &Route) -> Markup {
 }
 
 /// The routes that use a resource.
-pub(super) fn list(view: &View<'_>, title: &str, usage: &Usage, placeholder: &str) -> Markup {
+pub(super) fn list(view: &View<'_>, title: &str, usage: &Usage, placeholder: &str) -> Html {
     let rows = usage.routes.iter().take(ROUTES_MAX).map(|route| {
         let error = route.last_error.as_ref().map_or("", |error| &error.message);
         [

@@ -1,7 +1,7 @@
 //! The rules of an event bus, and the targets of a rule.
 
 use levada_admin_model::topology::Kind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -37,11 +37,11 @@ struct Bus {
     name: String,
 }
 
-fn state(rule: &Rule) -> Markup {
+fn state(rule: &Rule) -> Html {
     html! { @if rule.state == "DISABLED" { span.badge { "disabled" } } @else { span.badge.good { "enabled" } } }
 }
 
-fn test_link(view: &View<'_>) -> Markup {
+fn test_link(view: &View<'_>) -> Html {
     html! { a.button href=(view.link(&["test-pattern"], &qualifiers(view))) { "Test patterns" } }
 }
 

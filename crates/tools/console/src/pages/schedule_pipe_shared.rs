@@ -1,6 +1,6 @@
 //! What the pages of schedules and pipes show in the same way.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::layout::time;
 use crate::navigation::breadcrumbs;
@@ -12,9 +12,9 @@ use crate::words;
 pub(super) fn heading(
     view: &View<'_>,
     path: [&str; 2],
-    summary: &Markup,
+    summary: &Html,
     (action, label): (&str, &str),
-) -> Markup {
+) -> Html {
     let [list, name] = path;
     html! {
         (breadcrumbs(view, list, None))
@@ -26,17 +26,17 @@ pub(super) fn heading(
 }
 
 /// The last error. It is less prominent if the resource has been stopped or changed since.
-pub(super) fn error(message: &str, is_current: bool) -> Markup {
+pub(super) fn error(message: &str, is_current: bool) -> Html {
     html! { p.callout.error[is_current] { strong { "Last error: " } bdi { (message) } } }
 }
 
 /// The checkbox that narrows a list to failing resources.
-pub(super) fn failing_filter(view: &View<'_>) -> Markup {
+pub(super) fn failing_filter(view: &View<'_>) -> Html {
     html! { label { input type="checkbox" name="state" value="failing" checked[view.query.get("state").is_some()]; " Failing only" } }
 }
 
 /// Links to the resource's traces, and to the topology around `vertex`.
-pub(super) fn related(view: &View<'_>, arn: &str, vertex: &str) -> Markup {
+pub(super) fn related(view: &View<'_>, arn: &str, vertex: &str) -> Html {
     html! {
         (super::trace::list_button(view, arn))
         a.button href=(view.link(&["topology"], &[("focus", vertex)])) { "Connections" }
@@ -51,11 +51,11 @@ fn distance(at_ms: u64, now_ms: u64) -> String {
 }
 
 /// How far away a time is.
-pub(super) fn relative(at_ms: u64, now_ms: u64) -> Markup {
+pub(super) fn relative(at_ms: u64, now_ms: u64) -> Html {
     html! { time datetime=(words::iso(at_ms)) title=(words::time(at_ms)) { (distance(at_ms, now_ms)) } }
 }
 
 /// A time, and how far away it is.
-pub(super) fn moment(at_ms: u64, now_ms: u64) -> Markup {
+pub(super) fn moment(at_ms: u64, now_ms: u64) -> Html {
     html! { (time(at_ms)) " " span.soft { "(" (distance(at_ms, now_ms)) ")" } }
 }

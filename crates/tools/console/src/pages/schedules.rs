@@ -3,7 +3,7 @@
 use levada_admin_model::schedules::{
     Attempt, DEFAULT_GROUP, Outcome, Schedule, ScheduleDetails, ScheduleList, State,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::{header, schedule_pipe_shared};
@@ -22,11 +22,11 @@ pub(crate) fn group<'v>(view: &'v View<'_>) -> &'v str {
     view.query.get("group").map_or(DEFAULT_GROUP, str::trim)
 }
 
-fn badge(state: State) -> Markup {
+fn badge(state: State) -> Html {
     html! { span.badge.good[state == State::Enabled].refused[state == State::Failing] { (state.label()) } }
 }
 
-fn row(view: &View<'_>, schedule: &Schedule) -> [Markup; 5] {
+fn row(view: &View<'_>, schedule: &Schedule) -> [Html; 5] {
     let group = Some(schedule.group.as_str()).filter(|group| *group != DEFAULT_GROUP);
     let url = view.link(
         &["schedules", &schedule.name],
@@ -131,7 +131,7 @@ fn group_arn(schedule: &Schedule) -> String {
     format!("{scope}:schedule-group/{}", schedule.group)
 }
 
-fn last_result(details: &ScheduleDetails, now_ms: u64) -> Markup {
+fn last_result(details: &ScheduleDetails, now_ms: u64) -> Html {
     let Some(Attempt { at_ms, outcome, .. }) = details.schedule.last_attempt else {
         return html! { "No attempt has been recorded." };
     };
@@ -142,7 +142,7 @@ fn last_result(details: &ScheduleDetails, now_ms: u64) -> Markup {
     }
 }
 
-fn settings(view: &View<'_>, details: &ScheduleDetails) -> Markup {
+fn settings(view: &View<'_>, details: &ScheduleDetails) -> Html {
     let schedule = &details.schedule;
     html! {
         dl.facts.card {

@@ -1,6 +1,6 @@
 //! The Settings tab of queues, topics, streams and functions.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::header;
 use crate::documents::PageError;
@@ -10,7 +10,7 @@ use crate::resources::{self, FUNCTION, QUEUE, STREAM, TOPIC, lambda, sns, sqs};
 use crate::view::View;
 use crate::widgets::{button, section, settings, table, text};
 
-async fn tags(view: &View<'_>, resource: Taggable, list: &str, name: &str) -> Markup {
+async fn tags(view: &View<'_>, resource: Taggable, list: &str, name: &str) -> Html {
     let tags = resource.list(view, name).await;
     let tags = tags.map(|tags| {
         table(

@@ -1,6 +1,6 @@
 //! CloudFormation stacks, with their resources, outputs, events and templates.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use super::header;
@@ -61,21 +61,21 @@ struct ResourceState {
     resource_status_reason: String,
 }
 
-fn status(status: &str) -> Markup {
+fn status(status: &str) -> Html {
     let is_failure = status.contains("FAILED") || status.contains("ROLLBACK");
     html! { span.badge.refused[is_failure].good[!is_failure && status.ends_with("COMPLETE")] { (status) } }
 }
 
 impl ResourceState {
-    fn label(&self) -> Markup {
+    fn label(&self) -> Html {
         html! { (text(&self.logical_resource_id)) div.hint { (self.resource_type) } }
     }
 
-    fn status(&self) -> Markup {
+    fn status(&self) -> Html {
         html! { (status(&self.resource_status)) div.hint { bdi { (self.resource_status_reason) } } }
     }
 
-    fn link(&self, view: &View<'_>) -> Markup {
+    fn link(&self, view: &View<'_>) -> Html {
         let id = self.physical_resource_id.as_str();
         let (list, name) = match self.resource_type.as_str() {
             _ if id.is_empty() || self.resource_status == "DELETE_COMPLETE" => return text(id),
@@ -155,7 +155,7 @@ async fn states(view: &View<'_>, action: &str, name: &str) -> Result<ResourceSta
         .await
 }
 
-fn tab(view: &View<'_>, stack: &Stack, command: &str, content: &Markup) -> Page {
+fn tab(view: &View<'_>, stack: &Stack, command: &str, content: &Html) -> Page {
     let name = &stack.stack_name;
     let body = html! { (header::resource(view, "stacks", name, &html! { "stack " (status(&stack.stack_status)) })) (content) };
     Page::new(

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::streams::{ConsumerList, StreamDetails, StreamList};
 use levada_admin_model::topology::Kind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -211,7 +211,7 @@ fn iterator_request(from: &str, now_ms: u64) -> Option<Value> {
     Some(json!({ "ShardIteratorType": "AT_TIMESTAMP", "Timestamp": at }))
 }
 
-fn table(view: &View<'_>, stream: &str, shard: &str, found: &RecordsResponse) -> Markup {
+fn table(view: &View<'_>, stream: &str, shard: &str, found: &RecordsResponse) -> Html {
     let records = &found.records;
     let last = records
         .last()

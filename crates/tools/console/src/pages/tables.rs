@@ -1,7 +1,7 @@
 //! DynamoDB tables: their keys, indexes, stream consumers and items.
 
 use levada_admin_model::tables::{ItemPage, TableDetails, TableList, plain_json};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::components::{count_or_unknown, tile};
 use super::routes;
@@ -40,7 +40,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     Ok(routes::list_page(view, title, &rows, list.after.as_deref()))
 }
 
-fn heading(view: &View<'_>, table: &TableDetails, is_items: bool) -> Markup {
+fn heading(view: &View<'_>, table: &TableDetails, is_items: bool) -> Html {
     let name = table.name.as_str();
     html! {
         (routes::heading(view, [TABLES, name], &html! { "table" }, &table.usage))
@@ -122,7 +122,7 @@ pub(crate) async fn items(view: &View<'_>, name: &str) -> Result<Page, PageError
     Ok(Page::new(name, TABLES, view.scoped_command(&command), body))
 }
 
-fn item_table(details: &TableDetails, page: ItemPage) -> Markup {
+fn item_table(details: &TableDetails, page: ItemPage) -> Html {
     let key = &details.schema.key;
     let rows = page.items.into_iter().map(|mut item| {
         let whole = plain_json(&item);

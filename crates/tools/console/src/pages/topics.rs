@@ -2,7 +2,7 @@
 
 use levada_admin_model::topics::{Failing, FilterTest, Subscription, TopicDetails, TopicList};
 use levada_admin_model::topology::Kind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::components::{age, count_or_unknown, section_error};
@@ -67,7 +67,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 }
 
 /// The link to the next page of a list that is sorted by name.
-pub(crate) fn next_page_link(view: &View<'_>, path: &[&str], after: Option<&str>) -> Markup {
+pub(crate) fn next_page_link(view: &View<'_>, path: &[&str], after: Option<&str>) -> Html {
     html! {
         @if let Some(after) = after {
             nav.pager aria-label="Pagination" { a rel="next" href=(view.link(path, &[("after", after)])) { "Next →" } }
@@ -124,7 +124,7 @@ fn render_subscription(
     view: &View<'_>,
     subscription: &Subscription,
     tried: Option<&FilterTest>,
-) -> Markup {
+) -> Html {
     let is_failing = subscription.is_failing();
     let endpoint = &subscription.endpoint;
     let queue =
@@ -187,11 +187,7 @@ async fn test_filters(view: &View<'_>, name: &str) -> Result<FilterTest, PageErr
     view.fetch("topics/try", question).await
 }
 
-fn sample_form(
-    view: &View<'_>,
-    name: &str,
-    tried: Option<&Result<FilterTest, PageError>>,
-) -> Markup {
+fn sample_form(view: &View<'_>, name: &str, tried: Option<&Result<FilterTest, PageError>>) -> Html {
     let said = |member: &str| view.query.get(member).unwrap_or_default().to_owned();
     let is_body = view.query.get("scope") == Some("MessageBody");
     html! {

@@ -6,7 +6,7 @@ use levada_admin_model::trace::{
     Level, Note, Sampling, StepKind, Trace, TraceList, TraceStep, TraceSummary, duration,
     is_address,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use crate::documents::PageError;
@@ -33,7 +33,7 @@ pub(crate) fn list_link(view: &View<'_>, arn: &str) -> String {
 }
 
 /// A button that opens [`list_link`].
-pub(crate) fn list_button(view: &View<'_>, arn: &str) -> Markup {
+pub(crate) fn list_button(view: &View<'_>, arn: &str) -> Html {
     html! { a.button href=(list_link(view, arn)) { "Recent traces" } }
 }
 
@@ -95,7 +95,7 @@ pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, P
     Ok(Page::new("Traces", "traces", command, body))
 }
 
-fn notes(notes: &[Note]) -> Markup {
+fn notes(notes: &[Note]) -> Html {
     html! { @for note in notes { p.callout { (note.message) } } }
 }
 
@@ -104,7 +104,7 @@ fn list(
     input: Option<&str>,
     failed_only: bool,
     found: Result<TraceList, PageError>,
-) -> Markup {
+) -> Html {
     let input = input.unwrap_or_default();
     let tabs = html! {
         nav.segments aria-label="Traces to list" {
@@ -153,7 +153,7 @@ fn abbreviated(id: &str) -> String {
     }
 }
 
-fn summary(view: &View<'_>, step: &TraceStep) -> Markup {
+fn summary(view: &View<'_>, step: &TraceStep) -> Html {
     let level = step.kind.level();
     html! {
         div.trace-summary {
@@ -165,7 +165,7 @@ fn summary(view: &View<'_>, step: &TraceStep) -> Markup {
 }
 
 /// Does not repeat the last step, which has its own column.
-fn failure(view: &View<'_>, trace: &TraceSummary) -> Markup {
+fn failure(view: &View<'_>, trace: &TraceSummary) -> Html {
     let Some(step) = &trace.failure else {
         return text("");
     };
@@ -175,7 +175,7 @@ fn failure(view: &View<'_>, trace: &TraceSummary) -> Markup {
     }
 }
 
-async fn sampling(view: &View<'_>) -> Markup {
+async fn sampling(view: &View<'_>) -> Html {
     let rate = |percent: f64| {
         text(&if percent > 0.0 {
             format!("{percent} %")
@@ -208,7 +208,7 @@ async fn sampling(view: &View<'_>) -> Markup {
     )
 }
 
-fn timeline(view: &View<'_>, trace: &Trace) -> Markup {
+fn timeline(view: &View<'_>, trace: &Trace) -> Html {
     let start_ms = trace.start_ms().unwrap_or(0);
     let events = trace.steps.iter().filter(|step| !step.is_current());
     let total_ms = events
@@ -236,7 +236,7 @@ fn timeline(view: &View<'_>, trace: &Trace) -> Markup {
     }
 }
 
-fn description(view: &View<'_>, step: &TraceStep, start_ms: u64) -> Markup {
+fn description(view: &View<'_>, step: &TraceStep, start_ms: u64) -> Html {
     let node = Node::placeholder(&step.resource);
     html! {
         div {
@@ -258,7 +258,7 @@ fn description(view: &View<'_>, step: &TraceStep, start_ms: u64) -> Markup {
     }
 }
 
-fn resource(view: &View<'_>, node: &Node) -> Markup {
+fn resource(view: &View<'_>, node: &Node) -> Html {
     // The ARN of a bucket has neither an account nor a region.
     if node.kind == Kind::Bucket {
         return html! { span.soft { "bucket" } " " a href=(view.link(&["buckets", &node.name], &[])) { bdi { (node.name) } } };

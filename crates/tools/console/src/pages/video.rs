@@ -2,7 +2,7 @@
 
 use levada_admin_model::video::{VideoDetails, VideoList, VideoStream};
 use levada_types::calendar::BasicTime;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -58,7 +58,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn now(stream: &VideoStream, at_ms: u64) -> Markup {
+fn now(stream: &VideoStream, at_ms: u64) -> Html {
     let silent_ms = stream
         .recording
         .as_ref()
@@ -73,12 +73,12 @@ fn now(stream: &VideoStream, at_ms: u64) -> Markup {
     }
 }
 
-fn recorded_range(stream: &VideoStream) -> Markup {
+fn recorded_range(stream: &VideoStream) -> Html {
     let span = stream.span_ms();
     html! { @match span { Some((from_ms, to_ms)) => { (words::age(to_ms.saturating_sub(from_ms))) } None => { span.soft { "–" } } } }
 }
 
-fn rate(stream: &VideoStream) -> Markup {
+fn rate(stream: &VideoStream) -> Html {
     html! { @match stream.recording.as_ref().and_then(|recording| recording.bits_per_s) { Some(bits) => { (words::count(bits / 1_000)) " kbit/s" } None => { span.soft { "–" } } } }
 }
 
@@ -164,7 +164,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     })
 }
 
-fn player(session: &str, requested: Option<u64>) -> Markup {
+fn player(session: &str, requested: Option<u64>) -> Html {
     html! {
         div.screen {
             video data-session=(session) data-at=[requested] data-live[requested.is_none()] controls muted autoplay playsinline {}
@@ -190,7 +190,7 @@ fn time_line(
     name: &str,
     (from_ms, to_ms): (u64, u64),
     requested: Option<u64>,
-) -> Markup {
+) -> Html {
     let at_ms = requested.unwrap_or(to_ms).clamp(from_ms, to_ms);
     let field = |ms: u64| {
         let time = words::iso(ms);

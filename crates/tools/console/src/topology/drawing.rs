@@ -1,7 +1,7 @@
 //! Draws a laid-out graph as SVG. Every resource is a link, and no state is shown by color alone.
 
 use levada_admin_model::topology::{Edge, Kind, Node, Severity};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::layers::{Layout, Point};
 use super::links;
@@ -48,7 +48,7 @@ pub(super) fn component(
     layout: &Layout,
     nodes: &[Node],
     connections: &[Connection<'_>],
-) -> Markup {
+) -> Html {
     let (width, height) = (
         layout.columns * (WIDTH + GAP) - GAP + 2 * MARGIN,
         layout.height + MARGIN,
@@ -67,12 +67,12 @@ pub(super) fn component(
 }
 
 /// A resource without connections.
-pub(super) fn single(view: &View<'_>, node: &Node) -> Markup {
+pub(super) fn single(view: &View<'_>, node: &Node) -> Html {
     let below = if node.hidden_neighbors > 0 { MARGIN } else { 0 };
     html! { svg width=(WIDTH + 6) height=(HEIGHT + 6 + below) { (vertex(view, node, 3, 3)) } }
 }
 
-fn edge(connection: &Connection<'_>, route: &[Point]) -> Markup {
+fn edge(connection: &Connection<'_>, route: &[Point]) -> Html {
     let &[first, .., last] = route else {
         return html! {};
     };
@@ -112,7 +112,7 @@ fn edge(connection: &Connection<'_>, route: &[Point]) -> Markup {
     }
 }
 
-fn vertex(view: &View<'_>, node: &Node, x: usize, y: usize) -> Markup {
+fn vertex(view: &View<'_>, node: &Node, x: usize, y: usize) -> Html {
     let is_focus = view
         .query
         .get("focus")

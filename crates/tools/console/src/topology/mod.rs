@@ -7,7 +7,7 @@ pub(crate) mod links;
 use std::cmp::Reverse;
 
 use levada_admin_model::topology::{Graph, Kind, Neighborhood, Node};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use self::drawing::Connection;
@@ -64,7 +64,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn content(view: &View<'_>, graph: &Graph) -> Markup {
+fn content(view: &View<'_>, graph: &Graph) -> Html {
     let nodes = &graph.nodes;
     let index = |id: &str| nodes.iter().position(|node| node.id == id);
     let resolved = graph.edges.iter().filter_map(|edge| {
@@ -115,7 +115,7 @@ fn content(view: &View<'_>, graph: &Graph) -> Markup {
     }
 }
 
-fn table(view: &View<'_>, connections: &[Connection<'_>]) -> Markup {
+fn table(view: &View<'_>, connections: &[Connection<'_>]) -> Html {
     let mut rows = Vec::from_iter(connections);
     // The edge from a group to its schedule carries no messages.
     rows.retain(|row| row.to.kind != Kind::SingleSchedule);
@@ -148,7 +148,7 @@ fn table(view: &View<'_>, connections: &[Connection<'_>]) -> Markup {
 }
 
 /// The topics, rules and other resources that invoke a function without an event source mapping.
-pub(crate) async fn callers(view: &View<'_>, function: &str) -> Markup {
+pub(crate) async fn callers(view: &View<'_>, function: &str) -> Html {
     let (account, region) = (view.scope.account, &view.scope.region);
     let arn = format!(
         "arn:{}:lambda:{region}:{account}:function:{function}",
@@ -173,7 +173,7 @@ pub(crate) async fn callers(view: &View<'_>, function: &str) -> Markup {
 }
 
 /// Notices for the firing alarms on a resource's metrics.
-pub(crate) async fn alarms(view: &View<'_>, arn: &str) -> Markup {
+pub(crate) async fn alarms(view: &View<'_>, arn: &str) -> Html {
     let response = view
         .fetch::<Neighborhood>(
             "topology/graph",

@@ -2,7 +2,7 @@
 //!
 //! Highlighting only wraps parts of the text in elements, so the text that a user copies is unchanged.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use crate::indent::{indent, is_json};
@@ -34,7 +34,7 @@ impl Envelope {
     }
 
     /// The topic and subject that the body claims.
-    pub(crate) fn caption(&self) -> Markup {
+    pub(crate) fn caption(&self) -> Html {
         const CHARS_MAX: usize = 300;
         html! {
             p.soft.wrap {
@@ -47,7 +47,7 @@ impl Envelope {
 }
 
 /// Highlights JSON, or its beginning.
-pub(crate) fn highlighted(json: &str) -> Markup {
+pub(crate) fn highlighted(json: &str) -> Html {
     let (mut tokens, mut rest) = (Vec::new(), json);
     while tokens.len() < TOKENS_MAX
         && let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_alphanumeric())
@@ -81,7 +81,7 @@ fn token_length(text: &str) -> usize {
 }
 
 /// The beginning of a text with its line breaks. JSON is highlighted, and otherwise unchanged.
-pub(crate) fn verbatim(text: &str, chars_max: usize) -> Markup {
+pub(crate) fn verbatim(text: &str, chars_max: usize) -> Html {
     if !is_json(text) {
         return html! { (words::cut(text, chars_max)) };
     }
@@ -91,7 +91,7 @@ pub(crate) fn verbatim(text: &str, chars_max: usize) -> Markup {
 }
 
 /// The beginning of a text. JSON is indented and highlighted.
-pub(crate) fn formatted(text: &str, chars_max: usize) -> Markup {
+pub(crate) fn formatted(text: &str, chars_max: usize) -> Html {
     if !is_json(text) {
         return html! { (words::cut(text, chars_max)) };
     }
@@ -100,7 +100,7 @@ pub(crate) fn formatted(text: &str, chars_max: usize) -> Markup {
 }
 
 /// A body on one line, for a list. Of an SNS envelope, it shows the payload.
-pub(crate) fn preview(body: &str, chars_max: usize) -> Markup {
+pub(crate) fn preview(body: &str, chars_max: usize) -> Html {
     let envelope = Envelope::parse(body);
     let text = envelope.as_ref().map_or(body, |envelope| &envelope.message);
     let line = words::truncate_line(text, chars_max);
@@ -112,8 +112,8 @@ pub(crate) fn preview(body: &str, chars_max: usize) -> Markup {
 }
 
 /// A record as a block. Of an SNS envelope, it shows the payload, and the raw body on request.
-pub(crate) fn record(body: &str, chars_max: usize) -> Markup {
-    let block = |content: Markup| html! { pre dir="auto" tabindex="0" { (content) } };
+pub(crate) fn record(body: &str, chars_max: usize) -> Html {
+    let block = |content: Html| html! { pre dir="auto" tabindex="0" { (content) } };
     let readable = |text: &str| {
         block(if text.len() <= LINE_BYTES_MAX {
             verbatim(text, chars_max)

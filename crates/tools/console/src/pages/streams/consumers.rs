@@ -2,7 +2,7 @@
 
 use levada_admin_model::streams::{ConsumerKind, ConsumerLag, ConsumerList, Risk, StreamDetails};
 use levada_admin_model::topology::{Kind, Node};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::documents::PageError;
 use crate::pages::components::{age, section_error};
@@ -15,7 +15,7 @@ pub(super) async fn section(
     view: &View<'_>,
     stream: &StreamDetails,
     list: Result<ConsumerList, PageError>,
-) -> Markup {
+) -> Html {
     let (list, error) = match list {
         Ok(list) => (list, None),
         Err(error) => (ConsumerList::default(), Some(error)),
@@ -45,7 +45,7 @@ pub(super) async fn section(
     }
 }
 
-fn row(view: &View<'_>, stream: &StreamDetails, consumer: &ConsumerLag) -> Markup {
+fn row(view: &View<'_>, stream: &StreamDetails, consumer: &ConsumerLag) -> Html {
     let lag = &consumer.lag;
     let value = |text: Option<String>| {
         html! { @match text {
@@ -70,7 +70,7 @@ fn row(view: &View<'_>, stream: &StreamDetails, consumer: &ConsumerLag) -> Marku
     }
 }
 
-fn state(stream: &StreamDetails, consumer: &ConsumerLag) -> Markup {
+fn state(stream: &StreamDetails, consumer: &ConsumerLag) -> Html {
     let lag = &consumer.lag;
     let retention_ms = stream.stream.retention_hours * 3_600_000;
     let remaining_ms = retention_ms.saturating_sub(lag.age_ms.unwrap_or(0));
@@ -93,7 +93,7 @@ fn state(stream: &StreamDetails, consumer: &ConsumerLag) -> Markup {
 }
 
 /// A consumer whose position the cluster does not know.
-fn untracked(name: &str, kind: &str, state: &str) -> Markup {
+fn untracked(name: &str, kind: &str, state: &str) -> Html {
     html! {
         tr {
             td.name { (name) }

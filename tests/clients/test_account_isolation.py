@@ -31,7 +31,6 @@ OPERATOR_ROUTES = [
     "backup/complete",
     "backup/fetch",
     "backup/forget",
-    "backup/hold",
     "backup/open",
     "backup/read",
     "backup/start",

@@ -5,20 +5,18 @@ mod key;
 mod restore;
 mod retention;
 
-use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use levada_admin_model::backup::{Begin, DataKey, Session, Transfers};
+use levada_admin_model::backup::{Begin, DataKey, Session};
 use levada_client::Client;
 use levada_server::BACKUP_TOKEN;
 
 use levada_server::backup::{
-    BackupError, Captures, Cipher, CompletedBackup, FileSummary, Kind, Manifest,
-    NO_CONSISTENT_CUT_WARNING, TransferWatermarks, WrappedKey,
+    BackupError, Cipher, CompletedBackup, FileSummary, Kind, Manifest, WrappedKey,
 };
 use levada_server::config::member_address;
 use levada_server::master::MasterKeys;
@@ -36,7 +34,7 @@ pub(crate) use restore::{RestoreOptions, restore_backup};
 
 /// The token that allows backups from other machines. Nodes have the same setting.
 const TOKEN: &str = "LEVADA_ADMIN_BACKUP_TOKEN";
-/// The partition that is copied last, so that it has every queue of the others.
+/// The partition that is copied last, and listed first.
 const CATALOG: u32 = 0;
 
 /// A backup of a live cluster.
@@ -193,9 +191,6 @@ async fn write_full_backup(
     let (started, started_ms) = (Instant::now(), now_ms());
     let allows_secrets = key.is_some() || options.allow_plaintext_secrets;
     let begin_response = begin(&client, allows_secrets).await?;
-    if begin_response.cut.is_none() {
-        warn(NO_CONSISTENT_CUT_WARNING);
-    }
     let (cipher, wrapped) = match (key, begin_response.encryption) {
         (Some(key), _) => {
             let (data_key, wrapped) = key.generate().map_err(|e| Error::Message(e.to_string()))?;
@@ -204,43 +199,32 @@ async fn write_full_backup(
         (None, from_node) => from_node.map(cipher_for).transpose()?,
     }
     .unzip();
-    let before = begin_response.partitions.into_iter();
-    let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
-    let mut captures = Captures::new(before);
-    let files = fetch_all(
-        &client,
-        destination,
-        begin_response.cut,
-        &mut captures,
-        cipher.as_ref(),
-    )
-    .await;
-    if captures.is_recapturing() {
-        hold_acks(&client, false).await;
-    }
     let mut manifest = Manifest::new(begin_response.cluster, started_ms, wrapped);
-    manifest.partitions = files?.into_values().collect();
+    let (cut, count) = (begin_response.cut, begin_response.partitions.len() as u32);
+    for number in (1..count).chain([CATALOG]) {
+        log(&match number {
+            CATALOG => "copying the catalog (cluster metadata)".to_owned(),
+            _ => format!("copying partition {number} of {}", count - 1),
+        });
+        let summary = fetch(&client, destination, number, cut, cipher.clone()).await?;
+        summary.gaps.warnings().for_each(|warning| warn(&warning));
+        manifest.partitions.push(summary);
+    }
+    manifest.partitions.rotate_right(1);
     destination.write_manifest(&manifest).await?;
     record(&client, Kind::Full, started, None, manifest.gaps()).await;
     Ok(manifest)
 }
 
-/// Starts a full backup. Older nodes reject the fields that they do not know.
+/// Starts a full backup. A node of version 0.4.0 rejects `allows_secrets`, and does not check for secrets.
 async fn begin(client: &Client, allows_secrets: bool) -> Result<Begin, Error> {
     let request = json!({ "with_cut": true, "allows_secrets": allows_secrets });
     match client.admin("backup/begin", &request).await {
         Err(error) if error.status() == Some(400) => {}
         response => return parse(&response?),
     }
-    let started: Begin = parse(&match client
-        .admin("backup/begin", &json!({ "with_cut": true }))
-        .await
-    {
-        Err(error) if error.status() == Some(400) => {
-            client.admin("backup/begin", &json!({})).await?
-        }
-        response => response?,
-    })?;
+    let request = json!({ "with_cut": true });
+    let started: Begin = parse(&client.admin("backup/begin", &request).await?)?;
     if !allows_secrets && started.encryption.is_none() {
         return Err(BackupError::unchecked_secrets().into());
     }
@@ -288,63 +272,11 @@ async fn record(
         age_ms: started.elapsed().as_millis() as u64,
         interval_ms: interval.map(|interval| interval.as_millis() as u64),
     };
-    let recorded = client.admin::<Value>("backup/complete", &completion).await;
-    // Older nodes do not have the operation.
-    if let Err(error) = recorded
-        && !matches!(error.status(), Some(400 | 404))
-    {
+    if let Err(error) = client.admin::<Value>("backup/complete", &completion).await {
         warn(&format!(
             "the backup was written, but the cluster's backup age was not updated: {error}"
         ));
     }
-}
-
-/// Copies all partitions and then the catalog, until the copies are consistent.
-async fn fetch_all(
-    client: &Client,
-    destination: &BackupLocation,
-    cut: Option<u64>,
-    captures: &mut Captures,
-    cipher: Option<&Arc<Cipher>>,
-) -> Result<BTreeMap<u32, FileSummary>, Error> {
-    let mut files = BTreeMap::new();
-    loop {
-        while let Some(numbers) = captures.next_pass()? {
-            if captures.is_recapturing() {
-                log(
-                    "messages moved or functions were deployed during the backup; copying the affected partitions again",
-                );
-            }
-            for (done, number) in numbers.iter().enumerate() {
-                if captures.is_recapturing() {
-                    hold_acks(client, true).await;
-                }
-                log(&format!(
-                    "copying partition {number} ({} of {})",
-                    done + 1,
-                    numbers.len()
-                ));
-                let (summary, seen) =
-                    fetch(client, destination, *number, cut, cipher.cloned()).await?;
-                summary.gaps.warnings().for_each(|warning| warn(&warning));
-                captures.record(*number, seen);
-                files.insert(*number, summary);
-            }
-        }
-        log("copying the catalog (cluster metadata)");
-        let (summary, seen) = fetch(client, destination, CATALOG, cut, cipher.cloned()).await?;
-        files.insert(CATALOG, summary);
-        if captures.record_catalog(seen, &warn) {
-            return Ok(files);
-        }
-    }
-}
-
-/// Helps the repeated captures of 0.2.0 nodes to converge. Failures are ignored: a hold expires by itself.
-async fn hold_acks(client: &Client, hold: bool) {
-    let _ = client
-        .admin::<Value>("backup/hold", &json!({ "hold": hold }))
-        .await;
 }
 
 /// Builds the backup's cipher and wrapped key from the data key that an encrypting node returned.
@@ -365,13 +297,10 @@ async fn fetch(
     client: &Client,
     destination: &BackupLocation,
     partition: u32,
-    cut: Option<u64>,
+    cut: u64,
     cipher: Option<Arc<Cipher>>,
-) -> Result<(FileSummary, TransferWatermarks), Error> {
-    let request = match cut {
-        Some(cut) => json!({ "partition": partition, "cut": cut }),
-        None => json!({ "partition": partition }),
-    };
+) -> Result<FileSummary, Error> {
+    let request = json!({ "partition": partition, "cut": cut });
     let opened = client.admin::<Value>("backup/open", &request).await?;
     let session: Session = parse(&opened)?;
     let mut writer = destination.create(partition, session.applied_index, cipher)?;
@@ -380,7 +309,10 @@ async fn fetch(
         return Err(error);
     }
     let summary = writer.finish().await?;
-    Ok((FileSummary { cut, ..summary }, seen(session.transfers)))
+    Ok(FileSummary {
+        cut: Some(cut),
+        ..summary
+    })
 }
 
 /// Copies the rows and blocks of a session.
@@ -394,13 +326,6 @@ async fn copy(client: &Client, session: &Session, writer: &mut FileWriter) -> Re
     let body = json!({ "session": session.id });
     client.admin::<Value>("backup/close", &body).await?;
     Ok(())
-}
-
-fn seen(transfers: Transfers) -> TransferWatermarks {
-    TransferWatermarks {
-        acknowledged: transfers.acknowledged,
-        applied: transfers.applied,
-    }
 }
 
 /// A closed standard error does not fail the command.
@@ -421,16 +346,4 @@ fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn transfer_watermarks_are_decoded() {
-        let document = json!({ "7": { "acknowledged": { "2": 9 }, "applied": {} } });
-        let seen: BTreeMap<u32, Transfers> = parse(&document).unwrap();
-        assert_eq!(seen[&7].acknowledged, BTreeMap::from([(2, 9)]));
-    }
 }

@@ -57,16 +57,18 @@ impl Client {
         let machine = random.index(access.machines());
         let acknowledged = history.lock().acknowledged.clone();
         let before = self.destinations.as_ref().map(Destinations::ledgers);
-        let mut cut = None;
-        if self.uses_cut {
+        let take_cut = async || {
             let request = access.operate(
                 machine,
                 |operator| async move { operator.backup_cut().await },
             );
-            cut = request.await?.ok()?;
-        }
-        let mut files = Vec::new();
+            request.await?.ok()
+        };
+        let (mut files, mut cut) = (Vec::new(), take_cut().await?);
         for partition in (0..=self.partitions).rev() {
+            if !self.uses_cut {
+                cut = take_cut().await?;
+            }
             files.insert(0, self.fetch(machine, partition, cut).await?);
             tokio::time::sleep(Duration::from_millis(random.within(WRITE_MS))).await;
         }
@@ -84,7 +86,7 @@ impl Client {
         &self,
         machine: MachineId,
         partition: u32,
-        cut: Option<u64>,
+        cut: u64,
     ) -> Option<(FileSummary, Vec<u8>)> {
         let request = self
             .shared
@@ -102,7 +104,13 @@ impl Client {
                     if (rows, blocks) == (opened.rows, opened.blocks) {
                         operator.backup_close(opened.session).await;
                         let summary = framer.summary().clone();
-                        return Some((FileSummary { cut, ..summary }, file));
+                        return Some((
+                            FileSummary {
+                                cut: Some(cut),
+                                ..summary
+                            },
+                            file,
+                        ));
                     }
                     let chunk = operator
                         .backup_read(opened.session, rows, blocks)

@@ -138,7 +138,6 @@ fn of_cluster() -> Vec<Case> {
         cluster("backup/complete", Change),
         cluster("backup/fetch", Privileged),
         cluster("backup/forget", Change),
-        cluster("backup/hold", Change),
         cluster("backup/open", Change),
         cluster("backup/read", Change),
         cluster("backup/start", Change),

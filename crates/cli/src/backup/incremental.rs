@@ -42,10 +42,9 @@ impl NodeClient for AdminApi {
         };
         let message = error.with_node_hint();
         Err(match error.status() {
-            Some(401 | 403 | PLAINTEXT_SECRETS_STATUS) => BackupError::Incompatible(message),
-            Some(400 | 404) => BackupError::Incompatible(format!(
-                "{message}; upgrade the nodes to this command's version for incremental backups"
-            )),
+            Some(400 | 401 | 403 | 404 | PLAINTEXT_SECRETS_STATUS) => {
+                BackupError::Incompatible(message)
+            }
             _ => BackupError::Failed(message),
         })
     }

@@ -139,7 +139,6 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             "queues": restored.queues,
             "gaps": restored.gaps,
             "lost_items": restored.lost_blobs,
-            "may_reuse_sequence_numbers": false,
         });
         print(&format!("{document:#}\n"))?;
     } else {

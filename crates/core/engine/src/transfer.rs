@@ -366,11 +366,6 @@ impl Transfers {
         })
     }
 
-    /// The highest item number that was applied from each source partition.
-    pub(crate) fn inbox_high_water_marks(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
-        self.inbox.iter().map(|(source, mark)| (*source, *mark))
-    }
-
     /// The highest outbox item number that was applied from partition `source`.
     pub(crate) fn applied_from(&self, source: PartitionId) -> u64 {
         self.inbox.get(&source).copied().unwrap_or(0)

@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct Begin {
     pub cluster: String,
     pub partitions: BTreeMap<u32, Transfers>,
-    /// The ID to pass to `backup/open`. Absent unless `with_cut` was requested and all nodes support it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cut: Option<u64>,
+    /// The ID to pass to `backup/open`.
+    pub cut: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<DataKey>,
 }
@@ -42,9 +41,9 @@ pub struct Session {
     pub transfers: Transfers,
 }
 
-/// The high-water marks of a partition's message transfers, by peer partition.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// Always empty. A backup command of version 0.4.0 requires these keys.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Transfers {
-    pub acknowledged: BTreeMap<u32, u64>,
-    pub applied: BTreeMap<u32, u64>,
+    acknowledged: BTreeMap<u32, u64>,
+    applied: BTreeMap<u32, u64>,
 }

@@ -16,7 +16,6 @@ pub(crate) const NODE_OPERATIONS: &[AdminOperation] = &[
     // A continuous backup makes hundreds of these calls a minute. Each needs the ID from an audited `backup/start`.
     view("backup/fetch"),
     change("backup/forget"),
-    change("backup/hold"),
     change("backup/open"),
     change("backup/read"),
     change("backup/start"),

@@ -56,8 +56,6 @@ pub(crate) async fn operate(
                 body: operator.backup_fetch(fetch).await?,
             }));
         }
-        // Sent by 0.2.0 clients. A cut needs no hold.
-        "backup/hold" => {}
         "backup/complete" => operator.record_backup(parse(name, body)?).await?,
         "backup/forget" => operator.clear_backup_history().await?,
         _ => return Ok(None),

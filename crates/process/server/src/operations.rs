@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::{backup, cluster, report};
-use levada_cluster::backup::TransferWatermarks;
 use levada_cluster::master::MasterKeys;
 use levada_cluster::{ClusterReport, NodeReport, OperationError, Operator, PartitionReport};
 use levada_gateway::{AdminResponse, Operation};
@@ -32,7 +32,9 @@ struct Request {
     count: Option<u32>,
     session: Option<u32>,
     cancel: bool,
-    with_cut: bool,
+    /// Sent by backup commands, for nodes of version 0.4.0.
+    #[serde(rename = "with_cut")]
+    _with_cut: bool,
     allows_secrets: bool,
     cut: Option<u64>,
     rows_from: Option<usize>,
@@ -106,32 +108,29 @@ async fn begin_backup(
     if is_plaintext && let Some(error) = backups::secrets::reject_if_stored(host).await {
         return error;
     }
-    let partitions = match operator.read_transfer_watermarks().await {
-        Ok(partitions) => partitions.into_iter(),
+    let partitions = match operator.backup_partitions().await {
+        Ok(ids) => ids.into_iter().map(|id| (id, backup::Transfers::default())),
         Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
     };
-    let mut begin = backup::Begin {
+    let encryption = match OptionFuture::from(master_keys.map(backup_key))
+        .await
+        .transpose()
+    {
+        Ok(key) => key,
+        Err(why) => return AdminResponse::failed(503, &why),
+    };
+    let begin = operator.backup_cut().await.map(|cut| backup::Begin {
         cluster: format!("{:016x}", status.cluster),
-        partitions: partitions.map(|(id, seen)| (id, transfers(seen))).collect(),
-        cut: None,
-        encryption: None,
-    };
-    if let Some(keys) = master_keys {
-        match backup_key(keys).await {
-            Ok(key) => begin.encryption = Some(key),
-            Err(why) => return AdminResponse::failed(503, &why),
-        }
-    }
-    let taken = match request.with_cut {
-        true => operator.backup_cut().await.map(|cut| begin.cut = cut),
-        false => operator.take_cut_for_legacy_client().await,
-    };
+        partitions: partitions.collect(),
+        cut,
+        encryption,
+    });
     // A secret may have been stored just before the cut.
     if is_plaintext && let Some(error) = backups::secrets::reject_if_stored(host).await {
         return error;
     }
-    match taken {
-        Ok(()) => AdminResponse::json(200, &json!(begin)),
+    match begin {
+        Ok(begin) => AdminResponse::json(200, &json!(begin)),
         Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),
     }
 }
@@ -224,15 +223,16 @@ async fn run(
             }
             "backup/open" => {
                 let partition = request.partition.ok_or_else(|| missing("a partition"))?;
-                let opened = operator
-                    .backup_open(PartitionId(partition), request.cut)
-                    .await?;
+                let cut = request
+                    .cut
+                    .ok_or_else(|| missing("a cut; upgrade `levada backup`"))?;
+                let opened = operator.backup_open(PartitionId(partition), cut).await?;
                 json!(backup::Session {
                     id: opened.session,
                     applied_index: opened.applied_index,
                     rows: opened.rows,
                     blocks: opened.blocks,
-                    transfers: transfers(opened.watermarks)
+                    transfers: backup::Transfers::default()
                 })
             }
             "backup/close" => {
@@ -262,13 +262,6 @@ async fn read(operator: &Operator, request: &Request) -> AdminResponse {
             body: chunk.0,
         },
         Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),
-    }
-}
-
-fn transfers(seen: TransferWatermarks) -> backup::Transfers {
-    backup::Transfers {
-        acknowledged: seen.acknowledged,
-        applied: seen.applied,
     }
 }
 

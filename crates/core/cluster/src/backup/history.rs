@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use crate::operations::{OperationError, Operator};
 
 const CATALOG_VALUE_KIND: &str = "backup";
-/// The first data format in which the catalog can store key-value entries.
-const KEY_VALUE_FORMAT: u32 = 3;
 const BACKUP_KINDS: [Kind; 3] = [Kind::Full, Kind::Incremental, Kind::Continuous];
 
 /// The mode of `levada backup`.
@@ -162,12 +160,6 @@ impl Operator {
 
     async fn set_backup_values(&self, writes: Vec<ValueWrite>) -> Result<(), OperationError> {
         let router = &self.cluster.router;
-        if router.catalog().group().read(|state| state.format()) < KEY_VALUE_FORMAT {
-            return Err(OperationError::Rejected(
-                "the cluster cannot store backup metadata until its data format has been upgraded"
-                    .into(),
-            ));
-        }
         match router
             .change_catalog_without_result(catalog::Kind::SetValues(SetValues { writes }))
             .await?

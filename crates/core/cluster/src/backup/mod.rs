@@ -4,7 +4,6 @@
 //! that receives the request, or from its leader if that node has none.
 
 mod capture;
-mod consistent;
 mod cut;
 mod files;
 mod gaps;
@@ -23,7 +22,6 @@ mod session;
 mod session_table;
 
 pub use capture::{Chunk, OpenedSnapshot};
-pub use consistent::{Captures, NO_CONSISTENT_CUT_WARNING, TransferWatermarks};
 pub(crate) use cut::{CutRegistry, handle_request as handle_cut_request};
 pub use files::{
     BackupError, FileSummary, FrameEncoder, MANIFEST_FILE, Manifest, PartitionWriter, Source,

@@ -63,13 +63,12 @@ pub(super) struct Payloads {
     last_download: Mutex<Option<(TieredObject, DownloadResult)>>,
     /// The snapshot's decoded state, once it has been needed to verify a block.
     state: Mutex<Option<Partition>>,
-    /// The object store's outage error, if any. `None` if the client does not accept missing objects, in which case an
-    /// unreadable object fails the backup.
-    outage: Option<StoreOutage>,
+    /// The object store's outage error, if any.
+    outage: StoreOutage,
 }
 
 impl Payloads {
-    pub(super) fn new(frozen: &Arc<FrozenState>, outage: Option<StoreOutage>) -> Self {
+    pub(super) fn new(frozen: &Arc<FrozenState>, outage: StoreOutage) -> Self {
         let blocks = frozen.blocks.iter().map(|block| PayloadId {
             log: block.log,
             first: block.first,
@@ -101,10 +100,8 @@ impl Payloads {
         let records = match id.piece {
             0 => self.read_verified_block(router, group, id).await,
             _ => match self.read_piece(router, group, id).await {
-                Err(reason) if self.outage.is_some() => {
-                    Ok(Arc::from([(GAP_POSITION, reason.into())]))
-                }
-                result => result.map(|piece| Arc::from([(PIECE_POSITION, piece)])),
+                Err(reason) => Ok(Arc::from([(GAP_POSITION, reason.into())])),
+                Ok(piece) => Ok(Arc::from([(PIECE_POSITION, piece)])),
             },
         };
         let records = records.map_err(|error| format!("failed to read {}: {error}", group.id()))?;
@@ -160,15 +157,7 @@ impl Payloads {
         let mut last_download = self.last_download.lock().await;
         let result = match last_download.take() {
             Some((cached, result)) if cached == object => result,
-            _ => {
-                download(
-                    router,
-                    group,
-                    &object,
-                    self.outage.clone().unwrap_or_default(),
-                )
-                .await
-            }
+            _ => download(router, group, &object, self.outage.clone()).await,
         };
         let bytes = last_download.insert((object, result)).1.clone()?;
         let end = |piece: u32| {

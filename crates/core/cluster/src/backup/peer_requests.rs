@@ -11,8 +11,7 @@ use levada_router::proto::{BackupReply, BackupRequest};
 use levada_rpc::RemoteError;
 use prost::Message as _;
 
-use super::TransferWatermarks;
-use super::session::{close_session, local_watermarks, open_local_session, read_session};
+use super::session::{close_session, open_local_session, read_session};
 use crate::Cluster;
 use crate::operations::OperationError;
 
@@ -43,21 +42,16 @@ async fn execute(
     group: Arc<Group>,
     kind: Kind,
 ) -> Result<BackupReply, OperationError> {
-    let with = |watermarks: TransferWatermarks| BackupReply {
-        acknowledged: watermarks.acknowledged.into_iter().collect(),
-        applied: watermarks.applied.into_iter().collect(),
-        ..BackupReply::default()
-    };
     Ok(match kind {
-        Kind::Watermarks(_) => with(local_watermarks(&cluster.router, &group).await?),
+        Kind::Watermarks(_) => BackupReply::default(),
         Kind::Open(request) => {
-            let opened = open_local_session(cluster, group, request).await?;
+            let opened = open_local_session(cluster, group, request.cut()).await?;
             BackupReply {
                 session: opened.session,
                 applied_index: opened.applied_index,
                 rows: opened.rows as u64,
                 blocks: opened.blocks as u64,
-                ..with(opened.watermarks)
+                ..BackupReply::default()
             }
         }
         Kind::Read(read) => {

@@ -75,7 +75,6 @@ pub fn recover(
         cluster: format!("{:016x}", created.cluster),
         node: created.node.to_string(),
         queues: created.queues,
-        may_reuse_sequence_numbers: false,
         partitions,
     })
 }

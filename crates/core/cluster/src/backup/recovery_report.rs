@@ -18,8 +18,6 @@ pub struct RecoveryReport {
     pub node: String,
     /// The number of users' queues.
     pub queues: usize,
-    /// Always false. Scripts written for 0.2.0 read it.
-    pub may_reuse_sequence_numbers: bool,
     /// All partitions, starting with the catalog.
     pub partitions: Vec<RecoveredPartition>,
 }

@@ -10,7 +10,6 @@ use levada_rpc::Class;
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
-use super::TransferWatermarks;
 use super::capture::{Chunk, OpenedSnapshot};
 use crate::operations::OperationError;
 
@@ -54,35 +53,22 @@ pub(super) fn leader(route: &Route) -> Result<NodeId, OperationError> {
     })
 }
 
-pub(super) async fn fetch_watermarks(
-    router: &Router,
-    route: &Route,
-) -> Result<TransferWatermarks, OperationError> {
-    let kind = Kind::Watermarks(proto::BackupWatermarks {});
-    let reply = call(router, leader(route)?, route.partition(), kind).await?;
-    Ok(watermarks_from_reply(&reply))
-}
-
-/// The node to read a partition from: this node if its replica is current, or else the leader.
-pub(super) fn nearest_replica(router: &Router, route: &Route) -> Result<NodeId, OperationError> {
-    route
-        .serving_group()
-        .map_or_else(|| leader(route), |_| Ok(router.node()))
-}
-
 pub(super) async fn open(
     router: &Router,
     node: NodeId,
     partition: PartitionId,
-    request: proto::BackupOpen,
+    cut: u64,
 ) -> Result<OpenedSnapshot, OperationError> {
+    let request = proto::BackupOpen {
+        cut: Some(cut),
+        allows_gaps: true,
+    };
     let reply = call(router, node, partition, Kind::Open(request)).await?;
     Ok(OpenedSnapshot {
         session: reply.session,
         applied_index: reply.applied_index,
         rows: reply.rows as usize,
         blocks: reply.blocks as usize,
-        watermarks: watermarks_from_reply(&reply),
     })
 }
 
@@ -105,11 +91,4 @@ pub(super) async fn close(router: &Router, node: NodeId, partition: PartitionId,
     let kind = Kind::Close(proto::BackupClose { session });
     // If the request fails, the session expires by itself.
     let _ = call(router, node, partition, kind).await;
-}
-
-fn watermarks_from_reply(reply: &BackupReply) -> TransferWatermarks {
-    TransferWatermarks {
-        acknowledged: reply.acknowledged.clone().into_iter().collect(),
-        applied: reply.applied.clone().into_iter().collect(),
-    }
 }

@@ -1,17 +1,14 @@
 //! The sessions of a full backup, each of which holds a partition snapshot while the client fetches it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_replica::{Group, proto};
-use levada_router::Router;
-use levada_router::proto::BackupOpen;
 use levada_types::{PartitionId, boxed};
 use prost::Message as _;
 
-use super::capture::{Capture, Chunk, OpenedSnapshot, catch_up, read_watermarks};
+use super::capture::{Capture, Chunk, OpenedSnapshot};
 use super::session_table::{SESSIONS_MAX, SessionData};
-use super::{TransferWatermarks, cut, remote};
+use super::{cut, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
 
@@ -19,74 +16,42 @@ use crate::operations::{OperationError, Operator};
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 impl Operator {
-    /// How far each partition has sent and applied transfers (messages that move between partitions).
+    /// The numbers of all partitions, according to the current catalog.
     #[boxed]
-    pub async fn read_transfer_watermarks(
-        &self,
-    ) -> Result<BTreeMap<u32, TransferWatermarks>, OperationError> {
-        let mut all = BTreeMap::new();
-        for route in self.cluster.router.routes() {
-            let watermarks = match route.serving_group() {
-                Some(group) => local_watermarks(&self.cluster.router, &group).await?,
-                None => remote::fetch_watermarks(&self.cluster.router, &route).await?,
-            };
-            all.insert(route.partition().0, watermarks);
-        }
-        Ok(all)
+    pub async fn backup_partitions(&self) -> Result<Vec<u32>, OperationError> {
+        let router = &self.cluster.router;
+        router.catch_up_catalog().await.map_err(|error| {
+            OperationError::Rejected(format!(
+                "cannot verify that this node is up to date: {error}. Run `levada doctor` to find the cause, \
+                 then try again, or use --endpoint to back up from another node"
+            ))
+        })?;
+        Ok(router.routes().iter().map(|r| r.partition().0).collect())
     }
 
-    /// Takes the consistent cut for a full backup, and returns its ID; `None` if a node's version does not support
-    /// cuts.
+    /// Takes the consistent cut for a full backup, and returns its ID.
     #[boxed]
-    pub async fn backup_cut(&self) -> Result<Option<u64>, OperationError> {
+    pub async fn backup_cut(&self) -> Result<u64, OperationError> {
         let id = rand::random::<u32>().into();
-        Ok(cut::take(&self.cluster, id).await?.then_some(id))
+        cut::take(&self.cluster, id).await?;
+        Ok(id)
     }
 
-    /// Takes a consistent cut for a version 0.2.0 client, whose requests have no cut ID, and makes it the default for
-    /// such requests. Concurrent 0.2.0 clients cannot be distinguished, so their backups use no cut.
-    #[boxed]
-    pub async fn take_cut_for_legacy_client(&self) -> Result<(), OperationError> {
-        let (cut, state) = (self.backup_cut().await?, &self.cluster.state);
-        let previous = std::mem::replace(&mut state.backups.lock().implicit_cut, cut);
-        if previous.is_some_and(|id| state.cuts.release(id))
-            && let Some(cut) = cut
-        {
-            state.cuts.release(cut);
-        }
-        Ok(())
-    }
-
-    /// Opens a snapshot of a partition in the consistent cut with the ID `cut`. If `cut` is `None`, uses the cut from
-    /// [`Self::take_cut_for_legacy_client`], or else the current state.
+    /// Opens a snapshot of a partition in the consistent cut with the ID `cut`.
     #[boxed]
     pub async fn backup_open(
         &self,
         partition: PartitionId,
-        cut: Option<u64>,
+        cut: u64,
     ) -> Result<OpenedSnapshot, OperationError> {
         let (router, state) = (&self.cluster.router, &self.cluster.state);
         let unknown = || OperationError::NotFound(format!("{partition} does not exist"));
         let route = router.route(partition).ok_or_else(unknown)?;
-        let holder_in = |id| {
-            state
-                .cuts
-                .take_holder_node(id, partition)
-                .map(|node| (Some(id), node))
-        };
-        let (allows_gaps, implicit) = (cut.is_some(), state.backups.lock().implicit_cut);
-        let (cut, node) = match cut
-            .map(holder_in)
-            .or_else(|| implicit.map(holder_in).filter(Result::is_ok))
-        {
-            Some(found) => found?,
-            None => (None, remote::nearest_replica(router, &route)?),
-        };
-        let request = BackupOpen { cut, allows_gaps };
+        let node = state.cuts.take_holder_node(cut, partition)?;
         if let Some(group) = route.group().filter(|_| node == router.node()) {
-            return open_local_session(&self.cluster, group, request).await;
+            return open_local_session(&self.cluster, group, cut).await;
         }
-        let mut opened = remote::open(router, node, partition, request).await?;
+        let mut opened = remote::open(router, node, partition, cut).await?;
         let data = SessionData::Remote(node, opened.session);
         opened.session = self
             .cluster
@@ -121,24 +86,15 @@ fn too_many_sessions_error() -> OperationError {
     ))
 }
 
-/// How far the local replica has sent and applied transfers (messages that move between partitions).
-pub(super) async fn local_watermarks(
-    router: &Router,
-    group: &Group,
-) -> Result<TransferWatermarks, OperationError> {
-    catch_up(router, group).await?;
-    Ok(group.read(read_watermarks))
-}
-
 /// Takes a snapshot of the local replica, and opens a session for it.
 pub(super) async fn open_local_session(
     cluster: &Cluster,
     group: Arc<Group>,
-    request: BackupOpen,
+    cut: u64,
 ) -> Result<OpenedSnapshot, OperationError> {
     let partition = group.id();
-    let capture = Capture::select(cluster, group, request.cut).await?;
-    let (frozen, payloads) = capture.freeze(&cluster.router, request.allows_gaps).await?;
+    let capture = Capture::select(cluster, group, cut)?;
+    let (frozen, payloads) = capture.freeze(&cluster.router).await?;
     let rows = frozen.rows.clone();
     let verify = move || levada_engine::Partition::restore(partition, rows).map(drop);
     let state = cluster
@@ -160,14 +116,13 @@ pub(super) async fn open_local_session(
     let session = cluster
         .state
         .backups
-        .open(partition, request.cut, data)
+        .open(partition, cut, data)
         .ok_or_else(too_many_sessions_error)?;
     Ok(OpenedSnapshot {
         session,
         applied_index,
         rows,
         blocks,
-        watermarks: capture.watermarks,
     })
 }
 
@@ -193,9 +148,7 @@ pub(super) async fn read_session(
                 .into(),
         )
     })?;
-    if let Some(cut) = cut {
-        cluster.state.cuts.renew(cut);
-    }
+    cluster.state.cuts.renew(cut);
     let (frozen, payloads) = match data {
         SessionData::Local(frozen, payloads) => (frozen, payloads),
         SessionData::Remote(node, number) => {

@@ -19,16 +19,14 @@ const SESSION_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Sessions(Mutex<SessionTable>);
 
 #[derive(Default)]
-pub(super) struct SessionTable {
+struct SessionTable {
     last_session_id: u32,
     open: BTreeMap<u32, Session>,
-    /// The ID of the consistent cut to use for a version 0.2.0 client, whose requests do not specify one.
-    pub(super) implicit_cut: Option<u64>,
 }
 
 struct Session {
     partition: PartitionId,
-    cut: Option<u64>,
+    cut: u64,
     data: SessionData,
     last_used: Instant,
 }
@@ -42,16 +40,11 @@ pub(super) enum SessionData {
 }
 
 impl Sessions {
-    pub(super) fn lock(&self) -> MutexGuard<'_, SessionTable> {
+    fn lock(&self) -> MutexGuard<'_, SessionTable> {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
     }
 
-    pub(super) fn open(
-        &self,
-        partition: PartitionId,
-        cut: Option<u64>,
-        data: SessionData,
-    ) -> Option<u32> {
+    pub(super) fn open(&self, partition: PartitionId, cut: u64, data: SessionData) -> Option<u32> {
         let mut table = self.lock();
         table
             .open
@@ -71,7 +64,7 @@ impl Sessions {
         Some(number)
     }
 
-    pub(super) fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, SessionData)> {
+    pub(super) fn get(&self, number: u32) -> Option<(PartitionId, u64, SessionData)> {
         let mut table = self.lock();
         let session = table.open.get_mut(&number)?;
         session.last_used = Instant::now();

@@ -1,7 +1,5 @@
 //! Cheap read-only queries of a partition, served by its leader.
 
-use std::collections::BTreeMap;
-
 use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 
 use super::Partition;
@@ -208,16 +206,6 @@ impl Partition {
     /// The number of pending outbox items for one partition.
     pub fn outbox_len(&self, to: PartitionId) -> usize {
         self.transfers.len(to)
-    }
-
-    /// For each destination partition, the item number up to which it has acknowledged the outbox.
-    pub fn outbox_acknowledged(&self) -> BTreeMap<PartitionId, u64> {
-        self.transfers.acknowledged_through().collect()
-    }
-
-    /// For each source partition, the highest outbox item number that was applied here.
-    pub fn inbox_high_water_marks(&self) -> BTreeMap<PartitionId, u64> {
-        self.transfers.inbox_high_water_marks().collect()
     }
 
     /// The catalog, in partition 0.

@@ -27,15 +27,13 @@ const PAUSE_MS_MAX: [u64; 6] = [250, 250, 500, 1_000, 2_000, 2_000];
 /// The range of the random delay between attempts. The jitter stops concurrent backups from blocking each other.
 const RETRY_DELAY_MS: std::ops::Range<u64> = 50..500;
 
-/// Takes a consistent cut for a backup, and registers it as `id`. Returns false if a leader's version does not support
-/// consistent cuts.
-pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationError> {
+/// Takes a consistent cut for a backup, and registers it as `id`.
+pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<(), OperationError> {
     let mut reason = String::new();
     for pause_ms in PAUSE_MS_MAX {
         match try_take_cut(cluster, id, pause_ms).await {
-            Ok(()) => return Ok(true),
-            Err(CutError::Unsupported) => return Ok(false),
-            Err(CutError::Retryable(cause)) => reason = cause,
+            Ok(()) => return Ok(()),
+            Err(CutError(cause)) => reason = cause,
         }
         tokio::time::sleep(Duration::from_millis(rand::random_range(RETRY_DELAY_MS))).await;
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use levada_replica::Group;
 use levada_router::{PeerRequest, method};
-use levada_rpc::{CallError, Class, RemoteError};
+use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId, boxed};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -40,15 +40,12 @@ pub(super) enum Request {
     Renew { cut: u64 },
 }
 
-pub(super) enum CutError {
-    /// The node's version does not support consistent cuts.
-    Unsupported,
-    Retryable(String),
-}
+/// Why one attempt to take a cut has failed.
+pub(super) struct CutError(pub(super) String);
 
 impl CutError {
     pub(super) fn retryable(reason: impl ToString) -> Self {
-        Self::Retryable(reason.to_string())
+        Self(reason.to_string())
     }
 }
 
@@ -60,9 +57,7 @@ pub(super) async fn call(
 ) -> Result<CommitIndexes, CutError> {
     if node == cluster.router.node() {
         let response = timeout(CALL_TIMEOUT, execute(cluster, request)).await;
-        return response
-            .map_err(CutError::retryable)?
-            .map_err(CutError::Retryable);
+        return response.map_err(CutError::retryable)?.map_err(CutError);
     }
     let peer = cluster.router.members().peer(node);
     let peer = peer.ok_or_else(|| CutError::retryable(format!("{node} has left the cluster")))?;
@@ -78,9 +73,6 @@ pub(super) async fn call(
         .await
     {
         Ok(response) => serde_json::from_slice(&response).map_err(CutError::retryable),
-        Err(CallError::Remote(error)) if error.code == method::MALFORMED => {
-            Err(CutError::Unsupported)
-        }
         Err(error) => Err(CutError::retryable(format!("{node}: {error}"))),
     }
 }

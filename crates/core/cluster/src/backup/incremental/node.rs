@@ -20,11 +20,12 @@ use tokio::time::Instant;
 use super::image::{Image, chunks};
 use super::protocol::{
     FETCH_BYTES_MAX, Fetch, FetchAction, ForwardedRequest, ImageInfo, OpenResponse, StartResponse,
+    Watermarks,
 };
 use crate::Cluster;
 use crate::backup::capture::Capture;
+use crate::backup::cut;
 use crate::backup::payloads::Payloads;
-use crate::backup::{cut, remote};
 use crate::operations::{OperationError, Operator};
 
 /// Maximum number of backup attempts that a node tracks. The least recently used one is evicted.
@@ -43,9 +44,9 @@ pub(crate) struct BackupRuns(Mutex<BTreeMap<u64, BackupRun>>);
 #[derive(Clone)]
 struct BackupRun {
     last_used: Instant,
-    /// Whether the backup has a consistent cut. Taking a cut pauses writes, so it is deferred until the first partition
+    /// Set once the backup has its consistent cut. Taking a cut pauses writes, so it is deferred until the first partition
     /// is opened, in case the backup fails before that.
-    has_cut: Arc<OnceCell<bool>>,
+    cut: Arc<OnceCell<()>>,
     snapshot: Option<Arc<Snapshot>>,
 }
 
@@ -65,16 +66,13 @@ impl BackupRuns {
     fn set_snapshot(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
         let mut runs = self.lock();
         let last_used = Instant::now();
-        let has_cut = runs
-            .get(&id)
-            .map(|run| run.has_cut.clone())
-            .unwrap_or_default();
+        let cut = runs.get(&id).map(|run| run.cut.clone()).unwrap_or_default();
         let is_new = runs
             .insert(
                 id,
                 BackupRun {
                     last_used,
-                    has_cut,
+                    cut,
                     snapshot,
                 },
             )
@@ -138,13 +136,13 @@ impl Operator {
     /// Starts an incremental backup.
     #[boxed]
     pub async fn backup_start(&self) -> Result<StartResponse, OperationError> {
-        let partitions = self.read_transfer_watermarks().await?;
+        let partitions = self.backup_partitions().await?.into_iter();
         let run = rand::random();
         set_run_snapshot(&self.cluster, run, None);
         Ok(StartResponse {
             cluster: self.cluster.router.members().cluster(),
             run,
-            partitions,
+            partitions: partitions.map(|id| (id, Watermarks::default())).collect(),
             encryption: None,
             checks_secrets: true,
         })
@@ -152,34 +150,30 @@ impl Operator {
 
     /// Handles one `backup/fetch` request of an incremental backup that was started on this node.
     #[boxed]
-    pub async fn backup_fetch(&self, mut fetch: Fetch) -> Result<Bytes, OperationError> {
+    pub async fn backup_fetch(&self, fetch: Fetch) -> Result<Bytes, OperationError> {
         let (run, cuts) = (
             self.cluster.state.backup_runs.touch(fetch.run)?,
             &self.cluster.state.cuts,
         );
         cuts.renew(fetch.run);
         let (router, partition) = (&self.cluster.router, PartitionId(fetch.partition));
-        let route = router
-            .route(partition)
-            .ok_or_else(|| rejected(format!("{partition} does not exist")))?;
         let node = match fetch.node {
             Some(node) => NodeId(node),
             None if matches!(fetch.step, FetchAction::Open { .. }) => {
-                fetch.has_cut = *run
-                    .has_cut
-                    .get_or_try_init(|| cut::take(&self.cluster, fetch.run))
-                    .await?;
-                match fetch.has_cut {
-                    true => cuts.take_holder_node(fetch.run, partition)?,
-                    false => remote::nearest_replica(router, &route)?,
-                }
+                let take = || cut::take(&self.cluster, fetch.run);
+                run.cut.get_or_try_init(take).await?;
+                cuts.take_holder_node(fetch.run, partition)?
             }
             None => router.node(),
         };
         if node == router.node() {
             return execute(&self.cluster, fetch).await;
         }
-        let response = call(router, node, &ForwardedRequest::Fetch(fetch), FETCH_TIMEOUT).await;
+        let request = ForwardedRequest::Fetch(Fetch {
+            has_cut: true,
+            ..fetch
+        });
+        let response = call(router, node, &request, FETCH_TIMEOUT).await;
         response
             .map_err(|error| rejected(format!("failed to read {partition} from {node}: {error}")))
     }
@@ -277,10 +271,10 @@ async fn open_snapshot(
     unless_index: Option<u64>,
 ) -> Result<OpenResponse, OperationError> {
     let (router, partition) = (&cluster.router, group.id());
-    let capture = Capture::select(cluster, group, fetch.has_cut.then_some(fetch.run)).await?;
+    let capture = Capture::select(cluster, group, fetch.run)?;
     let mut image = None;
     if unless_index != Some(capture.index()) {
-        let (frozen, payloads) = capture.freeze(router, fetch.allows_gaps).await?;
+        let (frozen, payloads) = capture.freeze(router).await?;
         let encoded = router
             .records()
             .blocking
@@ -293,8 +287,8 @@ async fn open_snapshot(
         node: router.node().0,
         applied_index: capture.index(),
         partition_count: cut::partition_count(cluster),
-        watermarks: capture.watermarks,
-        has_cut: fetch.has_cut,
+        seen: Watermarks::default(),
+        has_cut: true,
         image,
     })
 }

@@ -6,8 +6,6 @@ use levada_storage::WrappedKey;
 use levada_types::PartitionId;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::TransferWatermarks;
-
 /// Maximum total bytes of the ranges in one request. A response with payloads ends once it reaches this size.
 pub(super) const FETCH_BYTES_MAX: usize = 4 << 20;
 
@@ -17,12 +15,19 @@ pub struct StartResponse {
     pub(super) cluster: u64,
     /// The random ID of this backup run, which each `backup/fetch` must include.
     pub(super) run: u64,
-    pub(super) partitions: BTreeMap<u32, TransferWatermarks>,
+    pub(super) partitions: BTreeMap<u32, Watermarks>,
     /// The backup's data key, both in plaintext (hexadecimal) and wrapped by the master key.
     pub encryption: Option<(String, WrappedKey)>,
     /// Whether the node rejects a backup that would contain secrets in plaintext. Releases up to 0.4.0 do not.
     #[serde(default)]
     pub(super) checks_secrets: bool,
+}
+
+/// Always empty. A backup command of version 0.4.0 requires these keys.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Watermarks {
+    acknowledged: BTreeMap<u32, u64>,
+    applied: BTreeMap<u32, u64>,
 }
 
 /// The body of a `backup/fetch` request.
@@ -33,11 +38,9 @@ pub struct Fetch {
     /// The node that holds the snapshot; absent when opening one.
     pub(super) node: Option<u64>,
     pub(super) step: FetchAction,
-    /// Whether the client can record an unreadable tiered object as missing, instead of failing the backup.
-    #[serde(default)]
+    /// Always true. A node of version 0.4.0 then reports an unreadable tiered object, instead of failing the backup.
     pub(super) allows_gaps: bool,
-    /// Set by the coordinator if the backup has a consistent cut. The cut's ID is `run`.
-    #[serde(default)]
+    /// Set by the coordinator. A node of version 0.4.0 then reads from the consistent cut, whose ID is `run`.
     pub(super) has_cut: bool,
     /// Whether the command encrypts the backup, or the operator has allowed secrets in plaintext.
     #[serde(default)]
@@ -81,9 +84,8 @@ pub(super) struct OpenResponse {
     /// The snapshot contains at least the Raft log entries up to this index.
     pub(super) applied_index: u64,
     pub(super) partition_count: usize,
-    #[serde(rename = "seen")]
-    pub(super) watermarks: TransferWatermarks,
-    #[serde(default)]
+    pub(super) seen: Watermarks,
+    /// Always true. Version 0.4.0 records it in the manifest.
     pub(super) has_cut: bool,
     /// The size and checksum of the snapshot's image; absent if the partition is unchanged.
     pub(super) image: Option<ImageInfo>,

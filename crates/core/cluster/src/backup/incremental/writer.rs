@@ -20,7 +20,7 @@ use super::packs::{PackUsage, Packs};
 use super::protocol::{ImageInfo, OpenResponse, StartResponse};
 use super::set::{BackupSet, Store, pack_name};
 use crate::backup::payloads::{PayloadId, gap_reason};
-use crate::backup::{BackupError, Captures, Gaps, NO_CONSISTENT_CUT_WARNING};
+use crate::backup::{BackupError, Gaps};
 
 /// The default number of backups to retain: one hour's worth at the default interval.
 const RETAINED_BACKUPS_DEFAULT: u32 = 240;
@@ -206,11 +206,11 @@ impl Writer {
         self.packs_being_compacted = self.packs.packs_to_compact(&self.usage());
         let run = started.run;
         let captured = self.capture_all(cx, started);
-        let Ok(Some(catalog)) = captured else {
+        if !matches!(captured, Ok(true)) {
             client::abort(cx.node, run);
             return captured.map(|_| None);
-        };
-        self.commit(cx, started_ms, catalog.has_cut)
+        }
+        self.commit(cx, started_ms)
     }
 
     /// Makes the set's newest backup the base on which the next one builds.
@@ -356,37 +356,20 @@ impl Writer {
         total
     }
 
-    /// Copies the data partitions, repeating some until their snapshots are consistent, and then the catalog. Returns
-    /// the response for the catalog's snapshot, or `None` if the backup must start over.
+    /// Copies the data partitions, and then the catalog. Returns false if the backup must start over.
     fn capture_all(
         &mut self,
         cx: &Context<'_>,
         started: StartResponse,
-    ) -> Result<Option<OpenResponse>, BackupError> {
+    ) -> Result<bool, BackupError> {
         let count = started.partitions.len();
-        let mut captures = Captures::new(started.partitions);
-
-        loop {
-            while let Some(numbers) = captures.next_pass()? {
-                for number in numbers {
-                    let Some(opened) = self.capture_partition(cx, started.run, number)? else {
-                        return Ok(None);
-                    };
-                    captures.record(number, opened.watermarks);
-                }
-            }
-            let catalog = self.capture_partition(cx, started.run, PartitionId::CATALOG.0)?;
-            let Some(catalog) = catalog.filter(|opened| opened.partition_count == count) else {
-                return Ok(None);
-            };
-            if captures.record_catalog(catalog.watermarks.clone(), cx.warn) {
-                if !catalog.has_cut {
-                    (cx.warn)(NO_CONSISTENT_CUT_WARNING);
-                }
-                let is_complete = self.partitions.keys().copied().eq(0..count as u32);
-                return Ok(is_complete.then_some(catalog));
+        for number in (1..count as u32).chain([PartitionId::CATALOG.0]) {
+            let opened = self.capture_partition(cx, started.run, number)?;
+            if opened.is_none_or(|opened| opened.partition_count != count) {
+                return Ok(false);
             }
         }
+        Ok(self.partitions.keys().copied().eq(0..count as u32))
     }
 
     /// Copies a partition's changes into the backup. Returns `None` if the backup must start over.
@@ -511,7 +494,6 @@ impl Writer {
         &mut self,
         cx: &Context<'_>,
         started_ms: u64,
-        is_cut: bool,
     ) -> Result<Option<Summary>, BackupError> {
         self.packs.flush(cx.set())?;
         let usage = self.usage();
@@ -543,7 +525,7 @@ impl Writer {
                 .map(|tracked| tracked.chain.clone())
                 .collect(),
             packs: self.packs.stored.clone(),
-            is_cut,
+            is_cut: true,
             last_complete: is_complete.then_some(id).or(self.base.last_complete),
         };
         // Committing expires older backups, so first check that none of this backup's packs has disappeared meanwhile.

@@ -144,7 +144,7 @@ pub(crate) fn warn(message: &str) {
 pub(crate) struct NodeArgs {
     /// URL of the node to connect to [default: LEVADA_ENDPOINT, then AWS_ENDPOINT_URL, the
     /// profile's endpoint_url, http://127.0.0.1:4566]
-    #[arg(long, alias = "endpoint-url", value_name = "URL")]
+    #[arg(long, visible_alias = "endpoint-url", value_name = "URL")]
     endpoint: Option<String>,
     #[command(flatten)]
     pub(crate) aws: ProfileArgs,

@@ -35,13 +35,13 @@ pub(crate) struct Options {
     config: Option<PathBuf>,
     /// Address to listen on for client requests, such as 127.0.0.1:4566, localhost:4566, or :4566
     /// for all interfaces.
-    #[arg(long, alias = "host", value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS")]
     listen: Option<String>,
     /// Port to listen on; overrides only the port of the listen address.
     #[arg(long, short, value_name = "PORT")]
     port: Option<u16>,
     /// Data directory [default: ./levada-data, or a temporary directory with --dev]
-    #[arg(long, alias = "data-dir", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     data: Option<String>,
     /// Address to listen on for HTTPS requests when TLS is configured [default: the host of
     /// http.listen, port 4443]

@@ -82,7 +82,7 @@ pub(crate) struct Options {
     /// URL of a Levada node, which must also be reachable from Flink [default:
     /// AWS_ENDPOINT_URL_KINESIS, then LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's
     /// endpoint_url, http://127.0.0.1:4566]
-    #[arg(long, alias = "endpoint-url", value_name = "URL")]
+    #[arg(long, visible_alias = "endpoint-url", value_name = "URL")]
     endpoint: Option<String>,
     /// AWS region of the streams [default: AWS_REGION, then AWS_DEFAULT_REGION, the profile's
     /// region, us-east-1]

@@ -125,12 +125,11 @@ async fn show(options: &Options) -> Result<ExitCode, Error> {
     };
     let response = args.query("trace/show", json!({ "id": id })).await?;
     let is_unknown = parse::<Trace>(&response)?.steps.is_empty();
-    // An older node cannot list traces.
-    if is_unknown
-        && let Ok(response) = args.query("trace/recent", request).await
-        && !parse::<TraceList>(&response)?.traces.is_empty()
-    {
-        return print_list(&response);
+    if is_unknown {
+        let response = args.query("trace/recent", request).await?;
+        if !parse::<TraceList>(&response)?.traces.is_empty() {
+            return print_list(&response);
+        }
     }
     print(&format_document(&args.common, &response, timeline)?)?;
     Ok(u8::from(is_unknown).into())

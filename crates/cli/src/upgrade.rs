@@ -41,14 +41,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         Command::Hold { common, .. } => ("upgrade/hold", json!({}), common),
         Command::Finalize(common) => ("upgrade/finalize", json!({}), common),
     };
-    let document: Value = match common.node.admin(operation, &input).await {
-        Err(error) if error.status() == Some(404) => {
-            return Err(Error::Message(format!(
-                "{error}; use --endpoint to select a node that has been upgraded"
-            )));
-        }
-        response => response?,
-    };
+    let document: Value = common.node.admin(operation, &input).await?;
     if common.json {
         return Ok(print(&format!("{document:#}\n"))?);
     }

@@ -202,8 +202,9 @@ async fn check_cluster_health(node: &NodeArgs, is_strict: bool) -> Vec<Finding> 
                     Err(error) if is_strict => findings.push(Finding::problem(format!(
                         "failed to check the {subject}: {error}"
                     ))),
-                    // A node of an earlier version lacks the operation.
-                    Err(_) => {}
+                    Err(error) => findings.push(Finding::warning(format!(
+                        "failed to check the {subject}: {error}"
+                    ))),
                 }
             }
             findings

@@ -12,7 +12,7 @@ use crate::connection::NodeArgs;
 const GROUP_MIN: usize = 6;
 const GROUP_PRINTED: usize = 3;
 
-/// Returns None if the node predates these checks, or if it is not ready, which the cluster checks report.
+/// Returns None if the node is not ready, which the cluster checks report.
 pub(super) async fn check(node: &NodeArgs, is_grouped: bool) -> Option<Vec<Finding>> {
     let client = node.client().await.ok()?;
     match client.status::<Status>().await {
@@ -30,7 +30,6 @@ pub(super) async fn check(node: &NodeArgs, is_grouped: bool) -> Option<Vec<Findi
     let request = json!({ "access_key": credentials.access_key });
     let checks: Checks = match client.admin("topology/checks", &request).await {
         Ok(checks) => checks,
-        Err(error) if matches!(error.status(), Some(400 | 404)) => return None,
         Err(error) => {
             return Some(vec![Finding::warning(format!(
                 "failed to check resources: {error}"

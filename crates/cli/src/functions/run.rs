@@ -34,7 +34,7 @@ pub(crate) struct Options {
     command: Vec<OsString>,
     /// URL of a node; repeat the option for failover [default: AWS_ENDPOINT_URL_LAMBDA, then
     /// LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's endpoint_url, http://127.0.0.1:4566]
-    #[arg(long, alias = "endpoint-url", value_name = "URL")]
+    #[arg(long, visible_alias = "endpoint-url", value_name = "URL")]
     endpoint: Vec<String>,
     /// AWS region of the function [default: AWS_REGION, then AWS_DEFAULT_REGION, the profile's
     /// region, us-east-1]

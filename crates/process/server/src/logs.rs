@@ -10,13 +10,6 @@ use crate::config::{self, ConfigError, Log, LogFormat};
 /// A filter that is only one of these levels applies to Levada's own crates.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// Crate names of earlier releases that a filter may still use.
-const RENAMED_CRATES: [(&str, &str); 3] = [
-    ("levada_functions", "levada_lambda"),
-    ("levada_metrics", "levada_cloudwatch"),
-    ("levada_notifications", "levada_sns"),
-];
-
 /// Starts logging. Called once, before anything else.
 pub fn start_logs(log: &Log) -> Result<(), ConfigError> {
     let directives = directives(&log.filter);
@@ -56,11 +49,7 @@ pub fn warn_of_unknown_variables() {
 /// replica's shutdown as an error. Levada's crates log the events that matter.
 fn directives(filter: &str) -> String {
     const DEPENDENCY_FILTER: &str = "error,openraft=off";
-    let filter = RENAMED_CRATES
-        .iter()
-        .fold(filter.trim().to_ascii_lowercase(), |filter, (old, new)| {
-            filter.replace(old, new)
-        });
+    let filter = filter.trim().to_ascii_lowercase();
     match filter.as_str() {
         // The spelling of Python and syslog.
         "warning" => format!("{DEPENDENCY_FILTER},levada=warn"),
@@ -90,7 +79,6 @@ mod tests {
         assert_eq!(directives(" Debug "), "error,openraft=off,levada=debug");
         assert_eq!(directives("Warning"), "error,openraft=off,levada=warn");
         assert_eq!(directives("openraft=info"), "openraft=info");
-        assert_eq!(directives("levada_functions=debug"), "levada_lambda=debug");
         let module = directives("verbose");
         assert_eq!(module, "error,openraft=off,levada=info,verbose=trace");
         assert!(EnvFilter::try_new(module).is_ok() && is_module("hyper") && !is_module("info"));

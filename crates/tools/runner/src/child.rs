@@ -138,7 +138,7 @@ impl Child {
         let memory = function
             .memory
             .watch(process.group(), function.memory_mb + allowance_mb);
-        let logs = function.log_group.as_ref().and(function.logs.as_ref());
+        let logs = function.logs.as_ref();
         let stream = logs.map(|logs| logs.stream(&stream, &function.version));
         Ok(Self {
             log: Log::new(pipe, function.output.clone(), slot, stream),

@@ -41,7 +41,7 @@ pub(crate) struct Function {
     pub(crate) home: Option<PathBuf>,
     pub(crate) sandbox: Option<Sandbox>,
     /// `None` if the node is too old to store logs.
-    pub(crate) log_group: Option<String>,
+    pub(crate) log_group: String,
     /// `None` if logs are not stored.
     pub(crate) logs: Option<Arc<LogBuffer>>,
     pub(crate) output: Output,
@@ -94,7 +94,7 @@ impl Function {
             }
         }
         Self {
-            version: known.version.unwrap_or(self.version),
+            version: known.version,
             memory_mb: known.memory_mb,
             environment: passed,
             handler: known.handler,
@@ -124,12 +124,7 @@ impl Function {
                 self.memory_mb.to_string(),
             ),
             ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand".to_owned()),
-            (
-                "AWS_LAMBDA_LOG_GROUP_NAME",
-                self.log_group
-                    .clone()
-                    .unwrap_or_else(|| format!("/aws/lambda/{}", self.name)),
-            ),
+            ("AWS_LAMBDA_LOG_GROUP_NAME", self.log_group.clone()),
             ("AWS_LAMBDA_LOG_STREAM_NAME", log_stream.to_owned()),
             ("AWS_REGION", self.region.clone()),
             ("AWS_DEFAULT_REGION", self.region.clone()),

@@ -78,12 +78,6 @@ pub enum RunError {
         /// The nodes' error.
         error: Box<levada_client::Error>,
     },
-    /// The node is too old, and would send this supervisor the invocations of other versions.
-    #[error(
-        "the node is too old to run function versions separately; upgrade it, or run {0} without \
-         a version"
-    )]
-    Unversioned(String),
     /// A second signal forced an immediate exit.
     #[error("stopped before all invocations had finished; the interrupted events will be retried")]
     Forced,
@@ -151,7 +145,7 @@ pub(crate) async fn supervise(
     let nodes = Arc::new(Nodes::new(&config.clients, output.clone()));
     let memory = Arc::new(Memory::default());
     let served = Arc::new(served(&config.name)?);
-    let (function, exchanges) = tokio::select! {
+    let function = tokio::select! {
         known = register(&config, &served, &nodes, &memory, output) => known?,
         _ = stops.recv() => return Ok(()),
     };
@@ -168,12 +162,10 @@ pub(crate) async fn supervise(
     let header = |text: String| {
         HeaderValue::try_from(text.into_bytes()).unwrap_or(HeaderValue::from_static("-"))
     };
-    let exchange = Exchange::new(exchanges);
-    let _exchanging = exchanges.then(|| {
-        let call = requests::exchange(&served, &header(supervisor.clone()));
-        let running = Arc::clone(&exchange).run(Arc::clone(&nodes), call);
-        AbortOnDropHandle::new(tokio::spawn(running))
-    });
+    let exchange = Exchange::new();
+    let call = requests::exchange(&served, &header(supervisor.clone()));
+    let running = Arc::clone(&exchange).run(Arc::clone(&nodes), call);
+    let _exchanging = AbortOnDropHandle::new(tokio::spawn(running));
     let _looking = AbortOnDropHandle::new(tokio::spawn(memory.run_sampler()));
     let (stop, stopped) = watch::channel(false);
     let has_started = Arc::new(AtomicBool::new(false));
@@ -226,14 +218,11 @@ async fn register(
     nodes: &Arc<Nodes>,
     memory: &Arc<Memory>,
     output: &Output,
-) -> Result<(Function, bool), RunError> {
+) -> Result<Function, RunError> {
     let mut line = NodeClient::new(Arc::clone(nodes), 0);
     let known = line
         .register(served, config.timeout_secs, config.memory_mb)
         .await?;
-    if served.version.is_some() && known.version.is_none() {
-        return Err(RunError::Unversioned(served.name.clone()));
-    }
     for source in &config.sources {
         let connected = line.connect_source(&known.arn, source).await;
         connected.map_err(|error| RunError::Source {
@@ -268,11 +257,10 @@ async fn register(
         task_root: None,
         home: None,
         sandbox: None,
-        log_group: None,
+        log_group: String::new(),
         logs: config.stores_logs.then(Arc::default),
         output: output.clone(),
         memory: Arc::clone(memory),
     };
-    let exchanges = known.exchanges;
-    Ok((function.configured(known), exchanges))
+    Ok(function.configured(known))
 }

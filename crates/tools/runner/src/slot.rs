@@ -152,8 +152,7 @@ impl Slot {
             .await
             .map_err(|_| Ending::Unconfigured("no node responded".to_owned()))?
             .map_err(|error| Ending::Unconfigured(error.to_string()))?;
-        // An older node sends no digest, and may describe another version.
-        let has_changed = !known.digest.is_empty() && known.digest != self.function.digest;
+        let has_changed = known.digest != self.function.digest;
         if has_changed {
             self.function = Arc::new(Function::clone(&self.function).configured(known));
         }

@@ -65,10 +65,10 @@ pub struct Assignment {
     /// Acknowledges that the process has left. No further messages follow for it.
     #[prost(bool, tag = "7")]
     pub has_left: bool,
-    /// `VERSION:DIGEST` of the settings that the process must have been started with. Empty from an older node.
+    /// `VERSION:DIGEST` of the settings that the process must have been started with.
     #[prost(string, tag = "8")]
     pub config_tag: String,
-    /// The trace header. Empty from an older node.
+    /// The trace header.
     #[prost(string, tag = "9")]
     pub trace: String,
 }

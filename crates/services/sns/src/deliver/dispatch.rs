@@ -51,11 +51,9 @@ impl Dispatcher {
             .host
             .resolve_target(&base)
             .filter(|function| function.exists)?;
-        // As in `Subscribe`, a cross-account function needs a grant only in `enforce` mode. A grant on the unqualified
-        // function also covers an alias, as in earlier versions.
-        let has_consent = function.owner == subscriber
-            || self.host.identity().mode() != AuthMode::Enforce
-            || self.host.check_access(&base, &function).is_ok();
+        // As in `Subscribe`, a cross-account function needs a grant only in `enforce` mode.
+        let has_consent =
+            function.owner == subscriber || self.host.identity().mode() != AuthMode::Enforce;
         Some(if has_consent { route } else { checked })
     }
 

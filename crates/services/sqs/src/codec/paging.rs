@@ -39,11 +39,9 @@ fn task_id(task: u64) -> String {
     format!("{high:08x}{TASK_ID_MIDDLE}{low:012x}")
 }
 
-/// Extracts the task number from an ID. Also accepts the plain digits that earlier versions issued.
+/// Extracts the task number from an ID.
 fn parse_task_id(id: &str) -> Option<u64> {
-    let Some((high, low)) = id.split_once(TASK_ID_MIDDLE) else {
-        return id.parse().ok();
-    };
+    let (high, low) = id.split_once(TASK_ID_MIDDLE)?;
     let number = |text| u64::from_str_radix(text, 16).ok();
     let task = number(high)?.checked_shl(48)? | number(low)?;
     (task_id(task) == id).then_some(task)

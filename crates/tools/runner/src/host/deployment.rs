@@ -250,7 +250,7 @@ impl Deployments {
             .chain(reload_variable);
         let mut function = Function {
             name: self.served.name.clone(),
-            version: settings.version.unwrap_or(version),
+            version: settings.version,
             command: launch.command,
             region: self.nodes.client(0).region().to_owned(),
             memory_mb: settings.memory_mb,

@@ -84,7 +84,7 @@ impl Worker {
         let header = |text: &str| {
             HeaderValue::from_bytes(text.as_bytes()).unwrap_or(HeaderValue::from_static("-"))
         };
-        let exchange = Exchange::new(true);
+        let exchange = Exchange::new();
         let connecting =
             Arc::clone(&exchange).run(Arc::clone(nodes), requests::exchange(served, &header(&id)));
         let _connection = AbortOnDropHandle::new(tokio::spawn(connecting));
@@ -202,12 +202,7 @@ impl Worker {
     }
 
     async fn acquire(&self, event: &Event) -> Result<Instance, StartError> {
-        // An older node sends no tag.
-        let qualifier = || event.function_arn.to_str().ok()?.split(':').nth(7);
-        let (version, digest) = event
-            .config_tag
-            .split_once(':')
-            .unwrap_or_else(|| (qualifier().unwrap_or(LATEST), ""));
+        let (version, digest) = event.config_tag.split_once(':').unwrap_or((LATEST, ""));
         let mut deployment = self.deployment(version, digest).await?;
         if deployment.retire_if_changed().await {
             deployment = self.deployment(version, digest).await?;

@@ -149,13 +149,8 @@ fn to_message(slot: u32, done: Option<&Done>) -> ProcessReport {
 }
 
 impl Exchange {
-    /// Creates an unopened exchange, which will open if the node supports it.
-    pub(crate) fn new(is_supported: bool) -> Arc<Self> {
-        let connection_state = if is_supported {
-            ConnectionState::Opening
-        } else {
-            ConnectionState::Closed
-        };
+    /// Creates an unopened exchange.
+    pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::new(State {
                 out: BytesMut::new(),
@@ -165,7 +160,7 @@ impl Exchange {
                 slots: BTreeMap::new(),
                 hosted_processes: 0,
             }),
-            connection_state: watch::Sender::new(connection_state),
+            connection_state: watch::Sender::new(ConnectionState::Opening),
         })
     }
 

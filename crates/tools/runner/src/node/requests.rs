@@ -84,16 +84,11 @@ pub(crate) struct FunctionSettings {
     /// What was configured for it by AWS's API.
     #[serde(default)]
     pub(crate) environment: BTreeMap<String, String>,
-    /// The version that is run. An older node knows none.
-    pub(crate) version: Option<String>,
-    /// Whether the node supports one shared connection for all slots.
-    #[serde(default)]
-    pub(crate) exchanges: bool,
+    /// The version that is run.
+    pub(crate) version: String,
     pub(crate) handler: Option<String>,
-    /// `None` from an older node.
-    pub(crate) log_group: Option<String>,
-    /// Identifies these settings. Empty from an older node.
-    #[serde(default)]
+    pub(crate) log_group: String,
+    /// Identifies these settings.
     pub(crate) digest: String,
 }
 
@@ -147,7 +142,7 @@ pub(crate) struct Event {
     pub(crate) function_arn: HeaderValue,
     /// JSON.
     pub(crate) client_context: Option<HeaderValue>,
-    /// `VERSION:DIGEST` of the settings that it must run with. Empty from an older node.
+    /// `VERSION:DIGEST` of the settings that it must run with.
     pub(crate) config_tag: String,
     pub(crate) trace: Option<HeaderValue>,
     pub(crate) body: Bytes,

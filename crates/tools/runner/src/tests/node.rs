@@ -150,8 +150,14 @@ async fn serve(listener: TcpListener, shared: Arc<Shared>) {
 
 async fn handle_request(request: Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
-    let body = body.collect().await.unwrap().to_bytes();
     let path = head.uri.path();
+    // Like a proxy that cannot stream, so that workers poll.
+    if path.ends_with("/exchange") {
+        let mut response = Response::new(Full::default());
+        *response.status_mut() = http::StatusCode::BAD_GATEWAY;
+        return response;
+    }
+    let body = body.collect().await.unwrap().to_bytes();
     if path.ends_with("/next") {
         return next(&head.headers, &body, shared).await;
     }
@@ -161,6 +167,7 @@ async fn handle_request(request: Request<Incoming>, shared: &Shared) -> Response
     let response = json!({
         "arn": "arn:aws:lambda:us-east-1:000000000000:function:f",
         "timeout_secs": 3, "memory_mb": shared.memory_mb,
+        "version": "$LATEST", "log_group": "/aws/lambda/f", "digest": "d",
         "environment": {super::function::ACT: shared.act},
     });
     let is_there = said.contains("orders");

@@ -139,8 +139,8 @@ pub(crate) struct Machine {
     boots: u64,
     /// If set, its peer connections use TLS and its disk is encrypted.
     pub(crate) tls: Option<PeerTls>,
-    /// Its next process uses the peer protocol of version 0.3.0.
-    pub(crate) is_old_version: bool,
+    /// Its next process exchanges timelines with its peers.
+    pub(crate) checks_timelines: bool,
     /// The machine whose peer address it claims.
     pub(crate) claims: MachineId,
     /// A fault has removed synced writes from its disk at some time.
@@ -189,7 +189,7 @@ impl Machine {
             stopped: false,
             boots: 0,
             tls: None,
-            is_old_version: false,
+            checks_timelines: true,
             claims: id,
             has_lost_writes: false,
             fenced: Arc::default(),
@@ -328,7 +328,7 @@ impl Machine {
             master_keys: self.tls.is_some().then_some(master_keys),
             tier: self.tier.clone(),
             on_start_phase: Arc::new(on_start_phase),
-            checks_timelines: !self.is_old_version,
+            checks_timelines: self.checks_timelines,
         }
     }
 

@@ -64,8 +64,6 @@ pub(crate) enum Kind {
     Duplicate,
     /// One link is cut until the nodes must have bypassed it.
     CutLink,
-    /// A node is rolled back to the peer protocol of version 0.3.0, and upgraded again.
-    OldVersion,
     /// All nodes restart from an old checkpoint, and the catalog elects its leader first. Workers then start while their
     /// node's other replicas lag.
     CatalogFirst,
@@ -100,7 +98,7 @@ pub(crate) enum Canary {
     NoRelease,
 }
 
-const KINDS: [Kind; 24] = [
+const KINDS: [Kind; 23] = [
     Kind::Kill,
     Kind::PowerLoss,
     Kind::PowerLossOfAll,
@@ -124,7 +122,6 @@ const KINDS: [Kind; 24] = [
     Kind::MisdirectedWrite,
     Kind::Duplicate,
     Kind::CutLink,
-    Kind::OldVersion,
 ];
 
 /// The action that ends a fault.
@@ -136,7 +133,6 @@ enum Recovery {
     ResetDiskLatency(MachineId),
     FreeSpace(MachineId),
     SetClock(MachineId),
-    Upgrade(MachineId),
     /// Cuts the power of all machines, and restarts them.
     PowerCycleAll,
     /// Like `PowerCycleAll`, after which this machine starts an election in the catalog.
@@ -336,14 +332,6 @@ impl Nemesis {
                 world.machines[machine].set_free(Some(0));
                 ends_by(Recovery::FreeSpace(machine));
             }
-            // That version would not notice a revert that has just happened.
-            Kind::OldVersion if world.ready().is_err() => return Ok(()),
-            Kind::OldVersion => {
-                world.crash(machine, Crash::Kill)?;
-                world.machines[machine].is_old_version = true;
-                world.start(machine)?;
-                ends_by(Recovery::Upgrade(machine));
-            }
             Kind::Wipe
             | Kind::FlippedBit
             | Kind::Revert
@@ -515,11 +503,6 @@ fn apply(world: &mut World, recovery: Recovery) -> io::Result<()> {
         }
         Recovery::FreeSpace(machine) => world.machines[machine].set_free(None),
         Recovery::SetClock(machine) => world.machines[machine].set_skew(0),
-        Recovery::Upgrade(machine) => {
-            world.machines[machine].is_old_version = false;
-            world.crash(machine, Crash::Kill)?;
-            apply(world, Recovery::Start(machine))?;
-        }
         Recovery::RestartAndElect(machine) => {
             apply(world, Recovery::PowerCycleAll)?;
             if let Some((runtime, slot)) = world.machines[machine].process_handle() {

@@ -151,7 +151,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         Canary::NoTimelines,
     ];
     for machine in &mut world.machines {
-        machine.is_old_version = options.canary.is_some_and(|c| loses_writes.contains(&c));
+        machine.checks_timelines = options.canary.is_none_or(|c| !loses_writes.contains(&c));
     }
     match options.canary {
         Some(Canary::LyingDisks) => world.machines.iter().for_each(|m| m.ignore_syncs()),

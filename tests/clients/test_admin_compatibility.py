@@ -4,6 +4,8 @@ import json
 import re
 import subprocess
 
+import pytest
+from support import released
 from support.aws import client
 from support.nodes import binary
 from support.operate import eventually
@@ -88,6 +90,7 @@ def create_resources(node):
     eventually(lambda: "ann@" in run(binary(), node, "outbox list"))
 
 
+@pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
 def test_both_clis_agree_on_both_nodes(released_node, released_binary):
     def outputs(command, code=0):
         return [run(cli, released_node, command, code) for cli in (released_binary, binary())]
@@ -107,9 +110,9 @@ def test_both_clis_agree_on_both_nodes(released_node, released_binary):
             outputs(command, code)
 
     create_resources(released_node)
-    released = {command: compare(command) for command in COMMANDS}
+    documented = {command: compare(command) for command in COMMANDS}
     check_exit_codes()
     released_node.upgrade()
     check_exit_codes()
-    for command, keys in released.items():
+    for command, keys in documented.items():
         assert keys <= compare(command), command

@@ -17,7 +17,7 @@ from support.operate import levada
 from support.programs import eventually
 
 
-def test_packages_of_the_last_release_run_after_an_upgrade(released_node, tmp_path):
+def test_packages_of_an_earlier_release_run_after_an_upgrade(released_node, tmp_path):
     def code(number):
         return returning(f"{number} + shared.value", "shared")
 
@@ -99,8 +99,6 @@ def test_old_packages_are_migrated_and_only_unused_ones_are_deleted(released_nod
     old = api.get_function_configuration(FunctionName=replaced)["CodeSha256"]
     node.environment |= clock.environment()
     node.upgrade()
-    # Buckets and blob stores become available when the rollback window ends.
-    skip_hours_until(lambda: send("PUT", f"{node.endpoint}/probe", headers={"x-levada-service": "s3"}).status == 200)
 
     layered = deploy(api, returning("shared.value + 3", "shared"), Layers=[layer["LayerVersionArn"]])
     update(published, 5)

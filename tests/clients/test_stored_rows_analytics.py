@@ -20,7 +20,7 @@ def describe(node):
     return detail, operations, api.list_applications()["ApplicationSummaries"]
 
 
-def test_an_application_survives_an_upgrade_and_a_rollback(released_node, released_binary):
+def test_an_application_survives_an_upgrade_and_a_rollback(released_node, last_binary):
     configuration = {
         "ApplicationCodeConfiguration": CODE,
         "ApplicationSnapshotConfiguration": {"SnapshotsEnabled": False},
@@ -38,7 +38,7 @@ def test_an_application_survives_an_upgrade_and_a_rollback(released_node, releas
     analytics(released_node).update_application(ApplicationName="app", CurrentApplicationVersionId=2)
     upgraded = describe(released_node)
 
-    released_node.upgrade(released_binary)
+    released_node.upgrade(last_binary)
     assert describe(released_node) == upgraded
 
 

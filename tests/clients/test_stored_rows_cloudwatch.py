@@ -33,7 +33,7 @@ def read(cloudwatch):
     )
 
 
-def test_rows_survive_an_upgrade_and_a_rollback(released_node, released_binary):
+def test_rows_survive_an_upgrade_and_a_rollback(released_node, last_binary):
     cloudwatch = client("cloudwatch", released_node.endpoint)
     write(cloudwatch, "old/")
     # The release accepted a namespace that AWS's model forbids.
@@ -44,7 +44,7 @@ def test_rows_survive_an_upgrade_and_a_rollback(released_node, released_binary):
     write(cloudwatch, "new/")
     cloudwatch.put_composite_alarm(AlarmName="composite", AlarmRule="OK(old/)")
     expected = read(cloudwatch)
-    released_node.upgrade(released_binary)
+    released_node.upgrade(last_binary)
     assert read(cloudwatch) == expected
 
 

@@ -34,7 +34,7 @@ def post(node, target, **members):
     assert response.ok, response.text
 
 
-def test_both_versions_describe_the_same_rows(released_node, released_binary):
+def test_both_versions_describe_the_same_rows(released_node, last_binary):
     firehose, kinesis = (client(service, released_node.endpoint) for service in ("firehose", "kinesis"))
 
     def create(age):
@@ -63,7 +63,7 @@ def test_both_versions_describe_the_same_rows(released_node, released_binary):
     assert describe("old") == old
     new = create("new")
     assert [stream["Destinations"] for stream in new[0]] == [stream["Destinations"] for stream in old[0]]
-    released_node.upgrade(released_binary)
+    released_node.upgrade(last_binary)
     assert describe("new") == new
 
 
@@ -92,7 +92,7 @@ def test_malformed_settings_stay_without_effect(released_node):
     assert "Prefix" not in described["ExtendedS3DestinationDescription"]
 
 
-def test_malformed_glue_rows_are_readable(released_node, released_binary):
+def test_malformed_glue_rows_are_readable(released_node, last_binary):
     columns = [{"Name": "a", "Type": "int"}]
     table = {"Name": "T", "PartitionKeys": 1, "StorageDescriptor": {"Columns": columns, "SerdeInfo": "x"}}
     post(released_node, "AWSGlue.CreateDatabase", DatabaseInput={"Name": "D", "Parameters": "x", "Description": "d"})
@@ -103,5 +103,5 @@ def test_malformed_glue_rows_are_readable(released_node, released_binary):
     tables = glue.get_tables(DatabaseName="d")["TableList"]
     assert [(row["Name"], row["StorageDescriptor"]) for row in tables] == [("t", {"Columns": columns})]
     glue.tag_resource(ResourceArn="arn:aws:glue:us-east-1:000000000000:table/d/t", TagsToAdd={"k": "v"})
-    released_node.upgrade(released_binary)
+    released_node.upgrade(last_binary)
     assert glue.get_tables(DatabaseName="d")["TableList"] == tables

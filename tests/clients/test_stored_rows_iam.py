@@ -8,7 +8,7 @@ TAGS = [{"Key": "a,b", "Value": "v" * 300}]
 TRUST = policy({"Effect": "Allow", "Principal": {"AWS": ACCOUNT}, "Action": "sts:AssumeRole"})
 
 
-def test_rows_survive_an_upgrade_and_a_rollback(released_node, released_binary):
+def test_rows_survive_an_upgrade_and_a_rollback(released_node, last_binary):
     iam = client("iam", released_node.endpoint)
     arn = iam.create_policy(PolicyName="p", Path="/a!/", PolicyDocument=policy(may("sqs:*")), Tags=TAGS)["Policy"]["Arn"]
     iam.create_user(**USER, Tags=TAGS, PermissionsBoundary=arn)
@@ -38,5 +38,5 @@ def test_rows_survive_an_upgrade_and_a_rollback(released_node, released_binary):
     iam.update_role(**ROLE, MaxSessionDuration=7200)
     iam.add_client_id_to_open_id_connect_provider(OpenIDConnectProviderArn=provider, ClientID="app")
     before = snapshot()
-    released_node.upgrade(released_binary)
+    released_node.upgrade(last_binary)
     assert snapshot() == before

@@ -38,9 +38,9 @@ def check_rows_survive(kms, restart):
     kms.import_key_material(**material, ExpirationModel=FOR_EVER)
 
 
-def test_rows_survive_an_upgrade_and_a_rollback(released_node, released_binary):
+def test_rows_survive_an_upgrade_and_a_rollback(released_node, last_binary):
     kms = client("kms", released_node.endpoint)
     kms.create_key(Tags=[{"TagKey": "k" * 200, "TagValue": "v" * 300}])  # beyond the model's bounds
     kms.describe_key(KeyId="alias/aws/sqs")
     check_rows_survive(kms, released_node.upgrade)
-    check_rows_survive(kms, lambda: released_node.upgrade(released_binary))
+    check_rows_survive(kms, lambda: released_node.upgrade(last_binary))

@@ -78,11 +78,11 @@ def test_responses_are_unchanged(released_node):
     assert read_all(released_node.endpoint) == before
 
 
-def test_the_release_reads_new_rows(released_node, released_binary):
+def test_the_last_release_reads_new_rows(released_node, last_binary):
     released_node.upgrade()
     populate(released_node.endpoint)
     written = read_all(released_node.endpoint)
-    released_node.upgrade(to=released_binary)
+    released_node.upgrade(to=last_binary)
     assert read_all(released_node.endpoint) == written
 
 

@@ -15,7 +15,7 @@ def describe(node):
     )
 
 
-def test_streams_survive_an_upgrade_and_a_rollback(released_node, released_binary):
+def test_streams_survive_an_upgrade_and_a_rollback(released_node, last_binary):
     streams, _, _ = clients(released_node.endpoint)
     streams.create_stream(StreamName="minimal")
     streams.create_stream(
@@ -40,5 +40,5 @@ def test_streams_survive_an_upgrade_and_a_rollback(released_node, released_binar
     record(released_node.endpoint, "door", [cluster(0, b"next")])
     upgraded = describe(released_node)
 
-    released_node.upgrade(released_binary)
+    released_node.upgrade(last_binary)
     assert describe(released_node) == upgraded

@@ -10,10 +10,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from support import released
 from support.aws import arn_of, receive_all
 from support.backups import PLAINTEXT, Dataset, back_up, continuous, listed, restored, small_cluster, wait_for_backup
 from support.boto import client
 from support.guarded import guarded_cluster
+from support.nodes import Cluster
 from support.operate import eventually, levada, refused
 
 KEY = {"LEVADA_ENCRYPTION_KEY": "5a" * 32}
@@ -272,19 +274,26 @@ def test_two_writers_that_are_killed_and_suspended_on_five_nodes(location, tmp_p
             data.check(new)
 
 
-@pytest.mark.slow
-def test_full_backups_work_across_releases(released_node, released_binary, tmp_path):
-    def back_up_with_both(directory):
-        command = [released_binary, "backup", directory / "old-command", "--endpoint", released_node.endpoint]
-        subprocess.run(command, check=True, capture_output=True)
-        stderr = levada("backup", directory / "new-command", "--allow-plaintext-secrets", endpoint=released_node.endpoint).stderr
-        assert stderr.count("levada:") == stderr.count("copied at different times") == int(released_node.binary is not None)
-
-    data = Dataset(released_node, "stream").add(released_node, 200)
-    assert "upgrade the nodes" in refused("backup", tmp_path / "set", "--continuous", endpoint=released_node.endpoint)
-    back_up_with_both(tmp_path / "old-node")
-    released_node.upgrade()
-    back_up_with_both(tmp_path / "new-node")
+def test_backups_work_between_this_version_and_the_last_release(last_binary, tmp_path):
+    cluster = Cluster(3, partitions=3)
+    old, new, _ = cluster.nodes
+    old.binary = last_binary
+    with cluster:
+        data = Dataset(new, "stream").add(new, 200)
+        for name, node in (("old", old), ("new", new)):
+            for mode in ([], ["--incremental"]):
+                directory = tmp_path / f"{name}-node"
+                command = [last_binary, "backup", directory / f"old{len(mode)}", *mode, "--endpoint", node.endpoint]
+                subprocess.run(command, check=True, capture_output=True)
+                levada("backup", directory / f"new{len(mode)}", *mode, "--allow-plaintext-secrets", endpoint=node.endpoint)
     for backup in tmp_path.glob("*-node/*"):
         with restored(backup) as new:
             data.check(new)
+
+
+@pytest.mark.parametrize("released_binary", [released.FORMAT_3, released.FORMAT_5, released.FORMAT_6], indirect=True)
+def test_a_backup_of_an_earlier_release_is_restored_despite_an_upgrade_hold(released_node, released_binary, tmp_path):
+    data = Dataset(released_node, "stream").add(released_node, 200)
+    subprocess.run([released_binary, "backup", tmp_path / "old", "--endpoint", released_node.endpoint], check=True, capture_output=True)
+    with restored(tmp_path / "old", environment={"LEVADA_UPGRADE_HOLD": "true"}) as new:
+        data.check(new)

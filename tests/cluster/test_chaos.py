@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 from chaos import disks, network, shim
 from chaos.world import World
-from support import released, s3_server
+from support import s3_server
 from support.nodes import Node
 from support.programs import eventually
 from support.sqs import Client, ServiceError
@@ -99,10 +99,9 @@ def test_cuts_loss_power_and_damage_break_no_promise(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
-def test_snapshots_duplicates_and_mixed_versions_lose_nothing(tmp_path, released_binary, monkeypatch):
+def test_snapshots_duplicates_and_mixed_versions_lose_nothing(tmp_path, last_binary, monkeypatch):
     skip_without_root(tmp_path)
-    monkeypatch.setenv("LEVADA_BIN_OLD", str(released_binary))
+    monkeypatch.setenv("LEVADA_BIN_OLD", str(last_binary))
     kinds = "snapshots,truncate-log,misdirect-log,half-bridge,upgrade"
     output = chaos(tmp_path, "--partitions", "5", "--think-ms", "100", "--even", "--faults", "7", "--seed", "1", "--only", kinds)
     assert "LEFT OUT" not in output and "7 faults, every promise kept" in output

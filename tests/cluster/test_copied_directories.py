@@ -3,7 +3,7 @@
 import shutil
 
 import pytest
-from support import released, walk
+from support import walk
 from support.incidents import SECURED, Queues, secure, wait_for_doctor, wait_for_log
 from support.nodes import Cluster, Node, free_ports
 from support.operate import address, levada, name, refused, spare_node
@@ -82,17 +82,6 @@ def test_a_twin_of_a_stopped_node_is_rejected_and_the_original_returns(original)
     twin.kill()
     queues.assert_complete(node)
     wait_for_doctor(node, 0)
-
-
-@pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
-def test_a_copy_that_runs_the_last_release_is_rejected(released_binary):
-    with Cluster(3) as cluster:
-        twin = twin_of(cluster.nodes[0], cluster)
-        twin.binary = released_binary
-        twin.launch()
-        for node in cluster.nodes[1:]:
-            wait_for_log(node, "rejected a second process with a member's ID")
-        assert twin.status("/health/serving") == 503
 
 
 def test_a_node_whose_address_is_spelled_differently_still_starts(original):

@@ -248,7 +248,7 @@ def test_every_pair(condition, matrix):
 
 
 @pytest.mark.parametrize("released_binary", [released.FORMAT_5], indirect=True)
-def test_records_that_the_last_release_left_waiting_are_delivered(released_binary):
+def test_records_that_an_earlier_release_left_waiting_are_delivered(released_binary):
     with connected(TARGETS, released_binary) as (cluster, pairs):
         # That release ignores most denials, and drops a queue's copy at once.
         waiting = [pair for pair in pairs if isinstance(pair.target, Served) or pair.kinds not in DROPPING | {(Bucket, DefaultBus)}]
@@ -256,8 +256,6 @@ def test_records_that_the_last_release_left_waiting_are_delivered(released_binar
         catch_up(cluster)
         each(pairs, Pair.send)
         eventually(lambda: len(re.findall("cannot deliver to|cannot be delivered|failing to process", doctor(cluster))) >= len(waiting) - 2)
-        for node in cluster.nodes:
-            node.upgrade()
-            cluster.wait_whole()
+        released.migrate(cluster)
         each(waiting, lambda pair: pair.repair())
         each(pairs, Pair.assert_delivered)

@@ -206,17 +206,6 @@ def test_a_backup_restores_the_parts_on_one_node(cluster, sqs, tmp_path):
         assert_each_group_has(other, url, "ab")
 
 
-def test_a_queue_is_not_spread_while_an_old_node_could_misroute(released_binary):
-    cluster = Cluster(3, partitions=3)
-    cluster.nodes[2].binary = released_binary
-    with cluster:
-        new, _, old = map(sqs_client, cluster.endpoints)
-        url = create(new, "mixed")
-        assert len(parts(cluster.nodes[0], url)) == 1
-        assert dict(send_to_all(new, url, "a")).keys() == dict(send_to_all(old, url, "a")).keys()
-        assert_each_group_has(old, url, "a")
-
-
 def replica_sets(cluster, count):
     """The voters of each data partition, or None while replicas are still being placed."""
     settled = {

@@ -9,7 +9,6 @@ import subprocess
 from contextlib import closing, suppress
 
 import pytest
-from support import released
 from support.aws import receive_all, sqs_client
 from support.nodes import Cluster, Node, free_ports
 from support.operate import address, check, eventually, levada, refused, wait_for_sends
@@ -188,11 +187,10 @@ def test_a_running_cluster_requires_tls_after_one_round_of_restarts(certificates
         assert not accepts_plaintext(first)
 
 
-@pytest.mark.parametrize("released_binary", [released.FORMAT_8], indirect=True)
-def test_a_released_cluster_is_closed_by_an_upgrade_under_load_and_can_roll_back(released_binary, certificates):
+def test_a_released_cluster_is_closed_by_an_upgrade_under_load_and_can_roll_back(last_binary, certificates):
     cluster = reachable_cluster()
     for node in cluster.nodes:
-        node.binary = released_binary
+        node.binary = last_binary
 
     def restart(node, binary=None):
         node.upgrade(binary)
@@ -205,7 +203,7 @@ def test_a_released_cluster_is_closed_by_an_upgrade_under_load_and_can_roll_back
             for node in cluster.nodes:
                 node.environment["LEVADA_PEERS_SECRET"] = "s" * 32
             # Every node has run the new version after the fourth step, but not at the same time.
-            for node, binary in ((first, None), (second, None), (first, released_binary), (third, None)):
+            for node, binary in ((first, None), (second, None), (first, last_binary), (third, None)):
                 restart(node, binary)
             assert all(map(accepts_plaintext, cluster.nodes))
             restart(first)
@@ -215,9 +213,9 @@ def test_a_released_cluster_is_closed_by_an_upgrade_under_load_and_can_roll_back
             for node in cluster.nodes:
                 speak_tls(node, certificates)
                 restart(node)
-            restart(first, released_binary)
+            restart(first, last_binary)
             check(load, cluster)
-        assert_rejects_a_stranger(cluster, released_binary)
+        assert_rejects_a_stranger(cluster, last_binary)
 
 
 @pytest.mark.slow

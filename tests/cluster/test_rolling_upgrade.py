@@ -1,6 +1,7 @@
 """A cluster of the last release is upgraded node by node, and works while it runs both versions."""
 
 import functools
+import json
 import subprocess
 import time
 from contextlib import ExitStack
@@ -18,8 +19,7 @@ from support.store import Store
 from support.workload import Load
 
 TIMEOUT_S = 120
-# The oldest release covers the open mode.
-RELEASES = [(released.FORMAT_3, "open"), (released.FORMAT_5, "enforce"), (released.LAST, "enforce")]
+MODES = ["open", "enforce"]
 
 
 def cluster_of(binaries, store, mode="open"):
@@ -80,11 +80,9 @@ def assert_nothing_missing(writer):
     eventually(lambda: not writer.missing(), TIMEOUT_S, lambda: f"{type(writer).__name__} lost {sorted(writer.missing())}")
 
 
-@pytest.mark.parametrize(("released_binary", "mode"), RELEASES, indirect=["released_binary"])
-def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, mode, tmp_path, monkeypatch):
-    # The release can drop a failed event while its dead-letter queue has no leader.
-    monkeypatch.setattr(functions, "SOURCES", ("queue", "stream", "event"))
-    with Store() as store, cluster_of([released_binary] * 3, store, mode) as cluster, ExitStack() as stack:
+@pytest.mark.parametrize("mode", MODES)
+def test_a_rolling_upgrade_under_load_loses_nothing(last_binary, mode, tmp_path):
+    with Store() as store, cluster_of([last_binary] * 3, store, mode) as cluster, ExitStack() as stack:
         endpoints, connectors = cluster.endpoints, [connector(node) for node in cluster.nodes]
         stored = [kind(connectors[0], kind.__name__) for kind in resources.KINDS]
         reader_key = create_reader(connectors[0])
@@ -98,7 +96,7 @@ def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, mode, tmp_p
             wait_for_progress(load, [function, *numbered])
             first, second, third = cluster.nodes
             # The first node is also rolled back once.
-            for node, path in ((first, binary()), (first, released_binary), (first, binary()), (second, binary()), (third, binary())):
+            for node, path in ((first, binary()), (first, last_binary), (first, binary()), (second, binary()), (third, binary())):
                 node.upgrade(path)
                 cluster.wait_whole()
                 wait_for_progress(load, [function, *numbered])
@@ -115,12 +113,11 @@ def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, mode, tmp_p
             assert_nothing_missing(writer)
 
 
-@pytest.mark.parametrize(("released_binary", "mode"), RELEASES, indirect=["released_binary"], scope="class")
 class TestMixedVersions:
     @pytest.fixture(scope="class")
     @staticmethod
-    def versions(released_binary, mode, store):
-        with cluster_of([released_binary, binary(), released_binary], store, mode) as cluster:
+    def versions(last_binary, store):
+        with cluster_of([last_binary, binary(), last_binary], store, "enforce") as cluster:
             yield {"old": connector(cluster.nodes[0]), "new": connector(cluster.nodes[1])}
 
     @pytest.mark.parametrize(("creator", "other"), [("old", "new"), ("new", "old")])
@@ -131,6 +128,32 @@ class TestMixedVersions:
         for value, version in enumerate((other, creator), resources.INITIAL + 1):
             resource.update(versions[version], value)
             assert_reads(resource, versions.values(), value)
+
+
+@pytest.mark.parametrize("released_binary", [released.FORMAT_6], indirect=True)
+def test_a_version_cannot_be_skipped_but_an_unfinalized_upgrade_is_migrated(released_binary, last_binary, store):
+    def data_format(node):
+        return json.loads(levada("upgrade", "status", "--json", endpoint=node.endpoint).stdout)["format"]
+
+    with cluster_of([released_binary] * 3, store) as cluster, Load(cluster.endpoints, "skip", think_s=0.2, workers=2) as load:
+        first, second, _ = cluster.nodes
+        first.stop()
+        first.binary = None
+        first.launch()
+        advice = "run 0.4.0 on every node first"
+        eventually(lambda: advice in (first.text("/health/ready") or ""))
+        eventually(lambda: advice in first.log_text() and advice in second.log_text())
+        assert first.status("/health/serving") == 503
+
+        for node in cluster.nodes:
+            node.upgrade(last_binary)
+            cluster.wait_whole()
+        assert data_format(second) == 6
+        first.upgrade()
+        eventually(lambda: data_format(second) == 8)
+        first.upgrade(last_binary)
+        cluster.wait_whole()
+        check(load, cluster)
 
 
 def test_membership_changes_are_rejected_while_version_numbers_differ(store, tmp_path):

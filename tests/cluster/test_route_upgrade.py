@@ -1,4 +1,4 @@
-"""Routes that the last release left in progress continue from their positions.
+"""Routes that release 0.3.0 left in progress continue from their positions.
 
 Each route delivers two records, and is then stopped by a failing target with a third in flight. A fourth follows the upgrade.
 """
@@ -16,7 +16,7 @@ from support.routes import (
     Bucket, DeliveryStream, Function, LogGroup, Pipe, Queue, Server, Site, Stream, StreamDelivery, StreamPipe, Table, TablePipe, each, tokens_in,
 )
 
-pytestmark = pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
+pytestmark = pytest.mark.parametrize("released_binary", [released.FORMAT_6], indirect=True)
 
 # Exceeds Firehose's longest delay between retries.
 TIMEOUT_S = 180
@@ -67,12 +67,6 @@ class RecordingServer(Server):
         return response
 
 
-def upgrade(cluster):
-    for node in cluster.nodes:
-        node.upgrade()
-        cluster.wait_whole()
-
-
 def catch_up(cluster):
     """Collecting the topology brings a node's catalog up to date."""
     return [levada("doctor", endpoint=endpoint, check=False).stdout for endpoint in cluster.endpoints][-1]
@@ -112,7 +106,7 @@ def test_routes_continue_after_their_checkpoints(released_binary):
         eventually(lambda: not unreported(), TIMEOUT_S, unreported, interval_s=0.5)
         # Delivery is at least once: the release itself repeats a record if the route moves before its checkpoint is stored.
         retried, earlier_counts = set(server.rejected), [Counter(route.arrivals()) for route in routes]
-        upgrade(cluster)
+        released.migrate(cluster)
         new = each(routes, lambda route: route.source.produce())
         each(routes, lambda route: route.fail(False))
 
@@ -166,7 +160,7 @@ def test_lanes_that_passed_a_failing_batch_do_not_repeat_their_records(released_
         failures = len(server.failures)
         eventually(lambda: len(server.failures) > failures + 1, TIMEOUT_S)
         assert "behind" not in server.processed
-        upgrade(cluster)
+        released.migrate(cluster)
         put("blocked", "new")
         server.is_cured = True
 
@@ -182,7 +176,7 @@ def test_a_tumbling_window_retains_its_state(released_binary):
         records = ["first", "second", "poison", "behind"]
         map_stream(cluster, server, [("key", record) for record in records], TumblingWindowInSeconds=900, BatchSize=1)
         eventually(lambda: server.failures, TIMEOUT_S)
-        upgrade(cluster)
+        released.migrate(cluster)
         server.is_cured = True
 
         eventually(lambda: "behind" in server.processed, TIMEOUT_S)

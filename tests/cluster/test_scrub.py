@@ -5,7 +5,6 @@ import random
 import re
 
 import pytest
-from support import released
 from support.buckets import MIB, read
 from support.keys import client
 from support.nodes import ROOT, Cluster
@@ -166,22 +165,3 @@ def test_a_single_node_resumes_its_pass_and_names_what_is_lost():
         client(node, "s3").delete_object(Bucket="photos", Key="a")
         eventually(lambda: not findings(node))
         assert "levada_scrub_lost{" not in node.text("/metrics")
-
-
-@pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
-def test_a_node_of_the_last_release_supplies_copies_but_cannot_confirm_a_loss(released_binary):
-    cluster = new_cluster(3)
-    first, second, old = cluster.nodes
-    old.binary = released_binary
-    with cluster:
-        fill(cluster)
-        for node in (first, second):
-            logs(node)[0][0].damage_payload()
-        for node in cluster.nodes:
-            logs(node)[1][0].damage_payload()
-        states = scrub(first, succeeds=False)
-        assert repaired(states) == [1, 1] and sum(state["unsupported"] for state in states) == 1
-        assert findings(first) == [(BUCKET, "damaged")]
-        first.upgrade(released_binary)
-        first.upgrade()
-        assert findings(first) == [(BUCKET, "damaged")]

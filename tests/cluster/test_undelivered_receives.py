@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
-from support import released
 from support.operate import eventually, leads
 from support.separate_hosts import SeparateHosts, three_hosts
 from support.sqs import Client, ServiceError, Unknown
@@ -143,13 +142,3 @@ def test_no_message_is_dead_lettered_unseen(rounds, messages_min):
     with three_hosts() as hosts, SeparateHosts(hosts) as cluster:
         load = deliver_all(cluster, [lose_packets, pause, kill] * rounds, messages_min)
         assert set(load.seen.values()) == {"1"}
-
-
-@pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
-def test_undelivered_messages_reappear_while_a_member_runs_the_last_release(released_binary):
-    with three_hosts() as hosts:
-        cluster = SeparateHosts(hosts)
-        cluster.nodes[2].binary = released_binary
-        with cluster:
-            deliver_all(cluster, [lose_packets, pause] * 3, has_redrive=False)
-            assert cluster.nodes[2].alive(), cluster.logs()

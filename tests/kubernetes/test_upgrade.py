@@ -24,26 +24,23 @@ def load_release(machine, commit, tag, directory):
 
 @pytest.fixture(scope="module")
 def chart_of_0_4(machine, tmp_path_factory):
-    return load_release(machine, released.FORMAT_8, "released", tmp_path_factory.mktemp("released"))
+    return load_release(machine, released.LAST, "released", tmp_path_factory.mktemp("released"))
 
 
-def test_helm_rolls_back_a_held_upgrade(machine, tmp_path):
-    chart = load_release(machine, released.LAST, "last", tmp_path)
-    window = [{"name": "LEVADA_UPGRADE_ROLLBACK_WINDOW_SECS", "value": "1"}]
-
+def test_helm_rolls_back_a_held_upgrade(machine, tmp_path, chart_of_0_4):
     def upgrade():
-        release.upgrade({"image": {"tag": ""}, "upgrade": {"hold": True}, "extraEnv": window})
+        release.upgrade({"image": {"tag": ""}, "upgrade": {"hold": True}})
         release.wait_healthy()
-        assert json.loads(release.levada("upgrade", "status", "--json").stdout)["state"] == "held"
+        assert "only by `levada upgrade finalize`" in release.levada("upgrade", "status").stdout
 
     with Release(machine, tmp_path) as release:
-        release.install({"image": {"tag": "last"}, "partitions": 6}, old_chart=chart)
+        release.install({"image": {"tag": "released"}, "partitions": 6}, old_chart=chart_of_0_4)
         members = release.members()
         with release.under_load():
             upgrade()
             run("helm", "rollback", "levada", "--namespace=levada")
             release.wait_healthy()
-            assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in release.pods().values()} == {"last"}
+            assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in release.pods().values()} == {"released"}
             upgrade()
             assert "is final" in release.levada("upgrade", "finalize").stdout
         assert release.members() == members

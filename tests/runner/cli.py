@@ -44,7 +44,7 @@ suites:
 EPILOG = """\
 environment:
   LEVADA_BIN        test this binary instead of building one
-  LEVADA_BIN_OLD    upgrade from this binary instead of building a release
+  LEVADA_BIN_OLD    upgrade from this binary instead of the last release
   LEVADA_CI_BASE    the default of --base
   LEVADA_TEST_SEED  the first seed (default: 1, or a random one with --full)
   LEVADA_TEST_SDK   the only SDK of the everyday suite: a directory in tests/interop

@@ -174,7 +174,7 @@ class Execution:
 
     def build_releases(self) -> None:
         """Fills the cache before slow tests ask for it. If the clone lacks a commit (exit status 3), they report their own skips."""
-        if self.of(Kind.PYTEST) and not os.environ.get("LEVADA_BIN_OLD"):
+        if self.of(Kind.PYTEST):
             for commit in RELEASED_COMMITS:
                 self.step(f"build of {commit}", ["bash", "-c", f"scripts/build-released {commit} || (($? == 3))"])
 

@@ -10,10 +10,10 @@ from support.network import online
 from support.nodes import ROOT, Cluster
 
 EXIT_NO_COMMIT = 3
-# The last release with an older partition format, and the last ones with partition formats 5 and 3, whose rows need migrations.
-LAST, FORMAT_5, FORMAT_3 = "17fd6d00", "08eb3476", "644335f6"
-# 0.4.0, which has the current partition format.
-FORMAT_8 = "d6176aeb"
+# 0.4.0, the only release that can share a cluster with this version, or follow it in a rollback.
+LAST = "d6176aeb"
+# Earlier releases by their partition format. They write the data for migration tests.
+FORMAT_6, FORMAT_5, FORMAT_3 = "17fd6d00", "08eb3476", "644335f6"
 
 
 def build(commit):
@@ -30,16 +30,29 @@ def build(commit):
 def pytest_collection_modifyitems(items):
     """Building a release takes minutes, so only the full suite does it."""
     for item in items:
-        if "released_binary" in item.fixturenames:
+        if {"released_binary", "last_binary"} & set(item.fixturenames):
             item.add_marker(pytest.mark.slow)
 
 
 @pytest.fixture(scope="session")
+def last_binary():
+    """LEVADA_BIN_OLD, or else the last release."""
+    path = os.environ.get("LEVADA_BIN_OLD")
+    return Path(path).resolve() if path else build(LAST)
+
+
+@pytest.fixture(scope="session")
 def released_binary(request):
-    """LEVADA_BIN_OLD, or the release that is given as an indirect parameter, or else FORMAT_3."""
-    if path := os.environ.get("LEVADA_BIN_OLD"):
-        return Path(path).resolve()
+    """The release that is given as an indirect parameter, or else FORMAT_3."""
     return build(getattr(request, "param", FORMAT_3))
+
+
+def migrate(cluster):
+    """Restarts a cluster of an earlier release on the binary under test. The two cannot run together."""
+    for node in cluster.nodes:
+        assert node.stop(), node.log_tail()
+        node.binary = None
+    cluster.start()
 
 
 @pytest.fixture

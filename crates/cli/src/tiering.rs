@@ -78,19 +78,18 @@ fn render(tiering: &Tiering) -> String {
                 or_dash(node.url.as_ref()),
                 or_dash(node.url.is_some().then(|| format_bytes(node.local_bytes))),
                 or_dash(node.local_bytes_limit.map(format_bytes)),
-                one_line(status(tiering, node), ERROR_CHARS_MAX),
+                one_line(status(node), ERROR_CHARS_MAX),
             ]
         },
     );
     out
 }
 
-fn status<'a>(tiering: &Tiering, node: &'a NodeTiering) -> &'a str {
+fn status(node: &NodeTiering) -> &str {
     match node.error.as_ref().or(node.damage.as_ref()) {
         Some(error) => error,
         None if !node.reachable => "unreachable",
         None if node.url.is_none() => "not configured",
-        None if !tiering.supported => "waiting for the upgrade to be finalized",
         None => "ok",
     }
 }

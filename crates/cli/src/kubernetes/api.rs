@@ -137,7 +137,7 @@ impl Api {
         self.patch(&scale_path(names), &change).await
     }
 
-    /// The deferred scale-down. The manifests of versions up to 0.3.0 have neither its ConfigMap nor access to it.
+    /// The deferred scale-down. An uninstall can remove its ConfigMap, or access to it, before the pods stop.
     pub(super) async fn deferral(&self, names: &Names) -> Result<Option<Deferral>, Error> {
         let data = match self.send("GET", &deferral_path(names), "").await? {
             (200, body) => parse_object(&body)?.data,

@@ -112,7 +112,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 struct StreamWithLag {
     #[serde(flatten)]
     details: StreamDetails,
-    /// None if the node is of an older version.
+    /// None if the lag could not be measured.
     lag: Option<ConsumerList>,
 }
 

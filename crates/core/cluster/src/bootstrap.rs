@@ -192,7 +192,6 @@ impl Bootstrap {
                 }
                 Some(reply) => {
                     members.insert(reply.node, address.clone());
-                    // `None` sorts first, so if one node does not report its format, the common format is unknown.
                     format = format.min(reply.format);
                 }
                 None => complete = false,

@@ -99,7 +99,7 @@ async fn sample_member_clocks(router: &Router, health: &Health) {
     health.record_probes(router, &gossip);
 }
 
-/// Reads one member's clock. Uses the `MEMBER_REPORT` request, because every released version includes its wall clock in that
+/// Reads one member's clock. Uses the `MEMBER_REPORT` request, because each node includes its wall clock in that
 /// response.
 async fn sample_clock(router: &Router, node: NodeId) -> Option<(proto::ReportReply, ClockSample)> {
     let peer = router.members().peer(node)?;

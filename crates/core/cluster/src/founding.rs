@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_engine::KEY_VALUE_FORMAT;
+use levada_engine::FORMAT_MIN;
 use levada_engine::proto::{
     Catalog, MemberRow, RaiseFormat, SetMember, SetValues, ValueWrite, catalog, command,
 };
@@ -18,7 +18,6 @@ use crate::Cluster;
 use crate::bootstrap::Bootstrap;
 use crate::membership::sync_members_from_catalog;
 use crate::stored_membership::Membership;
-use crate::{formats, report};
 
 /// The delay before a failed registration is retried, unless the catalog changes first.
 const REGISTER_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -133,24 +132,16 @@ async fn create_cluster(
     initial_values: &[ValueWrite],
 ) -> Result<(), RouteError> {
     let router = &cluster.router;
-    let format = match membership.initial_format {
-        Some(format) => format,
-        None => formats::common_format(&report::collect_reports(cluster).await)
-            .ok_or(RouteError::Unavailable)?,
-    };
-    let mut commands = Vec::new();
-    // A member that supports only format 1 does not know the `RaiseFormat` command.
-    if format > 1 {
-        let raise = command::Kind::RaiseFormat(RaiseFormat { format });
-        // The data partitions are upgraded before the catalog, so that none has an older format when clients are
-        // admitted.
-        let partitions = (1..membership.partitions).map(PartitionId);
-        let writes = partitions.map(|partition| router.write(partition, raise.clone()));
-        futures::future::try_join_all(writes).await?;
-        commands.push(raise);
-    }
+    // A creation that an older version has started continues in a format that every member supports.
+    let format = membership.initial_format.unwrap_or(0).max(FORMAT_MIN);
+    let raise = command::Kind::RaiseFormat(RaiseFormat { format });
+    // The data partitions are upgraded before the catalog, so that none has an older format when clients are admitted.
+    let partitions = (1..membership.partitions).map(PartitionId);
+    let writes = partitions.map(|partition| router.write(partition, raise.clone()));
+    futures::future::try_join_all(writes).await?;
+    let mut commands = vec![raise];
     let mut changes = Vec::new();
-    if format >= KEY_VALUE_FORMAT && !initial_values.is_empty() {
+    if !initial_values.is_empty() {
         let writes = initial_values.to_vec();
         changes.push(catalog::Kind::SetValues(SetValues { writes }));
     }

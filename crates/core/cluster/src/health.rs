@@ -26,7 +26,7 @@ pub struct RepairStatus {
     pub disk_full: BTreeSet<NodeId>,
     /// Partitions that have fewer live voters than the replication factor.
     pub under_replicated: BTreeSet<PartitionId>,
-    /// What each reachable member reports about itself. Version 0.3.0 reports nothing.
+    /// What each reachable member reports about itself.
     pub members: BTreeMap<NodeId, proto::MemberHealth>,
 }
 

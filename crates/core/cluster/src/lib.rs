@@ -46,7 +46,7 @@ pub use cluster::{
     UpgradeOptions,
 };
 pub use disk_watch::watch_disk;
-pub use formats::upgrade_formats;
+pub use formats::{check_format, upgrade_formats};
 pub use founding::{NodeInfo, register_node};
 pub use health::RepairStatus;
 pub use inspect::{

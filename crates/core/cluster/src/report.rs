@@ -62,7 +62,7 @@ pub struct NodeReport {
     pub signing_percent: u32,
     /// How long each account's oldest message delivery has waited for memory, in milliseconds.
     pub memory_wait_ms: BTreeMap<u64, u64>,
-    /// The node's time zone database. Versions up to 0.3.0 report none.
+    /// The node's time zone database.
     pub time_zones: Option<proto::TimeZoneDatabase>,
     /// The node's settings for finalizing upgrades.
     pub upgrade: proto::UpgradeReport,

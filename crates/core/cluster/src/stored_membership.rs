@@ -22,7 +22,7 @@ pub struct Membership {
     /// When the node was removed from the cluster, in milliseconds since the epoch. It never participates again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<u64>,
-    /// The newest partition format that all initial members support. None if one of them predates 0.3.0.
+    /// The newest partition format that all initial members support. Versions before 0.3.0 do not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initial_format: Option<u32>,
     /// The addresses that an operator has changed, by node ID.

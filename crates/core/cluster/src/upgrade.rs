@@ -4,7 +4,6 @@
 //! hold is an ordinary catalog value, so members that still run the previous version replicate it. The automatic switch
 //! first marks the same value with a conditional write, so it cannot follow a hold that has been acknowledged.
 
-use levada_engine::KEY_VALUE_FORMAT;
 use levada_engine::proto::{CatalogError, RaiseFormat, SetValues, ValueWrite, catalog, command};
 use levada_router::{Router, proto};
 use levada_types::{NodeId, PartitionId, boxed};
@@ -95,15 +94,11 @@ impl StoredHold {
         match router.change_catalog_without_result(change).await? {
             Ok(()) => Ok(()),
             Err(CatalogError::Changed) => Err(OperationError::Conflict),
-            Err(_) => Err(cannot_store("the cluster's metadata catalog is full")),
+            Err(_) => Err(OperationError::Rejected(
+                "cannot store the hold because the cluster's metadata catalog is full; restart a node with upgrade.hold = true instead".into(),
+            )),
         }
     }
-}
-
-fn cannot_store(cause: &str) -> OperationError {
-    OperationError::Rejected(format!(
-        "cannot store the hold because {cause}; restart a node with upgrade.hold = true instead"
-    ))
 }
 
 fn now_ms(router: &Router) -> u64 {
@@ -111,17 +106,15 @@ fn now_ms(router: &Router) -> u64 {
 }
 
 /// Excludes new holds for the duration of an automatic switch. Returns whether the switch may proceed.
-pub(crate) async fn start_automatic_switch(router: &Router, is_catalog_full: bool) -> bool {
+pub(crate) async fn start_automatic_switch(router: &Router) -> bool {
     let (mut stored, version) = StoredHold::read(router);
     stored.switch_started_ms = Some(now_ms(router));
     // A catalog that cannot store the mark cannot store a new hold either.
-    let is_writable = stored.format >= KEY_VALUE_FORMAT && !is_catalog_full;
     !stored.is_held
-        && (!is_writable
-            || matches!(
-                stored.write(router, version).await,
-                Ok(()) | Err(OperationError::Rejected(_))
-            ))
+        && matches!(
+            stored.write(router, version).await,
+            Ok(()) | Err(OperationError::Rejected(_))
+        )
 }
 
 impl Operator {
@@ -136,9 +129,6 @@ impl Operator {
         self.members_version().await?;
         let router = &self.cluster.router;
         let (stored, version) = StoredHold::read(router);
-        if stored.format < KEY_VALUE_FORMAT {
-            return Err(cannot_store("the cluster's data format predates holds"));
-        }
         let switch_ends_ms = stored.switch_started_ms.map(|ms| ms + SWITCH_MS_MAX);
         if switch_ends_ms.is_some_and(|ms| now_ms(router) < ms) {
             return Err(OperationError::Rejected(

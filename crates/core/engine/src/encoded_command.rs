@@ -23,7 +23,7 @@ pub struct EncodedCommand {
 #[derive(Clone, Copy, Debug)]
 enum CommandSummary {
     Send { queue: QueueId, messages: usize },
-    Receive { has_attempt: bool },
+    Receive,
     Delete,
     Other,
 }
@@ -38,9 +38,7 @@ impl From<command::Kind> for EncodedCommand {
                 queue: QueueId(send.queue),
                 messages: send.messages.len(),
             },
-            command::Kind::Receive(receive) => CommandSummary::Receive {
-                has_attempt: !receive.attempt.is_empty(),
-            },
+            command::Kind::Receive(_) => CommandSummary::Receive,
             command::Kind::Delete(_) => CommandSummary::Delete,
             _ => CommandSummary::Other,
         };
@@ -63,18 +61,13 @@ impl EncodedCommand {
     pub const fn as_send(&self) -> Option<(QueueId, usize)> {
         match self.summary {
             CommandSummary::Send { queue, messages } => Some((queue, messages)),
-            CommandSummary::Receive { .. } | CommandSummary::Delete | CommandSummary::Other => None,
+            CommandSummary::Receive | CommandSummary::Delete | CommandSummary::Other => None,
         }
     }
 
     /// Whether the command is a receive.
     pub const fn is_receive(&self) -> bool {
-        matches!(self.summary, CommandSummary::Receive { .. })
-    }
-
-    /// Whether the command is a receive with a `ReceiveRequestAttemptId`.
-    pub const fn has_attempt(&self) -> bool {
-        matches!(self.summary, CommandSummary::Receive { has_attempt: true })
+        matches!(self.summary, CommandSummary::Receive)
     }
 
     /// Whether the command deletes received messages.

@@ -6,33 +6,9 @@
 
 /// The newest format that this version supports.
 pub const FORMAT: u32 = 8;
-/// The first format whose catalog has a key-value store.
-pub const KEY_VALUE_FORMAT: u32 = 3;
-
-/// The first format in which workers can renew claims without overriding explicit visibility changes.
-pub const CLAIM_RENEWAL_FORMAT: u32 = 6;
-
-/// The first format whose blocks can refer to payloads in the Raft log.
-pub const LINKED_BLOCKS_FORMAT: u32 = 6;
-
-/// The first format in which queues and topics can gain partitions.
-pub const ADD_PARTITIONS_FORMAT: u32 = 6;
-
-/// The first format with on-demand delivery queues for subscriptions, and with topic fan-outs that are stored and sent
-/// in pages.
-pub const FAN_OUT_FORMAT: u32 = 6;
-
-/// The first format whose records can have a trace context, and whose leaders can list in-flight and delayed messages.
-pub const TRACE_FORMAT: u32 = 6;
-
-/// The first format whose blobs can have timers, and whose tables can have change feeds.
-pub const TIMER_FORMAT: u32 = 6;
-
-/// The first format in which a claim can be released without counting as a receive.
-pub const CLAIM_RELEASE_FORMAT: u32 = 7;
-
-/// The first format whose shards can store compressed batches of records.
-pub const COMPRESSION_FORMAT: u32 = 8;
+/// The oldest format in which a node serves requests: that of the previous release. Older data is migrated first, so only
+/// the engine, which replays old logs, knows the rules of earlier formats.
+pub const FORMAT_MIN: u32 = 8;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,13 +43,13 @@ impl Format {
 
     /// Whether a claim records that a client set its visibility timeout, so that automatic renewals preserve it.
     pub(crate) fn has_claim_renewals(self) -> bool {
-        self.0 >= CLAIM_RENEWAL_FORMAT
+        self.0 >= 6
     }
 
     /// Whether a short claim at the receive limit is extended until its delivery is confirmed (`hold.rs`), and retried
     /// receive attempts are counted (`fifo/resolve.rs`).
     pub(crate) fn has_claim_releases(self) -> bool {
-        self.0 >= CLAIM_RELEASE_FORMAT
+        self.0 >= 7
     }
 
     /// Whether a snapshot stores large items and messages in continuation rows.

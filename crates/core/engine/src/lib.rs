@@ -44,10 +44,7 @@ pub use config::{
 };
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
-pub use format::{
-    ADD_PARTITIONS_FORMAT, CLAIM_RELEASE_FORMAT, CLAIM_RENEWAL_FORMAT, COMPRESSION_FORMAT,
-    FAN_OUT_FORMAT, FORMAT, KEY_VALUE_FORMAT, LINKED_BLOCKS_FORMAT, TIMER_FORMAT, TRACE_FORMAT,
-};
+pub use format::{FORMAT, FORMAT_MIN};
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};
 pub use snapshot::RestoreError;

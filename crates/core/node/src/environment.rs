@@ -79,7 +79,7 @@ pub struct Environment {
     /// Called when startup enters a phase or makes progress in it.
     pub on_start_phase: Arc<dyn Fn(StartPhase) + Send + Sync>,
     /// Whether the node exchanges timelines with its peers to detect lost writes. False only in the simulator, to
-    /// emulate a node of version 0.3.0.
+    /// prove that it finds the losses that timelines prevent.
     pub checks_timelines: bool,
 }
 

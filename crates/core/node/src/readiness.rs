@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use levada_cluster::Cluster;
+use levada_cluster::{Cluster, check_format};
 use levada_replica::{Group, GroupStatus};
 use levada_router::{Route, Router};
+use levada_rpc::OUTDATED_PEER;
 use levada_types::{NodeId, PartitionId};
 
 /// A node's health checks; cheap to clone.
@@ -33,6 +34,14 @@ impl Readiness {
         if let Some(reason) = members.peers().roster().fence_reason() {
             return Err(reason.to_string());
         }
+        let peers = members.peers().members();
+        if let Some((_, peer)) = peers.iter().find(|(_, peer)| peer.is_outdated()) {
+            return Err(format!(
+                "rejected the member {}: {OUTDATED_PEER}",
+                peer.address()
+            ));
+        }
+        check_format(&self.cluster)?;
         if self.router.is_disk_stalled() {
             return Err("this node's disk has stalled; check the device and the kernel log".into());
         }

@@ -145,7 +145,7 @@ pub enum CommitStatus {
     Retained,
     /// The leader's log lacks the entry.
     Lost,
-    /// The leader cannot tell, because it has purged the entry's index from its log or runs an older version.
+    /// The leader cannot tell, because it has purged the entry's index from its log.
     Unknown,
 }
 

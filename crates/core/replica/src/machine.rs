@@ -10,9 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
-use levada_engine::{
-    BlockRef, Effects, LINKED_BLOCKS_FORMAT, Partition, RestoreError, read_proposal,
-};
+use levada_engine::{BlockRef, Effects, Partition, RestoreError, read_proposal};
 use levada_storage::blocks::{BlockId, BlockStore, PinGuard};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
 use levada_storage::log::LogStore;
@@ -191,7 +189,6 @@ impl AppliedState {
         state.clock.observe(state.partition.last_applied_at());
         // Log store indexes start at 1, Raft indexes at 0.
         if !effects.payloads.is_empty()
-            && state.partition.format() >= LINKED_BLOCKS_FORMAT
             && let Some(entry) = self.log.cached_entry(self.id, index + 1)
         {
             state.origins.add(&entry, &effects.payloads);

@@ -21,7 +21,7 @@ pub struct ClaimGuard(Option<(Resolver, ClaimReport)>);
 
 impl ClaimGuard {
     /// Guards the claims in an outcome, if it has any.
-    pub(crate) fn new(resolver: &Resolver, outcome: &Outcome, has_attempt: bool) -> Self {
+    pub(crate) fn new(resolver: &Resolver, outcome: &Outcome) -> Self {
         let received = match &outcome.kind {
             Some(outcome::Kind::Receive(received)) if !received.claimed.is_empty() => received,
             _ => return Self::default(),
@@ -40,7 +40,6 @@ impl ClaimGuard {
         });
         let report = ClaimReport {
             queue: received.queue,
-            has_attempt,
             claims: claims.collect(),
         };
         Self(Some((resolver.clone(), report)))
@@ -80,7 +79,6 @@ impl ClaimGuard {
         let mut report = ClaimReport {
             claims: selected.collect(),
             queue: rest.queue,
-            has_attempt: rest.has_attempt,
         };
         report.set_resolution(resolution);
         resolver.report(report, None);

@@ -28,8 +28,6 @@ const LOW_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const CRITICAL_FREE_SPACE_BYTES: u64 = 64 * 1024 * 1024;
 /// The free space that compaction must leave for the Raft log and the checkpoints.
 const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
-/// The first partition format in which every member pauses replication when its disk is full.
-const REPLICATION_PAUSE_FORMAT: u32 = 6;
 
 /// Returns the free and total space of a directory's file system.
 pub type DiskSpaceProbe = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
@@ -70,8 +68,7 @@ impl Router {
         let full = self.full_members();
         full.is_empty()
             || !self.replica_set(partition).iter().any(|n| full.contains(n))
-            || (self.catalog().group().read(|state| state.format()) >= REPLICATION_PAUSE_FORMAT
-                && self.has_majority_with_space(partition))
+            || self.has_majority_with_space(partition)
     }
 
     pub(crate) fn has_majority_with_space(&self, partition: PartitionId) -> bool {

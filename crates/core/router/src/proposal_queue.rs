@@ -346,7 +346,6 @@ fn propose(
     let expires_at_ms = jobs.iter().filter_map(|job| job.expires_at_ms).min();
     let count = jobs.len();
     let has_receives = jobs.iter().any(|job| job.command.is_receive());
-    let attempts: Vec<_> = jobs.iter().map(|job| job.command.has_attempt()).collect();
     let receives = has_receives.then(|| (sequencer.unresolved.clone(), resolver.track()));
     let origin = sequencer.origin;
     let mut commands = Vec::with_capacity(count);
@@ -381,10 +380,9 @@ fn propose(
         let result = proposer.propose(&encoded, deadline, &abandoned).await;
         match result {
             Ok(response) if response.outcomes.len() == replies.len() => {
-                let results = response.outcomes.into_iter().zip(attempts);
-                for (reply, (outcome, has_attempt)) in replies.into_iter().zip(results) {
+                for (reply, outcome) in replies.into_iter().zip(response.outcomes) {
                     let applied = AppliedCommand {
-                        claims: ClaimGuard::new(&resolver, &outcome, has_attempt),
+                        claims: ClaimGuard::new(&resolver, &outcome),
                         outcome,
                         index: response.applied_index,
                     };
@@ -404,7 +402,7 @@ fn propose(
             }
             Err(error) => {
                 if let Some((unresolved, _pending)) = &receives {
-                    resolver.probe(unresolved.probe(origin, sequence, attempts));
+                    resolver.probe(unresolved.probe(origin, sequence));
                 }
                 for reply in replies {
                     let _ = reply.send(Err(error.clone()));
@@ -569,7 +567,7 @@ mod tests {
         assert_eq!(sequencer.register(proposal()), (3, 1));
         sequencer.in_flight.clear();
         assert_eq!(sequencer.register(proposal()), (4, 3));
-        let probe = sequencer.unresolved.probe(1, 4, Vec::new());
+        let probe = sequencer.unresolved.probe(1, 4);
         sequencer.in_flight.clear();
         assert_eq!(
             sequencer.register(proposal()),

@@ -10,8 +10,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_engine::proto::{self, ClaimResolution, Resolution, command};
-use levada_engine::{CLAIM_RELEASE_FORMAT, CLAIM_RENEWAL_FORMAT};
-use levada_replica::Group;
 use prost::Message as _;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -32,8 +30,6 @@ const OUTCOME_PROBES_MAX: usize = 256;
 /// How long a [`ClaimReport`] or an [`OutcomeProbe`] is retried: well within the ten minutes for which a partition
 /// detects duplicates.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
-/// The first partition format that supports the `UncountReceives` command.
-const UNCOUNT_RECEIVES_FORMAT: u32 = 4;
 
 /// Enables a bug that the simulator must find: undelivered claims are not released.
 #[doc(hidden)]
@@ -42,8 +38,6 @@ pub static NO_RELEASE_CANARY: AtomicBool = AtomicBool::new(false);
 /// Tells a partition how claims of one queue have ended. All have the same resolution, such as confirm or release.
 pub(crate) struct ClaimReport {
     pub(crate) queue: u64,
-    /// Whether the receive had an attempt ID, with which a retry can get the same claims.
-    pub(crate) has_attempt: bool,
     pub(crate) claims: Vec<ClaimResolution>,
 }
 
@@ -57,40 +51,12 @@ impl ClaimReport {
         });
     }
 
-    /// Converts the report to a command that the partition format `format` supports. Returns `None` if there is none.
-    fn command(&self, format: u32) -> Option<command::Kind> {
-        let (queue, first) = (self.queue, self.claims.first()?);
-        // Only partitions at `CLAIM_RELEASE_FORMAT` or later create holds, so a hold proves support even if this node's
-        // catalog lags.
-        if format >= CLAIM_RELEASE_FORMAT || self.claims.iter().any(|claim| claim.hold.is_some()) {
-            let claims = self.claims.clone();
-            return Some(command::Kind::ResolveClaims(proto::ResolveClaims {
-                queue,
-                claims,
-            }));
-        }
-        let receipts = self.claims.iter().filter_map(|claim| claim.receipt);
-        if first.receipt?.log != 0 {
-            let receipts = receipts.collect();
-            let uncount = proto::UncountReceives { queue, receipts };
-            return (format >= UNCOUNT_RECEIVES_FORMAT)
-                .then_some(command::Kind::UncountReceives(uncount));
-        }
-        // In older formats, the message can only be made visible, and its receive still counts. A renewal is used
-        // because, unlike an ordinary change of visibility, it cannot affect a later claim.
-        let changes = receipts.map(|receipt| proto::NewVisibility {
-            receipt: Some(receipt),
-            visibility_timeout_ms: 0,
-            is_renewal: true,
-        });
-        let changes = changes.collect();
-        (format >= CLAIM_RENEWAL_FORMAT
-            && !self.has_attempt
-            && first.resolution() == Resolution::Release)
-            .then_some(command::Kind::ChangeVisibility(proto::ChangeVisibility {
-                queue,
-                changes,
-            }))
+    fn command(&self) -> Option<command::Kind> {
+        let (queue, claims) = (self.queue, self.claims.clone());
+        (!claims.is_empty()).then_some(command::Kind::ResolveClaims(proto::ResolveClaims {
+            queue,
+            claims,
+        }))
     }
 }
 
@@ -113,12 +79,11 @@ impl UnresolvedProposals {
 
     /// Creates the probe for a failed proposal. The partition retains the proposal's outcome until the probe is
     /// dropped.
-    pub(crate) fn probe(&self, origin: u64, sequence: u64, attempts: Vec<bool>) -> OutcomeProbe {
+    pub(crate) fn probe(&self, origin: u64, sequence: u64) -> OutcomeProbe {
         self.lock().insert(sequence);
         OutcomeProbe {
             origin,
             sequence,
-            attempts,
             unresolved: self.clone(),
         }
     }
@@ -134,8 +99,6 @@ impl UnresolvedProposals {
 pub(crate) struct OutcomeProbe {
     origin: u64,
     sequence: u64,
-    /// For each command, whether it has a receive attempt ID.
-    attempts: Vec<bool>,
     unresolved: UnresolvedProposals,
 }
 
@@ -159,14 +122,13 @@ impl Resolver {
     /// Returns the resolver and its task, which ends when every handle is dropped. `pending` tracks unfinished work.
     pub(crate) fn new(
         proposer: Arc<Proposer>,
-        catalog: Arc<Group>,
         pending: TaskTracker,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (reports, report_inbox) = inbox::bounded(QUEUED_REPORTS_MAX);
         let (probes, probe_inbox) = inbox::bounded(OUTCOME_PROBES_MAX);
         let task = async move {
             tokio::join!(
-                send_reports(&proposer, &catalog, report_inbox),
+                send_reports(&proposer, report_inbox),
                 send_probes(&proposer, probe_inbox)
             );
         };
@@ -220,14 +182,11 @@ impl Resolver {
     }
 }
 
-async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<QueuedReport>) {
+async fn send_reports(proposer: &Proposer, mut inbox: Inbox<QueuedReport>) {
     let (origin, mut sequence) = (new_origin_id(), 0);
     while inbox.wait_for_len(1).await {
         let batch = inbox.take(PROPOSAL_REPORTS_MAX);
-        let format = catalog.read(|partition| partition.format());
-        let kinds = batch
-            .iter()
-            .filter_map(|queued| queued.report.command(format));
+        let kinds = batch.iter().filter_map(|queued| queued.report.command());
         let commands: Vec<_> = kinds
             .map(|kind| proto::Command { kind: Some(kind) })
             .collect();
@@ -256,12 +215,8 @@ async fn send_probes(
                 sequence: probe.sequence,
                 ..proto::Proposal::default()
             };
-            for (outcome, has_attempt) in propose(proposer, &proposal)
-                .await
-                .iter()
-                .zip(&probe.attempts)
-            {
-                drop(ClaimGuard::new(&resolver, outcome, *has_attempt));
+            for outcome in propose(proposer, &proposal).await {
+                drop(ClaimGuard::new(&resolver, &outcome));
             }
         }
     }
@@ -286,45 +241,5 @@ async fn propose(proposer: &Proposer, proposal: &proto::Proposal) -> Vec<proto::
             tracing::warn!(%error, %partition, "failed to release undelivered messages; they may count as received");
             Vec::new()
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn claim_report_uses_only_commands_that_the_format_supports() {
-        let command = |format, log, has_attempt, resolution| {
-            let receipt = Some(proto::ReceiptRef {
-                position: 1,
-                generation: 1,
-                log,
-            });
-            let claims = vec![ClaimResolution {
-                receipt,
-                ..ClaimResolution::default()
-            }];
-            let mut report = ClaimReport {
-                queue: 1,
-                has_attempt,
-                claims,
-            };
-            report.set_resolution(resolution);
-            report.command(format).map(|kind| match kind {
-                command::Kind::ResolveClaims(_) => "resolve",
-                command::Kind::UncountReceives(_) => "uncount",
-                command::Kind::ChangeVisibility(c) if c.changes[0].is_renewal => "renew",
-                other => panic!("{other:?}"),
-            })
-        };
-        assert_eq!(command(7, 0, true, Resolution::Release), Some("resolve"));
-        assert_eq!(command(7, 0, false, Resolution::Confirm), None);
-        assert_eq!(command(6, 0, false, Resolution::Release), Some("renew"));
-        assert_eq!(command(6, 0, true, Resolution::Release), None);
-        assert_eq!(command(6, 0, false, Resolution::Uncount), None);
-        assert_eq!(command(5, 0, false, Resolution::Release), None);
-        assert_eq!(command(4, 9, false, Resolution::Release), Some("uncount"));
-        assert_eq!(command(3, 9, false, Resolution::Release), None);
     }
 }

@@ -221,7 +221,6 @@ impl Route {
         });
         let report = ClaimReport {
             queue: queue.0,
-            has_attempt: false,
             claims: claims.collect(),
         };
         self.resolver.report(report, None);

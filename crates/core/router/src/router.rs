@@ -236,9 +236,9 @@ impl Router {
         routes
             .entry(partition)
             .or_insert_with(|| {
-                let (proposer, catalog) = (Arc::new(proposer), self.catalog().group().clone());
+                let proposer = Arc::new(proposer);
                 let (resolver, task) =
-                    Resolver::new(proposer.clone(), catalog, self.shared.releases.clone());
+                    Resolver::new(proposer.clone(), self.shared.releases.clone());
                 self.spawn(task);
                 // Resources are assigned to owner nodes by hashing over the partitions, so a new partition can change
                 // any owner.

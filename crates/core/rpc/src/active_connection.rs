@@ -50,6 +50,8 @@ pub(crate) struct PeerStatus {
     pub(crate) dialled: AtomicBool,
     /// The peer process that the last dial reached and rejected, and the reason.
     pub(crate) rejection: watch::Sender<Option<(Remote, Verdict)>>,
+    /// Whether the last handshake found a version before 0.4.0.
+    pub(crate) is_outdated: AtomicBool,
     current: RwLock<Option<CurrentConnection>>,
 }
 
@@ -61,6 +63,7 @@ impl PeerStatus {
             state: watch::Sender::new(PeerState::Connecting),
             dialled: AtomicBool::new(false),
             rejection: watch::Sender::new(None),
+            is_outdated: AtomicBool::new(false),
             current: RwLock::new(None),
         }
     }

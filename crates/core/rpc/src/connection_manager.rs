@@ -1,6 +1,7 @@
 //! Maintains the connection to one peer, directly or through a relay. Each peer has its own task.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -87,7 +88,9 @@ impl ConnectionManager {
         let (state, has_responded) = match &error {
             // Expected after startup: the peer rejects this node until it has reached it at its member address.
             DialError::Rejected(Verdict::Unconfirmed, _) if !is_backoff_max => return None,
-            DialError::Rejected(..) | DialError::Reverted(..) => (PeerState::Unreachable, true),
+            DialError::Rejected(..) | DialError::Reverted(..) | DialError::Outdated => {
+                (PeerState::Unreachable, true)
+            }
             DialError::Refused => (PeerState::Refused, false),
             DialError::Silent => (PeerState::Silent, false),
             DialError::Connect(_) | DialError::TimedOut | DialError::Link(_) => {
@@ -141,6 +144,10 @@ impl ConnectionManager {
                 "rejecting a member whose data directory has lost writes that it had confirmed");
         }
         status.rejection.send_replace(found);
+        let is_outdated = matches!(opened, Err(DialError::Outdated));
+        if !status.is_outdated.swap(is_outdated, Ordering::Relaxed) && is_outdated {
+            tracing::error!(peer = %status.address, "rejecting a peer: {}", handshake::OUTDATED_PEER);
+        }
         opened
     }
 

@@ -46,13 +46,15 @@ pub(crate) enum DialError {
     Rejected(Verdict, String),
     #[error("the peer's data directory has lost writes that it had confirmed")]
     Reverted(Remote, Verdict),
+    #[error("{}", handshake::OUTDATED_PEER)]
+    Outdated,
 }
 
 /// A connection whose links are open.
 pub(crate) struct OpenedConnection {
     /// The links and the frames that arrive on each, in the order of [`Class::ALL`].
     pub(crate) links: [(Arc<Link>, Streaming<Frames>); 3],
-    /// Identifies the peer's process. `None` if the peer's version is too old to send its identity.
+    /// Identifies the peer's process. `None` if it belongs to another cluster, or this node has no timeline.
     pub(crate) remote: Option<Remote>,
     pub(crate) is_relayed: bool,
 }
@@ -109,6 +111,12 @@ pub(crate) async fn open(
     let [raft, request, bulk] =
         Class::ALL.map(|class| open_link(client.clone(), roster, class, metadata.clone()));
     match future::try_join3(raft, request, bulk).await {
+        Ok(((_, response), ..))
+            if roster.has_timeline()
+                && matches!(handshake::read_greeting(response.metadata()), Ok(None)) =>
+        {
+            Err(DialError::Outdated)
+        }
         Ok((raft, request, bulk)) => Ok(OpenedConnection {
             remote: verify(raft.1.metadata())?.map(|greeting| greeting.sender()),
             links: [raft, request, bulk].map(|(link, response)| (link, response.into_inner())),

@@ -10,8 +10,10 @@ use crate::proto::{Greeting, Verdict};
 use crate::roster::Remote;
 
 const GREETING_KEY: &str = "levada-greeting-bin";
+/// Why nodes reject a peer without a greeting.
+pub const OUTDATED_PEER: &str = "a version before 0.4.0 cannot share a cluster with one after 0.4.0; run 0.4.0 on every node first";
 
-/// Reads the greeting from the metadata of a request, response or error. Older versions send none.
+/// Reads the greeting from the metadata of a request, response or error. Anonymous callers and versions before 0.4.0 send none.
 pub(crate) fn read_greeting(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
     let decode = |value: &MetadataValue<_>| {
         let greeting = value.to_bytes().ok().and_then(|b| Greeting::decode(b).ok());
@@ -49,7 +51,11 @@ pub(crate) fn admit(
     if let Some(reason) = roster.fence_reason() {
         return Err(Status::unavailable(reason.to_string()));
     }
-    let greeting = read_greeting(request)?.filter(|greeting| roster.applies_to(greeting));
+    let greeting = read_greeting(request)?;
+    if greeting.is_none() && node != NodeId(0) && roster.has_timeline() {
+        return Err(Status::failed_precondition(OUTDATED_PEER));
+    }
+    let greeting = greeting.filter(|greeting| roster.applies_to(greeting));
     let remote = greeting.as_ref().map(Greeting::sender);
     let member = roster.address_of(node).filter(|_| roster.has_timeline());
     let member = member.map(|address| peers.get(&address));

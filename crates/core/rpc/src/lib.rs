@@ -35,6 +35,7 @@ mod transport;
 pub use active_connection::PeerState;
 pub use error::{CallError, Closed, RemoteError, code};
 pub use handler::{Caller, PeerHandler};
+pub use handshake::OUTDATED_PEER;
 pub use identity::{Class, Identity};
 pub use peer::{Peer, PeerOptions, Peers};
 pub use roster::{Fence, Roster};

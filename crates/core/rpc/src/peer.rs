@@ -231,6 +231,11 @@ impl Peer {
         matches!(self.rejection(), Some((_, Verdict::Diverged)))
     }
 
+    /// Whether the process at this address is rejected because its version is too old.
+    pub fn is_outdated(&self) -> bool {
+        self.inner.status.is_outdated.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn rejection(&self) -> Option<(Remote, Verdict)> {
         *self.inner.status.rejection.borrow()
     }

@@ -17,7 +17,7 @@ use crate::peer::{Peer, Peers};
 use crate::stream::{StreamReceiver, StreamSender};
 use crate::transport::{ByteStream, Connection, Incoming, Transport};
 
-/// The RPC method of a tunnel's stream. Older versions close such a stream.
+/// The RPC method of a tunnel's stream.
 pub(crate) const TUNNEL_METHOD: u32 = 0xffff_ff00;
 
 /// A transport that connects through another member.

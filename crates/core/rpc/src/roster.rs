@@ -104,7 +104,7 @@ impl State {
 }
 
 impl Roster {
-    /// A roster without a timeline. It behaves like version 0.3.0: it sends no greetings and accepts every peer.
+    /// A roster without a timeline. It sends no greetings and accepts every peer.
     pub fn unchecked(me: Identity) -> Self {
         Self {
             me,

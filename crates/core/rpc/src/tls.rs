@@ -76,7 +76,7 @@ impl PeerTls {
         })
     }
 
-    /// Identifies the authorities to servers. Versions up to 0.3.0 ignore it. `id` must have 1 to 255 bytes.
+    /// Identifies the authorities to servers. `id` must have 1 to 255 bytes.
     #[must_use]
     pub fn with_authority_id(mut self, id: Vec<u8>) -> Self {
         Arc::make_mut(&mut self.client).alpn_protocols = vec![id];

@@ -17,7 +17,6 @@ pub struct Report {
     pub members: Vec<MemberReport>,
     pub partitions: Vec<PartitionReport>,
     pub backups: Vec<LastBackup>,
-    /// Absent if the reporting node runs version 0.3.0 or earlier.
     pub upgrade: Option<Upgrade>,
 }
 
@@ -48,7 +47,7 @@ pub struct MemberReport {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Health {
     pub version: String,
-    /// The newest partition format that it supports; 0 if the reporting node predates 0.3.0.
+    /// The newest partition format that it supports.
     #[serde(default)]
     pub format: u32,
     #[serde(default)]
@@ -92,7 +91,7 @@ pub struct Health {
     pub diverged_data: Vec<DivergedData>,
     #[serde(default)]
     pub notices: Vec<Notice>,
-    /// Absent if the member or the reporting node runs version 0.3.0 or earlier.
+    /// Absent while the member is starting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zones: Option<TimeZoneDatabase>,
     /// Absent if the member or the reporting node runs version 0.4.0 or earlier, or if the member is starting.

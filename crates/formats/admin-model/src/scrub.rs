@@ -25,8 +25,6 @@ pub struct NodeScrub {
     pub name: Option<String>,
     /// Why the node's state is unknown.
     pub error: Option<String>,
-    /// The node runs a version without a scrubber.
-    pub unsupported: bool,
     /// Its blocks, linked files and checkpoints.
     pub disk: Option<Scrubber>,
     /// Whether its settings enable the verification of tiered objects.

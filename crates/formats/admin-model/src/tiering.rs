@@ -6,8 +6,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tiering {
-    /// False until the cluster has finished its upgrade to partition format 4.
-    pub supported: bool,
     pub objects: u64,
     pub object_bytes: u64,
     /// Objects of the cluster that this one was recovered from.

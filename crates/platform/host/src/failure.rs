@@ -76,13 +76,6 @@ impl From<IdentityError> for Failure {
             Kind::InvalidToken => IamErrorKind::InvalidIdentityToken,
             Kind::ExpiredToken => IamErrorKind::ExpiredToken,
             Kind::InvalidParameter => IamErrorKind::InvalidParameterValue,
-            Kind::UpgradeInProgress => {
-                return AwsError {
-                    message,
-                    ..AwsError::service_unavailable()
-                }
-                .into();
-            }
         };
         kind.error(message).into()
     }

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use levada_broker::Broker;
 use levada_identity::{AuthMode, Identity};
 use levada_outbound::Transports;
-use levada_policy::pattern::Pattern;
 use levada_wire::{Api, AwsError, Encoded, Route};
 use tokio::sync::watch;
 
@@ -312,36 +311,6 @@ impl Host {
                 "Refusing to run uploaded code: the auth mode is {mode}, and {exposure}. Run `levada auth mode enforce`, or restrict the node to this machine."
             ))),
         }
-    }
-
-    /// Checks that every member supports a feature that was added with partition format 6.
-    ///
-    /// # Errors
-    /// The upgrade is not final.
-    pub fn check_upgraded(&self, feature: &str) -> Result<(), AwsError> {
-        if self.broker.format() >= levada_engine::TIMER_FORMAT {
-            return Ok(());
-        }
-        Err(AwsError::validation_exception(format!(
-            "{feature} are available after the upgrade is finalized; see `levada upgrade status`."
-        )))
-    }
-
-    /// Checks that every member can compile an event pattern. The caller checks that it is valid.
-    ///
-    /// # Errors
-    /// It exceeds the limit of versions before partition format 7, and the upgrade is not final.
-    pub fn check_pattern_supported(&self, text: &str) -> Result<(), AwsError> {
-        const OLD_COMBINATIONS_MAX: usize = 256;
-        if self.broker.format() < levada_engine::CLAIM_RELEASE_FORMAT
-            && Pattern::parse(text)
-                .is_ok_and(|pattern| pattern.combinations() > OLD_COMBINATIONS_MAX)
-        {
-            return Err(AwsError::validation_exception(format!(
-                "Patterns with more than {OLD_COMBINATIONS_MAX} combinations of $or are available after the upgrade is finalized; see `levada upgrade status`."
-            )));
-        }
-        Ok(())
     }
 
     /// Waits, up to [`Options::start_wait_max`], until a starting node has learned the cluster's authentication mode.

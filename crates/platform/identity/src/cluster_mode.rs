@@ -114,7 +114,7 @@ impl Identity {
         let (mode, is_stored) = loop {
             match self.store_mode(now_ms).await {
                 Ok(mode) => break (mode, true),
-                // The catalog is current, but full or in an old format. A failed write does not affect the choice.
+                // The catalog is current, but full. A failed write does not affect the choice.
                 Err(IdentityError::Rejected { .. }) => {
                     let (mode, _) =
                         self.read_local(AccountId::DEFAULT, now_ms, |t| self.choose_mode(t));
@@ -141,13 +141,11 @@ impl Identity {
     }
 
     fn choose_mode(&self, transaction: &Transaction<'_>) -> (AuthMode, Option<&'static str>) {
-        // A cluster in a format without values predates auth modes, even if it is empty.
-        let is_catalog_empty = self.broker.supports_values() && self.broker.is_catalog_empty();
         let previous = self.settled.get().copied();
         resolve_mode(
             Mode::load(transaction).as_ref(),
             self.setting,
-            is_catalog_empty,
+            self.broker.is_catalog_empty(),
             previous,
         )
     }

@@ -32,8 +32,6 @@ pub enum Kind {
     InvalidToken,
     /// An identity provider's token has expired.
     ExpiredToken,
-    /// The cluster is being upgraded, and some members do not support IAM entities yet.
-    UpgradeInProgress,
 }
 
 /// Why an IAM or STS operation failed.

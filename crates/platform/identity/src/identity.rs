@@ -394,12 +394,6 @@ impl Identity {
         if writes.is_empty() {
             return Ok(true);
         }
-        if !self.broker.supports_values() {
-            return Err(IdentityError::new(
-                Kind::UpgradeInProgress,
-                "The cluster is being upgraded. Users and policies cannot be changed until the upgrade is finalized; see `levada upgrade status`.",
-            ));
-        }
         // Creating rows cannot revoke access.
         let may_revoke = writes.iter().any(|write| write.if_version != Some(0));
         match self.broker.set_values(writes).await? {

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 
-use levada_engine::CLAIM_RELEASE_FORMAT;
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::resource::Arn;
 use levada_host::signed_tokens::{Fields, Kind};
@@ -144,19 +143,12 @@ async fn describe(
     input: shapes::DescribeStreamInput,
 ) -> Result<shapes::DescribeStreamOutput, Failure> {
     let stream = find_authorized_stream(cx, Action::DescribeStream, &input.stream_arn).await?;
-    let broker = cx.host.broker();
-    // Older nodes would reject `SHARD_START` as an expired position, so it is used only once all nodes are upgraded.
-    let start = if broker.format() >= CLAIM_RELEASE_FORMAT {
-        SHARD_START
-    } else {
-        broker.shard_ends(&stream.shard, None).await?.horizon
-    };
     let last = stream.shard.end.checked_sub(1);
     let shard = shapes::Shard {
         shard_id: Some(stream.shard_id()),
         sequence_number_range: Some(shapes::SequenceNumberRange {
-            starting_sequence_number: Some(stream.sequence_number(start)),
-            ending_sequence_number: last.map(|last| stream.sequence_number(last.max(start))),
+            starting_sequence_number: Some(stream.sequence_number(SHARD_START)),
+            ending_sequence_number: last.map(|last| stream.sequence_number(last.max(SHARD_START))),
         }),
         parent_shard_id: None,
     };

@@ -155,11 +155,13 @@ impl Service for Lambda {
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
         Box::pin(async {
             let workers = reconciler::run(&self.dispatcher, host);
-            tokio::join!(
-                workers,
-                self.dispatcher.publish_metrics(host),
-                collector::run(host.broker())
-            )
+            tokio::join!(workers, self.dispatcher.publish_metrics(host), async {
+                // After a failure, a download that misses a package tries again.
+                if let Err(error) = self.dispatcher.migrate_packages().await {
+                    tracing::debug!(%error, "failed to migrate deployment packages");
+                }
+                collector::run(host.broker()).await
+            })
             .0
         })
     }

@@ -2,7 +2,6 @@
 
 mod actions;
 mod admin;
-mod compatibility;
 mod failures;
 mod limits;
 mod listing;

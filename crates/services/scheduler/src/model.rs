@@ -200,7 +200,7 @@ pub(crate) struct Cursor {
 /// The next or current invocation of a schedule. Never reuse a field number.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Progress {
-    /// Identifies the occurrence under any time zone rules: the scheduled time that Levada 0.3.0 computes for it. 0 once the
+    /// Identifies the occurrence under any time zone rules: the time that release 2025b of the rules gives it. 0 once the
     /// schedule has completed.
     #[prost(uint64, tag = "1")]
     pub(crate) occurrence_ms: u64,

@@ -197,13 +197,13 @@ impl Timetable {
         from_ms.abs_diff(to_ms).is_multiple_of(HOUR_MS) || wait_ms(from_ms) == wait_ms(to_ms)
     }
 
-    /// The zone as Levada 0.3.0 knows it.
+    /// The zone in release 2025b of the rules, which Levada 0.3.0 uses.
     fn legacy_zone(&self) -> Option<Zone> {
         self.zone.checksum()?;
         Database::legacy().get(self.zone.name())
     }
 
-    /// The time that Levada 0.3.0 computes for the same occurrence.
+    /// The time of the same occurrence in release 2025b, which identifies it under any rules.
     pub(crate) fn legacy_time(&self, at_ms: u64) -> u64 {
         let Some(legacy) = self.legacy_zone() else {
             return at_ms;

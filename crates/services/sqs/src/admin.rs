@@ -186,7 +186,7 @@ async fn peek(
         // Skips the other partitions by starting after their last position.
         after.extend(others.map(|other| (*other, u64::MAX)));
     }
-    let selection = in_flight::selection(&scope.broker, request.state.as_deref())?;
+    let selection = in_flight::selection(request.state.as_deref())?;
     let peek = scope.broker.peek(&queue, selection, &after, count).await?;
     let mut messages = Vec::with_capacity(peek.messages.len());
     for message in peek.messages {

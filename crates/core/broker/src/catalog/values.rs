@@ -24,6 +24,8 @@ pub struct MembershipView {
     pub is_member: bool,
 }
 
+const MIGRATION_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(20);
+
 impl Broker {
     /// A counter that increases with every change of the local catalog.
     #[inline]
@@ -49,22 +51,20 @@ impl Broker {
             .read(|catalog| catalog.values_version())
     }
 
-    /// Waits until the cluster has been created with its format and initial values.
+    /// Waits until the cluster has been created with its initial values, and data of an old format has been migrated.
     #[boxed]
     pub async fn wait_cluster_created(&self) {
         loop {
             let generation = self.catalog_generation();
             if self.router.is_cluster_created() {
-                return;
+                break;
             }
             self.catalog_changed(generation).await;
         }
-    }
-
-    /// Whether every member supports catalog values. After an upgrade from a version without them, this is false
-    /// until the upgrade is finalized.
-    pub fn supports_values(&self) -> bool {
-        self.format() >= levada_engine::KEY_VALUE_FORMAT
+        // A new format does not change the catalog's generation.
+        while self.format() < levada_engine::FORMAT_MIN {
+            tokio::time::sleep(MIGRATION_POLL_INTERVAL).await;
+        }
     }
 
     /// Whether the local catalog is empty: it has no resources, and no value has ever been written.
@@ -145,9 +145,6 @@ impl Broker {
     /// The catalog has no leader, or the account has reached its metadata quota.
     #[boxed]
     pub async fn set_values(&self, writes: Vec<ValueWrite>) -> CatalogResult<()> {
-        if !self.supports_values() {
-            return Err(RouteError::Unavailable);
-        }
         // A value that belongs to no account would not count against any metadata quota.
         let lacks_owner = |write: &&ValueWrite| {
             write.value.is_some() && write.owner().is_none() && !write.is_cluster_value()

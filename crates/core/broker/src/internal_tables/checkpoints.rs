@@ -1,6 +1,8 @@
 //! Checkpoints: the progress of shard readers, by reader and shard. They have their own internal table, so that the
 //! write after each batch does not delay other writes.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use levada_router::RouteError;
 use levada_types::boxed;
@@ -56,6 +58,15 @@ impl Broker {
         match InternalTable::open(self, TABLE_NAME).await? {
             Some(table) => table.page(reader, after, max).await,
             None => Ok(Vec::new()),
+        }
+    }
+
+    /// Lists the readers that have checkpoints.
+    #[boxed]
+    pub async fn checkpoint_readers(&self) -> Result<BTreeSet<String>, RouteError> {
+        match InternalTable::open(self, TABLE_NAME).await? {
+            Some(table) => table.kinds().await,
+            None => Ok(BTreeSet::new()),
         }
     }
 

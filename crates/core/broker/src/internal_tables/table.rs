@@ -1,5 +1,6 @@
 //! [`InternalTable`]: a key-value interface to a table that users cannot see.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -166,6 +167,29 @@ impl<'a> InternalTable<'a> {
     /// Whether any value of any kind matches. Scans the table until it finds one.
     #[boxed]
     pub async fn any(&self, matches: ValuePredicate) -> Result<bool, RouteError> {
+        self.scan(&mut |item| Ok(matches(&decode_entry(item)?.1)))
+            .await
+    }
+
+    /// The kinds that have entries. Scans the whole table.
+    pub(super) async fn kinds(&self) -> Result<BTreeSet<String>, RouteError> {
+        let mut kinds = BTreeSet::new();
+        self.scan(&mut |item| {
+            let mut item = decode_item(item).map_err(|e| RouteError::Unreadable(e.to_string()))?;
+            if let Some(AttributeValue::S(kind)) = item.remove(KIND_ATTRIBUTE) {
+                kinds.insert(kind);
+            }
+            Ok(false)
+        })
+        .await?;
+        Ok(kinds)
+    }
+
+    /// Visits the encoded items until `visit` returns true, and returns whether it did.
+    async fn scan(
+        &self,
+        visit: &mut (dyn FnMut(&Bytes) -> Result<bool, RouteError> + Send),
+    ) -> Result<bool, RouteError> {
         let mut scan = QueryTable {
             table: self.table.row.table,
             version: self.table.row.config_version,
@@ -176,7 +200,7 @@ impl<'a> InternalTable<'a> {
         loop {
             let page = self.broker.query_table(&self.table, &scan).await?;
             for item in &page.items {
-                if matches(&decode_entry(item)?.1) {
+                if visit(item)? {
                     return Ok(true);
                 }
             }

@@ -92,7 +92,8 @@ impl Broker {
     #[boxed]
     pub async fn create_queue(&self, mut command: CreateQueue) -> CatalogResult<Arc<Queue>> {
         command.partitions = if command.name.ends_with(".fifo") {
-            let single = !self.should_partition_fifo(&command);
+            let limit = command.attributes.get("FifoThroughputLimit");
+            let single = limit.is_none_or(|limit| limit != "perMessageGroupId");
             self.router.place_queue(&command.name, single)
         } else {
             self.router.place_standard_queue(&command.name)

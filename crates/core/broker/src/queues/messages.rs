@@ -354,12 +354,7 @@ impl Broker {
             .iter()
             .map(|receipt| (*receipt, timeout.as_millis() as u64))
             .collect();
-        self.set_visibility(
-            queue,
-            &changes,
-            self.format() >= levada_engine::CLAIM_RENEWAL_FORMAT,
-        )
-        .await
+        self.set_visibility(queue, &changes, true).await
     }
 
     /// Returns messages that a worker received but never delivered, without counting the receive. Each receipt may be

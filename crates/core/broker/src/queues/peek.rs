@@ -265,11 +265,6 @@ impl Broker {
             .filter(|message| message.position == position))
     }
 
-    /// Whether every member supports [`Selection`]. An older leader returns available messages for any selection.
-    pub fn can_select_messages(&self) -> bool {
-        self.format() >= levada_engine::TRACE_FORMAT
-    }
-
     async fn read_page(
         &self,
         queue: &Queue,

@@ -7,19 +7,11 @@ use levada_types::{PartitionId, boxed};
 use crate::broker::Broker;
 use crate::model::Queue;
 
-/// The first partition format with `RemoveMessages`.
-const REMOVE_MESSAGES_FORMAT: u32 = 5;
-
 impl Broker {
-    /// Whether every member supports [`Self::remove_messages`].
-    pub fn can_remove_messages(&self) -> bool {
-        self.format() >= REMOVE_MESSAGES_FORMAT
-    }
-
     /// Deletes or moves ready messages of one partition atomically, and returns how many were still ready.
     ///
     /// # Errors
-    /// The partition is unavailable, or a member does not support the command.
+    /// The partition is unavailable.
     #[boxed]
     pub async fn remove_messages(
         &self,
@@ -27,9 +19,6 @@ impl Broker {
         partition: PartitionId,
         removals: Vec<Removal>,
     ) -> Result<u32, RouteError> {
-        if !self.can_remove_messages() {
-            return Err(RouteError::Unavailable);
-        }
         let kind = command::Kind::RemoveMessages(RemoveMessages {
             queue: queue.id.0,
             removals,

@@ -9,9 +9,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::{join_all, try_join_all};
 use futures::stream::FuturesUnordered;
-use levada_engine::proto::{
-    self, CreateQueue, Fence, FencedSend, NewMessage, Sent, command, outcome,
-};
+use levada_engine::proto::{self, Fence, FencedSend, NewMessage, Sent, command, outcome};
 use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::{Instant, sleep, timeout};
@@ -20,8 +18,6 @@ use super::messages::{PartitionClaims, by_partition};
 use crate::broker::Broker;
 use crate::model::{Queue, ReceiveOptions};
 
-/// The first data format in which every node routes a FIFO send to the partition of its message group.
-const PARTITIONED_FIFO_FORMAT: u32 = 5;
 /// Limits of the random backoff between sends that compete for a deduplication ID.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -36,13 +32,6 @@ enum StoreOutcome {
 }
 
 impl Broker {
-    /// Whether a new FIFO queue gets several partitions.
-    pub(super) fn should_partition_fifo(&self, queue: &CreateQueue) -> bool {
-        let limit = queue.attributes.get("FifoThroughputLimit");
-        limit.is_some_and(|limit| limit == "perMessageGroupId")
-            && self.format() >= PARTITIONED_FIFO_FORMAT
-    }
-
     /// Sends messages to a FIFO queue with several partitions, and returns one result per message. If a message fails,
     /// so do the later messages of its group.
     #[boxed]

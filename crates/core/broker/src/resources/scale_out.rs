@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_engine::ADD_PARTITIONS_FORMAT;
 use levada_engine::proto::{AddPartitions, catalog};
 use levada_replica::Group;
 use levada_router::RouteError;
@@ -36,11 +35,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
         let applied = group.applied_bytes();
         tokio::time::sleep(MEASURE_INTERVAL).await;
         let is_active = group.applied_bytes() - applied >= ACTIVE_MESSAGES_MIN * MESSAGE_BYTES_MIN;
-        if !is_active
-            || !group.is_leader()
-            || broker.router.members().count() < 2
-            || broker.format() < ADD_PARTITIONS_FORMAT
-        {
+        if !is_active || !group.is_leader() || broker.router.members().count() < 2 {
             before.clear();
             continue;
         }

@@ -57,18 +57,10 @@ impl Broker {
         let members = self.router.members().all().into_keys();
         let nodes = join_all(members.map(|node| async move {
             let result = self.scrub_member(node, start).await;
-            result.unwrap_or_else(|error| {
-                let unsupported =
-                    matches!(&error, CallError::Remote(error) if error.code == method::MALFORMED);
-                NodeScrub {
-                    node: node.to_string(),
-                    error: Some(match unsupported {
-                        true => "its version has no scrubber; upgrade it".to_owned(),
-                        false => error.to_string(),
-                    }),
-                    unsupported,
-                    ..NodeScrub::default()
-                }
+            result.unwrap_or_else(|error| NodeScrub {
+                node: node.to_string(),
+                error: Some(error.to_string()),
+                ..NodeScrub::default()
             })
         }));
         Scrub { nodes: nodes.await }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use levada_engine::EncodedCommand;
 use levada_engine::proto::{NewRecord, PutRecords, PutRecordsOutcome, ShardRow, command, outcome};
-use levada_engine::{COMPRESSION_FORMAT, EncodedCommand};
 use levada_router::{REQUEST_TIMEOUT, RouteError, compression};
 use levada_types::{PartitionId, SpanContext, boxed};
 use tokio::time::Instant;
@@ -72,7 +72,7 @@ impl Broker {
         records: Vec<StreamRecord>,
     ) -> Result<Vec<RecordOutcome>, RouteError> {
         // A batch includes the data of its throttled records, which must not use disk space.
-        let may_compress = self.format() >= COMPRESSION_FORMAT && !stream.row.limited;
+        let may_compress = !stream.row.limited;
         self.put_into_stream(stream, records, may_compress).await
     }
 

@@ -24,8 +24,6 @@ use crate::model::Table;
 /// Maximum size of a blob chunk, which equals the size limit of a proposal.
 pub const BLOB_CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
-/// The first partition format with blobs.
-const BLOB_STORE_FORMAT: u32 = 5;
 /// The region name under which the catalog stores the tables of blob stores.
 const BLOB_STORE_REGION: &str = "blobs";
 /// Maximum number of attempts at a read or write. The first may find that the store is not configured in its partition
@@ -78,12 +76,6 @@ impl BlobStore {
 }
 
 impl Broker {
-    /// Whether every member supports blob stores. After an upgrade from a version without them, this is false until the
-    /// upgrade is finalized.
-    pub fn supports_blob_stores(&self) -> bool {
-        self.format() >= BLOB_STORE_FORMAT
-    }
-
     /// The store with this name, according to the local catalog.
     pub fn blob_store(&self, name: &str) -> Option<BlobStore> {
         self.find_local_table(
@@ -121,9 +113,6 @@ impl Broker {
         owner: AccountId,
         attributes: BTreeMap<String, String>,
     ) -> CatalogResult<BlobStore> {
-        if !self.supports_blob_stores() {
-            return Err(RouteError::Unavailable);
-        }
         let row = TableRow {
             account: AccountId::DEFAULT.to_string(),
             region: BLOB_STORE_REGION.to_owned(),

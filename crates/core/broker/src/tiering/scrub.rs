@@ -82,7 +82,7 @@ pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
 }
 
 async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
-    while broker.catch_up_catalog().await.is_err() || !broker.supports_values() {
+    while broker.catch_up_catalog().await.is_err() {
         sleep(RETRY_DELAY).await;
     }
     let objects = TieredTarget {

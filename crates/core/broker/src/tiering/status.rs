@@ -26,8 +26,6 @@ const DAMAGE_REPORT_DURATION: Duration = Duration::from_secs(3_600);
 pub struct TieringStatus {
     /// The store's URL; `None` if tiered storage is not configured.
     pub url: Option<String>,
-    /// Whether the cluster's format allows tiering.
-    pub is_supported: bool,
     /// The term of the prefix's owner record, if the node holds it; otherwise 0.
     pub owner_term: u64,
     /// Why uploads or deletions are failing.
@@ -76,7 +74,6 @@ impl Broker {
         let has_panicked = failures.is_some_and(|failures| failures.is_recent());
         let mut status = TieringStatus {
             url: options.map(|options| options.store.location().to_owned()),
-            is_supported: self.router.catalog().group().read(|p| p.supports_tiering()),
             error: [&state.checks, &state.uploads, &state.deletes]
                 .iter()
                 .find_map(|health| health.error())
@@ -113,7 +110,7 @@ impl Broker {
         status
     }
 
-    /// The state of tiered storage on every member; `None` for one that is unreachable or runs an older version.
+    /// The state of tiered storage on every member; `None` for one that is unreachable.
     #[boxed]
     pub async fn members_tiering_status(&self) -> Vec<(NodeId, Option<TieringStatus>)> {
         let nodes = self.router.members().all().into_keys();

@@ -67,5 +67,5 @@ async fn check(
 /// Whether the cluster has data to tier. No marker is written before that, so the operator can still change the store.
 fn has_data_to_tier(broker: &Broker) -> bool {
     let status = broker.tiering_status();
-    status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
+    status.local_bytes + status.objects + status.pending_deletes > 0
 }

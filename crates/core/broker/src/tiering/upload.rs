@@ -127,7 +127,7 @@ impl<'a> Upload<'a> {
     /// Returns `None` if this node has nothing to upload for the shard.
     fn plan(broker: &'a Broker, options: &'a TierOptions, shard: LocalShard) -> Option<Self> {
         let (group, log, records) = (&shard.group, shard.log, broker.router.records());
-        if !group.is_caught_up_leader() || !group.read(|p| p.supports_tiering()) {
+        if !group.is_caught_up_leader() {
             return None;
         }
         let now = group.now();

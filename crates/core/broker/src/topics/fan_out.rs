@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use levada_engine::proto::{ContinueFanOut, PublishStatus, Published, Record, command};
-use levada_engine::{FAN_OUT_FORMAT, FanOut, Subscription as Row};
+use levada_engine::{FanOut, Subscription as Row};
 use levada_router::RouteError;
 use levada_types::{PartitionId, QueueId, boxed};
 
@@ -53,7 +53,7 @@ impl Broker {
     /// Whether a topic may deliver a message later, in a fan-out or through a subscription's backlog. A FIFO topic may
     /// not, because both reorder messages.
     pub fn can_defer_delivery(&self, topic: &Topic) -> bool {
-        !topic.is_fifo() && self.format() >= FAN_OUT_FORMAT
+        !topic.is_fifo()
     }
 
     /// The number of a topic's subscriptions that get every message.

@@ -10,7 +10,7 @@ use levada_engine::proto::{
     SetTopic, SubscriptionOutcome, SubscriptionRow, TopicConfig, TopicRow, catalog,
     catalog_outcome, command, outcome,
 };
-use levada_engine::{Catalog, FAN_OUT_FORMAT, topic_config_of};
+use levada_engine::{Catalog, topic_config_of};
 use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{PartitionId, boxed};
 
@@ -125,7 +125,7 @@ impl Broker {
         delivery: Option<BTreeMap<String, String>>,
     ) -> CatalogResult<Subscribed> {
         let delivery = delivery.map(|attributes| {
-            if self.format() >= FAN_OUT_FORMAT && attributes == Catalog::implicit_attributes() {
+            if attributes == Catalog::implicit_attributes() {
                 return DeliveryQueue {
                     is_implicit: true,
                     ..DeliveryQueue::default()

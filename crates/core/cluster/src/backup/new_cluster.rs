@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use levada_engine::proto::{
     Catalog, ChangeMembers, Command, Done, MemberRow, PartitionRow, PlacePartitions, Proposal,
-    RemoveMember, SetMember, catalog, change_members, command,
+    RaiseFormat, RemoveMember, SetMember, catalog, change_members, command,
 };
 use levada_engine::{BlockRef, Effects, Inconsistency, Partition};
 use levada_replica::{block_id, write_restored_partition};
@@ -105,6 +105,12 @@ impl NewCluster {
         let mut queues = 0;
         for mut state in std::mem::take(&mut self.partitions) {
             set_sole_member(&mut state, &self);
+            // A new cluster has no upgrade to roll back, so an upgrade hold must not prevent its migration.
+            let format = levada_engine::FORMAT_MIN;
+            apply(
+                &mut state,
+                [command::Kind::RaiseFormat(RaiseFormat { format })],
+            );
             if let Some(catalog) = state.catalog() {
                 queues = catalog.queues().filter(|row| row.subscription == 0).count();
             }
@@ -277,15 +283,18 @@ fn set_sole_member(state: &mut Partition, new: &NewCluster) {
         }));
     }
     changes.extend(super::history::backup_metadata_deletions(catalog));
-    let commands = changes.into_iter().map(|kind| Command {
-        kind: Some(command::Kind::Catalog(Box::new(Catalog {
-            kind: Some(kind),
-        }))),
-    });
+    let to_command = |kind| command::Kind::Catalog(Box::new(Catalog { kind: Some(kind) }));
+    apply(state, changes.into_iter().map(to_command));
+}
+
+/// Applies commands that have no effects on queues or blocks.
+fn apply(state: &mut Partition, commands: impl IntoIterator<Item = command::Kind>) {
+    let commands = commands
+        .into_iter()
+        .map(|kind| Command { kind: Some(kind) });
     let proposal = Proposal {
         commands: commands.collect(),
         ..Proposal::default()
     };
-    // The effects can be ignored, as the catalog's partition holds no queue.
     state.apply(state.last_applied_at(), proposal, &mut Effects::default());
 }

@@ -110,11 +110,6 @@ impl Catalog {
         self.values.version
     }
 
-    /// Whether the total size of the values is so close to the limit of data formats before 6 that a write may fail.
-    pub fn is_near_legacy_size_limit(&self) -> bool {
-        self.values.bytes + VALUE_BYTES_MAX > LEGACY_TOTAL_BYTES_MAX
-    }
-
     /// Inserts or replaces a value.
     pub(super) fn insert_value(&mut self, row: ValueRow) {
         self.remove_value(&row.kind, &row.name);

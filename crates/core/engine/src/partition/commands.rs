@@ -498,16 +498,6 @@ impl Partition {
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
 
-    /// Whether the catalog's key-value store is full in a data format before 6. Those formats reserve no capacity, so
-    /// even shrinking a value or changing IAM may fail.
-    pub fn is_legacy_catalog_full(&self) -> bool {
-        !self.format.has_catalog_reserve()
-            && self
-                .catalog
-                .as_ref()
-                .is_some_and(crate::Catalog::is_near_legacy_size_limit)
-    }
-
     fn apply_catalog(
         &mut self,
         c: proto::Catalog,

@@ -54,11 +54,6 @@ impl Partition {
 
 /// Read-only queries of tiered storage.
 impl Partition {
-    /// Whether the partition's format has the commands of tiered storage.
-    pub fn supports_tiering(&self) -> bool {
-        self.format.has_tiering()
-    }
-
     /// Every object with unexpired records, by shard, oldest first.
     pub fn tiered_objects(&self) -> impl Iterator<Item = TieredObject> + '_ {
         self.shards

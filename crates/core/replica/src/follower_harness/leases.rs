@@ -34,9 +34,3 @@ async fn only_a_transfer_from_the_current_leader_overrides_its_lease() {
     assert!(is_granted(transfer_from(2)).await);
     assert!(!is_granted(transfer_from(1)).await);
 }
-
-/// Version 0.3.0 sends only the flag, and a rolling upgrade transfers leadership to such nodes.
-#[tokio::test(flavor = "multi_thread")]
-async fn transfer_without_a_source_overrides_the_lease() {
-    assert!(is_granted(|request| request.leadership_transfer = true).await);
-}

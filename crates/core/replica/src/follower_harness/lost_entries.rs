@@ -17,7 +17,6 @@ fn fence_reason(follower: &Follower) -> Option<Fence> {
     follower.replicas.peers.roster().fence_reason()
 }
 
-/// A leader of version 0.3.0 exchanges no timelines, so only its heartbeat reveals that the follower has lost entries.
 #[tokio::test(flavor = "multi_thread")]
 async fn heartbeat_for_missing_entry_fences_the_follower() {
     let dir = tempfile::tempdir().unwrap();

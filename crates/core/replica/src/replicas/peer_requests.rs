@@ -131,7 +131,7 @@ impl Replicas {
             .await
             .map_err(stopped_error)?;
         // A heartbeat refers to the last entry that this replica has acknowledged, so a conflict means that the log has
-        // lost entries. This check also works with older leaders, which exchange no timelines. It is skipped if a
+        // lost entries. This check is skipped if a
         // replica was removed from this node, because a delayed heartbeat may be meant for that replica.
         if matches!(reply, Err(AppendError::Conflict { .. }))
             && self.peers.roster().has_timeline()
@@ -204,10 +204,6 @@ impl Replicas {
             return Some(codec::vote_from_proto(leader));
         }
         let vote = group.raft().server_metrics().borrow_watched().vote;
-        // Levada 0.3.0 and earlier do not say which leader started the transfer.
-        if request.leadership_transfer {
-            return Some(vote);
-        }
         // A dead leader's lease can be ignored. This node does not take the candidate's word that the leader is dead:
         // it must itself have seen the connection break, followed by "connection refused".
         let leader = NodeId(vote.leader_id.node_id);

@@ -156,6 +156,30 @@ async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
 }
 
 #[tokio::test]
+async fn version_without_a_greeting_is_rejected_in_both_directions() {
+    let (mut servers, members) = bind(2).await;
+    let new = Process::start(1, 1, Default::default(), &members, PeerOptions::default());
+    let without_greeting = |node| {
+        let cluster = Arc::new(AtomicU64::new(9));
+        let node = NodeId(node);
+        Process {
+            peers: Peers::new(Identity { node, cluster }, PeerOptions::default()),
+            writes: Arc::default(),
+        }
+    };
+    let old = without_greeting(2);
+    old.serve(servers.remove(1));
+    new.serve(servers.remove(0));
+    for (from, to, is_outdated) in [(&new, 2, true), (&old, 1, false)] {
+        let peer = from.peers.get(&members[&NodeId(to)]);
+        wait_for_state(&peer, PeerState::Unreachable).await;
+        assert_eq!(peer.is_outdated(), is_outdated);
+    }
+    // A starting node asks for a peer's identity anonymously.
+    without_greeting(0).connect(&members[&NodeId(1)]).await;
+}
+
+#[tokio::test]
 async fn node_that_lost_one_reported_write_is_fenced() {
     let (first, second, old_disk, members) = connected_pair().await;
     // Fencing closes the second node's connections, as a crash would.

@@ -16,7 +16,7 @@ use serde_json::Value;
 pub use error::PatternError;
 
 use crate::filter::message::Message;
-use crate::filter::tree::{Expansion, Node, each_key, is_satisfied};
+use crate::filter::tree::{Node, each_key, is_satisfied};
 use crate::filter::{FilterIndex, Mismatch, evaluate, parse};
 use crate::work::Budget;
 
@@ -81,11 +81,6 @@ impl Pattern {
             nodes,
             paths: paths.into(),
         })))
-    }
-
-    /// The number of ways to choose among the branches of its `$or` operators.
-    pub fn combinations(&self) -> usize {
-        Expansion::measure(&self.0.nodes).alternatives
     }
 
     /// The strings that the pattern accepts for a field, in any branch. `None` stands for other values, which an operator or

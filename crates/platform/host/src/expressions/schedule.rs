@@ -83,13 +83,6 @@ impl Schedule {
         Self::parse(text).filter(|_| !has_invalid_weekday && has_years_in(text, 1000..=9999))
     }
 
-    /// Whether a valid cron expression has a form that version 0.3.0 rejects.
-    pub fn is_new_cron(text: &str) -> bool {
-        let mut fields = arguments(text).into_iter();
-        fields.any(|field| field.split(',').any(|item| item.ends_with("/0")))
-            || !has_years_in(text, 1970..=2199)
-    }
-
     /// Returns `None` if the expression is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         let (function, arguments) = text.strip_suffix(')')?.split_once('(')?;

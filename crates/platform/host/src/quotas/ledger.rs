@@ -70,7 +70,7 @@ pub(super) struct Traffic {
     bytes: u64,
     /// The current number, not a difference.
     connections: u64,
-    /// In the order of [`Quota::ALL`], without `metadata_bytes`. Older nodes require exactly four elements.
+    /// In the order of [`Quota::ALL`], without `metadata_bytes`. Nodes of version 0.4.0 require exactly four elements.
     throttled: [bool; 4],
     routes: RouteTraffic,
 }

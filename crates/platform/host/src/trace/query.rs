@@ -1,6 +1,4 @@
 //! The requests and responses that nodes exchange. Never reuse a field number.
-//!
-//! A node of release 0.3.0 ignores the fields from `bytes_max` on, and does not set those from `can_list` on.
 
 use super::step::Step;
 
@@ -112,7 +110,7 @@ pub struct Found {
     /// The time of the account's latest evicted step, or 0.
     #[prost(uint64, tag = "4")]
     pub evicted_ms: u64,
-    /// Whether the node supports [`Query::selection`].
+    /// Always true. A node of version 0.4.0 otherwise reports that traces are missing.
     #[prost(bool, tag = "5")]
     pub can_list: bool,
     /// Whether a truncated result contains every matching outcome.

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use levada_broker::{Broker, Document};
-use levada_engine::TRACE_FORMAT;
 use levada_types::AccountId;
 use serde::{Deserialize, Serialize};
 
@@ -109,10 +108,6 @@ impl SettingsCache {
         if state.generation != Some(generation) || state.accounts.len() >= CACHED_MAX {
             let is_off =
                 self.default == Rate::OFF && broker.values(Settings::KIND, "", None, 1).is_empty();
-            // An older member cannot apply a command with a trace context. A new format does not change the generation.
-            if !is_off && broker.format() < TRACE_FORMAT {
-                return None;
-            }
             *state = State {
                 generation: Some(generation),
                 is_off,

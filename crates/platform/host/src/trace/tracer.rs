@@ -63,11 +63,6 @@ impl Tracer {
             .saturating_sub(self.started.elapsed().as_millis() as u64)
     }
 
-    /// Whether every member can store trace contexts.
-    pub fn is_supported(&self) -> bool {
-        self.broker.format() >= levada_engine::TRACE_FORMAT
-    }
-
     /// An account's settings in the local catalog.
     pub fn settings(&self, account: AccountId) -> Settings {
         self.settings.load(&self.broker, account)

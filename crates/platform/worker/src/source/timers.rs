@@ -63,11 +63,6 @@ pub struct Timers<'a> {
 }
 
 impl Timers<'_> {
-    /// Whether every member supports timers. After an upgrade, this is false until it is finalized.
-    pub fn are_supported(broker: &Broker) -> bool {
-        broker.format() >= levada_engine::TIMER_FORMAT
-    }
-
     /// The regions in which an account has stored timers.
     pub fn regions(broker: &Broker, kind: &str, account: AccountId) -> Vec<Region> {
         let mut regions: Vec<_> = broker

@@ -12,11 +12,6 @@ pub fn check_tiering(tiering: &Tiering) -> Vec<Finding> {
     if !tiering.is_in_use() {
         return findings;
     }
-    if !tiering.supported {
-        findings.push(Finding::note(
-            "tiered storage starts after the upgrade is finalized; see `levada upgrade status`",
-        ));
-    }
     for node in tiering.nodes.iter().filter(|node| node.reachable) {
         let name = node.label();
         if node.url.is_none() {

@@ -25,28 +25,25 @@ pub(super) fn findings(report: &Report) -> Vec<Finding> {
 
 /// `embedded` is the release in this program.
 fn check(report: &Report, embedded: &str, year: i64) -> Vec<Finding> {
-    let (mut findings, mut silent) = (Vec::new(), Vec::new());
+    let mut findings = Vec::new();
     let mut groups = BTreeMap::<_, (&TimeZoneDatabase, Vec<&str>)>::new();
     for member in &report.members {
         let node = member.node.as_str();
-        match member.health.as_ref().map(|health| &health.time_zones) {
-            None => {}
-            Some(None) => silent.push(node),
-            Some(Some(database)) => {
-                let key = (&database.version, &database.digest, &database.source);
-                groups
-                    .entry(key)
-                    .or_insert((database, Vec::new()))
-                    .1
-                    .push(node);
-                findings.extend(database.error.iter().map(|error| {
-                    Finding::problem(format!(
-                        "{node} {error}. It continues with {}",
-                        database.version
-                    ))
-                }));
-            }
-        }
+        let Some(database) = member.health.as_ref().and_then(|h| h.time_zones.as_ref()) else {
+            continue;
+        };
+        let key = (&database.version, &database.digest, &database.source);
+        groups
+            .entry(key)
+            .or_insert((database, Vec::new()))
+            .1
+            .push(node);
+        findings.extend(database.error.iter().map(|error| {
+            Finding::problem(format!(
+                "{node} {error}. It continues with {}",
+                database.version
+            ))
+        }));
     }
     for (database, nodes) in groups.values() {
         findings.push(check_database(database, &nodes.join(", "), embedded, year));
@@ -61,18 +58,6 @@ fn check(report: &Report, embedded: &str, year: i64) -> Vec<Finding> {
             "the members' time zone databases differ: {}. A schedule follows the rules of the node that leads its partition; install the same release on all nodes",
             rules.join(", ")
         )));
-    }
-    if !silent.is_empty() {
-        let text = format!(
-            "no time zone database is reported for {}; Levada 0.3.0 and earlier use the outdated release 2025b, so upgrade",
-            silent.join(", ")
-        );
-        // A node of such a version also omits the databases of the others.
-        findings.push(if groups.is_empty() {
-            Finding::note(text)
-        } else {
-            Finding::warning(text)
-        });
     }
     findings
 }

@@ -33,7 +33,6 @@ pub(crate) async fn status(broker: Option<Broker>) -> AdminResponse {
     for (node, status) in broker.members_tiering_status().await {
         let reachable = status.is_some();
         let status = status.unwrap_or_default();
-        tiering.supported |= status.is_supported;
         tiering.objects += status.objects;
         tiering.object_bytes += status.object_bytes;
         tiering.inherited_objects += status.inherited_objects;

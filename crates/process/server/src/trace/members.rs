@@ -16,7 +16,6 @@ pub(super) struct Member {
     pub(super) started_ms: u64,
     pub(super) evicted_ms: u64,
     pub(super) reset_ms: u64,
-    pub(super) can_list: bool,
     pub(super) is_first_run: bool,
 }
 
@@ -40,7 +39,6 @@ impl<'a> Members<'a> {
                 started_ms: 0,
                 evicted_ms: 0,
                 reset_ms: 0,
-                can_list: false,
                 is_first_run: false,
             }
         });
@@ -68,7 +66,7 @@ impl<'a> Members<'a> {
                 continue;
             };
             (member.started_ms, member.evicted_ms) = (found.started_ms, found.evicted_ms);
-            (member.can_list, member.is_first_run) = (found.can_list, found.is_first_run);
+            member.is_first_run = found.is_first_run;
             member.reset_ms = found.reset_ms;
             responses.push((found, member.name.clone()));
         }

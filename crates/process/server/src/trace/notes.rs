@@ -66,13 +66,6 @@ pub(super) fn unknown(host: &Host, members: &Members<'_>, id: &str) -> Vec<Note>
 /// Why a list may lack traces.
 pub(super) fn of_list(host: &Host, members: &Members<'_>, is_empty: bool) -> Vec<Note> {
     let mut notes = gaps(members, u64::MAX);
-    for member in (members.all.iter()).filter(|member| !member.has_failed && !member.can_list) {
-        let name = &member.name;
-        notes.push(note(
-            "node_outdated",
-            format!("Traces may be missing: node {name} cannot list them until it is upgraded."),
-        ));
-    }
     if let Some(note) = tracing_off(host, members) {
         notes.push(note);
     } else if is_empty {
@@ -85,12 +78,6 @@ pub(super) fn of_list(host: &Host, members: &Members<'_>, is_empty: bool) -> Vec
 
 fn tracing_off(host: &Host, members: &Members<'_>) -> Option<Note> {
     let account = members.account;
-    if !host.tracer.is_supported() {
-        return Some(note(
-            "tracing_off",
-            "Tracing is off until the upgrade is finalized; see `levada upgrade status`.",
-        ));
-    }
     (!host.tracer.settings(account).is_enabled()).then(|| {
         note(
             "tracing_off",

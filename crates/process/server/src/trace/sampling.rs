@@ -11,9 +11,6 @@ use levada_types::AccountId;
 
 use super::Request;
 
-const UPGRADE_INCOMPLETE: &str =
-    "tracing can be enabled only after the upgrade is finalized; see `levada upgrade status`";
-
 /// The resources of one account that can have their own rate.
 const OVERRIDES_MAX: usize = 100;
 
@@ -67,9 +64,6 @@ pub(super) async fn set(
         ));
     }
     let (rate, default) = (percent.map(Rate::from_percent), host.options.trace_rate);
-    if rate > Some(Rate::OFF) && !host.tracer.is_supported() {
-        return Err(ViewError::Malformed(UPGRADE_INCOMPLETE.to_owned()));
-    }
     host.broker().catch_up_catalog().await?;
     let resource = resource
         .map(|arn| resolve(host, account, arn.trim()))

@@ -173,7 +173,7 @@ pub(super) fn encode(alarms: Alarms<'_>, alarm: &Alarm, old_state: StateValue) -
         insufficient_data_actions: &settings.insufficient_data_actions,
         cause,
     };
-    // Sorts the keys as older nodes do, so that a retry after an upgrade is deduplicated too.
+    // Sorts the keys, so that a retry by any version is deduplicated.
     format::json(&serde_json::to_value(message).unwrap_or_default())
 }
 

@@ -275,7 +275,7 @@ impl Periods {
         Self {
             minutes: start..query.to_ms.div_ceil(MINUTE_MS),
             length: u64::from(query.period_secs / 60).max(1),
-            origin: if query.aligns_to_start { start } else { 0 },
+            origin: start,
             zero_from: since_ms.map(minute_of),
             points: BTreeMap::new(),
         }

@@ -77,7 +77,7 @@ pub(crate) struct Query {
     pub(crate) to_ms: u64,
     #[prost(uint32, tag = "4")]
     pub(crate) period_secs: u32,
-    /// Whether periods are counted from the minute of `from_ms`. Older nodes count them from the epoch.
+    /// Always true. A node of version 0.4.0 then counts periods from the minute of `from_ms`, not from the epoch.
     #[prost(bool, tag = "5")]
     pub(crate) aligns_to_start: bool,
 }

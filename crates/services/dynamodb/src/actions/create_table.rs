@@ -113,7 +113,7 @@ fn build_table_row(
         ..TableRow::default()
     };
     encryption::set(cx, &mut row, request.sse_specification.as_ref())?;
-    feeds::set_stream(cx, &mut row, request.stream_specification.as_ref())?;
+    feeds::set_stream(&mut row, request.stream_specification.as_ref())?;
     Ok(row)
 }
 

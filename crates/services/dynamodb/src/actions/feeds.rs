@@ -33,21 +33,8 @@ pub(super) fn streams(
         .filter(|stream| stream.feed.stream > table.row.table)
 }
 
-fn add_change_feed(
-    cx: &Context<'_>,
-    row: &mut TableRow,
-    feed: ChangeFeed,
-) -> Result<(), DynamoDbError> {
-    cx.host
-        .check_upgraded("Table streams")
-        .map_err(|error| DynamoDbError::validation(error.message))?;
-    row.feeds.push(feed);
-    Ok(())
-}
-
 /// Enables or disables the table's stream.
 pub(super) fn set_stream(
-    cx: &Context<'_>,
     row: &mut TableRow,
     input: Option<&StreamSpecificationInput>,
 ) -> Result<(), DynamoDbError> {
@@ -66,15 +53,14 @@ pub(super) fn set_stream(
         (_, None) => Err(DynamoDbError::invalid(
             "StreamViewType is required if StreamEnabled is true",
         )),
-        (_, Some(view)) => add_change_feed(
-            cx,
-            row,
-            ChangeFeed {
+        (_, Some(view)) => {
+            row.feeds.push(ChangeFeed {
                 has_old_image: view.contains("OLD"),
                 has_new_image: view.contains("NEW"),
                 ..ChangeFeed::default()
-            },
-        ),
+            });
+            Ok(())
+        }
     }
 }
 
@@ -179,17 +165,14 @@ pub(super) async fn enable_destination(
                 "The table already has an active Kinesis streaming destination. Disable it first",
             ));
         }
-        add_change_feed(
-            cx,
-            row,
-            ChangeFeed {
-                has_old_image: true,
-                has_new_image: true,
-                destination: arn.to_owned(),
-                has_microseconds: has_microseconds(&request),
-                ..ChangeFeed::default()
-            },
-        )
+        row.feeds.push(ChangeFeed {
+            has_old_image: true,
+            has_new_image: true,
+            destination: arn.to_owned(),
+            has_microseconds: has_microseconds(&request),
+            ..ChangeFeed::default()
+        });
+        Ok(())
     })
     .await
 }

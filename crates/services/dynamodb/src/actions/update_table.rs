@@ -72,7 +72,7 @@ fn updated_row(
         row.table_class.clone_from(class);
     }
     encryption::set(cx, &mut row, request.sse_specification.as_ref())?;
-    feeds::set_stream(cx, &mut row, request.stream_specification.as_ref())?;
+    feeds::set_stream(&mut row, request.stream_specification.as_ref())?;
     let updates = request
         .global_secondary_index_updates
         .as_deref()

@@ -28,7 +28,6 @@ fn validate(settings: &mut CreateConnectionRequest) -> Result<(), AwsError> {
         .o_auth_parameters
         .take_if(|_| kind != Type::OauthClientCredentials);
     if let Some(oauth) = &mut parameters.o_auth_parameters {
-        // Older versions read only upper case.
         oauth.http_method.make_ascii_uppercase();
         if oauth.http_method.is_empty() {
             return Err(ErrorKind::Validation.error("OAuthParameters must contain HttpMethod."));

@@ -61,7 +61,6 @@ pub(super) async fn create<T: Settings>(
 ) -> Result<Row<T>, Failure> {
     let (name, now_ms) = (settings.name().clone(), call.host.now_ms());
     let arn = format!("{}/{}", authorize::<T>(call, &name)?, random::uuid().text());
-    call.host.check_upgraded("API destinations")?;
     validate(&mut settings)?;
     let new = Row {
         arn,

@@ -47,9 +47,6 @@ pub(super) async fn put(
         .on_behalf_of(call.caller)
         .pass_role(input.role_arn.as_deref().unwrap_or_default(), PRINCIPAL)?;
     validate(&key, parsed?.is_some(), schedule.as_deref())?;
-    if let Some(text) = &pattern {
-        call.host.check_pattern_supported(text)?;
-    }
     let now_ms = call.host.now_ms();
     call.update_row::<RuleRow>(key.row_name(), &|row| {
         let is_new = row.is_none();

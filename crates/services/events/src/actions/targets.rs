@@ -7,7 +7,7 @@ use super::call::{Call, limit_exceeded, paginate};
 use crate::delivery::retry_queue;
 use crate::limits::TARGETS_MAX;
 use crate::model::{BusKey, RuleKey, RuleRow, TargetRow};
-use crate::rules::target::{CompiledTarget, Destination, invalid_arn};
+use crate::rules::target::{CompiledTarget, invalid_arn};
 use crate::shapes::{self, ErrorKind};
 
 /// An update replaces a target, except that a bus in another account keeps its role. Source: the API reference of `PutTargets`.
@@ -42,9 +42,6 @@ pub(super) async fn put(
         };
         let target = CompiledTarget::new(call.host, &key, row)
             .map_err(|message| ErrorKind::Validation.error(message))?;
-        if matches!(target.destination, Destination::Api) {
-            call.host.check_upgraded("API destinations")?;
-        }
         for route in [target.route()]
             .into_iter()
             .chain(target.dead_letter_route())

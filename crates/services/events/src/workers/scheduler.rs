@@ -66,7 +66,7 @@ impl TimerHandler for RuleTimers {
     }
 }
 
-/// Makes the rule's timer due. Until an upgraded cluster supports timers, it fires the rule itself.
+/// Makes the rule's timer due. Until the timer is stored, it fires the rule itself.
 pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
     // The rule is already stored, so its timer must be written even if its account is over its quota.
     let broker = &host.broker().with_quota_mode(QuotaMode::Exempt);
@@ -76,25 +76,16 @@ pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
         account: key.bus.account,
         region: &key.bus.region,
     };
-    let mut wake_ms = 0;
     let mut has_warned = false;
-    loop {
-        if Timers::are_supported(broker) {
-            match timers.set(&key.name, broker.now_ms()).await {
-                Ok(()) => break,
-                Err(error) if !std::mem::replace(&mut has_warned, true) => {
-                    warn!(%error, rule = key.arn(), "failed to store a rule's timer; it will be retried");
-                }
-                Err(_) => {}
-            }
+    while let Err(error) = timers.set(&key.name, broker.now_ms()).await {
+        if !std::mem::replace(&mut has_warned, true) {
+            warn!(%error, rule = key.arn(), "failed to store a rule's timer; it will be retried");
         }
-        if broker.now_ms() >= wake_ms && !host.process.is_draining() {
-            match fire_if_due(host, dispatcher, &key).await {
-                Ok(next_ms) => wake_ms = next_ms,
-                Err(error) => {
-                    warn!(%error, rule = key.arn(), "failed to run a schedule; it will be retried")
-                }
-            }
+        // The timer's partition may be full or unavailable, while the rule's targets are not.
+        if !host.process.is_draining()
+            && let Err(error) = fire_if_due(host, dispatcher, &key).await
+        {
+            warn!(%error, rule = key.arn(), "failed to run a schedule; it will be retried");
         }
         sleep(RETRY_DELAY).await;
     }

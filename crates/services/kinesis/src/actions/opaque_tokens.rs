@@ -36,7 +36,7 @@ impl ShardIterator {
         ];
         let mut fields = numbers.map(u64::to_be_bytes).concat();
         fields.extend_from_slice(self.name.as_bytes());
-        // The epoch is omitted while it is 0 (before any restore), so that 0.2.0 nodes can decode the iterator.
+        // The epoch is 0 until the first restore.
         if self.epoch != 0 {
             fields.extend(format!("\0{}", self.epoch).bytes());
         }

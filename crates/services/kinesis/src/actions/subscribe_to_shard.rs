@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscribeError, SubscriptionKey};
-use levada_engine::CLAIM_RELEASE_FORMAT;
 use levada_engine::proto::ShardRow;
 use levada_host::encryption::Encryption;
 use levada_host::ports::Metric;
@@ -287,9 +286,7 @@ impl Subscription {
         let is_last = !children.is_empty();
         let last = self.next.saturating_sub(1);
         let mut number = levada_host::sequence_number(&self.shard, last);
-        // Older nodes reject a sequence number that lies between two records, so it is used only once all nodes are
-        // upgraded.
-        if read.records.is_empty() && self.broker.format() >= CLAIM_RELEASE_FORMAT {
+        if read.records.is_empty() {
             number = start::number_after(number);
         }
         if let Some(host) = self.host.upgrade() {

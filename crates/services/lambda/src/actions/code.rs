@@ -11,8 +11,6 @@ use tokio::sync::SemaphorePermit;
 use crate::actions::call::Call;
 use crate::error::{invalid, not_found};
 use crate::format::to_json;
-use crate::model::version::Resolved;
-use crate::packages::legacy::{self, PackageKey};
 use crate::packages::{builder, store, validation};
 use crate::shapes::{Action, CodeDownload, ErrorKind, FunctionCode, GetFunctionRequest};
 
@@ -25,8 +23,6 @@ pub(super) struct Package {
     pub(super) sha256: String,
     /// The zip file. Empty if the function's code is a container image.
     pub(super) zip: Bytes,
-    /// Whether the package must be stored in the legacy location, which nodes of the previous release read.
-    pub(super) is_legacy: bool,
     _memory: Option<SemaphorePermit<'static>>,
 }
 
@@ -39,7 +35,6 @@ async fn reserve_memory() -> Result<Option<SemaphorePermit<'static>>, AwsError> 
 impl Package {
     /// Reads a package from the request or from a bucket, and applies the account's quotas.
     pub(super) async fn read(call: &Call<'_>, code: &FunctionCode) -> Result<Self, Failure> {
-        let is_legacy = !call.broker.supports_blob_stores();
         let (zip, memory) = match (&code.zip_file, &code.s3_bucket, &code.s3_key) {
             // The gateway has reserved the memory for the request.
             (Some(zip), None, None) => (zip.clone(), None),
@@ -73,7 +68,6 @@ impl Package {
                 return Ok(Self {
                     sha256: store::hash(to_json(code).as_bytes()),
                     zip: Bytes::new(),
-                    is_legacy,
                     _memory: None,
                 });
             }
@@ -85,10 +79,6 @@ impl Package {
                     "Zipped size must be smaller than {ZIP_BYTES_MAX} bytes"
                 ))
                 .into());
-        }
-        if is_legacy && zip.len() > legacy::BYTES_MAX {
-            let message = "Packages are limited to 6 MB until the upgrade is finalized; see `levada upgrade status`.";
-            return Err(ErrorKind::RequestTooLarge.error(message).into());
         }
         let file = zip.clone();
         let checking = tokio::task::spawn_blocking(move || {
@@ -102,14 +92,13 @@ impl Package {
         Ok(Self {
             sha256,
             zip,
-            is_legacy,
             _memory: memory,
         })
     }
 
-    /// Stores the package, unless it is a legacy package. Call this before writing a row that refers to it.
+    /// Stores the package. Call this before writing a row that refers to it.
     pub(super) async fn store(&self, call: &Call<'_>) -> Result<(), Failure> {
-        if !self.is_legacy && !self.zip.is_empty() {
+        if !self.zip.is_empty() {
             store::put(call.broker, call.caller.account, &self.sha256, &self.zip).await?;
         }
         Ok(())
@@ -149,33 +138,19 @@ async fn fetch(call: &Call<'_>, location: ObjectLocation<'_>) -> Result<Bytes, F
     })
 }
 
-/// Loads a package of the caller's account. The legacy locations are read first, because a package can move from there.
-pub(super) async fn download(
-    call: &Call<'_>,
-    sha256: &str,
-    legacy: &[PackageKey],
-) -> Result<CodeDownload, Failure> {
+/// Loads a package of the caller's account.
+pub(super) async fn download(call: &Call<'_>, sha256: &str) -> Result<CodeDownload, Failure> {
     let _memory = reserve_memory().await?;
-    for key in legacy {
-        let body = key.load(call.broker).await?;
-        if store::hash(&body) == sha256 {
-            return Ok(CodeDownload { body });
-        }
+    let get = || store::get(call.broker, call.caller.account, sha256);
+    let mut body = get().await?;
+    if body.is_none() {
+        call.dispatcher.migrate_packages().await?;
+        body = get().await?;
     }
-    let body = store::get(call.broker, call.caller.account, sha256).await?;
     let body = body.ok_or_else(|| {
         not_found("No deployment package is stored for this version. Upload the code again.")
     })?;
     Ok(CodeDownload { body })
-}
-
-/// Returns the keys under which earlier releases may have stored this function version's package.
-pub(super) fn legacy_keys(resolved: &Resolved) -> Vec<PackageKey> {
-    let key = &resolved.target.key;
-    vec![
-        PackageKey::latest(key),
-        PackageKey::archived(key, &resolved.snapshot().code_sha256),
-    ]
 }
 
 pub(super) async fn get(
@@ -185,10 +160,5 @@ pub(super) async fn get(
     let target = call.authorize(&input.function_name, input.qualifier.as_deref())?;
     call.broker.catch_up_catalog().await?;
     let resolved = call.resolve(&target).await?;
-    download(
-        call,
-        &resolved.snapshot().code_sha256,
-        &legacy_keys(&resolved),
-    )
-    .await
+    download(call, &resolved.snapshot().code_sha256).await
 }

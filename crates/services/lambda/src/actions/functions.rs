@@ -20,7 +20,6 @@ use crate::format::new_id;
 use crate::limits::FUNCTIONS_MAX;
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey, is_version_number};
-use crate::packages::legacy::{PackageKey, archive_package};
 use crate::shapes::{
     Concurrency, CreateFunctionRequest, DeleteFunctionRequest, DeleteFunctionResponse, ErrorKind,
     FunctionCode, FunctionCodeLocation, FunctionConfiguration, GetFunctionRequest,
@@ -69,11 +68,6 @@ pub(super) async fn create(
     signing::check_deployment(call, &function).await?;
     package.store(call).await?;
     insert(call, &key, &function).await?;
-    if package.is_legacy {
-        PackageKey::latest(&key)
-            .store(call.broker, &package.zip)
-            .await?;
-    }
     let mut output = settings::describe(call.host, &FunctionRef::new(&key, None), &function, None);
     if input.publish == Some(true) {
         output.version = versions::publish_latest(call, &key, Default::default())
@@ -138,7 +132,6 @@ pub(super) async fn delete(
             let deleted = call.replace::<Function>(key.to_string(), None).await?;
             deleted.ok_or_else(|| function_not_found(&key.arn()))?;
             versions::delete_all(call, key).await?;
-            PackageKey::latest(key).delete(call.broker).await?;
             EventQueue::delete_all(call.broker, key).await?;
         }
     }
@@ -305,16 +298,6 @@ pub(super) async fn update_code(
         }
     })
     .await?;
-    if package.is_legacy {
-        archive_package(call.broker, &key).await?;
-        PackageKey::latest(&key)
-            .store(call.broker, &package.zip)
-            .await?;
-    } else {
-        PackageKey::latest(&key)
-            .migrate(call.broker, key.account)
-            .await?;
-    }
     if input.publish == Some(true) {
         return versions::publish_latest(call, &key, Default::default()).await;
     }

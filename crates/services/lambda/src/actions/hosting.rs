@@ -19,7 +19,6 @@ use crate::model::host_lease::HostLease;
 use crate::model::layer::LayerVersion;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::Resolved;
-use crate::packages::legacy::PackageKey;
 use crate::packages::store;
 use crate::shapes::{
     CodeDownload, GetHostedFunctionRequest, GetHostedPackageRequest, HostedFunction,
@@ -187,13 +186,6 @@ pub(super) async fn get_package(
     call: &Call<'_>,
     input: GetHostedPackageRequest,
 ) -> Result<CodeDownload, Failure> {
-    let resolved = resolve(call, &input.function_name, &input.version).await?;
-    let mut legacy = code::legacy_keys(&resolved);
-    for arn in resolved.snapshot().settings.layers.iter().flatten() {
-        legacy.extend(
-            layers::parse_own_version_arn(call, arn)
-                .map(|(layer, number)| PackageKey::layer(&layer, number)),
-        );
-    }
-    code::download(call, &input.sha256, &legacy).await
+    resolve(call, &input.function_name, &input.version).await?;
+    code::download(call, &input.sha256).await
 }

@@ -18,7 +18,6 @@ use crate::model::name::ResourceKey;
 use crate::model::policy::{Policy, Statement, policy_not_found};
 use crate::model::rows_under;
 use crate::model::version::Version;
-use crate::packages::legacy::PackageKey;
 use crate::shapes::{
     AddLayerVersionPermissionRequest, AddLayerVersionPermissionResponse, Architecture,
     CodeDownload, DeleteLayerVersionRequest, ErrorKind, FunctionSettings,
@@ -134,11 +133,6 @@ pub(super) async fn publish(
         revision: new_id(),
     };
     package.store(call).await?;
-    if package.is_legacy {
-        PackageKey::layer(&layer, number)
-            .store(call.broker, &package.zip)
-            .await?;
-    }
     call.replace(layer.version_row(number), Some(&version))
         .await?;
     Ok(describe(call, &layer, &version))
@@ -176,12 +170,7 @@ pub(super) async fn get_code(
     let (layer, number) = authorize_version(call, &input.layer_name, input.version_number)?;
     let version = call.find(&layer.version_row(number)).await?;
     let version: LayerVersion = version.ok_or_else(resource_not_found)?;
-    code::download(
-        call,
-        &version.code_sha256,
-        &[PackageKey::layer(&layer, number)],
-    )
-    .await
+    code::download(call, &version.code_sha256).await
 }
 
 fn retain_compatible(
@@ -317,17 +306,10 @@ pub(super) async fn delete(
     input: DeleteLayerVersionRequest,
 ) -> Result<(), Failure> {
     let (layer, number) = authorize_version(call, &input.layer_name, input.version_number)?;
-    if call.broker.supports_blob_stores() {
-        record_missing_hashes(call, &layer, number).await?;
-    }
+    record_missing_hashes(call, &layer, number).await?;
     call.replace::<LayerVersion>(layer.version_row(number), None)
         .await?;
-    let legacy = PackageKey::layer(&layer, number);
-    if call.broker.supports_blob_stores() {
-        Ok(legacy.migrate(call.broker, layer.account).await?)
-    } else {
-        Ok(legacy.delete(call.broker).await?)
-    }
+    Ok(())
 }
 
 /// Edits the policy of a layer version, and returns its new revision.

@@ -1,6 +1,6 @@
 //! Validates, updates and describes the settings of an event source mapping.
 
-use levada_host::{Failure, Host};
+use levada_host::Failure;
 use levada_types::Timestamp;
 
 use crate::error::invalid;
@@ -97,15 +97,12 @@ fn unsupported_member(
         .find_map(|(name, is_set)| is_set.then_some(*name))
 }
 
-fn filter_patterns(host: &Host, criteria: FilterCriteria) -> Result<Vec<String>, Failure> {
+fn filter_patterns(criteria: FilterCriteria) -> Result<Vec<String>, Failure> {
     let filters = criteria.filters.unwrap_or_default();
     if filters.len() > FILTERS_MAX {
         return Err(invalid(format!(
             "A mapping can have at most {FILTERS_MAX} filters. Combine patterns with $or."
         )));
-    }
-    for text in filters.iter().flat_map(|filter| &filter.pattern) {
-        host.check_pattern_supported(text)?;
     }
     let patterns = filters
         .into_iter()
@@ -117,7 +114,6 @@ fn filter_patterns(host: &Host, criteria: FilterCriteria) -> Result<Vec<String>,
 
 /// Applies the members that are set in a request, other than its function.
 pub(super) fn apply(
-    host: &Host,
     mapping: &mut Mapping,
     input: UpdateEventSourceMappingRequest,
 ) -> Result<(), Failure> {
@@ -160,7 +156,7 @@ pub(super) fn apply(
         input.maximum_retry_attempts.map(limit),
     );
     if let Some(criteria) = input.filter_criteria {
-        mapping.filters = filter_patterns(host, criteria)?;
+        mapping.filters = filter_patterns(criteria)?;
     }
     if let Some(types) = input.function_response_types {
         mapping.reports_failures = types.contains(&FunctionResponseType::ReportBatchItemFailures);

@@ -228,7 +228,7 @@ pub(super) async fn create(
     source.check_timeout(&function)?;
     check_tag_count(&mapping.tags)?;
     call.auth.initial_tags(&key.arn_of(RESOURCE_TYPE))?;
-    mapping_settings::apply(call.host, &mut mapping, input.convert())?;
+    mapping_settings::apply(&mut mapping, input.convert())?;
     mapping.resolve_start_positions(call.broker).await?;
     check_unique(
         call,
@@ -322,7 +322,7 @@ pub(super) async fn update(
             }
             mapping.requester = new_requester.clone().or(mapping.requester.take());
             mapping.modified_ms = call.host.now_ms();
-            mapping_settings::apply(call.host, mapping, input.clone())
+            mapping_settings::apply(mapping, input.clone())
         })
         .await?;
     let mapping = updated.ok_or_else(resource_not_found)?;

@@ -12,7 +12,6 @@ use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::rows_under;
 use crate::model::version::Version;
-use crate::packages::legacy::PackageKey;
 use crate::shapes::{
     FunctionConfiguration, ListVersionsByFunctionRequest, ListVersionsByFunctionResponse,
     PublishVersionRequest,
@@ -130,16 +129,6 @@ pub(super) async fn delete(call: &Call<'_>, target: &FunctionRef) -> Result<(), 
     .await?;
     call.replace::<Version>(key.version_row(version.number), None)
         .await?;
-    let sha256 = version.function.code_sha256;
-    let remaining: Vec<Version> = rows_under(call.broker, key);
-    if remaining
-        .iter()
-        .all(|other| other.function.code_sha256 != sha256)
-    {
-        PackageKey::archived(key, &sha256)
-            .delete(call.broker)
-            .await?;
-    }
     Ok(())
 }
 
@@ -148,9 +137,6 @@ pub(super) async fn delete_all(call: &Call<'_>, key: &ResourceKey) -> Result<(),
     let versions: Vec<Version> = rows_under(call.broker, key);
     for version in versions {
         call.replace::<Version>(key.version_row(version.number), None)
-            .await?;
-        PackageKey::archived(key, &version.function.code_sha256)
-            .delete(call.broker)
             .await?;
     }
     Ok(())

@@ -31,6 +31,7 @@ use crate::model::host_lease::HostLease;
 use crate::model::mapping_index::MappingIndex;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Resolved, preferred_groups};
+use crate::packages::migration::Migration;
 use crate::recursion;
 use crate::trace::InvocationTrace;
 
@@ -77,6 +78,7 @@ struct Pools {
     catalog_lease: CatalogLease,
     recent: RecentVersions,
     mappings: MappingIndex,
+    packages: Migration,
     isolated_event: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -89,6 +91,10 @@ impl std::fmt::Debug for Dispatcher {
 impl Dispatcher {
     pub(crate) fn recent(&self) -> &RecentVersions {
         &self.pools.recent
+    }
+
+    pub(crate) async fn migrate_packages(&self) -> Result<(), RouteError> {
+        self.pools.packages.run(&self.broker).await
     }
 
     /// Creates the dispatcher and registers its RPC handler.
@@ -138,7 +144,7 @@ impl Dispatcher {
 
     /// Applies the settings in the local catalog to a function's pool.
     pub(crate) fn configure_pool(&self, pool: &Pool, key: &str) {
-        pool.maintain(self.broker.format() >= levada_engine::CLAIM_RENEWAL_FORMAT);
+        pool.maintain();
         if let Some(function) = self.broker.document::<Function>(key) {
             pool.limit(function.reserved_concurrency.map(|max| max as usize));
         }
@@ -373,11 +379,7 @@ impl Dispatcher {
             }
             Some(peer::Operation::Invoke(job)) => {
                 let (_work, job) = (self.broker.shutdown().track_long_work(), job.into());
-                let response = self.invoke_locally(&key, &job).await;
-                if request.follows_handoffs || response.is_rejected {
-                    return response;
-                }
-                Response::result(Ok(Some(self.outcome(&key, &job, response).await)))
+                self.invoke_locally(&key, &job).await
             }
             Some(peer::Operation::Adopt(handoff)) => {
                 Response::result(self.pool(&key).adopt(handoff).await)

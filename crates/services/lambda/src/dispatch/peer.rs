@@ -15,7 +15,7 @@ pub(crate) struct Request {
     pub(crate) key: String,
     #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 7")]
     pub(crate) operation: Option<Operation>,
-    /// Whether the sender can follow a running job to a new owner. A 0.2.0 node cannot.
+    /// Always true. A node of version 0.4.0 then lets the sender follow a running job to its new owner.
     #[prost(bool, tag = "6")]
     pub(crate) follows_handoffs: bool,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Next {
     pub(crate) worker: String,
     #[prost(message, optional, tag = "2")]
     pub(crate) completion: Option<Completion>,
-    /// Whether the worker is leaving the pool. Also set whenever `is_lost` is, because older nodes ignore that field.
+    /// Whether the worker is leaving the pool. Also set whenever `is_lost` is.
     #[prost(bool, tag = "3")]
     is_last: bool,
     #[prost(string, tag = "4")]

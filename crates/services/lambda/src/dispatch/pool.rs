@@ -104,7 +104,7 @@ pub(crate) struct PollRejected;
 pub(crate) struct Stats {
     pub(crate) idle: usize,
     pub(crate) busy: usize,
-    /// The number of running processes. `None` from an older node.
+    /// The number of running processes.
     pub(crate) processes: Option<u64>,
     pub(crate) invocations: u64,
     pub(crate) errors: u64,
@@ -170,8 +170,6 @@ struct State {
     /// The number of running tasks, by mapping id.
     mappings: BTreeMap<String, usize>,
     is_closed: bool,
-    /// Whether all nodes send heartbeats.
-    expects_heartbeats: bool,
     early_outcomes: EarlyOutcomes,
     hosted: processes::HostedProcesses,
 }

@@ -5,6 +5,6 @@
 
 pub(crate) mod builder;
 pub(crate) mod collector;
-pub(crate) mod legacy;
+pub(crate) mod migration;
 pub(crate) mod store;
 pub(crate) mod validation;

@@ -38,9 +38,6 @@ fn touch(call: Call<'_>, row: &mut PipeRow) {
 async fn check(call: Call<'_>, row: &mut PipeRow) -> Result<(), Failure> {
     remove_empty(&mut row.settings);
     Pipe::new(call.host, row.clone()).map_err(invalid)?;
-    for text in row.patterns() {
-        call.host.check_pattern_supported(text)?;
-    }
     call.host
         .authorize_source(call.caller, &row.route(&row.settings.source))
         .await?;
@@ -71,7 +68,6 @@ pub(super) async fn create(
         &call.arn(&name),
         "pipes:TagResource",
     )?;
-    call.host.check_upgraded("Pipes")?;
     settings
         .desired_state
         .get_or_insert(RequestedPipeState::Running);

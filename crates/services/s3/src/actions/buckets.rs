@@ -14,7 +14,7 @@ use serde::de::IgnoredAny;
 
 use super::call::Call;
 use super::tags::TagSet;
-use crate::error::{Code, Result, unavailable, unsupported};
+use crate::error::{Code, Result, unsupported};
 use crate::limits::{BUCKETS_MAX, CONFIGURATION_BYTES_MAX};
 use crate::model::public_access::BLOCK_ALL;
 use crate::model::{keys, to_json};
@@ -85,11 +85,6 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         .permit_tag_on_create(&regional, "s3:TagResource", &arn)?;
     let broker = host.broker();
     broker.catch_up_catalog().await?;
-    if !broker.supports_blob_stores() {
-        return Err(unavailable(
-            "Built-in buckets become available after the upgrade is finalized; see `levada upgrade status`.",
-        ));
-    }
     if Bucket::local(broker, name).is_none()
         && Bucket::owned_by(broker, caller.account).len() >= BUCKETS_MAX
     {

@@ -9,7 +9,6 @@ use levada_types::{QueueArn, Timestamp};
 use prost::Message as _;
 
 use super::call::{Call, PAGE_ITEMS_DEFAULT, invalid};
-use crate::compatibility::member_requiring_upgrade;
 use crate::failures::{LastAttempt, index_key};
 use crate::limits::{EVENT_AGE_SECS_MAX, INDEX_BYTES_MAX, INPUT_BYTES_MAX, RETRIES_MAX};
 use crate::model::{Group, GroupKey, Progress, SERVICE, Schedule};
@@ -76,13 +75,6 @@ async fn check_target(
         return Err(invalid(
             "The destination must not depend on a context attribute.",
         ));
-    }
-    if call.broker.format() < levada_engine::CLAIM_RELEASE_FORMAT
-        && let Some(member) = member_requiring_upgrade(&schedule.settings, &invocation.input())
-    {
-        return Err(invalid(format!(
-            "This form of {member} is available after the upgrade is finalized; see `levada upgrade status`."
-        )));
     }
     if let Some(arn) = invocation.dead_letter_arn() {
         if !arn
@@ -200,7 +192,6 @@ pub(super) async fn put(
         call.host.now_ms(),
     );
     let group = call.authorize(group_name.as_deref(), Some(&name))?;
-    call.host.check_upgraded("Schedules")?;
     settings.state.get_or_insert(ScheduleState::Enabled);
     settings
         .schedule_expression_timezone

@@ -32,14 +32,13 @@ impl ReceiptCodec {
         }
     }
 
-    /// Encodes the handle of a claim. During a rolling upgrade, it uses a format that the older version can read.
-    pub(super) fn encode(&self, receipt: &Receipt, format: u32) -> String {
+    /// Encodes the handle of a claim.
+    pub(super) fn encode(&self, receipt: &Receipt) -> String {
         match &self.marks {
             Some(marks) if marks.is_signing_enabled => {
                 receipt::encode_with_mac(receipt, &|bytes| compute_mac(marks, bytes))
             }
-            _ if format > 1 => receipt::encode(receipt),
-            _ => receipt::encode_with_hyphens(receipt),
+            _ => receipt::encode(receipt),
         }
     }
 

@@ -216,7 +216,7 @@ fn message(
     let properties = MessageProperties {
         message_id,
         receipt_handle: traced_receipt::join(
-            handles.encode(&claimed.receipt, cx.broker.format()),
+            handles.encode(&claimed.receipt),
             record.span_context(),
         ),
         sent_at: levada_types::Timestamp::from_millis(record.sent_at),

@@ -11,26 +11,17 @@ use levada_host::trace::{SpanContext, StepKind};
 use levada_types::Receipt;
 use levada_wire::message::Uuid;
 
-const UPGRADE_INCOMPLETE: &str = "in-flight and delayed messages can be listed only after the upgrade is finalized; see `levada upgrade status`";
-
 /// Parses the `state` of a request.
-pub(super) fn selection(broker: &Broker, state: Option<&str>) -> Result<Selection, ViewError> {
+pub(super) fn selection(state: Option<&str>) -> Result<Selection, ViewError> {
     match state {
         None | Some("available") => Ok(Selection::Available),
         Some("all") => Ok(Selection::All),
-        Some("in-flight") => check_format(broker).map(|()| Selection::InFlight),
-        Some("delayed") => check_format(broker).map(|()| Selection::Delayed),
+        Some("in-flight") => Ok(Selection::InFlight),
+        Some("delayed") => Ok(Selection::Delayed),
         Some(other) => Err(ViewError::Malformed(format!(
             "invalid state {other:?}: expected available, in-flight, delayed or all"
         ))),
     }
-}
-
-fn check_format(broker: &Broker) -> Result<(), ViewError> {
-    broker
-        .can_select_messages()
-        .then_some(())
-        .ok_or_else(|| ViewError::Malformed(UPGRADE_INCOMPLETE.to_owned()))
 }
 
 /// Lists up to `max` FIFO groups whose messages wait behind an in-flight message, oldest first. Skips unavailable
@@ -83,7 +74,6 @@ pub(super) async fn release(
     request: &Request,
 ) -> Result<Released, ViewError> {
     let broker = call.host.broker();
-    check_format(broker)?;
     let found = find(broker, queue, request).await?;
     let changes: Vec<_> = found.iter().map(|message| (message.receipt, 0)).collect();
     let mut released = Vec::new();

@@ -33,11 +33,6 @@ pub(super) async fn remove(
     target: Target,
 ) -> Result<Removed, ViewError> {
     let broker = call.host.broker();
-    if !broker.can_remove_messages() {
-        return Err(invalid(
-            "individual messages can be deleted or redriven only after the upgrade is finalized; see `levada upgrade status`",
-        ));
-    }
     if selectors.len() > PEEK_MESSAGES_MAX {
         return Err(invalid(&format!(
             "select at most {PEEK_MESSAGES_MAX} messages"

@@ -9,7 +9,7 @@
 //! the MAC requires the cluster's secret.
 //!
 //! A period replaces the hyphen. AWS's handles contain no hyphens, and its extended client for Python uses them to
-//! separate a handle from the S3 location of the body. The decoder accepts both characters.
+//! separate a handle from the S3 location of the body.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -45,16 +45,11 @@ pub enum Verification<'a> {
 
 /// Encodes a handle with a checksum.
 pub fn encode(receipt: &Receipt) -> String {
-    encode_with_hyphens(receipt).replace('-', ".")
-}
-
-/// Like [`encode`], in the format of version 0.1, for a cluster that may still run that version.
-pub fn encode_with_hyphens(receipt: &Receipt) -> String {
     let mut bytes = [0; LEN_WITH_CHECKSUM];
     write_body(&mut bytes, VERSION, receipt);
     let checksum = crc32c::crc32c(&bytes[..BODY_LEN]);
     bytes[BODY_LEN..].copy_from_slice(&checksum.to_be_bytes());
-    BASE64_URL_SAFE_NO_PAD.encode(bytes)
+    BASE64_URL_SAFE_NO_PAD.encode(bytes).replace('-', ".")
 }
 
 /// Encodes a handle with a MAC.
@@ -188,7 +183,6 @@ mod tests {
             let handle = encode(&receipt);
             prop_assert!(handle.bytes().all(|b| b.is_ascii_alphanumeric() || b"._".contains(&b)));
             prop_assert_eq!(decode(&handle, Verification::Checksum).unwrap(), receipt);
-            prop_assert_eq!(decode(&encode_with_hyphens(&receipt), Verification::Checksum).unwrap(), receipt);
         }
 
         #[test]

@@ -63,9 +63,8 @@ impl EarlyOutcomes {
 
 impl Pool {
     /// Updates the heartbeat setting and discards expired early outcomes. Called periodically on the function's owner.
-    pub(crate) fn maintain(&self, expects_heartbeats: bool) {
+    pub(crate) fn maintain(&self) {
         let mut state = self.lock();
-        state.expects_heartbeats = expects_heartbeats;
         if Instant::now() >= state.early_outcomes.until {
             state.early_outcomes.outcomes = HashMap::new();
         }

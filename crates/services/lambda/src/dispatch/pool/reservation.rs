@@ -54,11 +54,10 @@ impl Pool {
             }
             let mut state = self.lock();
             // A worker without a streaming connection has no heartbeats.
-            if state.expects_heartbeats
-                && let Some(worker) = state
-                    .workers
-                    .get_mut(worker)
-                    .filter(|worker| worker.connection != 0)
+            if let Some(worker) = state
+                .workers
+                .get_mut(worker)
+                .filter(|worker| worker.connection != 0)
                 && let Some(assignment) = &mut worker.assignment
             {
                 assignment.missed_heartbeats += 1;

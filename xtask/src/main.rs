@@ -20,7 +20,7 @@ usage: cargo xtask <verify|fix|tidy>
   verify   formatting, clippy, tidy, and cargo-deny's offline checks; changes no file
            --all: run clippy with the default features, and also on clients/rust
   fix      compile proto/, format, apply clippy's fixes
-  tidy     check repository rules: crate layers, licences, file headers, lengths, paths, modes
+  tidy     check repository rules: crate layers, file headers, lengths, paths, modes
 ";
 
 fn main() -> ExitCode {

@@ -17,7 +17,7 @@ const QUICK_BUILD: [&str; 3] = [
     "--features=levada/test-features",
 ];
 
-/// Checks everything and changes nothing. The last line is `N passed, N failed, N skipped`, which `scripts/test` reads.
+/// Checks everything and changes nothing. The last line is `N passed, N failed`, which `scripts/test` reads.
 pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
     let mut tally = Tally::default();
     tally.cargo(root, "formatting", &["fmt", "--all", "--check"]);
@@ -40,7 +40,7 @@ pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
         tally.cargo(root, "clippy", &clippy(&QUICK_BUILD));
     }
     tally.count("tidy", tidy::report(root));
-    if std::env::var_os("CI").is_some() || installed(root, "deny") {
+    if installed(root, "deny") {
         // The advisory check is omitted, because it downloads a database.
         let offline = [
             "deny",
@@ -53,13 +53,12 @@ pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
         ];
         tally.cargo(root, "deny", &offline);
     } else {
-        tally.skipped += 1;
-        println!("SKIPPED bans and sources of dependencies: cargo-deny is not installed");
+        println!(
+            "cargo-deny is not installed; run `scripts/test checks`, which downloads it, or `cargo install --locked cargo-deny`"
+        );
+        tally.count("deny", false);
     }
-    println!(
-        "{} passed, {} failed, {} skipped",
-        tally.passed, tally.failed, tally.skipped
-    );
+    println!("{} passed, {} failed", tally.passed, tally.failed);
     tally.failed == 0
 }
 
@@ -95,7 +94,6 @@ pub(crate) fn fix(root: &Path) -> bool {
 struct Tally {
     passed: u32,
     failed: u32,
-    skipped: u32,
 }
 
 impl Tally {

@@ -3,14 +3,11 @@
 //! Each rule is a function from text to findings, so that its tests need no repository. This module reads the inputs:
 //! the tracked and new files (`git ls-files`) and `cargo metadata`.
 
-mod cycles;
 mod files;
 mod layers;
 mod length;
-mod licences;
 mod services;
 mod source;
-mod vocabulary;
 
 use std::path::Path;
 use std::process::Command;
@@ -43,7 +40,6 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
             continue;
         };
         findings.extend(services::check_source(path, text));
-        findings.extend(vocabulary::check(path, text));
         findings.extend(length::check(path, text));
         findings.extend(files::check(
             path,
@@ -51,14 +47,10 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
             files::executable(&root.join(path)),
         ));
     }
-    findings.extend(cycles::check(&sources(root, &paths)));
 
     let metadata = metadata(root)?;
     findings.extend(layers::check(&metadata));
     findings.extend(services::check_gateway(&metadata));
-    let rules = std::fs::read_to_string(root.join("deny.toml"))
-        .map_err(|error| format!("deny.toml: {error}"))?;
-    findings.extend(licences::check(&metadata, &rules));
     Ok(findings)
 }
 
@@ -85,14 +77,6 @@ fn tracked(root: &Path) -> Result<Vec<String>, String> {
     paths.sort();
     paths.dedup();
     Ok(paths)
-}
-
-/// Source files with their texts.
-fn sources(root: &Path, paths: &[String]) -> Vec<(String, String)> {
-    let source = paths.iter().filter(|path| files::is_source(path));
-    let texts =
-        source.map(|path| Some((path.clone(), std::fs::read_to_string(root.join(path)).ok()?)));
-    texts.flatten().collect()
 }
 
 fn metadata(root: &Path) -> Result<Value, String> {

@@ -54,7 +54,7 @@ const DIRECT_READERS: &[&str] = &[
 
 /// Findings for one file.
 pub(super) fn check_source(path: &str, text: &str) -> Vec<String> {
-    if !path.starts_with("crates/services/") || source::module_of(path).is_none() {
+    if !path.starts_with("crates/services/") || !source::is_production_file(path) {
         return Vec::new();
     }
     let code = source::production_code(text);

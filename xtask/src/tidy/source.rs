@@ -1,17 +1,11 @@
 //! Separates the code that ships from tests and comments, for the rules that read Rust source.
 
-/// The crate's directory under `crates/` and the module path of a source file. `None` for tests and other files.
-pub(super) fn module_of(path: &str) -> Option<(&str, Vec<String>)> {
-    let (name, inside) = path.strip_prefix("crates/")?.split_once("/src/")?;
-    let inside = inside.strip_suffix(".rs")?;
-    let mut module: Vec<String> = inside.split('/').map(str::to_owned).collect();
-    if module.iter().any(|part| part.ends_with("tests")) {
-        return None;
-    }
-    if matches!(module.last()?.as_str(), "lib" | "main" | "mod") {
-        module.pop();
-    }
-    Some((name, module))
+/// Whether the path is a source file of a crate, and not one of its tests.
+pub(super) fn is_production_file(path: &str) -> bool {
+    let module = path
+        .split_once("/src/")
+        .and_then(|(_, inside)| inside.strip_suffix(".rs"));
+    module.is_some_and(|module| !module.split('/').any(|name| name.ends_with("tests")))
 }
 
 /// The text before the inline test module, without comments. Line numbers are unchanged.

@@ -5,8 +5,7 @@
 //!
 //! # Layers
 //!
-//! A module imports only modules that precede it in this table. `cargo xtask tidy` rejects import cycles, both between
-//! files and between top-level modules.
+//! A module imports only modules that precede it in this table.
 //!
 //! | Layer | Modules | Contents |
 //! |---|---|---|

@@ -24,7 +24,6 @@ mod replay;
 mod replicas;
 mod session;
 mod snapshot;
-mod throttle;
 mod time;
 
 #[cfg(test)]

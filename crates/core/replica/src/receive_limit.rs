@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use futures::Stream;
 use levada_rpc::StreamReceiver;
-use levada_types::{NodeId, PartitionId};
+use levada_types::{NodeId, PartitionId, RateLimiter};
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::TypeConfig;
 use crate::network;
-use crate::throttle::Throttle;
 
 /// The rate limit of snapshots for a starting node or a lagging voter. At this rate 100 GB take 12 minutes.
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
@@ -48,10 +47,15 @@ impl SpaceLimit {
     }
 }
 
+/// Creates a limiter that lets a transfer make up for at most 50 ms of idle time.
+fn transfer_limiter(bytes_per_s: u64) -> RateLimiter {
+    RateLimiter::new(bytes_per_s, bytes_per_s / 20, Instant::now())
+}
+
 /// A node's limits on incoming replication, shared by all of its replicas.
 pub struct ReceiveLimit {
-    resync: Throttle,
-    moves: OnceLock<Throttle>,
+    resync: RateLimiter,
+    moves: OnceLock<RateLimiter>,
     /// The replicas that are being moved here, each with the first commit index that its leader sent. Later entries are
     /// not limited, so a busy partition can catch up.
     moving: Mutex<BTreeMap<PartitionId, Option<u64>>>,
@@ -61,7 +65,7 @@ pub struct ReceiveLimit {
 impl ReceiveLimit {
     pub(crate) fn new() -> Self {
         Self {
-            resync: Throttle::new(RESYNC_BYTES_PER_S),
+            resync: transfer_limiter(RESYNC_BYTES_PER_S),
             moves: OnceLock::new(),
             moving: Mutex::default(),
             space: watch::Sender::default(),
@@ -94,7 +98,7 @@ impl ReceiveLimit {
     /// Sets the replication rate limit for replicas that are opened from now on, which are being moved here. Only the
     /// first call has an effect.
     pub fn set_move_rate_limit(&self, bytes_per_s: u64) {
-        self.moves.get_or_init(|| Throttle::new(bytes_per_s.max(1)));
+        self.moves.get_or_init(|| transfer_limiter(bytes_per_s));
     }
 
     pub(crate) fn record_replica_opened(&self, partition: PartitionId) {
@@ -115,7 +119,7 @@ impl ReceiveLimit {
         if is_moving {
             self.throttle_move(bytes).await;
         } else {
-            self.resync.acquire(bytes).await;
+            tokio::time::sleep(self.resync.reserve(bytes as u64, Instant::now())).await;
         }
     }
 
@@ -184,8 +188,9 @@ impl ReceiveLimit {
 
     async fn throttle_move(&self, bytes: usize) {
         if let Some(moves) = self.moves.get() {
-            // After a timeout the bytes still count against the rate limit, and delay the next requests.
-            let _ = tokio::time::timeout(MESSAGE_DELAY_MAX, moves.acquire(bytes)).await;
+            // A delay that is cut short still counts against the rate limit, and delays the next requests.
+            let delay = moves.reserve(bytes as u64, Instant::now());
+            tokio::time::sleep(delay.min(MESSAGE_DELAY_MAX)).await;
         }
     }
 

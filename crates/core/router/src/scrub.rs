@@ -5,7 +5,7 @@
 
 use std::io;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::Instant;
 
 use bytes::Bytes;
 use levada_engine::{BlockRef, Location, Partition};
@@ -13,7 +13,7 @@ use levada_replica::{Blocking, Group};
 use levada_rpc::CallError;
 use levada_storage::blocks::{BlockError, BlockStore};
 pub use levada_storage::blocks::{BlockId, ScrubReader};
-use levada_types::{QueueId, boxed};
+use levada_types::{QueueId, RateLimiter, boxed};
 
 use crate::{FREE_SPACE_RESERVE_BYTES, Router, method};
 
@@ -189,10 +189,11 @@ impl Router {
         }
         let (router, blocking) = (self.clone(), self.records().blocking);
         let scrub = move || {
+            let limiter = RateLimiter::new(bytes_per_sec, 1, Instant::now());
             let throttle = |bytes: u64| {
                 // When blocking work runs inline, a sleep would stall the whole node.
                 if blocking == Blocking::OnThreads {
-                    std::thread::sleep(read_time(bytes, bytes_per_sec));
+                    std::thread::sleep(limiter.reserve(bytes, Instant::now()));
                 }
                 match router.stop().is_cancelled() {
                     true => Err(io::Error::other("the node is stopping")),
@@ -218,9 +219,4 @@ impl Router {
         let verdict = blocking.run(scrub).await.flatten();
         verdict.unwrap_or_else(|error| Verdict::Unverified(error.to_string()))
     }
-}
-
-/// The time that reading `bytes` takes at a limited rate.
-pub fn read_time(bytes: u64, bytes_per_sec: u64) -> Duration {
-    Duration::from_micros(bytes.saturating_mul(1_000_000) / bytes_per_sec.max(1))
 }

@@ -9,13 +9,15 @@ use levada_engine::proto::{
     Move, MoveOut, MoveTaskRow, MoveTaskStatus, UpdateMoveTask, catalog, command, outcome,
 };
 use levada_replica::Group;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, QueueId, RateLimiter};
 use tokio::time::Instant;
 
 use crate::broker::Broker;
 
 /// Maximum number of messages that one command moves.
 const BATCH_MESSAGES_MAX: usize = 64;
+/// A task with a rate limit moves small batches, so that a cancellation takes effect quickly.
+const BATCHES_PER_S: u64 = 5;
 /// A move task pauses while the partition's outbox has this many items.
 const OUTBOX_ITEMS_MAX: usize = 1_000;
 /// Interval between progress reports to the catalog.
@@ -75,20 +77,33 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         .copied()
         .unwrap_or(0);
     let mut reported = Instant::now();
-    let mut limiter = RateLimiter::new(task.rate_max, source_partition_count(broker, &task));
+    // Each partition has an equal share of the rate, so a message costs one token per partition.
+    let (rate, cost) = (
+        u64::from(task.rate_max),
+        source_partition_count(broker, &task) as u64,
+    );
+    let limiter = (rate > 0).then(|| RateLimiter::new(rate, 1, Instant::now()));
+    let batch_size = match rate {
+        0 => BATCH_MESSAGES_MAX,
+        _ => ((rate / cost / BATCHES_PER_S) as usize).clamp(1, BATCH_MESSAGES_MAX),
+    };
     while group.is_leader() {
         let Some(current) = broker.move_task(task.task) else {
             return;
         };
+        let started = Instant::now();
         let outcome = if current.status == MoveTaskStatus::Running as i32 {
-            move_batch(broker, group, &task, limiter.next_batch_size()).await
+            move_batch(broker, group, &task, batch_size).await
         } else {
             BatchOutcome::Finished
         };
         match outcome {
             BatchOutcome::Moved(count) => {
                 moved += u64::from(count);
-                limiter.throttle(count).await;
+                if let Some(limiter) = &limiter {
+                    let delay = limiter.reserve(u64::from(count) * cost, started);
+                    tokio::time::sleep_until(started + delay).await;
+                }
             }
             BatchOutcome::Wait => tokio::time::sleep(RETRY_DELAY).await,
             BatchOutcome::Finished => {
@@ -200,41 +215,4 @@ async fn report_progress(
     };
     let change = catalog::Kind::UpdateMoveTask(update);
     broker.change_catalog(change).await.is_ok()
-}
-
-/// Limits the messages per second that one partition moves to an equal share of the task's maximum rate.
-struct RateLimiter {
-    per_second: Option<f64>,
-    start: Instant,
-    count: u64,
-}
-
-impl RateLimiter {
-    fn new(rate_max: u32, partition_count: usize) -> Self {
-        let per_second = (rate_max > 0).then(|| f64::from(rate_max) / partition_count as f64);
-        Self {
-            per_second,
-            start: Instant::now(),
-            count: 0,
-        }
-    }
-
-    /// The number of messages to move next: what the rate allows in 200 ms, so that a cancellation takes effect
-    /// quickly.
-    fn next_batch_size(&self) -> usize {
-        match self.per_second {
-            None => BATCH_MESSAGES_MAX,
-            Some(rate) => ((rate / 5.0) as usize).clamp(1, BATCH_MESSAGES_MAX),
-        }
-    }
-
-    async fn throttle(&mut self, count: u32) {
-        self.count += u64::from(count);
-        if let Some(rate) = self.per_second {
-            tokio::time::sleep_until(
-                self.start + Duration::from_secs_f64(self.count as f64 / rate),
-            )
-            .await;
-        }
-    }
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use levada_router::scrub::{Verdict, read_time};
+use levada_router::scrub::Verdict;
+use levada_types::RateLimiter;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::options::ScrubSchedule;
@@ -168,8 +169,8 @@ impl<T: ScrubTarget> Worker<'_, T> {
                 progress.scanned_bytes += bytes;
             }
         });
-        let rate = self.schedule.bytes_per_sec();
-        sleep_until(started + read_time(bytes.max(CHECK_BYTES_MIN), rate)).await;
+        let limiter = RateLimiter::new(self.schedule.bytes_per_sec(), 1, started);
+        sleep_until(started + limiter.reserve(bytes.max(CHECK_BYTES_MIN), started)).await;
     }
 
     /// Stores changed progress at an interval, and immediately when a pass starts or ends. Returns the time until

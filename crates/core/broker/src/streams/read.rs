@@ -257,7 +257,7 @@ pub(super) async fn handle_read(
     let request = peer::ReadShardRequest::decode(peer_request.body).map_err(malformed)?;
     let group = readable_leader_group(router, peer_request.partition).await?;
     let log = QueueId(request.log);
-    if request.limited && !budgets.try_count_read(log, group.now()) {
+    if request.limited && !budgets.try_count_read(log, Instant::now()) {
         let reply = peer::ReadShardReply {
             next: request.from,
             throttled: true,
@@ -281,7 +281,7 @@ pub(super) async fn handle_read(
     });
     if request.limited {
         let bytes = read.records.iter().map(|r| r.payload.len() as u64).sum();
-        budgets.count_bytes(log, bytes);
+        budgets.count_bytes(log, bytes, Instant::now());
     }
     let reply = peer::ReadShardReply {
         records: read

@@ -2,11 +2,10 @@
 //!
 //! Matching uses an index, but an explanation evaluates each filter again. That work is limited, and a summary replaces the rest.
 
-use std::sync::{Mutex, PoisonError};
-
 use levada_admin_model::trace::StepKind;
 use levada_policy::filter::Mismatch;
-use levada_types::SpanContext;
+use levada_types::{RateLimiter, SpanContext};
+use tokio::time::Instant;
 
 use super::segment::hash;
 use super::tracer::Tracer;
@@ -21,7 +20,7 @@ const FILTER_WORK: u64 = 3_000;
 /// Resources are hashed to this many allowances.
 const ALLOWANCES: usize = 16;
 /// The refill rate and the capacity of an allowance. The rate is about 1 % of a core.
-const WORK_PER_MS: u64 = 10_000;
+const WORK_PER_S: u64 = 10_000_000;
 const BURST_WORK: u64 = 100_000_000;
 
 /// A filter that rejected a message.
@@ -34,20 +33,14 @@ pub struct Rejection {
     pub mismatch: Mismatch,
 }
 
-/// For each allowance, the time at which it is full again, in units of work.
-#[derive(Default)]
-pub(super) struct WorkAllowance(Mutex<[u64; ALLOWANCES]>);
+/// The work that explanations may still use.
+pub(super) struct WorkAllowance([RateLimiter; ALLOWANCES]);
 
-impl WorkAllowance {
-    /// Returns the work that remains.
-    fn spend(&self, resource: &str, now_ms: u64, work: u64) -> u64 {
-        let mut allowances = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (full_at, now) = (
-            &mut allowances[hash(resource) as usize % ALLOWANCES],
-            now_ms * WORK_PER_MS,
-        );
-        *full_at = now.max(*full_at) + work;
-        BURST_WORK.saturating_sub(*full_at - now)
+impl Default for WorkAllowance {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| {
+            RateLimiter::new(WORK_PER_S, BURST_WORK, Instant::now())
+        }))
     }
 }
 
@@ -64,11 +57,9 @@ impl Tracer {
         if count == 0 {
             return;
         }
-        let now_ms = self.now_ms();
-        let limit = self
-            .allowance
-            .spend(resource, now_ms, 0)
-            .min(MESSAGE_WORK_MAX);
+        let allowance = &self.allowance.0[hash(resource) as usize % ALLOWANCES];
+        let now = Instant::now();
+        let limit = allowance.available(now).min(MESSAGE_WORK_MAX);
         let (mut rejections, mut work) = (Vec::new(), 0);
         for filter in filters {
             let Some(remaining) = limit.checked_sub(work + FILTER_WORK) else {
@@ -81,7 +72,7 @@ impl Tracer {
             rejections.extend(rejection);
             work += FILTER_WORK + spent;
         }
-        self.allowance.spend(resource, now_ms, work);
+        allowance.spend(work, now);
         rejections.sort_by_key(|rejection| rejection.mismatch.failed_fields);
         rejections.truncate(REJECTIONS_MAX);
         for Rejection {
@@ -104,18 +95,5 @@ impl Tracer {
                 .detail(&detail)
                 .record();
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_exhausted_allowance_refills_up_to_its_capacity() {
-        let allowance = WorkAllowance::default();
-        assert_eq!(allowance.spend("a", 5, BURST_WORK), 0);
-        assert_eq!(allowance.spend("a", 7, 0), 2 * WORK_PER_MS);
-        assert_eq!(allowance.spend("a", 1_000_000, 0), BURST_WORK);
     }
 }

@@ -7,25 +7,33 @@ use std::time::Duration;
 
 use levada_broker::{Broker, OwnerKind};
 use levada_host::delivery::{DeliveryError, ErrorKind};
+use levada_types::RateLimiter;
 use tokio::time::{Instant, sleep};
 
 use super::model::Destination;
 
 /// The longest wait for a start time. It is short, because a waiting request has already loaded its settings.
 const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(2);
+const NANOS_PER_S: u64 = 1_000_000_000;
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The next free start time of each destination. Entries that are in the past are removed.
+/// The limiters of the destinations in use. A token is a nanosecond, so that reservations survive a change of the rate.
 #[derive(Default)]
-struct StartTimes(BTreeMap<String, Instant>);
+struct StartTimes(BTreeMap<String, RateLimiter>);
 
 impl StartTimes {
     /// Reserves the destination's next start time, and returns the time to wait for it.
     fn reserve(&mut self, arn: String, rate: u32, now: Instant) -> Option<Duration> {
-        self.0.retain(|_, next| *next > now);
-        let next = self.0.entry(arn).or_insert(now);
-        let wait = Some(*next - now).filter(|wait| *wait <= RATE_LIMIT_WAIT_MAX)?;
-        *next += Duration::from_secs(1) / rate.max(1);
+        self.0.retain(|_, limiter| !limiter.is_full(now));
+        let limiter = self
+            .0
+            .entry(arn)
+            .or_insert_with(|| RateLimiter::new(NANOS_PER_S, 1, now));
+        let wait = limiter.delay(now).unwrap_or_default();
+        if wait > RATE_LIMIT_WAIT_MAX {
+            return None;
+        }
+        limiter.spend(NANOS_PER_S / u64::from(rate.max(1)), now);
         Some(wait)
     }
 }

@@ -14,7 +14,6 @@ mod schedule;
 mod settings;
 mod signer;
 mod stats;
-mod throttle;
 mod wakeup;
 mod worker;
 mod workers;

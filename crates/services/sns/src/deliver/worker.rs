@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use levada_outbound::in_doubt::InDoubtFlag;
 use levada_outbound::{EndpointHealth, Report, Verdict};
+use levada_types::RateLimiter;
 use levada_types::clock::Clock;
 use levada_worker::{ConfigSource, RetryPolicy};
 use thiserror::Error;
@@ -24,7 +25,6 @@ use tracing::{debug, warn};
 use self::flow_control::FlowControl;
 use crate::deliver::schedule::{AttemptHistory, GiveUp, NextAction, Schedule};
 use crate::deliver::stats::DeliveryStats;
-use crate::deliver::throttle::Throttle;
 use crate::limits::{
     CLAIM_MESSAGES_MAX, CLAIM_RENEWAL_INTERVAL, DELIVERY_TIMEOUT, IN_FLIGHT_MAX, INBOX_RETRY_DELAY,
     SETTLE_ATTEMPTS_MAX, SHUTDOWN_GRACE,
@@ -174,7 +174,9 @@ pub(super) async fn run<I, C>(
         schedule: settings.schedule,
         clock,
         status,
-        throttle: Throttle::new(settings.receives_per_second, now),
+        limiter: settings
+            .receives_per_second
+            .map(|rate| receive_limiter(rate.get().into(), now)),
         flow_control: FlowControl::new(settings.in_flight_max, now),
         attempts: JoinSet::new(),
         abandon: CancellationToken::new(),
@@ -190,13 +192,21 @@ pub(super) async fn run<I, C>(
     worker.finish().await;
 }
 
+/// Enforces `maxReceivesPerSecond`. The burst is a tenth of the rate, but a new worker starts with one token.
+fn receive_limiter(per_second: u64, now: Instant) -> RateLimiter {
+    let burst = per_second / 10;
+    let limiter = RateLimiter::new(per_second, burst, now);
+    limiter.spend(burst.saturating_sub(1), now);
+    limiter
+}
+
 struct Worker<I, C> {
     inbox: Arc<I>,
     transport: Arc<C>,
     schedule: Schedule,
     clock: Clock,
     status: Arc<DeliveryStats>,
-    throttle: Throttle,
+    limiter: Option<RateLimiter>,
     flow_control: FlowControl,
     attempts: JoinSet<AttemptOutcome>,
     abandon: CancellationToken,
@@ -218,7 +228,9 @@ impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for
             }
         };
         let count = claimed.as_ref().map_or(0, Vec::len);
-        self.throttle.put_back(max.saturating_sub(count));
+        if let Some(limiter) = &self.limiter {
+            limiter.refund(max.saturating_sub(count) as u64);
+        }
         // Start the attempts here rather than in `deliver`, because the worker loop may discard the result of `read`.
         claimed?
             .into_iter()
@@ -248,10 +260,18 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             let resume_at = match self.flow_control.paused_until(now) {
                 _ if free == 0 => now,
                 Some(at) => at,
-                None => match self.throttle.take(free.min(CLAIM_MESSAGES_MAX), now) {
-                    0 => now + self.throttle.wait(),
-                    max => return max,
-                },
+                None => {
+                    let max = free.min(CLAIM_MESSAGES_MAX);
+                    let Some(limiter) = &self.limiter else {
+                        return max;
+                    };
+                    let Some(delay) = limiter.delay(now) else {
+                        let granted = limiter.available(now).clamp(1, max as u64);
+                        limiter.spend(granted, now);
+                        return granted as usize;
+                    };
+                    now + delay
+                }
             };
             tokio::select! {
                 biased;

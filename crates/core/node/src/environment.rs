@@ -3,7 +3,6 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use levada_cluster::{StartError, missing_blocks, missing_checkpoints};
 use levada_replica::Host;
@@ -16,13 +15,6 @@ use levada_storage::{
 };
 
 use crate::start_phase::StartPhase;
-
-/// Substrings of the errors with which raft-engine and sled report that their lock is held.
-const LOCK_ERROR_MESSAGES: [&str; 2] = ["Failed to lock file", "could not acquire lock"];
-/// Maximum number of attempts to acquire a lock, which take 10 s in total.
-pub(crate) const LOCK_ATTEMPTS_MAX: u32 = 200;
-/// Delay between two attempts to acquire a lock.
-pub(crate) const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The stores of one data directory.
 pub struct Stores {
@@ -118,7 +110,7 @@ impl Environment {
 /// Opens the stores. A missing one is created only if the log can rebuild it.
 pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartError> {
     let cipher = || paths.cipher.clone();
-    let log = open_when_unlocked(&paths.log, LogOpenError::is_damage, |path| {
+    let log = open_store(&paths.log, LogOpenError::is_damage, |path| {
         let options = LogOptions {
             prefill_bytes,
             ..LogOptions::with_cipher(cipher())
@@ -129,7 +121,7 @@ pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Sto
         &paths.checkpoints,
         missing_checkpoints(&paths.checkpoints, &log),
     )?;
-    let checkpoints = open_when_unlocked(&paths.checkpoints, CheckpointError::is_damage, |path| {
+    let checkpoints = open_store(&paths.checkpoints, CheckpointError::is_damage, |path| {
         CheckpointStore::open_and_reclaim(path).map(|store| store.with_cipher(cipher()))
     })?;
     create_unless_lost(
@@ -137,7 +129,7 @@ pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Sto
         missing_blocks(&paths.blocks, &log, &checkpoints),
     )?;
     // Damaged blocks are skipped, and repaired one at a time.
-    let blocks = open_when_unlocked(
+    let blocks = open_store(
         &paths.blocks,
         |_| false,
         |path| BlockStore::open(path, BlockOptions::with_cipher(cipher())),
@@ -164,32 +156,13 @@ pub(crate) fn storage_error(is_damage: bool, message: String) -> StartError {
     StartError::Storage(message)
 }
 
-/// Opens a store, and waits while its lock is held. A held lock never counts as damage: a directory must not be
-/// quarantined while another process writes to it. A node that was stopped in this process releases the lock when its
-/// last task has ended.
-fn open_when_unlocked<T, E: std::fmt::Display>(
+fn open_store<T, E: std::fmt::Display>(
     path: &Path,
     is_damage: impl Fn(&E) -> bool,
     open: impl Fn(&Path) -> Result<T, E>,
 ) -> Result<Arc<T>, StartError> {
-    for _ in 0..LOCK_ATTEMPTS_MAX {
-        match open(path) {
-            Ok(opened) => return Ok(Arc::new(opened)),
-            Err(error) => {
-                let message = format!("failed to open {}: {error}", path.display());
-                if !LOCK_ERROR_MESSAGES
-                    .iter()
-                    .any(|held| message.contains(held))
-                {
-                    return Err(storage_error(is_damage(&error), message));
-                }
-            }
-        }
-        // There is no notification when a file lock is released, so poll.
-        std::thread::sleep(LOCK_RETRY_DELAY);
-    }
-    Err(StartError::DataDir(format!(
-        "{} is in use by another process; stop that process first",
-        path.display()
-    )))
+    open(path).map(Arc::new).map_err(|error| {
+        let message = format!("failed to open {}: {error}", path.display());
+        storage_error(is_damage(&error), message)
+    })
 }

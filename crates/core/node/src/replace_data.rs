@@ -16,7 +16,7 @@ use levada_storage::DataDir;
 use levada_types::NodeId;
 use tokio::time::Instant;
 
-use crate::environment::{Environment, LOCK_ATTEMPTS_MAX, LOCK_RETRY_DELAY};
+use crate::environment::Environment;
 use crate::options::NodeOptions;
 use crate::start_phase::StartPhase;
 
@@ -27,6 +27,9 @@ const MAJORITY_RPC_TIMEOUT: Duration = Duration::from_secs(15);
 const MAJORITY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Delay between two queries for the majority.
 const MAJORITY_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Maximum number of attempts to lock the data directory, which take 10 s in total.
+const LOCK_ATTEMPTS_MAX: u32 = 200;
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const CANNOT_OPEN_MESSAGE: &str = "cannot open the data directory";
 

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::Partition;
@@ -75,29 +75,14 @@ struct Stores {
     checkpoints: Arc<CheckpointStore>,
 }
 
-/// Opens the log of a stopped replica. Polls, because nothing signals when the replica's last task releases the lock.
-fn open_log_when_unlocked(path: &Path) -> LogStore {
-    let until = Instant::now() + TIMEOUT;
-    loop {
+impl Stores {
+    fn open(path: &Path) -> Self {
+        let dir = DataDir::open(path).expect("a data directory");
         let options = LogOptions {
             prefill_bytes: 0,
             ..LogOptions::default()
         };
-        match LogStore::open(path, options) {
-            Ok(log) => return log,
-            Err(error) => {
-                let is_held = error.to_string().contains("Failed to lock file");
-                assert!(is_held && Instant::now() < until, "{error}");
-            }
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-impl Stores {
-    fn open(path: &Path) -> Self {
-        let dir = DataDir::open(path).expect("a data directory");
-        let log = open_log_when_unlocked(&dir.log_path());
+        let log = LogStore::open(&dir.log_path(), options).expect("a log");
         let blocks = BlockStore::open(&dir.blocks_path(), BlockOptions::default());
         let checkpoints = CheckpointStore::open(&dir.checkpoints_path());
         Self {

@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use levada_storage::log::{LogEntry, LogStore, StateKey};
@@ -34,6 +35,8 @@ pub(crate) struct GroupLog {
     partition: PartitionId,
     store: Arc<LogStore>,
     guard: Option<Arc<CommitGuard>>,
+    /// Whether a read has failed for a reason other than damage. openraft retains only the text of such an error.
+    pub(crate) has_system_error: Arc<AtomicBool>,
 }
 
 impl GroupLog {
@@ -42,6 +45,7 @@ impl GroupLog {
             partition,
             store,
             guard: None,
+            has_system_error: Arc::default(),
         }
     }
 
@@ -113,7 +117,11 @@ impl GroupLog {
 
     fn entries(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let range = start.saturating_add(1)..end.saturating_add(1);
-        let raw = self.store.read(self.partition, range, bytes_max)?;
+        let raw = self.store.read(self.partition, range, bytes_max);
+        let raw = raw.inspect_err(|error| {
+            self.has_system_error
+                .fetch_or(!levada_storage::is_damage(error), Ordering::Relaxed);
+        })?;
         raw.into_iter()
             .map(|e| codec::entry_from_bytes(e.bytes))
             .collect()

@@ -5,7 +5,7 @@ mod scrub;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ use bytes::Bytes;
 use levada_rpc::Peers;
 use levada_storage::blocks::BlockStore;
 use levada_storage::checkpoint::CheckpointStore;
-use levada_storage::is_system_error;
 use levada_storage::log::LogStore;
 use levada_types::{NodeId, PartitionId, boxed};
 use openraft::Raft;
@@ -129,6 +128,7 @@ impl Replicas {
             snapshot_chunks_sent: snapshot_chunks_sent.clone(),
             batching_slot: BatchingSlot::new(self.log.slow_disk()),
         };
+        let has_system_error = log.has_system_error.clone();
         let raft = Raft::<TypeConfig, StateMachine>::new(
             self.node.0,
             Arc::new(config),
@@ -137,7 +137,9 @@ impl Replicas {
             StateMachine::new(applied.clone()),
         )
         .await
-        .map_err(|error| crate::codec::load_error(!is_system_error(&error.to_string()), error))?;
+        .map_err(|error| {
+            crate::codec::load_error(!has_system_error.load(Ordering::Relaxed), error)
+        })?;
         if let Some(required_log_id) = required_log_id {
             // Disable elections until the log reaches the removed replica's last entry. Old membership entries that
             // the replica receives again may make it a voter before then.

@@ -52,5 +52,5 @@ pub use identity::{DataDir, DataDirError, NodeFile};
 pub use log::{Done, LogEntry, LogOpenError, LogOptions, LogStats, LogStore, NODE_STATE, StateKey};
 pub use master::{LocalKey, MasterKey, MasterKeyError, MasterKeys, WrappedKey};
 pub use space::{Space, SpaceWatch};
-pub use system_error::is_system_error;
+pub use system_error::is_damage;
 pub use work::WorkMode;

@@ -1,36 +1,61 @@
-//! Distinguishes errors of the operating system from damage.
+//! Distinguishes errors of the operating system from damage, without reading error messages.
 //!
-//! Only stored bytes that fail validation are damage. sled, raft-engine and openraft turn I/O errors into text or into panics,
-//! so the text is all that identifies them.
+//! Only stored bytes that are missing or fail validation are damage. A node quarantines damaged data, so a lack of space,
+//! descriptors or permissions must never count as damage.
 
-/// `ENOENT`, which counts as damage because a stored file is missing.
-const ENOENT_CODE: &str = "2";
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
 
-/// Whether an error's text quotes an error of the operating system, in its `Display` or `Debug` form.
-pub fn is_system_error(text: &str) -> bool {
-    let quoted = |prefix| text.split(prefix).skip(1);
-    quoted("(os error ")
-        .chain(quoted("Os { code: "))
-        .any(|rest| rest.split([')', ',']).next() != Some(ENOENT_CODE))
+use crate::disk::sync_dir;
+
+/// How long to wait for a store's lock. The threads and tasks of a closed store release it when they end.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+/// There is no notification when a file lock is released, so it is polled at this interval.
+pub(crate) const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Whether an error of reading stored data means that the data is corrupt, truncated or missing.
+pub fn is_damage(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::NotFound
+    )
 }
 
-#[cfg(test)]
-mod tests {
-    use std::io;
+/// Checks that the process can open files, start a thread, and write to `dir` durably.
+///
+/// sled and raft-engine panic on corrupt files, but also when one of these operations fails. A panic has no type, so it
+/// counts as damage only if this check passes.
+pub(crate) fn check_system(dir: &Path) -> io::Result<()> {
+    levada_descriptors::check_available()?;
+    std::thread::Builder::new().spawn(|| ())?;
+    let path = dir.join("write-check");
+    let mut file = File::create(&path)?;
+    let written = file.write_all(b"\n").and_then(|()| file.sync_all());
+    written.and(fs::remove_file(path))?;
+    sync_dir(dir)
+}
 
-    use rustix::io::Errno;
-
-    use super::*;
-
-    #[test]
-    fn system_errors_are_recognized_in_display_and_debug_text() {
-        let errors = [Errno::MFILE, Errno::NOSPC, Errno::IO, Errno::ACCESS];
-        for errno in errors.into_iter().chain([Errno::NOENT]) {
-            let error = io::Error::from(errno);
-            for text in [format!("IO error: {error}"), format!("Err({error:?})")] {
-                assert_eq!(is_system_error(&text), errors.contains(&errno), "{text}");
+/// Waits until a store's lock file is free. sled and raft-engine report a held lock only as text.
+pub(crate) fn wait_until_unlocked(path: &Path) -> io::Result<()> {
+    let file = match File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        file => file?,
+    };
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    loop {
+        match file.try_lock() {
+            // Unlock explicitly, because a child process that is starting may share the descriptor.
+            Ok(()) => return file.unlock(),
+            Err(TryLockError::Error(error)) => return Err(error),
+            Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
+                std::thread::sleep(LOCK_POLL_INTERVAL);
+            }
+            Err(TryLockError::WouldBlock) => {
+                let message = "the directory is in use by another process; stop that process first";
+                return Err(io::Error::new(ErrorKind::ResourceBusy, message));
             }
         }
-        assert!(!is_system_error("Read corrupted data at file offset 24"));
     }
 }

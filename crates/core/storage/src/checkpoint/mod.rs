@@ -22,12 +22,10 @@ mod sync;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{File, TryLockError};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use levada_types::PartitionId;
@@ -41,36 +39,16 @@ use row::{MANIFEST_KEY, Manifest, ROW_PREFIX, RowsCrc};
 use sync::DirectorySync;
 
 use crate::cipher::{Cipher, CipherError};
+use crate::system_error::{check_system, is_damage, wait_until_unlocked};
 
 /// Size of sled's page cache. It is small, because client requests never read checkpoints.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
 const GENERATIONS: [u8; 2] = *b"AB";
 const TREE_PREFIX: u8 = b'p';
 
-/// How long to wait for sled's background threads to release the file lock of a closed store. They finish their writes
-/// after the close returns. The data directory's lock rules out other processes (see `identity`).
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval between checks whether sled has released the store.
-const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(2);
-
-/// Waits up to [`CLOSE_TIMEOUT`] until the store in `dir` is closed. After the timeout, opening it fails with sled's
-/// own error.
+/// Waits until the store in `dir` is closed. sled's background threads finish their writes after the close returns.
 fn wait_until_closed(dir: &Path) -> io::Result<()> {
-    let file = match File::open(dir.join("db")) {
-        Ok(file) => file,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(e) => return Err(e),
-    };
-    let until = Instant::now() + CLOSE_TIMEOUT;
-    loop {
-        match file.try_lock() {
-            Err(TryLockError::WouldBlock) if Instant::now() < until => {
-                std::thread::sleep(CLOSE_POLL_INTERVAL);
-            }
-            Ok(()) | Err(TryLockError::WouldBlock) => return Ok(()),
-            Err(TryLockError::Error(e)) => return Err(e),
-        }
-    }
+    wait_until_unlocked(&dir.join("db"))
 }
 
 /// The metadata of a checkpoint.
@@ -117,7 +95,7 @@ pub struct CheckpointWriteStats {
 }
 
 /// Why a checkpoint can't be saved or loaded. Each message says what to do.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum CheckpointError {
     /// sled can't be opened, has reported corruption, or has panicked.
     #[error(
@@ -162,12 +140,12 @@ pub enum CheckpointError {
 }
 
 impl CheckpointError {
-    fn from_sled(path: &Path, reason: String) -> Self {
+    fn new(path: &Path, is_damage: bool, reason: String) -> Self {
         let path = path.to_owned();
-        if crate::is_system_error(&reason) {
-            return Self::System { path, reason };
+        match is_damage {
+            true => Self::Unusable { path, reason },
+            false => Self::System { path, reason },
         }
-        Self::Unusable { path, reason }
     }
 
     /// Whether the error means that stored data is damaged, as opposed to an operating system error.
@@ -176,12 +154,28 @@ impl CheckpointError {
     }
 }
 
+/// Runs calls to the database in `dir`, and classifies their error or panic.
+fn call_sled<T>(dir: &Path, call: impl FnOnce() -> sled::Result<T>) -> Result<T, CheckpointError> {
+    let (is_damage, reason) = match catch_unwind(AssertUnwindSafe(call)) {
+        Ok(Ok(value)) => return Ok(value),
+        Ok(Err(sled::Error::Io(error))) => (is_damage(&error), error.to_string()),
+        Ok(Err(error)) => (true, error.to_string()),
+        // A corrupt file can trigger assertions in sled.
+        Err(panic) => match check_system(dir) {
+            Ok(()) => (true, crate::fatal::panic_text(&*panic)),
+            Err(error) => (false, error.to_string()),
+        },
+    };
+    Err(CheckpointError::new(dir, is_damage, reason))
+}
+
 /// The checkpoints of all partitions of a node.
 pub struct CheckpointStore {
     path: PathBuf,
     /// `None` after sled has failed, because its results can no longer be trusted.
     db: RwLock<Option<Db>>,
-    failure: Mutex<String>,
+    /// Why `db` is `None`.
+    failure: Mutex<CheckpointError>,
     /// Serializes checkpoint writes, which share one disk and one database.
     save_lock: Mutex<()>,
     /// Held while the directory for a temporary copy is in use.
@@ -221,26 +215,29 @@ impl CheckpointStore {
             .cache_capacity(SLED_CACHE_BYTES)
             // Each save flushes explicitly, so no periodic flush is needed.
             .flush_every_ms(None);
-        let unusable = |reason| CheckpointError::from_sled(dir, reason);
-        // Check for free descriptors first, because sled's recovery discards all data after a file that it fails to
-        // open.
-        levada_descriptors::check_available().map_err(|e| unusable(e.to_string()))?;
-        wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
-        leftovers::delete(dir).map_err(|e| unusable(e.to_string()))?;
-        // Sync before opening: sled's recovery records the length of its file, and that length must already be durable.
         let mut files = DirectorySync::new(dir);
-        files.sync().map_err(|e| unusable(e.to_string()))?;
-        // A corrupt file can trigger assertions in sled's recovery.
-        let db = catch_unwind(AssertUnwindSafe(|| config.open()))
-            .map_err(|panic| unusable(crate::fatal::panic_text(&*panic)))?
-            .map_err(|e| unusable(e.to_string()))?;
+        let db = call_sled(dir, || {
+            // Check for free descriptors first, because sled's recovery discards all data after a file that it fails to
+            // open.
+            levada_descriptors::check_available()?;
+            wait_until_closed(dir)?;
+            leftovers::delete(dir)?;
+            // Sync before opening: sled's recovery records the length of its file, and that length must already be
+            // durable.
+            files.sync()?;
+            config.open()
+        })?;
         crate::private::restrict_entries(dir);
         #[cfg(target_os = "linux")]
         sync::write_blobs_synchronously(dir);
         Ok(Self {
             path: dir.to_owned(),
             db: RwLock::new(Some(db)),
-            failure: Mutex::new(String::new()),
+            failure: Mutex::new(CheckpointError::new(
+                dir,
+                false,
+                "the database is closed".to_owned(),
+            )),
             save_lock: Mutex::new(()),
             scratch: Mutex::new(()),
             files: Mutex::new(files),
@@ -487,26 +484,21 @@ impl CheckpointStore {
 
     /// Runs `call` on the sled database. An error or a panic closes the store permanently.
     fn with_db<T>(&self, call: impl FnOnce(&Db) -> sled::Result<T>) -> Result<T, CheckpointError> {
-        let unusable = |reason| CheckpointError::from_sled(&self.path, reason);
-        let reason = {
-            let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
-            let Some(db) = &*db else {
-                let failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
-                return Err(unusable(failure.clone()));
-            };
-            match catch_unwind(AssertUnwindSafe(|| call(db))) {
-                Ok(Ok(value)) => return Ok(value),
-                Ok(Err(e)) => e.to_string(),
-                Err(panic) => crate::fatal::panic_text(&*panic),
-            }
+        let failure = || self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let error = match &*self.db.read().unwrap_or_else(PoisonError::into_inner) {
+            None => return Err(failure().clone()),
+            Some(db) => match call_sled(&self.path, || call(db)) {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            },
         };
         tracing::error!(
-            reason,
+            reason = %error,
             "the checkpoint database (sled) failed; checkpoints can no longer be read or written"
         );
-        reason.clone_into(&mut self.failure.lock().unwrap_or_else(PoisonError::into_inner));
+        *failure() = error.clone();
         self.close();
-        Err(unusable(reason))
+        Err(error)
     }
 
     fn close(&self) {

@@ -124,7 +124,7 @@ impl CheckpointStore {
             self.damaged().clear();
         }
         let reopened = Self::open(&self.path).map_err(|error| {
-            *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
+            *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = error.clone();
             io::Error::other(error)
         })?;
         let opened = reopened.db.write();

@@ -271,12 +271,46 @@ fn interrupted_multi_batch_write_leaves_previous_checkpoint_intact() {
 }
 
 #[test]
+fn only_invalid_or_missing_data_is_damage() {
+    use rustix::io::Errno;
+    let dir = tempfile::tempdir().unwrap();
+    let is_damage = |error| {
+        let failed = call_sled(dir.path(), || Err::<(), _>(error));
+        failed.unwrap_err().is_damage()
+    };
+    for errno in [
+        Errno::MFILE,
+        Errno::NOSPC,
+        Errno::IO,
+        Errno::ACCESS,
+        Errno::NOENT,
+    ] {
+        let error = sled::Error::Io(errno.into());
+        // sled clones the errors of its background threads, which drops the error number.
+        assert_eq!(is_damage(error.clone()), errno == Errno::NOENT, "{error}");
+        assert_eq!(is_damage(error), errno == Errno::NOENT, "{errno}");
+    }
+    assert!(is_damage(sled::Error::Corruption { at: None, bt: () }));
+}
+
+#[test]
+fn panic_is_damage_only_if_the_directory_is_writable() {
+    let dir = tempfile::tempdir().unwrap();
+    let is_damage = |dir: &Path| {
+        let failed = call_sled::<()>(dir, || panic!("an assertion of sled"));
+        failed.unwrap_err().is_damage()
+    };
+    assert!(is_damage(dir.path()));
+    assert!(!is_damage(Path::new("/dev/null")));
+}
+
+#[test]
 fn open_waits_for_sled_to_release_its_lock() {
     let dir = tempfile::tempdir().unwrap();
     drop(CheckpointStore::open(dir.path()).unwrap());
     wait_until_closed(dir.path()).unwrap();
     // Simulates a sled thread that still holds the lock after the store was dropped.
-    let held = File::open(dir.path().join("db")).unwrap();
+    let held = std::fs::File::open(dir.path().join("db")).unwrap();
     held.try_lock().unwrap();
     std::thread::scope(|scope| {
         let (started_tx, started_rx) = std::sync::mpsc::channel();
@@ -285,7 +319,7 @@ fn open_waits_for_sled_to_release_its_lock() {
             CheckpointStore::open(dir.path()).map(drop)
         });
         started_rx.recv().unwrap();
-        std::thread::sleep(10 * CLOSE_POLL_INTERVAL);
+        std::thread::sleep(10 * crate::system_error::LOCK_POLL_INTERVAL);
         drop(held);
         opening.join().unwrap().unwrap();
     });

@@ -20,6 +20,8 @@ pub(super) struct EngineDisk {
     pub(super) synced: Arc<SyncedLength>,
     pub(super) extent: Arc<SyncedExtent>,
     pub(super) files: Arc<LogFiles>,
+    /// The error of the first sync that failed. raft-engine turns it into a panic.
+    pub(super) sync_error: Arc<OnceLock<String>>,
 }
 
 impl EngineDisk {
@@ -31,6 +33,7 @@ impl EngineDisk {
             writable,
             written: AtomicU64::new(0),
             read_error: OnceLock::new(),
+            sync_error: self.sync_error.clone(),
             append: number(files::APPEND_SUFFIX).map(|number| (number, self.extent.clone())),
             rewrite: number(files::REWRITE_SUFFIX).map(|number| (number, self.synced.clone())),
         }
@@ -46,6 +49,7 @@ pub(super) struct EngineFile {
     written: AtomicU64,
     /// The error of the first read that failed.
     read_error: OnceLock<String>,
+    sync_error: Arc<OnceLock<String>>,
     /// For a file of raft-engine's append queue: its file number, and the record of the queue's extent.
     append: Option<(u64, Arc<SyncedExtent>)>,
     /// For a file of raft-engine's rewrite queue: its file number, and the record of the queue's synced length.
@@ -143,12 +147,15 @@ impl Handle for EngineFile {
 
     fn sync(&self) -> io::Result<()> {
         let len = self.written.load(Ordering::Acquire);
-        self.file.sync()?;
-        match (&self.append, &self.rewrite) {
-            (Some((file, extent)), _) => extent.advance(Position { file: *file, len }),
-            (_, Some((file, synced))) => synced.advance(Position { file: *file, len }),
-            (None, None) => Ok(()),
-        }
+        let synced = self
+            .file
+            .sync()
+            .and_then(|()| match (&self.append, &self.rewrite) {
+                (Some((file, extent)), _) => extent.advance(Position { file: *file, len }),
+                (_, Some((file, synced))) => synced.advance(Position { file: *file, len }),
+                (None, None) => Ok(()),
+            });
+        synced.inspect_err(|error| drop(self.sync_error.set(error.to_string())))
     }
 }
 

@@ -260,6 +260,24 @@ fn read_error_at_startup_loses_no_entries() {
 }
 
 #[test]
+fn failed_sync_or_full_disk_at_startup_is_not_damage() {
+    for fault in [Fault::SyncError, Fault::DiskFull] {
+        for calls in 0.. {
+            let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
+            disk.arm(fault, calls);
+            let opened = LogStore::open(dir.path(), fault_options(&disk, &Arc::default()));
+            let is_past_the_last_call = disk.disarm();
+            if let Err(error) = opened {
+                assert!(!error.is_damage(), "{fault:?} at call {calls}: {error}");
+            }
+            if is_past_the_last_call {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn full_disk_or_failed_sync_calls_the_fatal_hook() {
     for fault in [Fault::DiskFull, Fault::SyncError] {
         let dir = tempfile::tempdir().unwrap();

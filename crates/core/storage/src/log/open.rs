@@ -1,8 +1,8 @@
 //! Opens the log: checks the tail, runs raft-engine's recovery, and loads bounds and state into memory.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::io::{self, ErrorKind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -20,12 +20,15 @@ use super::memory::{Memory, PartitionLog};
 use super::rewrite::SyncedLength;
 use super::spares::Spares;
 use crate::fatal::panic_text;
-use crate::is_system_error;
+use crate::system_error::{check_system, wait_until_unlocked};
 
 use super::{
     FIRST_INDEX_KEY, LAST_INDEX_KEY, LogOptions, LogStats, MemoryAndQueue, NOT_TRUNCATED,
     STATE_KEY_RESERVED_MIN, Shared, SlowDiskFlag, files, tail, writer,
 };
+
+/// The file that raft-engine locks.
+const LOCK_FILE: &str = "LOCK";
 
 /// Number of recovery threads. A few suffice, because the log is short, and the machine has other work at startup.
 const RECOVERY_THREADS: usize = 2;
@@ -38,6 +41,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     let name = dir
         .to_str()
         .ok_or_else(|| LogOpenError::Path(dir.to_owned()))?;
+    wait_until_unlocked(&dir.join(LOCK_FILE)).map_err(|source| io_error(dir, source))?;
     let end = tail::check(dir, &*options.disk)?;
     let extent = Arc::new(SyncedExtent::verify(dir, &*options.disk, end)?);
     let synced = Arc::new(SyncedLength::verify(dir, &*options.disk)?);
@@ -50,17 +54,20 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         disk: options.disk.clone(),
         synced,
         extent: extent.clone(),
+        sync_error: Arc::default(),
     });
-    // A corrupt file can trigger assertions in raft-engine, and its destructor panics on a failing disk.
     let recovered = catch_unwind(AssertUnwindSafe(|| {
-        recover_all(dir, config, disk, &options)
+        recover_all(dir, config, disk.clone(), &options)
     }));
-    let (engine, memory) =
-        recovered.map_err(|panic| classify_error(dir, panic_text(&*panic)))??;
-    load_files(dir, &files, &extent, &options).map_err(|source| LogOpenError::Io {
-        path: dir.to_owned(),
-        source,
-    })?;
+    // A corrupt file can trigger assertions in raft-engine, but it also panics on a failing disk.
+    let (engine, memory) = recovered.map_err(|panic| {
+        let sync_error = disk.sync_error.get().cloned().map(io::Error::other);
+        match sync_error.or_else(|| check_system(dir).err()) {
+            Some(source) => io_error(dir, source),
+            None => damaged(dir, panic_text(&*panic)),
+        }
+    })??;
+    load_files(dir, &files, &extent, &options).map_err(|source| io_error(dir, source))?;
     let stats = LogStats::default();
     stats
         .disk_bytes
@@ -137,13 +144,12 @@ fn recover_all(
     let mut memory = Memory::new(options.cache_bytes);
     for region in engine.raft_groups() {
         let Some(partition) = region.checked_sub(1).and_then(|p| u32::try_from(p).ok()) else {
-            return Err(classify_error(
+            return Err(damaged(
                 dir,
                 format!("the Raft log refers to an invalid partition number {region}"),
             ));
         };
-        let log =
-            recover_partition(&engine, region).map_err(|reason| classify_error(dir, reason))?;
+        let log = recover_partition(dir, &engine, region)?;
         memory.insert(PartitionId(partition), log);
     }
     Ok((engine, memory))
@@ -171,26 +177,25 @@ fn check_gap(dir: &Path, engine: &Engine<EngineDisk>) -> Result<(), LogOpenError
     }
 }
 
-fn open_error(dir: &Path, e: raft_engine::Error) -> LogOpenError {
-    use io::ErrorKind::{InvalidData, UnexpectedEof};
+fn open_error(dir: &Path, error: raft_engine::Error) -> LogOpenError {
     use raft_engine::Error as E;
-    let io = |source| LogOpenError::Io {
-        path: dir.to_owned(),
-        source,
-    };
-    match e {
-        E::Io(e) if matches!(e.kind(), InvalidData | UnexpectedEof) => {
-            classify_error(dir, e.to_string())
+    match error {
+        E::Io(e) if matches!(e.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => {
+            damaged(dir, e.to_string())
         }
-        E::Io(e) => io(e),
-        // The path is locked, or not a directory.
-        E::Other(e) => io(io::Error::other(e)),
-        other => classify_error(dir, other.to_string()),
+        E::Io(e) => io_error(dir, e),
+        // The path is locked or not a directory, or the disk is full.
+        E::Other(_) | E::TryAgain(_) => io_error(dir, io::Error::other(error)),
+        other => damaged(dir, other.to_string()),
     }
 }
 
 /// Reads one partition's bounds and state, and removes entries that were truncated or purged.
-fn recover_partition(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, String> {
+fn recover_partition(
+    dir: &Path,
+    engine: &Engine<EngineDisk>,
+    region: u64,
+) -> Result<PartitionLog, LogOpenError> {
     let mut state = BTreeMap::new();
     let mut end = None;
     let mut floor = None;
@@ -209,9 +214,9 @@ fn recover_partition(engine: &Engine<EngineDisk>, region: u64) -> Result<Partiti
             }
             true
         })
-        .map_err(|e| e.to_string())?;
+        .map_err(|e| open_error(dir, e))?;
     if let Some(unknown_key) = unknown_key {
-        return Err(unknown_key);
+        return Err(damaged(dir, unknown_key));
     }
     let floor = floor.unwrap_or(0);
     let on_disk = engine.first_index(region).zip(engine.last_index(region));
@@ -221,14 +226,20 @@ fn recover_partition(engine: &Engine<EngineDisk>, region: u64) -> Result<Partiti
     };
     let first = disk_first.max(floor);
     let last = end.map_or(disk_last, |end: u64| disk_last.min(end));
+    let compact = |index| {
+        let mut batch = LogBatch::default();
+        batch.add_command(region, Command::Compact { index });
+        let written = engine.write(&mut batch, writer::SYNC_EVERY_BATCH);
+        written.map_err(|e| open_error(dir, e))
+    };
     if first > disk_first && first <= last {
-        compact(engine, region, first)?;
+        compact(first)?;
     } else if first > last {
         // No entry is valid: remove all of the partition's entries, so that the next append may start at any index.
-        compact(engine, region, disk_last + 1)?;
+        compact(disk_last + 1)?;
         return Ok(PartitionLog::new(first, first - 1, end.is_some(), state));
     }
-    verify_entries(engine, region, first, last)?;
+    verify_entries(dir, engine, region, first, last)?;
     Ok(PartitionLog::new(first, last, end.is_some(), state))
 }
 
@@ -236,51 +247,48 @@ fn recover_partition(engine: &Engine<EngineDisk>, region: u64) -> Result<Partiti
 /// so that the node can replicate from its peers. If it were found during replay, it would abort the process at every
 /// start.
 fn verify_entries(
+    dir: &Path,
     engine: &Engine<EngineDisk>,
     region: u64,
     first: u64,
     last: u64,
-) -> Result<(), String> {
+) -> Result<(), LogOpenError> {
     // Uses a new thread, because raft-engine caches each thread's last read by file number and offset, and another log
     // opened by this thread would have the same numbers.
-    let read = std::thread::scope(|scope| {
-        let reading = || read_all_entries(engine, region, first, last);
-        scope.spawn(reading).join()
-    });
-    read.map_err(|panic| panic_text(&*panic))?
+    std::thread::scope(|scope| {
+        let read = || read_all_entries(dir, engine, region, first, last);
+        let thread = std::thread::Builder::new().spawn_scoped(scope, read);
+        let result = thread.map_err(LogOpenError::Thread)?.join();
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    })
 }
 
 fn read_all_entries(
+    dir: &Path,
     engine: &Engine<EngineDisk>,
     region: u64,
     mut next: u64,
     last: u64,
-) -> Result<(), String> {
+) -> Result<(), LogOpenError> {
     while next <= last {
         let mut some: Vec<Record> = Vec::new();
         let to = (last + 1).min(next + VERIFY_READ_ENTRIES_MAX);
         engine
             .fetch_entries_to::<Records>(region, next, to, Some(VERIFY_READ_BYTES_MAX), &mut some)
-            .map_err(|e| {
-                format!(
-                    "failed to read entries of Raft group {region} starting at entry {next}: {e}"
-                )
+            .map_err(|e| match open_error(dir, e) {
+                LogOpenError::Damaged { reason, .. } => damaged(dir, format!(
+                    "failed to read entries of Raft group {region} starting at entry {next}: {reason}"
+                )),
+                other => other,
             })?;
-        let read = some.last().map(|entry| entry.index);
-        next = read.ok_or_else(|| format!("entry {next} of Raft group {region} is missing"))? + 1;
+        let missing = || {
+            damaged(
+                dir,
+                format!("entry {next} of Raft group {region} is missing"),
+            )
+        };
+        next = some.last().ok_or_else(missing)?.index + 1;
     }
-    Ok(())
-}
-
-fn compact(engine: &Engine<EngineDisk>, region: u64, index: u64) -> Result<(), String> {
-    let mut batch = LogBatch::default();
-    batch.add_command(region, Command::Compact { index });
-    // raft-engine panics when a sync fails.
-    catch_unwind(AssertUnwindSafe(|| {
-        engine.write(&mut batch, writer::SYNC_EVERY_BATCH)
-    }))
-    .map_err(|panic| panic_text(&*panic))?
-    .map_err(|e| e.to_string())?;
     Ok(())
 }
 
@@ -288,11 +296,12 @@ pub(super) fn decode_u64(value: &[u8]) -> Option<u64> {
     value.try_into().ok().map(u64::from_le_bytes)
 }
 
-fn classify_error(path: &Path, reason: String) -> LogOpenError {
-    let path = path.to_owned();
-    if is_system_error(&reason) {
-        let source = io::Error::other(reason);
-        return LogOpenError::Io { path, source };
-    }
+fn io_error(dir: &Path, source: io::Error) -> LogOpenError {
+    let path = dir.to_owned();
+    LogOpenError::Io { path, source }
+}
+
+fn damaged(dir: &Path, reason: String) -> LogOpenError {
+    let path = dir.to_owned();
     LogOpenError::Damaged { path, reason }
 }

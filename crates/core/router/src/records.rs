@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_engine::Location;
 use levada_engine::proto::Record;
+use levada_engine::{BlockRef, Location, Partition};
 use levada_replica::{Blocking, BlockingTask, Group, block_id};
-use levada_rpc::{CallError, Class};
+use levada_rpc::{CallError, Class, PeerState};
 use levada_storage::blocks::{BlockError, BlockId, BlockRecords, BlockStore};
 use levada_types::{LogId, NodeId, QueueId, boxed};
 use prost::Message as _;
@@ -47,6 +47,20 @@ pub struct BlockRead {
     /// The block's ID.
     pub id: BlockId,
     read: BlockingTask<Result<BlockRecords, BlockError>>,
+}
+
+/// Why no peer returned a block.
+pub struct FetchFailure {
+    /// Whether every peer has responded.
+    pub has_all_responses: bool,
+    /// Why a peer may still have a good copy; `None` if all have reported damage.
+    pub retry_reason: Option<String>,
+}
+
+/// Whether a replica refers to a block.
+pub(crate) fn refers_to(state: &Partition, id: BlockId) -> bool {
+    let (queue, first) = (QueueId(id.log), id.first);
+    state.locate(queue, first) == Some(Location::Block(BlockRef { queue, first }))
 }
 
 impl Records {
@@ -167,34 +181,59 @@ impl Records {
         id: BlockId,
         error: &BlockError,
     ) -> Option<Vec<(u64, Bytes)>> {
-        for node in group
-            .status()
-            .voters
-            .into_iter()
-            .filter(|node| *node != self.node)
-        {
-            let Ok(records) = self.fetch(node, id).await else {
-                continue;
-            };
-            if error.is_out_of_descriptors() {
-                tracing::warn!(%error, from = %node, "read a data block from a peer's replica");
-                return Some(records);
+        let Ok(records) = self.fetch_from_peers(group, id).await else {
+            tracing::error!(%error, "failed to read a stored message from the local disk or from any peer");
+            if !error.is_out_of_descriptors() {
+                self.failed_reads.add(id);
             }
-            tracing::warn!(%error, from = %node, "repaired a data block from a peer's replica");
-            // Store the block under the replica's lock, so that it is skipped if it was tiered meanwhile.
-            group.read(|p| {
-                if p.tiered_object(QueueId(id.log), id.first).is_none() {
-                    self.has_repaired_block.store(true, Ordering::SeqCst);
-                    self.blocks.put(id, records.clone());
+            return None;
+        };
+        if error.is_out_of_descriptors() {
+            tracing::warn!(%error, "read a data block from a peer's replica");
+        } else {
+            self.replace_block(group, id, records.clone());
+            tracing::warn!(%error, "repaired a data block from a peer's replica");
+        }
+        Some(records)
+    }
+
+    /// Stores a good copy of a block. Holds the replica's lock, so that a block that was removed meanwhile is skipped.
+    pub(crate) fn replace_block(&self, group: &Group, id: BlockId, records: Vec<(u64, Bytes)>) {
+        group.read(|state| {
+            if refers_to(state, id) {
+                self.has_repaired_block.store(true, Ordering::SeqCst);
+                self.blocks.put(id, records);
+            }
+        });
+    }
+
+    /// Fetches a block from the first other replica that can read it. Tries the nodes that are up first.
+    #[boxed]
+    pub async fn fetch_from_peers(
+        &self,
+        group: &Group,
+        id: BlockId,
+    ) -> Result<Vec<(u64, Bytes)>, FetchFailure> {
+        let status = group.status();
+        let replicas = status.voters.iter().chain(&status.learners).copied();
+        let mut nodes = Vec::from_iter(replicas.filter(|node| *node != self.node));
+        nodes.sort_by_cached_key(|node| self.members.state(*node) != Some(PeerState::Up));
+        let mut failure = FetchFailure {
+            has_all_responses: true,
+            retry_reason: None,
+        };
+        for node in nodes {
+            match self.fetch(node, id).await {
+                Ok(records) => return Ok(records),
+                Err(CallError::Remote(error)) if error.code == method::UNREADABLE => {}
+                Err(error) => {
+                    failure.has_all_responses &= matches!(error, CallError::Remote(_));
+                    failure.retry_reason =
+                        Some(format!("failed to fetch a copy from node {node}: {error}"));
                 }
-            });
-            return Some(records);
+            }
         }
-        tracing::error!(%error, "failed to read a stored message from the local disk or from any peer");
-        if !error.is_out_of_descriptors() {
-            self.failed_reads.add(id);
-        }
-        None
+        Err(failure)
     }
 
     pub(crate) async fn fetch(

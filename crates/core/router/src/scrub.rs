@@ -7,15 +7,13 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use bytes::Bytes;
-use levada_engine::{BlockRef, Location, Partition};
 use levada_replica::{Blocking, Group};
-use levada_rpc::CallError;
 use levada_storage::blocks::{BlockError, BlockStore};
 pub use levada_storage::blocks::{BlockId, ScrubReader};
-use levada_types::{QueueId, RateLimiter, boxed};
+use levada_types::{RateLimiter, boxed};
 
-use crate::{FREE_SPACE_RESERVE_BYTES, Router, method};
+use crate::records::refers_to;
+use crate::{FREE_SPACE_RESERVE_BYTES, Router};
 
 /// The free space that a temporary copy of the checkpoints must leave, so that it does not cause sends to be rejected.
 const CHECKPOINT_COPY_RESERVE_BYTES: u64 = 2 * FREE_SPACE_RESERVE_BYTES;
@@ -35,21 +33,8 @@ pub enum Verdict {
     Lost(String),
 }
 
-/// Why no peer returned a block.
-pub struct FetchFailure {
-    /// Whether every peer has responded.
-    pub has_all_responses: bool,
-    /// Why a peer may still have a good copy; `None` if all have reported damage.
-    pub retry_reason: Option<String>,
-}
-
 pub(crate) fn is_damage(error: &BlockError) -> bool {
     matches!(error, BlockError::Corrupt { .. } | BlockError::Missing(_))
-}
-
-fn refers_to(state: &Partition, id: BlockId) -> bool {
-    let (queue, first) = (QueueId(id.log), id.first);
-    state.locate(queue, first) == Some(Location::Block(BlockRef { queue, first }))
 }
 
 impl Router {
@@ -120,7 +105,7 @@ impl Router {
         let blocks = &self.records().blocks;
         let copy = match blocks.resident_block(id) {
             Some(cached) => Ok(cached.to_vec()),
-            None => self.fetch_from_peers(group, id).await,
+            None => self.records().fetch_from_peers(group, id).await,
         };
         let records = match copy.map_err(|failure| failure.retry_reason) {
             Ok(records) => records,
@@ -133,13 +118,7 @@ impl Router {
         if self.is_disk_full() {
             return Verdict::Damaged(format!("{damage}; the disk is full, so free up space"));
         }
-        // Store the block under the replica's lock, so that it is skipped if it was removed meanwhile.
-        group.read(|state| {
-            if refers_to(state, id) {
-                (self.records().has_repaired_block).store(true, Ordering::SeqCst);
-                blocks.put(id, records);
-            }
-        });
+        self.records().replace_block(group, id, records);
         let synced = self.with_blocks(move |store| store.sync_partition(id.partition));
         if let Err(error) = synced.await.flatten() {
             return Verdict::Damaged(format!("{damage}; failed to write a good copy: {error}"));
@@ -147,37 +126,6 @@ impl Router {
         self.shared.must_purge_log.store(true, Ordering::Relaxed);
         tracing::warn!(%damage, "the scrubber repaired a data block; check the disk");
         Verdict::Repaired
-    }
-
-    /// Fetches a block from the first other replica that can read it.
-    #[boxed]
-    pub async fn fetch_from_peers(
-        &self,
-        group: &Group,
-        id: BlockId,
-    ) -> Result<Vec<(u64, Bytes)>, FetchFailure> {
-        let status = group.status();
-        let mut failure = FetchFailure {
-            has_all_responses: true,
-            retry_reason: None,
-        };
-        let replicas = status.voters.union(&status.learners).copied();
-        for node in replicas.filter(|node| *node != self.node()) {
-            let fetched = match self.is_healthy(Some(node)) {
-                true => self.records().fetch(node, id).await,
-                false => Err(CallError::Unreachable { sent: false }),
-            };
-            match fetched {
-                Ok(records) => return Ok(records),
-                Err(CallError::Remote(error)) if error.code == method::UNREADABLE => {}
-                Err(error) => {
-                    failure.has_all_responses &= matches!(error, CallError::Remote(_));
-                    failure.retry_reason =
-                        Some(format!("failed to fetch a copy from node {node}: {error}"));
-                }
-            }
-        }
-        Err(failure)
     }
 
     /// Rereads the checkpoints from the disk, and rewrites them from the in-memory state if they are damaged.

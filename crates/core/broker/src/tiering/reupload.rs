@@ -106,7 +106,7 @@ async fn read_from_any_replica(
     if let Ok(Ok(block)) = reader.blocking.run(move || blocks.read_block(id)).await {
         return Ok(Some(block.to_vec()));
     }
-    match broker.router.fetch_from_peers(group, id).await {
+    match reader.fetch_from_peers(group, id).await {
         Ok(block) => Ok(Some(block)),
         Err(fetch_error) if fetch_error.has_all_responses => Ok(None),
         Err(_) => Err("a replica that may have a copy is unreachable".to_owned()),
